@@ -93,7 +93,10 @@ public sealed class TrustAnchors(X509Certificate2Collection anchors)
             faults |= link.ChainElementStatus.Aggregate(faults, static (all, s) => all | s.Status);
             if (anchors.Any(a => a.RawDataMemory.Span.SequenceEqual(link.Certificate.RawDataMemory.Span)))
             {
-                return faults & ~Unanchored;
+                // OpenSSL does not check the dates at the top of a partial chain.
+                DateTime now = chain.ChainPolicy.VerificationTime.ToUniversalTime();
+                bool isCurrent = link.Certificate.NotBefore.ToUniversalTime() <= now && now <= link.Certificate.NotAfter.ToUniversalTime();
+                return (faults & ~Unanchored) | (isCurrent ? X509ChainStatusFlags.NoError : X509ChainStatusFlags.NotTimeValid);
             }
         }
 

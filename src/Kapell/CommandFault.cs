@@ -3,6 +3,7 @@ using System.Text.Json;
 using Kapell.Cli.Node;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Lab;
 using Kapell.Machinery;
 
 namespace Kapell.Cli;
@@ -15,7 +16,7 @@ internal static class CommandFault
     /// <param name="isVerbose">True if the caller also prints the stack trace.</param>
     public static string Explain(Exception e, bool isVerbose) => e switch
     {
-        UpException or CommandFailedException => e.Message,
+        UpException or CommandFailedException or LabException => e.Message,
         DirectoryNotFoundException => $"{e.Message}\n  next: create the folder, or mount its disk",
         IOException => $"{e.Message}\n  next: is the disk full, or does the folder belong to another user?",
         UnauthorizedAccessException => $"{e.Message}\n  next: run it as the user who started the cluster, or with sudo",

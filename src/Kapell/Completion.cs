@@ -53,6 +53,8 @@ internal static partial class Completion
         {
             [] or ["help"] => HelpText.Commands,
             [var command, ..] when !HelpText.Commands.Contains(command) => [],
+            [.., "--lang"] => ["en", "ko"],
+            [.., "-o" or "--output"] => ["text", "json"],
             ["lab"] => LabHelp.Verbs,
             ["lab", var verb, ..] when typed is ['-', ..] => LabHelp.Verbs.Contains(verb) ? await FlagsAsync("lab", verb) : [],
             [var command, ..] when typed is ['-', ..] => await FlagsAsync(command),

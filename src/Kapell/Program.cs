@@ -6,6 +6,7 @@ using Kapell.Cli.Browser;
 using Kapell.Cli.Images;
 using Kapell.Cli.Lab;
 using Kapell.Cli.Node;
+using Kapell.Cli.Settings;
 using Kapell.Cli.Tour;
 using Kapell.Cli.Up;
 using Kapell.Cli.Why;
@@ -65,7 +66,15 @@ internal static class Program
 
         // Stack frames keep the form that editors link to.
         string trace = !isVerbose ? "" : "\n" + VisibleText.Entry($"{cause}").Replace("\n  |    at ", "\n   at ", StringComparison.Ordinal);
-        await errors.WriteLineAsync($"kapell {command}: {UpException.Show(message)}{trace}");
+        try
+        {
+            await errors.WriteLineAsync($"kapell {command}: {UpException.Show(message)}{trace}");
+        }
+        catch (IOException)
+        {
+            // The terminal is closed, so only the exit code can tell.
+        }
+
         return code;
     }
 
@@ -136,9 +145,7 @@ internal static class Program
             case "member":
                 return await RunMemberAsync(args, output, errors);
             case "version" or "--version":
-                await output.WriteLineAsync(args is ["-o" or "--output", "json"] or ["-o=json" or "--output=json"]
-                    ? new JsonObject { ["version"] = BuildFacts.Version }.ToJsonString() : "kapell " + BuildFacts.Version);
-                return 0;
+                return ShowVersion(args, output);
             case "completion":
                 return Completion.Run(args, output);
             case Completion.AskVerb:
@@ -168,6 +175,16 @@ internal static class Program
         return Components.Find(command) is { } component
             ? await RunComponentAsync(component, args, output)
             : await RefuseAsync(command, errors);
+    }
+
+    private static int ShowVersion(string[] args, TextWriter output)
+    {
+        FlagSet flags = new("kapell version", "Prints the version of this program.");
+        ReportFormat format = new(flags);
+        flags.Parse(args);
+        output.WriteLine(flags.HelpWanted ? flags.Help()
+            : format.IsJson ? new JsonObject { ["version"] = BuildFacts.Version }.ToJsonString() : "kapell " + BuildFacts.Version);
+        return 0;
     }
 
     private static async Task<int> RunUntilInterruptedAsync(Func<CancellationToken, Task<int>> command)

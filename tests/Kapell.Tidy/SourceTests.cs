@@ -85,7 +85,7 @@ public sealed partial class SourceTests
     [Fact]
     public void No_script_deletes_recursively() => Assert.Empty(
         Repository.Files("*.cs", "src").Concat(Repository.Files("*", "packaging")).Select(Repository.Relative)
-            .Where(static f => f != "src/Kapell/Tour/ServerChapters.cs")
+            .Where(static f => f != "src/Kapell/Tour/ServerRuns.cs")
             .Where(static f => RecursiveRemove().IsMatch(File.ReadAllText(Path.Combine(Repository.Root, f)))));
 
     /// <summary>Files of settings go through <c>SettingsDocument</c>, which checks their types. Only API objects may bypass it.</summary>

@@ -74,6 +74,7 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
             StoredObject view = current.ViewFor(resource);
             Check(resource, view, preconditions);
             JsonObject? changed = change(view.ToNode());
+            StoredZeros.DropFromUpdate(resource, current, changed ?? []);
             if (changed is null || JsonNode.DeepEquals(changed, view.ToNode()))
             {
                 return view.ToKubeObject();

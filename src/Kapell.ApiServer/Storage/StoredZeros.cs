@@ -42,6 +42,18 @@ internal static class StoredZeros
     }
 
     /// <summary>
+    /// Drops the zeros that the server's own code has put into an update. Otherwise it would never equal the object as it is read, and a
+    /// controller that writes after each change would never rest.
+    /// </summary>
+    public static void DropFromUpdate(ResourceDefinition resource, StoredObject current, JsonObject next)
+    {
+        if (current.WithZeros is not null)
+        {
+            ZeroFields.Drop(next, BuiltinSchemas.Set.Get(resource.SchemaName).OpenValue);
+        }
+    }
+
+    /// <summary>
     /// Returns the object to store for an update. An unchanged template keeps its stored zeros, because a server of an earlier release
     /// compares them: during a rolling upgrade, and after a rollback.
     /// </summary>

@@ -226,6 +226,7 @@ internal sealed class GenericRegistry(
 
             await admission.ValidateAsync(admitted, request.Cancel);
             request.Warnings.AddRange(admitted.Warnings.Except(request.Warnings));
+            StoredZeros.DropFromUpdate(definition, stored, next);
             if (IsUnchanged(request, next, old) && !stored.IsStale && !IsFinished(definition, next) && !IsOfOldVersion(definition, stored))
             {
                 return (null, null);

@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
@@ -15,6 +16,7 @@ internal sealed class ManifestFolder(string folder, Func<KubeClient> connect, Ti
     private const int ShownMax = 3;
     private static readonly EnumerationOptions Visible = new() { RecurseSubdirectories = true, MaxRecursionDepth = 8 };
     private readonly Dictionary<string, (long Length, DateTime Written)> _applied = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, string[]> _objects = new(StringComparer.Ordinal); // by file
 
     /// <returns>What is applied, for the start's output.</returns>
     /// <exception cref="UpException">Some files cannot be applied. The others are.</exception>
@@ -26,9 +28,10 @@ internal sealed class ManifestFolder(string folder, Func<KubeClient> connect, Ti
         }
 
         string[] files = [.. Directory.EnumerateFiles(folder, "*", Visible).Where(ManifestFiles.IsManifest).Order(StringComparer.Ordinal)];
-        foreach (string gone in _applied.Keys.Except(files).ToArray())
+        foreach (string gone in _objects.Keys.Except(files).ToArray())
         {
             _applied.Remove(gone);
+            _objects.Remove(gone);
         }
 
         // A file may need the namespace or the definition of a later one, so failed files get another try while others succeed.
@@ -55,9 +58,10 @@ internal sealed class ManifestFolder(string folder, Func<KubeClient> connect, Ti
                 (long, DateTime) stamp = (real.Length, real.LastWriteTimeUtc);
                 if (_applied.GetValueOrDefault(file) != stamp)
                 {
+                    IReadOnlyList<JsonObject> objects = ManifestFiles.Parse(SettingsDocument.ReadBytes(file, File.OpenRead), file);
+                    Claim(file, objects);
                     using KubeClient client = connect();
-                    await new Applier(client, "kapell-apply", time)
-                        .ApplyAsync(ManifestFiles.Parse(SettingsDocument.ReadBytes(file, File.OpenRead), file), "default", stopping);
+                    await new Applier(client, "kapell-apply", time).ApplyAsync(objects, "default", stopping);
                     _applied[file] = stamp;
                 }
             }
@@ -68,5 +72,19 @@ internal sealed class ManifestFolder(string folder, Func<KubeClient> connect, Ti
         }
 
         return faults;
+    }
+
+    /// <summary>Refuses an object that another file has, because each start or edit would switch it between the two.</summary>
+    private void Claim(string file, IReadOnlyList<JsonObject> objects)
+    {
+        string[] names = [.. objects.Select(
+            static o => $"{o["kind"]}.{$"{o["apiVersion"]}".Split('/').SkipLast(1).FirstOrDefault() ?? "core"} "
+            + $"{o["metadata"]?["namespace"] ?? "default"}/{o["metadata"]?["name"]}")];
+        if (_objects.FirstOrDefault(o => o.Key != file && o.Value.Intersect(names).Any()) is { Key: { } other, Value: { } taken })
+        {
+            throw new FormatException($"{taken.Intersect(names).First()} is also in {other}; keep it in one file");
+        }
+
+        _objects[file] = names;
     }
 }

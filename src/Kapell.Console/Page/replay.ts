@@ -88,14 +88,14 @@ export class Player {
   private picture(): Child {
     const { sides, steps, kind } = this.replay, step = steps[this.at]!;
     const at = places(sides, across, down), origin = at.get(steps[0]!.from[0] ?? "") ?? [0, 0];
-    const client: Point = [origin[0] < 0 ? -across - 20 : across + 20, origin[1] > down / 2 && sides.length > 1 ? down + 125 : -down - 95];
+    const client: Point = sides.length > 1 ? [0, -down - 95] : [origin[0] < 0 ? -across - 30 : across + 30, origin[1] > down / 2 ? down + 105 : -down - 95];
     const label = step.kind === "request" ? `${this.replay.key}=${this.replay.value}` : t().replay.messages[step.kind] ?? "";
     const pairs: (readonly [Point, Point])[] = step.kind === "request" ? [[client, origin]]
       : step.kind === "answer" || step.kind === "refused" ? [[origin, client]] : step.kind === "timeout" ? []
         : step.from.flatMap(from => step.to.map(to => [at.get(from)!, at.get(to)!] as const));
     const isLost = (from: Point, to: Point) => step.kind === "refused" || step.kind === "denied" || this.replay.members.some(m =>
       at.get(m.name) === to && from !== client && (!m.answers || !sides.some(s => s.includes(m.name) && s.some(n => at.get(n) === from))));
-    const height = 2 * down + (client[1] > 0 ? 290 : 190);
+    const height = 2 * down + (client[1] > 0 ? 270 : 190);
     return h("svg", { viewBox: `-440 ${-down - 130} 880 ${height}`, role: "img", "aria-label": t().quorum.picture },
       h("g", {}, cuts(sides.length, across).map(x => h("line", { x1: x, x2: x, y1: -down - 50, y2: down + 50, class: "cut" }))),
       h("g", { id: `arrows-${this.at}` }, pairs.map(([from, to]) => arrow(from, to, label, isLost(from, to), client))),

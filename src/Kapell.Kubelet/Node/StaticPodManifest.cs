@@ -54,7 +54,9 @@ internal sealed class StaticPodManifest
         ResourceDefinition kind = BuiltinResources.All.First(static d => d is { Group: "", Kind: "Pod" });
         try
         {
-            ObjectDecoder.Decode(raw, BuiltinSchemas.Set.Get(kind.SchemaName), out pod, out List<string> unknown);
+            // The digests that earlier releases saved include written zeros.
+            ObjectDecoder.Decode(JsonBytes.Of(raw), BuiltinSchemas.Set.Get(kind.SchemaName), keepsZeros: true, out pod,
+                out List<string> unknown);
             unknown.ForEach(field => warn($"{file.Source}: {field}"));
         }
         catch (StatusException e)

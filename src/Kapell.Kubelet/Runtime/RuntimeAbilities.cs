@@ -36,6 +36,9 @@ internal sealed class RuntimeAbilities
     /// <summary>The runtime's name and version, for messages.</summary>
     public string Description => $"{_version.RuntimeName} {_version.RuntimeVersion}";
 
+    /// <summary>The runtime's name, which is the scheme of a container's id in a pod's status.</summary>
+    public string Name => _version.RuntimeName is [_, ..] name ? name : "containerd";
+
     public void Update(StatusResponse status, VersionResponse version) => (_said, _version) = (status, version);
 
     /// <summary>Whether a runtime handler supports recursive read-only mounts.</summary>

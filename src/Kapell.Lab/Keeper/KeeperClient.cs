@@ -64,12 +64,15 @@ public sealed class KeeperClient(string name)
     }
 
     /// <summary>True if the lab's keeper process exists, including while it is starting or stopping.</summary>
-    public bool HasKeeper
+    public bool HasKeeper => KeeperId is not null;
+
+    /// <summary>The id of the keeper process, which tells a lab from a later one of the same name; null without a keeper.</summary>
+    public int? KeeperId
     {
         get
         {
             using Process? keeper = ProcessRecord.Find(_folder, KeeperName);
-            return keeper is not null;
+            return keeper?.Id;
         }
     }
 

@@ -30,13 +30,15 @@ public static class LabFolders
     /// <summary>Creates a lab's folder, accessible only to the current user.</summary>
     public static void Create(string folder)
     {
-        if (OperatingSystem.IsWindows())
+        try
         {
-            Directory.CreateDirectory(folder); // the user profile's ACL already keeps other users out
+            // On Windows the user profile's ACL already keeps other users out.
+            _ = OperatingSystem.IsWindows() ? Directory.CreateDirectory(folder)
+                : Directory.CreateDirectory(folder, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
         }
-        else
+        catch (UnauthorizedAccessException)
         {
-            Directory.CreateDirectory(folder, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+            throw new LabException($"this user may not create {folder}", "set XDG_STATE_HOME to a folder of yours");
         }
     }
 

@@ -71,13 +71,22 @@ internal sealed partial record ForwardAuthentication(string Url, string SignIn, 
         }
     }
 
+    /// <summary>Backends in the manner of CGI read <c>X_User</c> as <c>X-User</c>.</summary>
+    private bool IsVouchedFor(string header) =>
+        Headers.Any(name => name.Replace('_', '-').Equals(header.Replace('_', '-'), StringComparison.OrdinalIgnoreCase));
+
     private (int Code, string Text)? Judge(HttpContext context, HttpResponseMessage answer, string original)
     {
         StringValues Of(string name) => answer.Headers.NonValidated.TryGetValues(name, out var values) ? values.ToArray() : default;
         switch (answer.StatusCode)
         {
             case >= HttpStatusCode.OK and < HttpStatusCode.MultipleChoices:
-                Array.ForEach(Headers, name => context.Request.Headers[name] = Of(name)); // an empty value removes the client's
+                foreach (string sent in context.Request.Headers.Keys.Where(IsVouchedFor).ToArray())
+                {
+                    context.Request.Headers.Remove(sent);
+                }
+
+                Array.ForEach(Headers, name => context.Request.Headers[name] = Of(name));
                 if (Of("Set-Cookie") is { Count: > 0 } renewed)
                 {
                     context.Response.Headers.Append("Set-Cookie", renewed);

@@ -148,13 +148,15 @@ internal sealed class IngressController : IReconciler<string>
         Dictionary<(string, string), long> told = [];
         foreach ((KubeObject ingress, string reason, string message) in faults.DistinctBy(static f => (f.Ingress.Uid, f.Message)))
         {
-            if (!_told.TryGetValue((ingress.Uid, message), out long at) || _time.GetElapsedTime(at) >= Reminder)
+            // An edit that leaves the fault gets the event again, or the event would look older than the edit and outdated.
+            string edition = $"{ingress.Uid} {ingress.Generation} {ingress.Metadata.Get("annotations")} {ingress.Metadata.Get("labels")}";
+            if (!_told.TryGetValue((edition, message), out long at) || _time.GetElapsedTime(at) >= Reminder)
             {
                 at = _time.GetTimestamp();
                 _events.Warning(ingress, reason, message);
             }
 
-            told[(ingress.Uid, message)] = at;
+            told[(edition, message)] = at;
         }
 
         _told = told;

@@ -32,9 +32,16 @@ internal sealed class IngressForwarder : IDisposable
     {
         SentTarget sent = SentTarget.Of(context);
         IngressBackend? backend = _table().Find(context.Request.Host.Host, context.Request.Path.Value ?? "/", sent.Path);
-        if (await AnswerAsync(context, backend) is not (int code, string text))
+        SentTarget target = backend?.Tuning.Rewrite(sent, Captures(backend.Pattern, context, sent)) ?? sent;
+
+        // Backends end a path at # or skip blanks in it, and .. would leave the prefix of a rewrite: each could pass another rule's guard.
+        bool isAmbiguous = sent.Path.Any(static c => c is '#' or <= ' ')
+            || (backend?.Tuning.RewriteTarget is not null
+                && GuardedRoute.Normal(target.Path, resolvesDots: false).Split('/').Contains(".."));
+        if ((isAmbiguous ? (StatusCodes.Status400BadRequest, "this path has a #, a blank, or a .. that cannot be passed on")
+            : await AnswerAsync(context, backend)) is not (int code, string text))
         {
-            await ForwardAsync(context, backend!, backend!.Tuning.Rewrite(sent, Captures(backend.Pattern, context, sent)));
+            await ForwardAsync(context, backend!, target);
             return;
         }
 

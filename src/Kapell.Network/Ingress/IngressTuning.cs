@@ -46,7 +46,10 @@ internal sealed partial class IngressTuning
                 new[] { Read(Nginx + "session-cookie-max-age", Number), Read(Nginx + "session-cookie-expires", Number) }.Max())
             : IsOn(Traefik + "sticky.cookie")
             ? new StickyCookie(Read(Traefik + "sticky.cookie.name", Token) ?? "INGRESSCOOKIE", "/", null, null) : null;
-        Cors = !IsOn(Nginx + "enable-cors") ? null : new CorsRules(name => Read(Nginx + "cors-" + name, Header));
+
+        // An invalid value allows nothing; the default would allow everything.
+        Cors = !IsOn(Nginx + "enable-cors") ? null
+            : new CorsRules(name => Read(Nginx + "cors-" + name, Header) ?? (_invalid.Contains(Nginx + "cors-" + name) ? "none" : null));
     }
 
     public static IngressTuning None { get; } = new(null, null);

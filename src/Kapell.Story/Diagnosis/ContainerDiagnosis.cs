@@ -12,6 +12,7 @@ internal sealed partial class ContainerDiagnosis(
     Surroundings around, Wording say, KubeObject pod, JsonElement status, IReadOnlyList<KubeObject> events)
 {
     private const long MemoryMin = 4 << 20; // a smaller limit has probably lost its unit
+    private const int RestartsOfHabit = 3;
     private static readonly TimeSpan Settled = TimeSpan.FromMinutes(2), InitTime = TimeSpan.FromMinutes(1);
     private readonly string _name = status.Text("name");
 
@@ -94,7 +95,12 @@ internal sealed partial class ContainerDiagnosis(
             : status.Get("lastState", "terminated");
         long code = ended.Long("exitCode");
         bool isRestarted = !IsInit && (pod.Spec.Text("restartPolicy") == "Always" || Spec.Text("restartPolicy") == "Always");
-        bool isOld = IsRunning && !(around.Now - ended.Time("finishedAt") < Settled);
+
+        // A container that has often failed has recovered only once it outlasts its last run.
+        TimeSpan lastRun = status.Long("restartCount") < RestartsOfHabit ? TimeSpan.Zero
+            : ended.Time("finishedAt") - ended.Time("startedAt") ?? TimeSpan.Zero;
+        bool isOld = IsRunning && !(around.Now - ended.Time("finishedAt") < Settled
+            + (lastRun < TimeSpan.FromDays(1) ? lastRun : TimeSpan.Zero));
         if (ended.ValueKind != JsonValueKind.Object || isOld || (code == 0 && !isRestarted)
             || (IsRunning && ended.Text("reason") == "Unknown"))
         {

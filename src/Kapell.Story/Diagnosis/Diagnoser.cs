@@ -57,6 +57,7 @@ internal sealed class Diagnoser(Surroundings around, Wording say)
         SortedSet<string> unread = [.. around.Unread];
         HashSet<string> owners = [.. all.Where(static o => o.Kind != "Node").Select(static o => o.Uid)];
         List<Fault> faults = [];
+        List<string> young = [];
         foreach (KubeObject o in all.Where(o => o.IsDeleting || !owners.Contains(o.Controller().Text("uid"))))
         {
             Finding found = await OfAsync(o);
@@ -66,9 +67,15 @@ internal sealed class Diagnoser(Surroundings around, Wording say)
             {
                 faults.Add(new Fault(o.Kind.ToLowerInvariant(), o.Namespace, o.Name, found));
             }
+            else if (found.Health == Health.Waiting)
+            {
+                young.Add($"{o.Kind.ToLowerInvariant()}/{o.Name}");
+            }
         }
 
-        return ([.. faults.OrderByDescending(static f => f.Finding.Health)], unread.Count == 0 ? "" : Unread(unread));
+        return ([.. faults.OrderByDescending(static f => f.Finding.Health)], Wording.Join(unread.Count == 0 ? "" : Unread(unread),
+            young.Count == 0 ? "" : say["too early to tell: ", "아직 판단하기 이릅니다: "] + young[0]
+                + (young.Count > 1 ? $" (+{young.Count - 1})" : "")));
     }
 
     private string Unread(IEnumerable<string> resources) =>

@@ -11,6 +11,9 @@ internal sealed partial class ObjectDiagnosis(Surroundings around, Wording say)
     /// <summary>Controllers repeat a warning while its cause lasts, so an older one is over.</summary>
     private static readonly TimeSpan WarningLife = TimeSpan.FromMinutes(10);
 
+    /// <summary>How long a finalizer's controller has before skipping it is suggested.</summary>
+    private static readonly TimeSpan CleanUpTime = TimeSpan.FromMinutes(5);
+
     /// <summary>Warnings that leave the object working.</summary>
     private static readonly string[] Remarks = ["AnnotationIgnored"];
 
@@ -78,9 +81,9 @@ internal sealed partial class ObjectDiagnosis(Surroundings around, Wording say)
         }
 
         // Removing Kubernetes' own finalizers would lose volumes or orphan dependents.
-        bool isForeign = finalizers.Length > 0
-            && !finalizers.Any(static f => !f.Contains('/') || f.Contains("kubernetes.io/", StringComparison.Ordinal)
-            || f.Contains("k8s.io/", StringComparison.Ordinal));
+        bool isForeign = finalizers.Length > 0 && around.Now - o.Metadata.Time("deletionTimestamp") > CleanUpTime
+            && !finalizers.Any(static f => !f.Contains('/') || f.StartsWith("external-", StringComparison.Ordinal)
+                || f.Contains("kubernetes.io/", StringComparison.Ordinal) || f.Contains("k8s.io/", StringComparison.Ordinal));
         string all = string.Join(", ", finalizers);
         return finalizers.Length == 0 ? new(Health.Waiting, deleting, "", $"kubectl wait --for=delete {o.Named()}")
             : new(Health.Waiting, say[$"{deleting}, and waits for its finalizers: {all}", $"{deleting}. finalizer를 기다립니다: {all}"],
@@ -138,7 +141,7 @@ internal sealed partial class ObjectDiagnosis(Surroundings around, Wording say)
     }
 
     /// <summary>A condition is bad if it is not true, unless its name says that it is a fault or a passing activity.</summary>
-    private static bool IsBad(JsonElement condition) => Fault().IsMatch(condition.Text("type")) ? condition.Text("status") == "True"
+    private static bool IsBad(JsonElement condition) => Fault().IsMatch(condition.Text("type")) ? condition.Text("status") is "True" or ""
         : condition.Text("status") != "True" && !Activity().IsMatch(condition.Text("type"));
 
     [GeneratedRegex(@"resources are remaining: (\S+) has")]

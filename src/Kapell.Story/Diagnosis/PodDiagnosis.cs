@@ -77,7 +77,7 @@ internal sealed class PodDiagnosis(Surroundings around, Wording say)
         string message = pod.Condition("PodScheduled").Text("message"), scheduler = pod.Spec.Text("schedulerName");
         bool Says(string words) => message.Contains(words, StringComparison.OrdinalIgnoreCase);
         Finding None(string text, string next, string hint = "") =>
-            new(Health.Ill, say["has no node: ", "노드가 없습니다: "] + text, Wording.Join(hint, message), next);
+            new(Health.Ill, say["has no node: ", "배정되지 않았습니다: "] + text, Wording.Join(hint, message), next);
         return message.Length == 0
             ? new(Health.Waiting, say[$"waits for the scheduler {scheduler}", $"스케줄러를 기다립니다: {scheduler}"], "",
                 scheduler == "default-scheduler" ? "kapell status" : Edit(pod))

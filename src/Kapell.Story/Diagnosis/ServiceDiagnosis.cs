@@ -94,15 +94,16 @@ internal sealed class ServiceDiagnosis(Surroundings around, Wording say)
         JsonElement[] containers = [.. pod.Spec.Items("containers"), .. pod.Spec.Items("initContainers")];
         JsonElement[] declared = [.. containers.SelectMany(static c => c.Items("ports"))];
         long Number(JsonElement wanted) => wanted.ValueKind == JsonValueKind.Number ? wanted.GetInt64()
-            : declared.FirstOrDefault(p => wanted.ValueKind == JsonValueKind.String && p.Text("name") == wanted.GetString())
+            : declared.FirstOrDefault(p => wanted.ValueKind == JsonValueKind.String && p.Text("name") == wanted.GetString()
+                && p.Text("protocol") == port.Text("protocol"))
                 .Long("containerPort");
         (long number, string protocol) = (Number(port.Get("targetPort")), port.Text("protocol"));
         string has = declared.Length == 0 ? "" : say["the pod declares: ", "파드가 선언한 포트: "]
             + string.Join(", ", declared.Select(static p => $"{p.Text("name")} {p.Long("containerPort")}".Trim()));
         if (number == 0)
         {
-            return new(Health.Ill, say[$"leads nowhere: pod {pod.Name} has no port named {port.Get("targetPort")}",
-                $"이어지는 곳이 없습니다: 파드 {pod.Name}에 그런 이름의 포트가 없습니다: {port.Get("targetPort")}"], has, service.Edit());
+            return new(Health.Ill, say[$"leads nowhere: pod {pod.Name} has no port named {port.Get("targetPort")} for {protocol}",
+                $"이어지는 곳이 없습니다: 파드 {pod.Name}에 그런 이름의 포트가 없습니다: {port.Get("targetPort")}/{protocol}"], has, service.Edit());
         }
 
         if (await ClosedByAsync(pod, protocol, number, Number) is { } policy)
@@ -119,9 +120,9 @@ internal sealed class ServiceDiagnosis(Surroundings around, Wording say)
         bool isUndeclared = declared.Length > 0 && declared.All(p => p.Long("containerPort") != number);
         return listens == false
             ? new(Health.Ill, say[$"leads nowhere: nothing listens on port {number} of pod {pod.Name}",
-                $"이어지는 곳이 없습니다: 파드 {pod.Name}의 포트 {number}에서 아무것도 듣고 있지 않습니다"],
+                $"이어지는 곳이 없습니다: 파드 {pod.Name}의 포트 {number}에서 수신 대기하는 것이 없습니다"],
                 Wording.Join(has, isUndeclared ? ""
-                    : say["a server must listen on 0.0.0.0, not only on 127.0.0.1", "서버는 127.0.0.1이 아니라 0.0.0.0에서 들어야 합니다"]),
+                    : say["a server must listen on 0.0.0.0, not only on 127.0.0.1", "서버는 127.0.0.1이 아니라 0.0.0.0에서 수신 대기해야 합니다"]),
                 service.Edit())
             : listens == true ? null
             : isUndeclared

@@ -122,6 +122,8 @@ internal sealed class Surroundings(KubeClient client, TimeProvider time, Cancell
             return OpenPorts[key] = true;
         }
 
+        Unread.UnionWith(code == HttpStatusCode.Forbidden ? ["pods/proxy"] : []);
+
         // These failures come after the connection, from a server that speaks no HTTP.
         return code != HttpStatusCode.ServiceUnavailable ? null : Says("connection refused") ? false
             : ((string[])["reset by peer", "broken pipe", "the backend"]).Any(Says) ? OpenPorts[key] = true : null;

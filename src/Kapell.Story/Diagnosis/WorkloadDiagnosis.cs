@@ -43,7 +43,7 @@ internal sealed class WorkloadDiagnosis(Surroundings around, Wording say)
 
         string count = say[$"{ready} of {wanted} pods are ready", $"파드 {wanted}개 중 {ready}개가 준비되었습니다"];
         return cause?.Health == Health.Ill
-            ? hasOldPods && ready > 0
+            ? hasOldPods && ready > 0 && await IsNewestAtFaultAsync(owner, sets, pods)
                 ? Wording.After(say["its rollout is stuck", "롤아웃이 멈췄습니다"], cause with { Next = $"kubectl rollout undo {owner.Named()}" })
                 : cause
             : owner.Spec.Bool("paused")
@@ -62,7 +62,7 @@ internal sealed class WorkloadDiagnosis(Surroundings around, Wording say)
             : updated < wanted || hasOldPods
             ? new(Health.Waiting, say[$"has rolled out {updated} of {wanted} pods", $"파드 {wanted}개 중 {updated}개만 롤아웃되었습니다"],
                 HeldBack(owner), owner.Describe())
-            : new(Health.Well, count));
+            : await MissingServiceAsync(owner) ?? new(Health.Well, count));
     }
 
     public async Task<Finding> OfJobAsync(KubeObject job)
@@ -100,12 +100,49 @@ internal sealed class WorkloadDiagnosis(Surroundings around, Wording say)
                 say["the fields are minute, hour, day, month and weekday", "필드의 순서는 분, 시, 일, 월, 요일입니다"], cron.Edit());
         }
 
-        KubeObject? last = (await around.ListAsync(Resources.Jobs, cron.Namespace) ?? [])
-            .Where(j => j.Controller().Text("uid") == cron.Uid).MaxBy(static j => j.Metadata.Time("creationTimestamp"));
-        return await new ObjectDiagnosis(around, say).WarningAsync(cron)
-            ?? (last is null ? new(Health.Unknown, say[$"has not run yet; its schedule is {schedule}", $"아직 실행된 적이 없습니다. 스케줄: {schedule}"])
-                : say.Through(say["its last job", "마지막 잡"], last.Name, await OfJobAsync(last)));
+        KubeObject[] jobs = [.. (await around.ListAsync(Resources.Jobs, cron.Namespace) ?? [])
+            .Where(j => j.Controller().Text("uid") == cron.Uid).OrderByDescending(static j => j.Metadata.Time("creationTimestamp"))];
+
+        // A job that runs says nothing yet, so the one before it counts too.
+        List<Finding?> found = [];
+        foreach (KubeObject job in jobs.Take(jobs is [var last, ..] && !last.Is("Complete") && !last.Is("Failed") ? 2 : 1))
+        {
+            found.Add(say.Through(say["its last job", "마지막 잡"], job.Name, await OfJobAsync(job)));
+        }
+
+        DateTimeOffset? scheduled = cron.Status.Time("lastScheduleTime");
+        bool isUnproven = scheduled is not null && !cron.Status.Items("active").Any()
+            && !(cron.Status.Time("lastSuccessfulTime") >= scheduled);
+        found.Add(!isUnproven ? null
+            : new(Health.Waiting, say["has no success recorded for its last run", "마지막 실행의 성공 기록이 없습니다"], "", cron.Describe()));
+        return await new ObjectDiagnosis(around, say).WarningAsync(cron) ?? Finding.Worst(found) ?? (scheduled is null
+            ? new(Health.Unknown, say[$"has not run yet; its schedule is {schedule}", $"아직 실행된 적이 없습니다. 스케줄: {schedule}"])
+            : new(Health.Unknown, say["has no job left to look at", "살펴볼 잡이 남아 있지 않습니다"]));
     }
+
+    /// <summary>True if kubectl can undo the rollout, and the pods of the former revisions have no fault.</summary>
+    private async Task<bool> IsNewestAtFaultAsync(KubeObject owner, KubeObject[] sets, KubeObject[] pods)
+    {
+        const string Revision = "deployment.kubernetes.io/revision";
+        string? newest = sets.FirstOrDefault(
+            s => s.Annotations.GetValueOrDefault(Revision) == owner.Annotations.GetValueOrDefault(Revision))?.Uid;
+        bool IsNew(KubeObject pod) => owner.Kind switch
+        {
+            "Deployment" => pod.Controller().Text("uid") == newest,
+            "StatefulSet" => pod.Labels.GetValueOrDefault("controller-revision-hash") == owner.Status.Text("updateRevision"),
+            _ => pod.Labels.GetValueOrDefault("pod-template-generation")
+                == owner.Annotations.GetValueOrDefault("deprecated.daemonset.template.generation"),
+        };
+        return !owner.Kind.StartsWith("Replica", StringComparison.Ordinal) && !owner.Spec.Bool("paused") && !pods.All(IsNew)
+            && (await _pods.WorstAsync([.. pods.Where(p => !IsNew(p))]))?.Health != Health.Ill;
+    }
+
+    private async Task<Finding?> MissingServiceAsync(KubeObject owner) =>
+        owner.Kind == "StatefulSet" && owner.Spec.Text("serviceName") is { Length: > 0 } name
+        && (await around.GetAsync(Resources.Services, owner.Namespace, name)).IsMissing
+            ? new(Health.Waiting, say[$"runs, but its pods have no DNS names: the service {name} is not there",
+                $"실행 중이지만 파드에 DNS 이름이 없습니다. 서비스가 없습니다: {name}"], "", "kubectl get services" + owner.In())
+            : null;
 
     private Finding Unseen() =>
         new(Health.Waiting, say["waits for its controller", "컨트롤러를 기다립니다"], "", "kapell status");

@@ -20,7 +20,7 @@ internal sealed class LabQuorum(KeeperClient lab, TimeProvider time) : IQuorum
             // election. The second request skips that member.
             Task<LabFacts> first = lab.FactsAsync(cancellation);
             await Task.WhenAny(first, Task.Delay(AskAgainAfter, time, cancellation));
-            return FactsOf(await (first.IsCompleted ? first : await Task.WhenAny(first, lab.FactsAsync(cancellation))));
+            return LabMembers.Of(await (first.IsCompleted ? first : await Task.WhenAny(first, lab.FactsAsync(cancellation))));
         }
         catch (LabException e)
         {
@@ -52,24 +52,4 @@ internal sealed class LabQuorum(KeeperClient lab, TimeProvider time) : IQuorum
             throw new RefusedException(e.Why, e.NextStep);
         }
     }
-
-    public static QuorumFacts FactsOf(LabFacts facts) => new()
-    {
-        Name = facts.Name,
-        Members = [.. facts.Machines.Where(static m => !m.IsWorker)
-            .Select(static m => new Member
-            {
-                Name = m.Name, State = m.State, Answers = m.Member is not null, Leader = m.Member?.Leader ?? "", Term = m.Member?.Term ?? 0,
-                Log = m.Member?.LogIndex ?? 0, Revision = m.Member?.Revision ?? 0,
-            })],
-        Leader = facts.Store?.Leader ?? "",
-        Term = facts.Store?.Term ?? 0,
-        Voters = facts.Store?.Members ?? facts.Machines.Count(static m => !m.IsWorker),
-        Majority = facts.Store?.Quorum ?? (facts.Machines.Count(static m => !m.IsWorker) / 2) + 1,
-        MayFail = facts.Store?.MayFail ?? 0,
-        Cuts = [.. facts.Faults.Where(static f => f.Kind == "cut").Select(static f => f.Machines)],
-        OtherFaults = [.. facts.Faults.Where(static f => f.Kind is "delay" or "clock" or "fill").Select(static f => f.Text)],
-        CanBreak = true,
-        CanReplay = facts.Kind == "store",
-    };
 }

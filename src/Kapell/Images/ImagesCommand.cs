@@ -55,7 +55,9 @@ internal static class ImagesCommand
             return flags.HelpWanted ? 0 : 2;
         }
 
-        string folder = (flags.WasSet("dir") ? null : ConfigFile.PathIn(ConfigFile.Usual, "images")) ?? Path.GetFullPath(dir.Value);
+        string folder = (flags.WasSet("dir") ? null : ConfigFile.PathIn(ConfigFile.Usual, "images")
+            ?? new KeptFlags(new ClusterLayout(DataDirFlag.Own)).ReadInForce().FirstOrDefault(static s => s.Name == "images")?.Text)
+            ?? Path.GetFullPath(dir.Value);
         string? argument = flags.Arguments.ElementAtOrDefault(1);
         if (flags.Arguments.Count > 2)
         {

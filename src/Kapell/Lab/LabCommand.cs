@@ -194,10 +194,17 @@ internal static class LabCommand
                 "kapell lab status; on a cluster's server: kapell etcdutl log --data-dir /var/lib/kapell/etcd");
         }
 
+        string data = Path.Combine(LabFolders.Of(facts.Name), member);
+        if (!Directory.Exists(data))
+        {
+            throw new LabException($"{member} has no log: its disk was wiped", "kapell lab status");
+        }
+
         using StringWriter records = new();
-        int code = await new EtcdutlCommand(records, Console.Error).RunAsync(
-            ["log", "--data-dir", Path.Combine(LabFolders.Of(facts.Name), member)]);
-        output.WriteLine(string.Join('\n', records.ToString().TrimEnd().Split('\n').TakeLast(RecordsShown)
+        int code = await new EtcdutlCommand(records, Console.Error).RunAsync(["log", "--data-dir", data]);
+        string named = facts.Machines.Where(static m => m.MemberId.Length > 0).Aggregate(records.ToString(),
+            static (text, m) => text.Replace($" vote={m.MemberId} ", $" vote={m.Name} ", StringComparison.Ordinal));
+        output.WriteLine(string.Join('\n', named.TrimEnd().Split('\n').TakeLast(RecordsShown)
             .Prepend($"{"TERM",6} {"INDEX",12}  RECORD")));
         return code;
     }

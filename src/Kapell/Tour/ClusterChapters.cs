@@ -88,9 +88,9 @@ internal static class ClusterChapters
         {
             Title = say["Three gates before etcd", "인증 및 권한, 그리고 검증"],
             Story = say[
-                "A request passes three gates: who are you, may you (RBAC), is it valid. Two requests now fail at the "
+                "A request passes three gates: who are you, may you (RBAC), is it admitted and valid. Two requests now fail at the "
                     + "third and the second.",
-                "요청은 세 관문을 지납니다. 누구인가(인증), 해도 되는가(RBAC), 올바른가(검증). 이제 두 요청이 검증과 RBAC에서 하나씩 막힙니다."],
+                "요청은 세 관문을 지납니다. 누구인가(인증), 해도 되는가(RBAC), 올바른가(어드미션과 검증). 이제 두 요청이 검증과 RBAC에서 하나씩 막힙니다."],
             Question = say["What is left of a refused request in etcd?", "거부된 요청은 etcd에 무엇을 남길까요?"],
             Answers = say["*nothing|a record of it|an object that is not valid", "*아무것도 남기지 않는다|요청의 기록|올바르지 않은 객체"],
             Meaning = say[
@@ -142,7 +142,7 @@ internal static class ClusterChapters
             Meaning = say[
                 "selectors find objects by their labels, and deletion follows the owners. Kapell stores JSON; upstream "
                     + "stores built-in kinds as protobuf, and only custom resources as JSON.",
-                "셀렉터는 레이블로 객체를 찾고, 삭제는 ownerReferences를 따라갑니다. Kapell은 JSON으로 저장하지만, 업스트림은 기본 종류를 protobuf로, 커스텀 리소스만 "
+                "셀렉터는 레이블로 객체를 찾고, 삭제는 ownerReferences를 따라갑니다. Kapell은 JSON으로 저장하지만, 업스트림은 내장 리소스를 protobuf로, 커스텀 리소스만 "
                     + "JSON으로 저장합니다."],
         },
         new("healing", Scene.Cluster, "changes", ClusterRuns.HealingAsync)
@@ -206,13 +206,14 @@ internal static class ClusterChapters
             Title = say["A pod that does not start", "시작하지 않는 파드"],
             Story = say[
                 "A pod names an image that does not exist. The kubelet cannot start it, and says so.",
-                "파드가 없는 이미지를 가리킵니다. kubelet은 파드를 시작하지 못하고 그 이유를 남깁니다."],
+                "파드가 존재하지 않는 이미지를 가리킵니다. kubelet은 파드를 시작하지 못하고 그 이유를 남깁니다."],
             Question = say["Where is the reason?", "이유는 어디에서 볼 수 있을까요?"],
-            Answers = say["only in the node's log|*in Events, for an hour|in the deployment", "노드의 로그에서만|*이벤트에서, 한 시간 동안|디플로이먼트에서"],
+            Answers = say["only in the node's log|*in Events and the pod's status|in the deployment",
+                "노드의 로그에서만|*이벤트와 파드의 Status에서|디플로이먼트에서"],
             Meaning = say[
-                "kubectl describe shows an object's Events, until etcd's lease removes them. kapell why and kapell "
+                "kubectl describe shows an Event until an hour after its last repetition. kapell why and kapell "
                     + "changes still know the reason a week later.",
-                "이벤트는 etcd의 Lease가 끝날 때까지 kubectl describe로 볼 수 있습니다. kapell why와 kapell changes는 일주일 뒤에도 이유를 알려 줍니다."],
+                "이벤트는 마지막으로 반복된 뒤 한 시간 동안 kubectl describe로 볼 수 있습니다. kapell why와 kapell changes는 일주일 뒤에도 이유를 알려 줍니다."],
         },
         new("exchange", Scene.Server, "quorum", ServerRuns.ExchangeAsync)
         {

@@ -1,4 +1,4 @@
-using Kapell.Base;
+using Kapell.Cluster.DataFolder;
 using Kapell.Etcd.Client;
 using Kapell.Lab;
 using Kapell.Story.Diagnosis;
@@ -87,7 +87,8 @@ internal sealed class Guide(Stage stage, TourLab lab, Wording say, TextReader? i
         await output.WriteAsync(question);
         await output.FlushAsync(stage.Stopping);
         // Reading a terminal blocks its thread, and cannot be cancelled.
-        return (await Task.Run(input.ReadLine, stage.Stopping).WaitAsync(stage.Stopping))?.Trim() is { } line and not ("q" or "quit") ? line
+        return (await Task.Run(input.ReadLine, stage.Stopping).WaitAsync(stage.Stopping))?.Trim() is { } line and not ("q" or "quit" or "ㅂ")
+            ? line
             : throw new OperationCanceledException();
     }
 
@@ -112,7 +113,7 @@ internal sealed class Guide(Stage stage, TourLab lab, Wording say, TextReader? i
         catch (Exception e) when (e is TourException or LabException or EtcdException)
         {
             stage.Stopping.ThrowIfCancellationRequested(); // Ctrl-C has ended the chapter's command too
-            output.WriteLine(say["  ✗ this could not be shown: ", "  ✗ 보여 주지 못했습니다: "] + VisibleText.Entry(e.Message));
+            output.WriteLine(say["  ✗ this could not be shown: ", "  ✗ 보여 주지 못했습니다: "] + UpException.Show(e.Message));
             return null;
         }
     }

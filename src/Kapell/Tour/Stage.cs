@@ -31,6 +31,9 @@ internal sealed class Stage(Wording say, string lab, TextWriter output, TimeProv
     /// <summary>The flag, after a blank, that makes a command of kapell speak the tour's language.</summary>
     public string LanguageFlag => say[" --lang en", " --lang ko"];
 
+    /// <summary>True while a command of the learner runs. Ctrl-C is then meant for that command.</summary>
+    public bool IsHandedOver { get; private set; }
+
     private string InSecondTerminal => say["in a second terminal", "다른 터미널에서"];
 
     public TimeProvider Time { get; } = time;
@@ -84,7 +87,10 @@ internal sealed class Stage(Wording say, string lab, TextWriter output, TimeProv
     public async Task HandOverAsync(IReadOnlyList<string> words)
     {
         using Process process = Start(words, isRead: false);
+        IsHandedOver = true;
         await EndOfAsync(process);
+        await Task.Delay(LookEvery, Time, Stopping); // the Ctrl-C that ended the command may reach this process later
+        IsHandedOver = false;
     }
 
     /// <summary>Waits until a background command's output contains a text, and prints that output.</summary>

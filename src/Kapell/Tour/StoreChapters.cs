@@ -75,9 +75,11 @@ internal static class StoreChapters
                 "쓰기에는 과반수, 곧 다섯 멤버 가운데 셋이 필요합니다. 먼저 두 멤버가 죽고, 이어서 하나가 더 죽습니다."],
             Question = say["What does etcd do with two of five members left?", "다섯 가운데 둘만 남으면 etcd는 어떻게 할까요?"],
             Answers = say[
-                "it writes on the two that live|*it refuses writes until one comes back|it makes the two a new cluster",
-                "남은 둘에 쓴다|*하나가 돌아올 때까지 쓰기를 거부한다|둘이 새 클러스터가 된다"],
-            Meaning = say["3 members survive 1 failure, 5 survive 2, and 7 survive 3.", "멤버가 3대면 1대, 5대면 2대, 7대면 3대의 고장을 견딥니다."],
+                "it writes on the two that live|*it commits no write until one comes back|it makes the two a new cluster",
+                "남은 둘에 쓴다|*하나가 돌아올 때까지 쓰기를 확정하지 않는다|둘이 새 클러스터가 된다"],
+            Meaning = say[
+                "3 members survive 1 failure, 5 survive 2, and 7 survive 3. A write that timed out may still be committed later.",
+                "멤버가 3대면 1대, 5대면 2대, 7대면 3대의 고장을 견딥니다. 시간 초과된 쓰기는 나중에 확정될 수도 있습니다."],
         },
         new("even", Scene.EvenStore, "quorum", StoreRuns.EvenAsync)
         {

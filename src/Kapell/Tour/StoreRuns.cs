@@ -97,7 +97,8 @@ internal static class StoreRuns
         await stage.InsistAsync($"{At} {leader} etcdctl put x 1");
         stage.Note("with 3 of 5 members etcd writes", "다섯 가운데 셋이면 쓸 수 있다");
         await stage.RunAsync("kapell lab kill " + others[2]);
-        stage.Check(!(await stage.RunAsync($"{At} {leader} etcdctl put x 2")).IsGood, "with 2 of 5 it refuses", "둘만 남으면 거부한다");
+        stage.Check(!(await stage.RunAsync($"{At} {leader} etcdctl put x 2")).IsGood,
+            "with 2 of 5 nothing is committed, and the write times out", "둘만 남으면 확정되지 않아 쓰기가 시간 초과된다");
         await stage.RunAsync("kapell lab start " + others[2]);
         await stage.LeaderAsync();
         await stage.InsistAsync($"{At} {leader} etcdctl put x 3");
@@ -134,7 +135,7 @@ internal static class StoreRuns
         string follower = await stage.LeaderAsync() == "a" ? "b" : "a";
         await stage.InsistAsync($"kapell lab write {follower} count=5{stage.LanguageFlag}", isCut: false);
         stage.Check((await stage.InsistAsync($"{At} e etcdctl get count")).Says("count\n5"),
-            "the write is acknowledged, and another member returns it", "쓰기가 응답되었고 다른 멤버에서도 읽힌다");
+            "the write is acknowledged, and another member returns it", "쓰기에 OK 응답이 왔고 다른 멤버에서도 읽힌다");
     }
 
     public static async Task StaleAsync(Stage stage)

@@ -74,19 +74,25 @@ internal static class TourCommand
         TextWriter output)
     {
         using CancellationTokenSource stopping = new();
+        string name = TourLab.FreeName(Environment.GetEnvironmentVariable(KeeperClient.Variable), LabFolders.Names());
+        Stage stage = new(say, name, output, time, stopping.Token);
         PosixSignalRegistration OnSignal(PosixSignal which) => PosixSignalRegistration.Create(which, signal =>
         {
             signal.Cancel = true;
-            _ = stopping.CancelAsync(); // not on the thread that handles signals, which the lab's end needs
+            if (which != PosixSignal.SIGINT || !stage.IsHandedOver)
+            {
+                _ = stopping.CancelAsync(); // not on the thread that handles signals, which the lab's end needs
+            }
         });
         using PosixSignalRegistration interrupt = OnSignal(PosixSignal.SIGINT), hangUp = OnSignal(PosixSignal.SIGHUP),
             terminate = OnSignal(PosixSignal.SIGTERM);
-        string name = TourLab.FreeName(Environment.GetEnvironmentVariable(KeeperClient.Variable), LabFolders.Names());
-        Stage stage = new(say, name, output, time, stopping.Token);
         await using TourLab lab = new(stage, name);
         Guide guide = new(stage, lab, say, input, output);
-        output.WriteLine(say["Everything happens on a real lab, which ends with the tour. To repeat a command in a second terminal, or to "
-            + "watch in a browser:", "모두 진짜 랩에서 실행되고, 랩은 투어가 끝나면 사라집니다. 다른 터미널에서 명령을 따라 하거나 브라우저로 보려면:"]);
+        output.WriteLine(say["Everything happens on a real lab, which the tour starts and ends. Once it is up, you can repeat commands in "
+            + "a "
+            + "second terminal, or watch in a browser:",
+            "모두 투어가 만들고 지우는 진짜 랩에서 실행됩니다. 랩이 시작된 뒤에 다른 터미널에서 명령을 따라 하거나 브라우저로 보려면:"]);
+        output.Write(Environment.GetEnvironmentVariable("SUDO_USER") is null ? "" : "  $ sudo -s\n");
         output.WriteLine($"  $ export {KeeperClient.Variable}={name}\n  $ kapell console");
         int shown = 0, told = 0;
         try
@@ -109,7 +115,8 @@ internal static class TourCommand
             await lab.DisposeAsync(); // first, because a closed terminal cannot be written to
         }
 
-        output.WriteLine(say[$"\n{shown} of {told} showed what they promised.", $"\n{told}개 가운데 {shown}개를 끝까지 확인했습니다."]);
+        output.WriteLine(told == 0 ? ""
+            : say[$"\n{shown} of {told} showed what they promised.", $"\n{told}개 가운데 {shown}개를 끝까지 확인했습니다."]);
         return shown == told && !stopping.IsCancellationRequested ? 0 : 1;
     }
 

@@ -7,7 +7,9 @@ namespace Kapell.Cli.Tour;
 /// <param name="name">See <see cref="FreeName"/>.</param>
 internal sealed class TourLab(Stage stage, string name) : IAsyncDisposable
 {
-    private Scene? _scene; // set while a lab of this name is the tour's own
+    private readonly KeeperClient _lab = new(name);
+    private Scene? _scene; // set from the start of the tour's lab until its end
+    private int? _keeper; // null until that lab is up
 
     /// <summary>The name in <see cref="KeeperClient.Variable"/> if no lab has it, or else one of this process.</summary>
     public static string FreeName(string? wished, IReadOnlyList<string> taken) => ((string?[])[wished])
@@ -16,7 +18,7 @@ internal sealed class TourLab(Stage stage, string name) : IAsyncDisposable
 
     public async Task PrepareAsync(Scene scene)
     {
-        if (_scene == scene && new KeeperClient(name).HasKeeper)
+        if (_scene == scene && _keeper is not null && _lab.KeeperId == _keeper)
         {
             await MendAsync(await stage.FactsAsync());
             return;
@@ -36,17 +38,21 @@ internal sealed class TourLab(Stage stage, string name) : IAsyncDisposable
         if (!up.IsGood)
         {
             _scene = up.Says("is up already") ? null : scene;
-            throw new TourException(up.Output.Trim());
+            throw new TourException("kapell lab up");
         }
+
+        _keeper = _lab.KeeperId;
     }
 
     public async ValueTask DisposeAsync()
     {
-        if (_scene is not null)
+        // The learner may have ended the lab, and made one of the same name.
+        if (_scene is not null && (_keeper is null || (_lab.KeeperId ?? _keeper) == _keeper))
         {
-            await new KeeperClient(name).DownAsync(stage.Time, CancellationToken.None);
-            _scene = null;
+            await _lab.DownAsync(stage.Time, CancellationToken.None);
         }
+
+        (_scene, _keeper) = (null, null);
     }
 
     /// <summary>Silently heals the last chapter's faults and restarts its killed machines.</summary>

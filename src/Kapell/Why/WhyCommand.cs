@@ -27,13 +27,20 @@ internal sealed class WhyCommand(KubeClient client, Wording say, TimeProvider ti
         FlagValue<bool> check = flags.Bool("check", false, "Exit with 1 unless everything was checked and works.");
         ReportFormat format = new(flags);
         FlagValue<string> language = UserLanguage.Flag(flags);
+        FlagValue<bool> everywhere = flags.Bool("all-namespaces", false, "Without an object: the whole cluster, in spite of --namespace.");
         flags.Alias("n", "namespace");
+        flags.Alias("A", "all-namespaces");
         flags.Examples.AddRange(["kapell why", "kapell why pod web-0 -n shop", "kapell why deployment/web --history"]);
         flags.Parse(args);
         if (flags.HelpWanted || flags.Arguments.Count > 2)
         {
             output.Write(flags.Help());
             return flags.HelpWanted ? 0 : 2;
+        }
+
+        if (everywhere.Value && flags.Arguments.Count > 0)
+        {
+            throw new FlagException("an object is in one namespace: name it with -n, not -A");
         }
 
         (string word, string name) = flags.Arguments.Count == 0 ? ("", "")
@@ -43,7 +50,7 @@ internal sealed class WhyCommand(KubeClient client, Wording say, TimeProvider ti
         await ClusterQuestion.AskAsync(ClusterQuestion.FileOf(kubeconfig.Value), "kapell-why", listing, time, async client =>
         {
             WhyCommand why = new(client, new Wording(language.Value == "ko"), time, stopping);
-            report = name.Length == 0 ? await why.SurveyAsync(space.Value)
+            report = name.Length == 0 ? await why.SurveyAsync(everywhere.Value ? "" : space.Value)
                 : await why.ExplainAsync(word, space.Value.Length > 0 ? space.Value : client.Config.Namespace, name, history.Value);
         });
         foreach (string line in format.IsJson ? [report.Json.ToJsonString()] : report.Lines)

@@ -18,6 +18,7 @@ public sealed class MistakesTests(ClusterFixture cluster) : IClassFixture<Cluste
 {
     private const string Probed = "ports: [{name: http, containerPort: 80}], readinessProbe: {tcpSocket: {port: http}, periodSeconds: 1}";
     private const string Claim = "accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}";
+    private const string Later = "ten minutes later";
     private const string Hold = "finalizers: [example.com/hold]", Apps = "apps/v1", Net = "networking.k8s.io/v1";
     private static readonly string Web = Workload("Deployment", Probed), Served = Service("targetPort: http");
 
@@ -26,6 +27,8 @@ public sealed class MistakesTests(ClusterFixture cluster) : IClassFixture<Cluste
         ["new-tag"] = [Web, "= deploy/a", Workload("Deployment", Probed, image: "no/such"),
             "? deploy/a rollout is stuck.*image no/such.*rollout undo"],
         ["target-port"] = [Web, Service("targetPort: 8080"), "? svc/a port 8080.*declares: http 80"],
+        ["protocol"] = [Web, Service("targetPort: http, protocol: UDP"), "? svc/a no port named http for UDP"],
+        ["set-service"] = [Workload("StatefulSet", spec: "serviceName: b"), "? sts/a the service b is not there"],
         ["port-name"] = [Web, Service("targetPort: htpp"), "? svc/a no port named htpp"],
         ["deny-all"] = [Web, Served, "= svc/a", Policy("policyTypes: [Ingress]"), "? svc/a network policy a"],
         ["policy-port"] = [Web, Served, Policy("ingress: [{ports: [{port: 8080}]}]"), "? svc/a network policy a",
@@ -57,7 +60,7 @@ public sealed class MistakesTests(ClusterFixture cluster) : IClassFixture<Cluste
             "? ns/held-namespace what is left.*example.com/hold.*kubectl get configmaps -n"],
         ["held-pod"] = [$"{{apiVersion: v1, kind: Pod, metadata: {{name: a, {Hold}}}, spec: {{containers: [{{name: a, image: a}}]}}}}",
             "- pod/a",
-            "? pod/a finalizers: example.com/hold.*kubectl patch"],
+            "? pod/a finalizers: example.com/hold.*kubectl describe", Later, "? pod/a finalizers: example.com/hold.*kubectl patch"],
         ["budget"] = [Web, Make("policy/v1", "PodDisruptionBudget", "spec: {minAvailable: 1, selector: {matchLabels: {app: a}}}"),
             "? pdb/a blocks every drain: 1 pods must stay"],
         ["budget-selector"] = [Make("policy/v1", "PodDisruptionBudget", "spec: {minAvailable: 1, selector: {matchLabels: {app: b}}}"),
@@ -155,8 +158,15 @@ public sealed class MistakesTests(ClusterFixture cluster) : IClassFixture<Cluste
     private async Task<string?> TryAsync(string ns, string[] steps)
     {
         await cluster.EnsureNamespaceAsync(ns);
+        TimeProvider clock = cluster.Clock;
         foreach (string step in steps)
         {
+            if (step == Later)
+            {
+                clock = new LaterClock(clock);
+                continue;
+            }
+
             if (step.Split(' ', 3) is not ["=" or "-" or "?", var named, .. var pattern])
             {
                 await cluster.Cluster.ApplyAsync("---\n" + step, ns, Cancel);
@@ -176,7 +186,7 @@ public sealed class MistakesTests(ClusterFixture cluster) : IClassFixture<Cluste
             for (long began = TimeProvider.System.GetTimestamp(); ; await Task.Delay(TimeSpan.FromMilliseconds(500), TimeProvider.System,
                 Cancel))
             {
-                Finding found = (await new WhyAnswerer(cluster.Client, new Wording(false), cluster.Clock).AskAsync(kind, ns, name, false,
+                Finding found = (await new WhyAnswerer(cluster.Client, new Wording(false), clock).AskAsync(kind, ns, name, false,
                     Cancel)).Finding;
                 said = $"{found.Text} | {found.Detail} | {string.Join(' ', found.Log)} | {found.Next}";
                 if (step[0] == '=' ? found.Health == Health.Well : found.Health >= Health.Waiting && Regex.IsMatch(said, pattern[0]))
@@ -224,4 +234,9 @@ public sealed class MistakesTests(ClusterFixture cluster) : IClassFixture<Cluste
 
     private static string Scaler(string target) => Make("autoscaling/v2", "HorizontalPodAutoscaler",
         $"spec: {{maxReplicas: 3, scaleTargetRef: {{apiVersion: apps/v1, kind: Deployment, name: {target}}}}}");
+
+    private sealed class LaterClock(TimeProvider clock) : TimeProvider
+    {
+        public override DateTimeOffset GetUtcNow() => clock.GetUtcNow().AddMinutes(10);
+    }
 }

@@ -16,7 +16,15 @@ public sealed class TranscriptTests
     public void The_server_answers_as_approved(string name)
     {
         using Transcript transcript = new();
-        Approved.Check("Api/" + name, transcript.Replay(Approved.Read("Api/" + name)));
+        try
+        {
+            Approved.Check("Api/" + name, transcript.Replay(Approved.Read("Api/" + name)));
+        }
+        catch (Exception e) when (e is not OutOfMemoryException)
+        {
+            TestContext.Current.TestOutputHelper!.WriteLine(e.ToString()); // a server that then fails to stop would hide this
+            throw;
+        }
     }
 
     private static string Folder([System.Runtime.CompilerServices.CallerFilePath] string here = "") =>

@@ -47,6 +47,14 @@ public sealed class TrustAnchorsTests
         Assert.Equal(X509ChainStatusFlags.NotValidForUsage, trust.Verify(Leaf, [Middle], TrustAnchors.ClientUsage));
     });
 
+    [Fact]
+    public void An_expired_intermediate_is_no_anchor()
+    {
+        X509Certificate2 expired = Issue("middle", Root, days: -0.5);
+        Assert.Equal(X509ChainStatusFlags.NotTimeValid,
+            new TrustAnchors([expired]).Verify(Issue("leaf", expired, TrustAnchors.ServerUsage), [], ""));
+    }
+
     private static async Task<string?> FaultAsync(X509Certificate2 anchor, X509Certificate2 shown, X509Certificate2 sent, string name = "")
     {
         (DuplexStream near, DuplexStream far) = DuplexStream.Pair();
@@ -63,7 +71,7 @@ public sealed class TrustAnchorsTests
     }
 
     /// <param name="usage">Null for a CA.</param>
-    private static X509Certificate2 Issue(string name, X509Certificate2? issuer, string? usage = null)
+    private static X509Certificate2 Issue(string name, X509Certificate2? issuer, string? usage = null, double days = 1)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         CertificateRequest request = new("CN=" + name, key, HashAlgorithmName.SHA256);
@@ -77,7 +85,7 @@ public sealed class TrustAnchorsTests
         }
 
         using X509Certificate2 signed = request.Create(issuer?.SubjectName ?? request.SubjectName,
-            X509SignatureGenerator.CreateForECDsa(issuer?.GetECDsaPrivateKey() ?? key), Now.AddDays(-1), Now.AddDays(1),
+            X509SignatureGenerator.CreateForECDsa(issuer?.GetECDsaPrivateKey() ?? key), Now.AddDays(-1), Now.AddDays(days),
             RandomNumberGenerator.GetBytes(8));
         return signed.CopyWithPrivateKey(key);
     }

@@ -14,7 +14,7 @@ public sealed class SchemaTests
     /// A digest of the names, types, required fields and list semantics of all API types. A new version of the models or of facts.txt
     /// changes it: review the change, then update the digest.
     /// </summary>
-    private const string Digest = "46e9a54f3e2af37a1247fa98f6974950f1a1718635c08c81c435af2316a2875e";
+    private const string Digest = "5f20f498c3895df133ea8e9a47f181d2dbd78a4a6a29760c5579eef6c08c544d";
 
     [Fact]
     public void The_shape_of_the_api_types_matches_its_digest()

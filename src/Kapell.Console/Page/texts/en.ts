@@ -86,13 +86,13 @@ export const en = {
     write: "Write", writeAt: (name: string) => `Write at ${name}, and replay it`, election: "Replay the last election",
     back: "Back", forth: "Next", play: "Play", pause: "Pause", close: "Close", client: "client",
     recorded: "The members recorded these events, with these times. The arrow keys step through them.",
-    term: (term: number) => `term ${term}`, votedFor: (name: string) => `voted for ${name}`, noValue: (key: string) => `no ${key}`,
+    term: (term: number) => `term ${term}`, votedFor: (name: string) => `voted for ${name}`, noValue: (key: string) => `${key}: none`,
     roles: { leader: "leader", follower: "follower", preCandidate: "pre-candidate", candidate: "candidate", absent: "silent" },
     entry: { memory: (i: number) => `entry ${i} in memory`, wal: (i: number) => `entry ${i} in the WAL`, applied: (i: number) => `entry ${i} committed` },
     kinds: {
       request: "request", forward: "forward", log: "log", append: "replicate", wal: "WAL", ack: "acknowledge", commit: "commit", apply: "apply",
       answer: "answer", refused: "no answer", timeout: "timeout", prevote: "pre-vote", prevoted: "would vote", vote: "new term", voted: "vote",
-      denied: "refuse", leads: "leader", follows: "follow",
+      denied: "refuse", leads: "leader", follows: "follow", missing: "incomplete",
     } as Record<string, string>,
     messages: {
       forward: "forward", append: "entry", ack: "stored", answer: "OK", refused: "timeout", prevote: "would you?", prevoted: "yes",

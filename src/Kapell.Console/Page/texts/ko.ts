@@ -90,7 +90,7 @@ export const ko: Texts = {
     kinds: {
       request: "요청", forward: "전달", log: "로그에 추가", append: "로그 복제", wal: "WAL", ack: "기록 알림", commit: "확정", apply: "적용",
       answer: "응답", refused: "응답 없음", timeout: "타이머 만료", prevote: "Pre-Vote", prevoted: "찬성 예고", vote: "새 임기", voted: "투표",
-      denied: "거부", leads: "리더", follows: "Follower",
+      denied: "거부", leads: "리더", follows: "Follower", missing: "기록 누락",
     },
     messages: {
       forward: "전달", append: "항목", ack: "기록함", answer: "OK", refused: "시간 초과", prevote: "뽑아 줄래?", prevoted: "예",

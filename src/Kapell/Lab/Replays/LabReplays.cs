@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
-using Kapell.Cli.Browser;
 using Kapell.Etcd.Client;
 using Kapell.Lab;
 using Kapell.Lab.Facts;
@@ -31,8 +30,10 @@ internal sealed class LabReplays(KeeperClient lab, TimeProvider time)
             int.TryParse(m.Value, CultureInfo.InvariantCulture, out int count) ? count + 1L : FirstCount)
             .ToString(CultureInfo.InvariantCulture);
         HashSet<string> earlier = [.. (await EventsAsync(facts, cancellation)).Select(static e => e.Request)];
+        long began = time.GetTimestamp();
         string refusal = await PutAsync(origin, key, value, cancellation);
-        QuorumFacts quorum = LabQuorum.FactsOf(facts);
+        long waited = (long)time.GetElapsedTime(began).TotalMicroseconds;
+        QuorumFacts quorum = LabMembers.Of(facts);
         int reached = Side.Of(quorum).Single(s => s.Members.Contains(member)).Members.Count(n => before.Any(m => m.Name == n && m.Answers));
         for (int look = 1; ; look++)
         {
@@ -45,7 +46,8 @@ internal sealed class LabReplays(KeeperClient lab, TimeProvider time)
             if (refusal.Length > 0 || applied.Length >= reached || look == LooksMax) // the client's answer does not wait for all
             {
                 return new Replay("write", before, SidesOf(quorum), quorum.Majority,
-                    ReplaySteps.OfWrite(events, request, $"{key}={value}", quorum.Majority), key, value,
+                    [.. ReplaySteps.OfWrite(events, request, $"{key}={value}", quorum.Majority)
+                        .Select(s => s.Kind == "refused" ? s with { Micros = waited } : s)], key, value,
                     events.FirstOrDefault(e => e.Request == request.Request && e.Kind == "log")?.Index ?? 0);
             }
 
@@ -56,13 +58,20 @@ internal sealed class LabReplays(KeeperClient lab, TimeProvider time)
     public async Task<Replay> ElectionAsync(CancellationToken cancellation)
     {
         LabFacts facts = await FactsAsync(cancellation);
-        QuorumFacts quorum = LabQuorum.FactsOf(facts);
+        QuorumFacts quorum = LabMembers.Of(facts);
         IReadOnlyList<RaftEvent> events = await EventsAsync(facts, cancellation);
         IReadOnlyList<ReplayStep> steps = ReplaySteps.OfElection(events, quorum.Majority);
         if (steps.FirstOrDefault(static s => s.Kind == "leads") is not { } won || won.Term < quorum.Term)
         {
-            throw new LabException($"no member that answers has won term {quorum.Term}", $"kapell lab status{lab.Flag}");
+            throw new LabException(facts.Store is null ? "no member answers"
+                : $"no running member remembers winning term {quorum.Term}; a member's record ends with its process",
+                $"kapell lab status{lab.Flag}");
         }
+
+        string down = string.Join(", ", facts.Machines.Where(m => m.State != "running" && steps.Any(s => s.From.Contains(m.Name)))
+            .Select(static m => m.Name));
+        steps = down.Length == 0 ? steps : [.. steps, new("missing", steps[^1].Micros, [], [], 0,
+            $"Steps may be missing: the record of {down} cannot be read now.", $"{down}의 기록을 지금 읽을 수 없어 빠진 단계가 있을 수 있습니다.")];
 
         ulong former = steps.FirstOrDefault(static s => s.Kind == "timeout")?.Term ?? won.Term - 1;
         return new Replay("election",

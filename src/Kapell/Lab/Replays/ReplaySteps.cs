@@ -31,7 +31,7 @@ internal static class ReplaySteps
             (string s, string has) = run.Length == 1 ? ("s", "has") : ("", "have");
             steps.Add(Step(run, events[0], run[0].Kind switch
             {
-                "request" => ($"A client asks {who} to write {write}.", $"클라이언트가 {who}에 {write} 쓰기를 요청합니다."),
+                "request" => ($"A client asks member {who} to write {write}.", $"클라이언트가 {who}에 {write} 쓰기를 요청합니다."),
                 "forward" => ($"{who} is a follower, and forwards the write to the leader, {peers}.",
                     $"Follower {who}: 쓰기를 리더 {peers}에 넘깁니다."),
                 "log" => ($"The leader, {who}, adds it to its log as entry {run[0].Index}. No value changes yet.",
