@@ -38,6 +38,7 @@ public class ReplayTests
             new("b", "timeout", 100, "a", Term: 2, Silence: 1_200_000), new("b", "prevote", 101, "c", Term: 3),
             new("b", "prevoted", 102, "c", Term: 3), new("b", "vote", 103, "c", Term: 3), new("b", "prevoted", 104, "d", Term: 3),
             new("b", "voted", 105, "c", Term: 3), new("b", "leads", 106, "b", Term: 3), new("c", "follows", 107, "b", Term: 3),
+            new("a", "follows", 900_000, "b", Term: 3),
         ];
         IReadOnlyList<ReplayStep> steps = ReplaySteps.OfElection(events, 2);
         Assert.Equal("timeout b>a, prevote b>c, prevoted c>b, vote b>c, voted c>b, leads b>b, follows b>c", Told(steps));

@@ -66,8 +66,11 @@ internal static class ReplaySteps
 
         long since = all.Where(e => e.Kind is "leads" or "follows" && e.Term < won.Term && e.Micros < won.Micros)
             .Select(static e => e.Micros).Append(won.Micros - ElectionMicrosMax).Max();
-        IEnumerable<RaftEvent> followers =
-            all.Where(e => e.Kind == "follows" && e.Term == won.Term && e.Micros < won.Micros + ElectionMicrosMax)
+
+        // The former leader learns of its successor only when it is back.
+        string former = all.LastOrDefault(e => e.Kind == "timeout" && e.Member == won.Member && e.Micros <= won.Micros)?.Peer ?? "";
+        IEnumerable<RaftEvent> followers = all
+            .Where(e => e.Kind == "follows" && e.Term == won.Term && e.Member != former && e.Micros < won.Micros + ElectionMicrosMax)
             .OrderBy(static e => e.Micros).DistinctBy(static e => e.Member);
         RaftEvent[] events = [.. all.Where(e => e.Kind is "timeout" or "prevote" or "prevoted" or "vote" or "voted" or "denied"
             && e.Micros > since && e.Micros <= won.Micros).Append(won).Concat(followers).OrderBy(static e => e.Micros)];
