@@ -113,7 +113,9 @@ public sealed class TrustAnchors(X509Certificate2Collection anchors)
     {
         X509ChainPolicy policy = new()
         {
-            TrustMode = X509ChainTrustMode.CustomRootTrust, RevocationMode = X509RevocationMode.NoCheck, DisableCertificateDownloads = true,
+            TrustMode = X509ChainTrustMode.CustomRootTrust,
+            RevocationMode = X509RevocationMode.NoCheck,
+            DisableCertificateDownloads = true,
         };
         policy.CustomTrustStore.AddRange(anchors);
         return policy;

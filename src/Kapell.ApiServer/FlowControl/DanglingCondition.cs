@@ -25,7 +25,9 @@ internal static class DanglingCondition
 
     public static JsonObject Of(string level, bool hasLevel, DateTimeOffset now) => new()
     {
-        ["type"] = Type, ["status"] = hasLevel ? "False" : "True", ["lastTransitionTime"] = KubeTime.Format(now),
+        ["type"] = Type,
+        ["status"] = hasLevel ? "False" : "True",
+        ["lastTransitionTime"] = KubeTime.Format(now),
         ["reason"] = hasLevel ? "Found" : "NotFound",
         ["message"] = $"This FlowSchema references the PriorityLevelConfiguration object named \"{level}\" "
             + (hasLevel ? "and it exists" : "but there is no such object"),

@@ -138,7 +138,10 @@ internal sealed class RaftRecorder(TimeProvider time)
         {
             Add(_writes, new(kind, Now)
             {
-                Peer = peer.Value, Request = RequestOf(entry.Data), Index = entry.Index.Value, Term = entry.Term.Value,
+                Peer = peer.Value,
+                Request = RequestOf(entry.Data),
+                Index = entry.Index.Value,
+                Term = entry.Term.Value,
             });
         }
     }

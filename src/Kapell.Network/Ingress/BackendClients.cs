@@ -34,11 +34,17 @@ internal sealed class BackendClients : IDisposable
     private static HttpMessageInvoker Create(
         Func<SocketsHttpConnectionContext, CancellationToken, ValueTask<Stream>>? connect, bool verifies) => new(new SocketsHttpHandler
         {
-            UseProxy = false, AllowAutoRedirect = false, UseCookies = false, ActivityHeadersPropagator = null, ConnectCallback = connect,
-            EnableMultipleHttp2Connections = true, MaxResponseHeadersLength = HeaderKibibytesMax,
+            UseProxy = false,
+            AllowAutoRedirect = false,
+            UseCookies = false,
+            ActivityHeadersPropagator = null,
+            ConnectCallback = connect,
+            EnableMultipleHttp2Connections = true,
+            MaxResponseHeadersLength = HeaderKibibytesMax,
             RequestHeaderEncodingSelector = static (_, _) => Encoding.Latin1,
             ResponseHeaderEncodingSelector = static (_, _) => Encoding.Latin1,
-            ConnectTimeout = TimeSpan.FromSeconds(5), PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
+            ConnectTimeout = TimeSpan.FromSeconds(5),
+            PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
             SslOptions = { RemoteCertificateValidationCallback = verifies ? null : static (_, shown, _, _) => shown is not null },
         });
 

@@ -94,8 +94,12 @@ internal sealed class Guide(Stage stage, TourLab lab, Wording say, TextReader? i
 
     private string ViewName(string view) => view switch
     {
-        "why" => say["Why", "이유"], "changes" => say["Changes", "변경"], "path" => say["Path", "경로"],
-        "cluster" => say["Cluster", "클러스터"], "leaders" => say["Leaders", "리더"], _ => say["Quorum", "과반수"],
+        "why" => say["Why", "이유"],
+        "changes" => say["Changes", "변경"],
+        "path" => say["Path", "경로"],
+        "cluster" => say["Cluster", "클러스터"],
+        "leaders" => say["Leaders", "리더"],
+        _ => say["Quorum", "과반수"],
     };
 
     private Task<Ran> ShellAsync(string script) => stage.RunQuietlyAsync($"{OnServer} sh -c \"{script}\"");

@@ -60,8 +60,10 @@ public sealed class TrustAnchorsTests
         (DuplexStream near, DuplexStream far) = DuplexStream.Pair();
         await using SslStream client = new(near), server = new(far);
         Task serving = server.AuthenticateAsServerAsync(
-            new SslServerAuthenticationOptions { ServerCertificateContext = SslStreamCertificateContext.Create(shown, [sent],
-                offline: true) },
+            new SslServerAuthenticationOptions
+            {
+                ServerCertificateContext = SslStreamCertificateContext.Create(shown, [sent], offline: true),
+            },
             TestContext.Current.CancellationToken);
         Exception? fault = await Record.ExceptionAsync(() => client.AuthenticateAsClientAsync(
             new TrustAnchors([anchor]).Configure(new() { TargetHost = "127.0.0.1" }, name), TestContext.Current.CancellationToken));

@@ -74,7 +74,8 @@ public sealed class IngressTrafficTests : IAsyncLifetime
         Route(annotations, port: port, backends: [protocol.StartsWith("https", StringComparison.Ordinal) ? _secure : _plain]);
         using HttpClient client = new(new SocketsHttpHandler { UseProxy = false })
         {
-            DefaultRequestVersion = HttpVersion.Version20, DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
+            DefaultRequestVersion = HttpVersion.Version20,
+            DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
         };
         using StringContent body = new("hello");
         using HttpResponseMessage response = await client.PostAsync($"http://127.0.0.1:{_ingress.Number}/a.B/C", body, Cancel);

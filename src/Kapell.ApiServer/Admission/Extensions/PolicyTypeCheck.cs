@@ -63,8 +63,13 @@ internal static class PolicyTypeCheck
     private static string? Check(string expression, ResourceDefinition kind, CelDeclaration type, CelDeclaration parameters) =>
         CelProgram.FindTypeError(expression, new Dictionary<string, CelDeclaration>(StringComparer.Ordinal)
         {
-            ["object"] = type, ["oldObject"] = type, ["params"] = parameters, ["request"] = CelDeclaration.Any,
-            ["authorizer"] = CelDeclaration.Any, ["namespaceObject"] = CelDeclaration.Any, ["variables"] = CelDeclaration.Any,
+            ["object"] = type,
+            ["oldObject"] = type,
+            ["params"] = parameters,
+            ["request"] = CelDeclaration.Any,
+            ["authorizer"] = CelDeclaration.Any,
+            ["namespaceObject"] = CelDeclaration.Any,
+            ["variables"] = CelDeclaration.Any,
         }) is { } error ? $"{kind.Group}/{kind.Version}, Kind={kind.Kind}: {error}\n" : null;
 
     private static CelDeclaration Declare(ResourceDefinition kind)
