@@ -101,7 +101,7 @@ public sealed class ServiceRulesTests
     [Fact]
     public void The_kernel_accepts_the_rules_and_their_changes()
     {
-        Assert.SkipUnless(Environment.IsPrivilegedProcess && File.Exists("/usr/sbin/nft"), "needs root and nftables");
+        Assert.SkipUnless(File.Exists("/usr/sbin/nft") && MayUnshare(), "needs root and nftables");
         RuleTable table = new();
         NftScript script = new(Options);
         RuleChanges changes = new();
@@ -202,4 +202,12 @@ public sealed class ServiceRulesTests
 
     private static string Endpoint(string ip, string conditions = "{ready: true}", string node = "n1", string more = "hints: {}") =>
         $"{{addresses: [{ip}], conditions: {conditions}, nodeName: {node}, {more}}}";
+
+    /// <summary>False without root, and for root in a container without privileges.</summary>
+    private static bool MayUnshare()
+    {
+        using Process process = Process.Start(new ProcessStartInfo("unshare", ["-n", "true"]) { RedirectStandardError = true })!;
+        process.WaitForExit();
+        return process.ExitCode == 0;
+    }
 }
