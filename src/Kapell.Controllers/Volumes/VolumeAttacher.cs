@@ -138,14 +138,15 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
             return;
         }
 
-        JsonArray volumes =
+        JsonNode[] volumes =
         [
             .. node.Status.Items("volumesAttached").Where(static v => !v.Text("name").StartsWith(CsiPrefix, StringComparison.Ordinal))
                 .Select(static v => v.Object()),
             .. attached.Order(StringComparer.Ordinal).Select(static name => new JsonObject { ["name"] = name, ["devicePath"] = "" }),
         ];
         await _client.PatchAsync(Resources.Nodes, node.Key, PatchKind.Merge,
-            new JsonObject { ["status"] = new JsonObject { ["volumesAttached"] = volumes } }, RequestOptions.For("status"), cancellation);
+            new JsonObject { ["status"] = new JsonObject { ["volumesAttached"] = new JsonArray(volumes) } },
+            RequestOptions.For("status"), cancellation);
     }
 
     /// <summary>Returns the VolumeAttachment name that the kubelet expects.</summary>

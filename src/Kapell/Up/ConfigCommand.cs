@@ -44,7 +44,7 @@ internal static class ConfigCommand
         if (format.IsJson)
         {
             static JsonArray Rows(SettingValue[] all) =>
-                [.. all.Select(static s => new JsonObject { ["name"] = s.Name, ["value"] = s.Text, ["from"] = s.From })];
+                new([.. all.Select(static s => new JsonObject { ["name"] = s.Name, ["value"] = s.Text, ["from"] = s.From })]);
             output.WriteLine(new JsonObject { ["inForce"] = Rows(now), ["nextStart"] = Rows(next) }.ToJsonString());
             return 0;
         }

@@ -86,7 +86,7 @@ internal sealed class WhyCommand(KubeClient client, Wording say, TimeProvider ti
         lines.AddRange(unread.Length > 0 ? [unread] : []);
         lines.AddRange(faults is [var first, ..]
             ? [Next($"kapell why {first.Kind}/{first.Name}{(first.Namespace.Length > 0 ? " -n " + first.Namespace : "")}")] : []);
-        JsonArray items = [.. faults.Select(static f => ToJson(f.Kind, f.Namespace, f.Name, f.Finding))];
+        JsonArray items = new([.. faults.Select(static f => ToJson(f.Kind, f.Namespace, f.Name, f.Finding))]);
         return new Report(faults.Count == 0 && unread.Length == 0, lines, new JsonObject { ["items"] = items, ["unchecked"] = unread });
     }
 
