@@ -76,7 +76,9 @@ internal static class EventValidation
 
         foreach ((string served, string shown) in Frozen)
         {
-            Validating.Immutable(errors, FieldPath.New(shown), updated[served], old[served]);
+            // The core group stores an empty reporter, which this group's decoding drops.
+            bool wasEmpty = old[served] is JsonValue stored && stored.TryGetValue(out string? text) && text.Length == 0;
+            Validating.Immutable(errors, FieldPath.New(shown), updated[served], wasEmpty ? null : old[served]);
         }
 
         return errors;
