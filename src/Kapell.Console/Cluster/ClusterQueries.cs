@@ -29,7 +29,7 @@ internal sealed class ClusterQueries(KubeClient client, IPlacement placement, Ti
         ["/why"] = 1, ["/path"] = 1, ["/changes"] = 3, ["/verdicts"] = 30, ["/faults"] = 5,
     };
 
-    private readonly ConcurrentDictionary<string, bool> _openPorts = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, DateTimeOffset> _openPorts = new(StringComparer.Ordinal);
     private readonly HistoryClient _history = new(client);
     private readonly ConcurrentDictionary<string, KnownKind> _kinds = new(StringComparer.OrdinalIgnoreCase);
 

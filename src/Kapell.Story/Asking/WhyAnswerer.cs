@@ -15,7 +15,7 @@ internal sealed class WhyAnswerer(KubeClient client, Wording say, TimeProvider t
     private const int WritesMax = 300;
 
     /// <summary>See <see cref="Surroundings.OpenPorts"/>.</summary>
-    public ConcurrentDictionary<string, bool> OpenPorts { get; init; } = new(StringComparer.Ordinal);
+    public ConcurrentDictionary<string, DateTimeOffset> OpenPorts { get; init; } = new(StringComparer.Ordinal);
 
     /// <param name="ns">Empty for the whole cluster.</param>
     public Task<(IReadOnlyList<Fault> Faults, string Unchecked)> SurveyAsync(string ns, CancellationToken cancellation) =>

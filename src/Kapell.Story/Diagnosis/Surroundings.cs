@@ -13,6 +13,7 @@ internal sealed class Surroundings(KubeClient client, TimeProvider time, Cancell
 {
     private const int LogLines = 5, LogBytesMax = 16 << 10, LineMax = 300;
     private static readonly TimeSpan PodTimeout = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan OpenPortLife = TimeSpan.FromSeconds(30);
     private readonly Dictionary<(GroupVersionResource, string, string), IReadOnlyList<KubeObject>?> _lists = [];
     private ILookup<string, KubeObject>? _events;
     private readonly Dictionary<GroupVersionResource, ILookup<string, KubeObject>> _byNamespace = [];
@@ -20,8 +21,8 @@ internal sealed class Surroundings(KubeClient client, TimeProvider time, Cancell
     /// <summary>The namespace whose objects are all diagnosed, so that whole lists are read; empty for all. Null for one object.</summary>
     public string? Surveyed { get; init; }
 
-    /// <summary>The pods' ports that have accepted a connection. A caller that asks repeatedly keeps it, to connect only once.</summary>
-    public ConcurrentDictionary<string, bool> OpenPorts { get; init; } = new(StringComparer.Ordinal);
+    /// <summary>When each pod's port last accepted a connection. A caller that asks repeatedly keeps it, to connect less often.</summary>
+    public ConcurrentDictionary<string, DateTimeOffset> OpenPorts { get; init; } = new(StringComparer.Ordinal);
 
     /// <summary>The resources that the user may not read.</summary>
     public SortedSet<string> Unread { get; } = new(StringComparer.Ordinal);
@@ -104,6 +105,11 @@ internal sealed class Surroundings(KubeClient client, TimeProvider time, Cancell
     public async Task<bool?> IsListeningAsync(KubeObject pod, long port)
     {
         string key = $"{pod.Uid}:{port}:{pod.Status.Items("containerStatuses").Sum(static c => c.Long("restartCount"))}";
+        foreach (KeyValuePair<string, DateTimeOffset> expired in OpenPorts.Where(p => Now - p.Value > OpenPortLife))
+        {
+            OpenPorts.TryRemove(expired);
+        }
+
         if (OpenPorts.ContainsKey(key))
         {
             return true;
@@ -117,16 +123,17 @@ internal sealed class Surroundings(KubeClient client, TimeProvider time, Cancell
         }
 
         bool Says(string words) => text.Contains(words, StringComparison.OrdinalIgnoreCase);
-        if (!Says("\"kind\":\"Status\""))
+        bool isApiServerError = Says("\"kind\":\"Status\""), isProxyError = isApiServerError && code == HttpStatusCode.ServiceUnavailable;
+        Unread.UnionWith(isApiServerError && code == HttpStatusCode.Forbidden ? ["pods/proxy"] : []);
+
+        // A server that speaks no HTTP accepts the connection, and the API server's proxy then fails with one of these messages.
+        if (!isApiServerError || (isProxyError && ((string[])["reset by peer", "broken pipe", "the backend"]).Any(Says)))
         {
-            return OpenPorts[key] = true;
+            OpenPorts[key] = Now;
+            return true;
         }
 
-        Unread.UnionWith(code == HttpStatusCode.Forbidden ? ["pods/proxy"] : []);
-
-        // These failures come after the connection, from a server that speaks no HTTP.
-        return code != HttpStatusCode.ServiceUnavailable ? null : Says("connection refused") ? false
-            : ((string[])["reset by peer", "broken pipe", "the backend"]).Any(Says) ? OpenPorts[key] = true : null;
+        return isProxyError && Says("connection refused") ? false : null;
     }
 
     /// <param name="wantsText">False to read only the body of an error.</param>
