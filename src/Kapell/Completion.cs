@@ -15,7 +15,7 @@ internal static partial class Completion
     private static readonly Dictionary<string, string> Scripts = new()
     {
         ["bash"] = $$"""
-            _kapell() { mapfile -t COMPREPLY < <("$1" {{AskVerb}} "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null); }
+            _kapell() { mapfile -t COMPREPLY < <("${1:-kapell}" {{AskVerb}} "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null); }
             complete -o default -F _kapell kapell
             """,
         ["zsh"] = $$"""
