@@ -56,7 +56,8 @@ internal static class ImagesCommand
         }
 
         string folder = (flags.WasSet("dir") ? null : ConfigFile.PathIn(ConfigFile.Usual, "images")
-            ?? new KeptFlags(new ClusterLayout(DataDirFlag.Own)).ReadInForce().FirstOrDefault(static s => s.Name == "images")?.Text)
+            ?? new KeptFlags(new ClusterLayout(DataDirFlag.Own)).ReadInForce()
+                .FirstOrDefault(static s => s is { Name: "images", Text.Length: > 0 })?.Text)
             ?? Path.GetFullPath(dir.Value);
         string? argument = flags.Arguments.ElementAtOrDefault(1);
         if (flags.Arguments.Count > 2)

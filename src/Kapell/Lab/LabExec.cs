@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using Kapell.Base;
+using Kapell.Cli.Node;
 using Kapell.Lab;
 using Kapell.Lab.Facts;
 using Kapell.Lab.Keeper;
@@ -19,10 +20,6 @@ internal static class LabExec
         ((string[])["ETCDCTL_ENDPOINTS", "ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY"])
             .ToDictionary(static v => v, static v => Environment.GetEnvironmentVariable(v) ?? ""),
         MachineClock.Current, Console.Out, Console.Error, CancellationToken.None);
-
-    /// <summary>True if the program is on this user's PATH.</summary>
-    public static bool IsInstalled(string program) =>
-        (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator).Any(d => File.Exists(Path.Combine(d, program)));
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output)
     {
@@ -47,7 +44,7 @@ internal static class LabExec
         }
 
         LabShell shell = await new KeeperClient(name.Value).ShellAsync(args[own], CancellationToken.None);
-        bool isBuiltIn = shell.Prefix.Count > 0 && args[own + 1] == BuiltInVerb && !IsInstalled(BuiltInVerb);
+        bool isBuiltIn = shell.Prefix.Count > 0 && args[own + 1] == BuiltInVerb && HostProcess.Find(BuiltInVerb) is null;
         string[] line = [.. shell.Prefix, .. isBuiltIn ? (string[])["kapell", "lab"] : [], .. args.Skip(own + 1)];
         ProcessStartInfo start = new(line[0], line[1..]);
         foreach ((string variable, string value) in shell.Environment)

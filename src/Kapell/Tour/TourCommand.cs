@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using Kapell.Base;
-using Kapell.Cli.Lab;
+using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Lab;
 using Kapell.Lab.Keeper;
@@ -167,6 +167,6 @@ internal static class TourCommand
     private sealed record Part(string Name, string Title, bool NeedsMachines, IReadOnlyList<string> Needs,
         Func<Guide, Task<bool?>> RunAsync)
     {
-        public IEnumerable<string> Missing => Needs.Concat(NeedsMachines ? ["kubectl"] : []).Where(static p => !LabExec.IsInstalled(p));
+        public IEnumerable<string> Missing => Needs.Concat(NeedsMachines ? ["kubectl"] : []).Where(static p => HostProcess.Find(p) is null);
     }
 }
