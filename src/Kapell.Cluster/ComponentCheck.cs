@@ -14,7 +14,7 @@ internal static class ComponentCheck
     /// <exception cref="FlagException">A flag is kapell's own, or the component refuses it.</exception>
     public static async Task RunAsync(ClusterOptions options, TimeProvider time)
     {
-        // This plan has the flags that depend on other settings too.
+        // A plan with every component enabled, so that it also contains the flags that are set only with other settings.
         ComponentPlan plan = new(
             options with { ComponentFlags = [], Disabled = [], MetricsAddress = "127.0.0.1", ServiceCidr = "10.96.0.0/12" },
             new ClusterLayout(options.DataDir), "127.0.0.1", "10.244.0.0/16", "10.244.0.0/24")

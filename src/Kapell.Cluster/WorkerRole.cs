@@ -50,7 +50,7 @@ internal sealed class WorkerRole(
 
     public override async Task StartAsync(Duties duties, CancellationToken stopping)
     {
-        // Until this start is ready, the earlier flags stay. A first join saves those that are checked already, so that it can resume.
+        // The saved flags are replaced only once this start is ready. A first join saves its validated flags now, so that it can resume.
         _saved = File.Exists(Layout.JoinedFile) && invitation is null ? new JoinedFile(Layout).ReadFlags()
             : flags.Where(static f => !f.Key.EndsWith("-arg", StringComparison.Ordinal) && f.Key is not ("node-label" or "node-taint"))
                 .ToDictionary();

@@ -16,7 +16,7 @@ internal static class StoredZeros
 {
     private const string Revisions = "controllerrevisions";
 
-    // Of several versions with one storage key, the one without a conversion is the stored one.
+    // API versions share a storage key. The version without a FromStorage conversion is the one whose schema is stored.
     private static readonly FrozenDictionary<string, TypeSchema> Schemas = BuiltinResources.All.Concat(BuiltinResources.Beta)
         .OrderBy(static d => d.FromStorage is not null).DistinctBy(static d => d.StorageKey)
         .ToFrozenDictionary(static d => d.StorageKey, static d => BuiltinSchemas.Set.Get(d.SchemaName), StringComparer.Ordinal);

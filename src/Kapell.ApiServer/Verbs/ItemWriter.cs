@@ -142,7 +142,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
     /// <summary>Writes an object without <c>kind</c> and <c>apiVersion</c>, as upstream's lists of built-in kinds have it.</summary>
     private static void WithoutKind(IBufferWriter<byte> to, ReadOnlySpan<byte> json)
     {
-        // Both fields usually come first, and the rest is then copied unread.
+        // kind and apiVersion are usually the first properties, so the JSON after them is copied without being parsed.
         Utf8JsonReader reader = new(json, new JsonReaderOptions { MaxDepth = JsonDepth.Inner });
         reader.Read();
         ReadOnlySpan<byte> separator = "{"u8;

@@ -127,7 +127,7 @@ internal sealed class IngressTable
         hosts.Select(host => _hosts.GetValueOrDefault(host)?.Find(r => r.Matches(path))).FirstOrDefault(static r => r is not null)
         ?? _default;
 
-    // As in ingress-nginx, a pattern matches the start of the path, in any case. A timeout fails the request.
+    // As in ingress-nginx, a pattern matches the start of the path and ignores letter case. A match that times out fails the request.
     private Regex? Compile(KubeObject ingress, string path)
     {
         try

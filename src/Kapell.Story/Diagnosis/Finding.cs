@@ -22,6 +22,6 @@ internal sealed record Finding(Health Health, string Text, string Detail = "", s
     /// <summary>The last lines of the failing container's log.</summary>
     public IReadOnlyList<string> Log { get; init; } = [];
 
-    /// <summary>Returns the first of the worst findings; null if there is none.</summary>
+    /// <summary>Returns the finding with the worst health, the first one in a tie; null if all are null.</summary>
     public static Finding? Worst(IEnumerable<Finding?> findings) => findings.OfType<Finding>().MaxBy(static f => f.Health);
 }

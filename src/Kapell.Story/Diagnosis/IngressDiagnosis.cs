@@ -38,7 +38,7 @@ internal sealed class IngressDiagnosis(Surroundings around, Wording say)
 
     private async Task<Finding?> ClassAsync(KubeObject ingress, bool hasAddress)
     {
-        // Other controllers serve the old annotation without an IngressClass. An address stays in the status after a change of class.
+        // Some controllers serve an Ingress by its kubernetes.io/ingress.class annotation, so one with an address needs no class name.
         string name = ingress.Spec.Text("ingressClassName");
         if ((name.Length == 0 && hasAddress) || await around.ListAsync(Classes, "") is not { } classes)
         {

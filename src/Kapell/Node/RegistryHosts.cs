@@ -25,6 +25,8 @@ internal sealed class RegistryHosts(ClusterLayout layout, RuntimeSettings settin
         foreach (string registry in registries)
         {
             string file = FileOf(registry);
+
+            // The file for all registries is always Kapell's; earlier releases wrote it without the header that IsOwn looks for.
             if (registry != Any && File.Exists(file) && !IsOwn(file))
             {
                 throw new UpException($"{file} was not written by kapell, and the settings name {registry} too", "remove one of them");

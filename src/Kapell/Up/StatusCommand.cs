@@ -54,8 +54,7 @@ internal static class StatusCommand
         }
     }
 
-    /// <param name="lines">The report: each line begins with the name of its part, and a line
-    /// that begins with a blank continues one.</param>
+    /// <param name="lines">The text report. A line begins with its part's name, or with a blank if it continues the last line.</param>
     private static JsonObject ToJson(int code, string lines) => new()
     {
         ["state"] = code switch { 0 => "healthy", 3 => "not running", _ => "unhealthy" },
