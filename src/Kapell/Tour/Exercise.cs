@@ -12,6 +12,14 @@ internal sealed record Exercise(string Name, string Title, string Target, string
 
     private const string Web = "kubectl create deployment web --image=nginx", Served = $"{Web} && kubectl expose deployment web --port=80";
 
+    /// <summary>
+    /// Succeeds if the target works. <c>kapell why</c> alone would accept another port, another
+    /// command, or a pod pinned to a cordoned node.
+    /// </summary>
+    public string Proof => $"kapell why --check {Target} && kubectl get nodes | grep -w Ready | grep -qv SchedulingDisabled && "
+        + "kubectl get --raw /api/v1/namespaces/default/" + (Target == "service/web" ? "services/web:80/proxy/"
+            : "pods/$(kubectl get pods -l app=web -o jsonpath={.items[0].metadata.name}):80/proxy/");
+
     public static IReadOnlyList<Exercise> All(Wording say) =>
     [
         new("image", say["A deployment of nginx gets no pod running", "nginx 디플로이먼트의 파드가 실행되지 않는다"], "deployment/web",

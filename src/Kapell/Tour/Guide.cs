@@ -39,21 +39,18 @@ internal sealed class Guide(Stage stage, TourLab lab, Wording say, TextReader? i
     public Task<bool?> SetAsync(Exercise exercise) => ShowingAsync(async () =>
     {
         await lab.PrepareAsync(Scene.Server);
-        await ShellAsync(Exercise.Clearing);
-        if (await ShellAsync(exercise.Breaking) is { IsGood: false } failed)
-        {
-            throw new TourException(failed.Output.Trim());
-        }
-
-        await stage.UntilAsync(exercise.Cause,
-            async () => (await ShellAsync($"kapell why --lang en {exercise.Target}")).Says(exercise.Cause));
-        output.WriteLine(say[$"  Make {exercise.Target} work. Type commands, such as kubectl get pods; they run on the lab's server.",
-            $"  {exercise.Target}: 이것이 동작하게 고쳐 보세요. kubectl get pods 같은 명령을 입력하면 랩의 서버에서 실행됩니다."]);
+        await BreakAsync(exercise);
+        bool isTouched = false;
+        output.WriteLine(say[$"  Make {exercise.Target} work, with nginx on port 80. Type commands, such as kubectl get pods; each line "
+            + $"runs "
+            + "in a new shell on the lab's server.",
+            $"  {exercise.Target}: nginx가 80번 포트에서 응답하게 고쳐 보세요. kubectl get pods 같은 명령을 입력하면 한 줄씩 랩의 서버에서 따로 실행됩니다."]);
         output.WriteLine(say["  Enter checks. Also: hint, solution, q.", "  Enter를 누르면 확인합니다. hint, solution, q도 입력할 수 있습니다."]);
         while ((input is null ? "solution" : await AskAsync("server$ ")) is var line and not "solution")
         {
             if (line.Length > 0)
             {
+                isTouched |= line != "hint";
                 string why = $"kapell why {exercise.Target}{stage.LanguageFlag}";
                 await stage.HandOverAsync([.. CommandLine.Split(OnServer), "sh", "-c", line == "hint" ? why : line]);
             }
@@ -64,9 +61,15 @@ internal sealed class Guide(Stage stage, TourLab lab, Wording say, TextReader? i
             }
             else
             {
-                output.WriteLine(say["  Not yet. A change may take some seconds; hint says what is wrong now.",
+                output.WriteLine(say["  Not yet. A change may take some seconds; hint says what kapell why finds.",
                     "  아직입니다. 반영에 몇 초 걸릴 수 있습니다. hint를 입력하면 지금의 문제를 알려 줍니다."]);
             }
+        }
+
+        if (isTouched)
+        {
+            output.WriteLine(say["  The solution starts from the original mistake.", "  처음의 상태로 되돌린 뒤에 풀이를 보여 줍니다."]);
+            await BreakAsync(exercise);
         }
 
         await stage.RunAsync($"{OnServer} kapell why {exercise.Target}{stage.LanguageFlag}");
@@ -104,9 +107,19 @@ internal sealed class Guide(Stage stage, TourLab lab, Wording say, TextReader? i
 
     private Task<Ran> ShellAsync(string script) => stage.RunQuietlyAsync($"{OnServer} sh -c \"{script}\"");
 
-    /// <summary>A deployment that was scaled to zero has no fault either, so a pod must be ready too.</summary>
-    private async Task<bool> WorksAsync(Exercise exercise) =>
-        (await ShellAsync($"kapell why --check {exercise.Target} && kubectl get pods -l app=web | grep -q 1/1")).IsGood;
+    private async Task<bool> WorksAsync(Exercise exercise) => (await ShellAsync(exercise.Proof)).IsGood;
+
+    private async Task BreakAsync(Exercise exercise)
+    {
+        await ShellAsync(Exercise.Clearing);
+        if (await ShellAsync(exercise.Breaking) is { IsGood: false } failed)
+        {
+            throw new TourException(failed.Output.Trim());
+        }
+
+        await stage.UntilAsync(exercise.Cause,
+            async () => (await ShellAsync($"kapell why --lang en {exercise.Target}")).Says(exercise.Cause));
+    }
 
     private async Task<bool?> ShowingAsync(Func<Task<bool>> show)
     {
