@@ -40,7 +40,7 @@ export class QuorumBoard extends View {
     return [
       h("div", { id: "state", "aria-live": "polite" },
         h("h1", {}, ...headline(this.quorum)),
-        h("p", { class: "lead" }, t().quorum.rule(facts.majority, facts.voters, facts.term))),
+        h("p", { class: "lead" }, t().quorum.rule(facts.majority, facts.voters), facts.term > 0 && [" ", t().quorum.term(facts.term)])),
       h("div", { id: "board", class: "board" },
         picture(this.quorum, this.chosen),
         h("div", {},

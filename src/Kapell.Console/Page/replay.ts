@@ -4,6 +4,8 @@ import type { Replay, ReplayStep } from "./model.js";
 import { cuts, places, type Point } from "./ring.js";
 
 const stepMilliseconds = 2500;
+/** The characters of a value that fit into a card. */
+const valueMax = 4;
 const [across, down, cardWidth, cardHeight] = [335, 205, 176, 104];
 
 interface Card {
@@ -107,7 +109,7 @@ export class Player {
   private card(card: Card, place: Point, step: ReplayStep): Child {
     const texts = t().replay, { kind, key, index, value } = this.replay;
     const acts = (step.kind === "follows" ? step.to : step.from).includes(card.name);
-    const main = kind === "election" ? texts.term(card.term) : card.value === null ? texts.noValue(key) : `${key} = ${card.value}`;
+    const main = kind === "election" ? texts.term(card.term) : card.value === null ? texts.noValue(key) : `${key} = ${card.value.length > valueMax ? card.value.slice(0, valueMax - 1) + "…" : card.value}`;
     const note = kind === "election" ? card.votedFor && texts.votedFor(card.votedFor) : card.entry !== "none" && texts.entry[card.entry](index);
     return h("g", { id: `card-${card.name}`, class: `card ${card.role}${acts ? " acts" : ""}`, transform: `translate(${place.join()})` },
       h("rect", { x: -cardWidth / 2, y: -cardHeight / 2, width: cardWidth, height: cardHeight, rx: 12 }),

@@ -46,6 +46,17 @@ public class ReplayTests
         Assert.Empty(ReplaySteps.OfElection([], 2));
     }
 
+    [Fact]
+    public void A_member_that_answers_two_rounds_counts_once()
+    {
+        RaftEvent[] events =
+        [
+            new("b", "prevote", 1, "c", Term: 3), new("b", "prevoted", 2, "c", Term: 3), new("b", "prevoted", 3, "c", Term: 3),
+            new("b", "leads", 9, "b", Term: 3),
+        ];
+        Assert.Equal("c would vote for b. With its own: 2, needed: 3.", ReplaySteps.OfElection(events, 3)[1].English);
+    }
+
     private static RaftEvent Own(string member, string kind, long at, string peer = "") => new(member, kind, at, peer, "7", Index: 9);
 
     private static string Told(IReadOnlyList<ReplayStep> steps) =>

@@ -105,8 +105,8 @@ export const en = {
     alone: "It is the only member: when it fails, writes stop.",
     leaderless: "Nobody leads. Writes are refused.",
     silent: "No member answers.",
-    rule: (majority: number, members: number, term: number) =>
-      `${majority} of ${members} members must agree on a write. This is term ${term}.`,
+    rule: (majority: number, members: number) => `${majority} of ${members} members must agree on a write.`,
+    term: (term: number) => `This is term ${term}.`,
     picture: "Members and the connections between them",
     member: "Member",
     log: "Log",

@@ -7,6 +7,7 @@ namespace Kapell.Cli.Lab.Replays;
 /// </summary>
 internal static class ReplaySteps
 {
+    private const long TimeoutMicrosMin = 900_000; // ten ticks of 100 ms, of which the first may be nearly over
     private const long ElectionMicrosMax = 10_000_000;
 
     /// <param name="request">The event with which a member received the write.</param>
@@ -51,9 +52,13 @@ internal static class ReplaySteps
             }));
         }
 
-        return steps.Exists(static s => s.Kind == "answer") ? steps : [.. steps, new("refused", steps[^1].Micros, [request.Member], [], 0,
-            $"{request.Member} learns of no commit, and the client gives up. It cannot know whether the write will still be committed.",
-            $"{request.Member}: 확정 소식이 오지 않아 클라이언트가 포기합니다. 나중에 확정될지는 알 수 없습니다.")];
+        (string english, string korean) = steps is [_]
+            ? ($"{request.Member} knows no leader to forward the write to, and the client gives up.",
+                $"{request.Member}: 쓰기를 넘길 리더가 없어 클라이언트가 포기합니다.")
+            : ($"{request.Member} learns of no commit, and the client gives up. It cannot know whether the write will still be committed.",
+                $"{request.Member}: 확정 소식이 오지 않아 클라이언트가 포기합니다. 나중에 확정될지는 알 수 없습니다.");
+        return steps.Exists(static s => s.Kind == "answer") ? steps
+            : [.. steps, new("refused", steps[^1].Micros, [request.Member], [], 0, english, korean)];
     }
 
     /// <returns>The steps of the newest election that a member won; none if no member remembers one.</returns>
@@ -74,24 +79,30 @@ internal static class ReplaySteps
             .OrderBy(static e => e.Micros).DistinctBy(static e => e.Member);
         RaftEvent[] events = [.. all.Where(e => e.Kind is "timeout" or "prevote" or "prevoted" or "vote" or "voted" or "denied"
             && e.Micros > since && e.Micros <= won.Micros).Append(won).Concat(followers).OrderBy(static e => e.Micros)];
-        Dictionary<string, (string Kind, int Count)> tallies = [];
+        Dictionary<string, (string Kind, HashSet<string> Voters)> tallies = [];
         List<ReplayStep> steps = [];
         foreach (RaftEvent[] run in Runs(events, static e => e.Kind == "follows" ? "" : e.Member))
         {
-            (RaftEvent first, string s) = (run[0], run.Length == 1 ? "s" : "");
+            (RaftEvent first, string s) = (run[0], run.DistinctBy(static e => (e.Member, e.Peer)).Count() == 1 ? "s" : "");
             (string who, string peers) = (Names(run.Select(static e => e.Member)), Names(run.Select(static e => e.Peer)));
-            (string asked, int count) = first.Kind is "prevote" or "vote" ? (first.Kind, 1) : tallies.GetValueOrDefault(who, ("", 1));
+            (string asked, HashSet<string> voters) = first.Kind is "prevote" or "vote" ? (first.Kind, [who])
+                : tallies.GetValueOrDefault(who, ("", [who]));
             if (first.Kind == "prevoted" && asked != "prevote")
             {
                 continue; // it came after the vote had begun, and counts for nothing
             }
 
-            count += first.Kind is "prevoted" or "voted" ? run.Length : 0;
-            tallies[who] = (asked, count);
+            // A member may answer two rounds of a pre-vote at once, and counts once.
+            voters.UnionWith(first.Kind is "prevoted" or "voted" ? run.Select(static e => e.Peer) : []);
+            tallies[who] = (asked, voters);
+            int count = voters.Count;
             steps.Add(Step(run, events[0], first.Kind switch
             {
                 "timeout" when first.Silence == 0 => ($"{who} knows no leader, and its election timer runs out.",
                     $"{who}: 아는 리더가 없는 채로 선거 타이머가 끝납니다."),
+                "timeout" when first.Silence < TimeoutMicrosMin => (
+                    $"{who} has lost its connection to the leader, which shortens its election timer to {first.Silence / 1000} ms.",
+                    $"{who}: 리더와의 연결이 닫혀 선거 타이머가 {first.Silence / 1000} ms 만에 일찍 끝납니다."),
                 "timeout" => ($"{who} has had no heartbeat for {first.Silence / 1000} ms, and its election timer runs out.",
                     $"{who}: {first.Silence / 1000} ms 동안 Heartbeat가 없어 선거 타이머가 끝납니다."),
                 "prevote" => ($"{who} asks {peers} whether they would vote for it. This pre-vote changes no term.",
