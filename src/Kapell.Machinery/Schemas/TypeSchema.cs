@@ -54,8 +54,12 @@ public sealed class TypeSchema
     /// <summary>Returns the field with the given case-sensitive name, or null.</summary>
     public FieldSchema? Field(string name) => _byName.GetValueOrDefault(name);
 
+#if NET9_0_OR_GREATER
     internal FieldSchema? Field(ReadOnlySpan<char> name) =>
         _byName.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(name, out FieldSchema? field) ? field : null;
+#else
+    internal FieldSchema? Field(ReadOnlySpan<char> name) => Field(name.ToString());
+#endif
 
     /// <inheritdoc/>
     public override string ToString() => Name;
