@@ -24,14 +24,15 @@ public sealed record EtcdStatus(ulong Member, ulong Leader, ulong Term, ulong Lo
         CallOptions call = new(deadline: (time.GetUtcNow() + options.CallTimeout).UtcDateTime, cancellationToken: cancellation);
         try
         {
-            StatusResponse status = await new Maintenance.MaintenanceClient(connections.Current.Channel).StatusAsync(new StatusRequest(),
-                call).ConfigureAwait(false);
-            return new EtcdStatus(status.Header.MemberId, status.Leader, status.RaftTerm, status.RaftIndex, status.RaftAppliedIndex,
-                status.Header.Revision) { IsLearner = status.IsLearner };
+            return Of(await new Maintenance.MaintenanceClient(connections.Current.Channel).StatusAsync(new StatusRequest(), call)
+                .ConfigureAwait(false));
         }
         catch (RpcException) when (!cancellation.IsCancellationRequested)
         {
             return null;
         }
     }
+
+    internal static EtcdStatus Of(StatusResponse status) => new(status.Header.MemberId, status.Leader, status.RaftTerm, status.RaftIndex,
+        status.RaftAppliedIndex, status.Header.Revision) { IsLearner = status.IsLearner };
 }

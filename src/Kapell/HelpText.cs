@@ -53,6 +53,9 @@ internal static class HelpText
           story                                       keeps what changed, and earlier states of all objects
           cluster-autoscaler                          adds and removes nodes, through upstream's externalgrpc protocol
 
+        For Consul's clients (also through a link named consul):
+          consul agent        keys, sessions, services, health checks and DNS; -dev starts one without root
+
         Members of a running store:
           member replace      replace a dead voting member with a new one
 

@@ -14,6 +14,7 @@ using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Component;
 using Kapell.Component.Settings;
+using Kapell.Consul.Hosting;
 using Kapell.Etcd.Client.Members;
 using Kapell.Etcd.Server;
 using Kapell.Etcd.Server.Commands;
@@ -35,7 +36,7 @@ internal static class Program
         TerminalWriter.Install();
         EndWithParent.Watch();
         string calledAs = CalledAs.Name();
-        bool byLink = calledAs == "etcdutl" || Components.Find(calledAs) is not null;
+        bool byLink = calledAs is "etcdutl" or "consul" || Components.Find(calledAs) is not null;
         string command = byLink ? calledAs : args.FirstOrDefault() ?? "help";
         string[] rest = byLink ? args : args[Math.Min(1, args.Length)..];
         TextWriter output = (IsHelpWanted(rest) && command != Completion.AskVerb) || command is "help" or "--help" or "-h"
@@ -134,6 +135,12 @@ internal static class Program
                 return await AtCommand.RunAsync(args, MachineClock.Current, output, errors);
             case "etcdutl":
                 return await new EtcdutlCommand(output, errors).RunAsync(args);
+            case "consul":
+                using (ConsoleLogs logs = new(LogLevel.Information, MachineClock.Current))
+                {
+                    return await ConsulCommand.RunAloneAsync(args, MachineClock.Current, NewSeed(), logs, output, errors);
+                }
+
             case "envtest-assets":
                 return await EnvtestAssets.RunAsync(args, output);
             case "lab":
@@ -225,7 +232,7 @@ internal static class Program
 
         using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
         using PosixSignalRegistration terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
-        ulong seed = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8));
+        ulong seed = NewSeed();
         if (component == Components.Etcd)
         {
             return await EtcdCommand.RunAloneAsync(args, MachineClock.Current, seed, output, Console.Error, stopping.Token);
@@ -237,6 +244,8 @@ internal static class Program
         bool isAnswer = IsHelpWanted(args) || args.Any(static a => a is "--version" or "--version=true" or "--version=raw");
         return await component(args, MachineClock.Current, seed, logs, isAnswer ? output : Console.Error, stopping.Token);
     }
+
+    private static ulong NewSeed() => BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8));
 
     private static async Task<int> RefuseAsync(string command, TextWriter errors)
     {

@@ -61,7 +61,7 @@ internal static class Program
     [
         new HpackTarget(), new Http2Target(), new RequestTarget(), new GatewayTarget(), new PeerTarget(), new CheckpointTarget(),
         new LogTarget(),
-        new DatabaseTarget(), new SettingsTarget(), new TokenTarget(),
+        new DatabaseTarget(), new SettingsTarget(), new TokenTarget(), new FilterTarget(), new HclTarget(),
     ];
 
     private static string? Text(string[] args, string name) =>

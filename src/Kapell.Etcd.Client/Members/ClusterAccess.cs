@@ -28,9 +28,15 @@ internal sealed class ClusterAccess : IDisposable
         _token.Add("token", response.Token);
     }
 
-    public async Task<IReadOnlyList<Member>> MembersAsync(CancellationToken cancellation) => (await AskAsync(
-        static (channel, call) => new Cluster.ClusterClient(channel).MemberListAsync(new MemberListRequest { Linearizable = true }, call),
+    public Task<IReadOnlyList<Member>> MembersAsync(CancellationToken cancellation) => MembersAsync(isLinearizable: true, cancellation);
+
+    public async Task<IReadOnlyList<Member>> MembersAsync(bool isLinearizable, CancellationToken cancellation) => (await AskAsync(
+        (channel, call) => new Cluster.ClusterClient(channel).MemberListAsync(new MemberListRequest { Linearizable = isLinearizable }, call),
         cancellation).ConfigureAwait(false)).Members;
+
+    public async Task<EtcdStatus> StatusAsync(CancellationToken cancellation) => EtcdStatus.Of(await AskAsync(
+        static (channel, call) => new Maintenance.MaintenanceClient(channel).StatusAsync(new StatusRequest(), call), cancellation)
+        .ConfigureAwait(false));
 
     /// <summary>Returns the ids of the members that answer on one of their client URLs.</summary>
     public async Task<IReadOnlySet<ulong>> AliveAsync(IReadOnlyList<Member> members, CancellationToken cancellation)

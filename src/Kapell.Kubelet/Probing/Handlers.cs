@@ -1,9 +1,6 @@
 using System.Globalization;
-using System.Net.Sockets;
 using System.Text.Json;
-using Google.Protobuf;
 using Grpc.Core;
-using Grpc.Net.Client;
 using Kapell.Client;
 using Kapell.Kubelet.Cri;
 using Kapell.Kubelet.Cri.V1;
@@ -97,43 +94,12 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
         }
     }
 
-    private static async Task<HandlerResult> TcpAsync(JsonElement tcp, ContainerSpec spec, string podIp, CancellationToken cancellation)
-    {
-        string host = tcp.Text("host") is { Length: > 0 } given ? given : podIp;
-        int port = Port(tcp.Get("port"), spec);
-        try
-        {
-            using Socket socket = new(SocketType.Stream, ProtocolType.Tcp);
-            await socket.ConnectAsync(host, port, cancellation);
-            return new HandlerResult(true, "");
-        }
-        catch (SocketException e)
-        {
-            return new HandlerResult(false, HttpCalls.Dial(host, port, e));
-        }
-    }
+    private static Task<HandlerResult> TcpAsync(JsonElement tcp, ContainerSpec spec, string podIp, CancellationToken cancellation) =>
+        PortProbes.TcpAsync(tcp.Text("host") is { Length: > 0 } host ? host : podIp, Port(tcp.Get("port"), spec), cancellation);
 
-    // grpc.health.v1.Health/Check, encoded by hand: request field 1 is the service, response field 1 the status (1 = SERVING).
-    private static async Task<HandlerResult> GrpcAsync(JsonElement grpc, string podIp, CancellationToken cancellation)
-    {
-        string host = podIp.Contains(':', StringComparison.Ordinal) ? $"[{podIp}]" : podIp;
-        using GrpcChannel channel = GrpcChannel.ForAddress($"http://{host}:{grpc.Long("port")}",
-            new GrpcChannelOptions { HttpHandler = new SocketsHttpHandler { UseProxy = false }, DisposeHttpClient = true });
-        Marshaller<byte[]> bytes = Marshallers.Create(static b => b, static b => b);
-        Method<byte[], byte[]> method = new(MethodType.Unary, "grpc.health.v1.Health", "Check", bytes, bytes);
-        byte[] request = new Google.Protobuf.WellKnownTypes.StringValue { Value = grpc.Text("service") }.ToByteArray(); // also field 1
-        try
-        {
-            byte[] answer = await channel.CreateCallInvoker().AsyncUnaryCall(method, null, new CallOptions(cancellationToken: cancellation),
-                request);
-            bool serving = answer is [0x08, 1, ..];
-            return new HandlerResult(serving, serving ? "" : "service unhealthy (responded with \"NOT_SERVING\")");
-        }
-        catch (RpcException e) when (e.StatusCode != StatusCode.Cancelled)
-        {
-            return new HandlerResult(false, $"error: health rpc probe failed: {CriClient.Text(e)}");
-        }
-    }
+    private static Task<HandlerResult> GrpcAsync(JsonElement grpc, string podIp, CancellationToken cancellation) => PortProbes.GrpcAsync(
+        new Uri($"http://{(podIp.Contains(':', StringComparison.Ordinal) ? $"[{podIp}]" : podIp)}:{grpc.Long("port")}"), grpc.Text("service"),
+        new SocketsHttpHandler { UseProxy = false }, cancellation);
 
     private async Task<HandlerResult> SleepAsync(JsonElement sleep, CancellationToken cancellation)
     {

@@ -7,7 +7,7 @@ namespace Kapell.Network.Dns;
 
 /// <summary>Serves DNS queries over UDP and TCP. A malformed or slow query does not block other clients.</summary>
 /// <param name="sharesPort">True sets SO_REUSEPORT, so that another server may listen on the same address.</param>
-internal sealed class DnsServer(IPEndPoint address, bool sharesPort, Resolver resolver, DnsMetrics metrics, TimeProvider time, ILogger log)
+internal sealed class DnsServer(IPEndPoint address, bool sharesPort, IResolver resolver, DnsMetrics metrics, TimeProvider time, ILogger log)
     : IDisposable
 {
     private const int QuestionBytesMax = 4096;

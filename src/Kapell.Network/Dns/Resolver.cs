@@ -1,7 +1,7 @@
 namespace Kapell.Network.Dns;
 
 /// <summary>Resolves a query from the cluster's zone or through the upstream servers, and follows CNAME chains.</summary>
-internal sealed class Resolver(ClusterZone zone, IForwarder forwarder)
+internal sealed class Resolver(ClusterZone zone, IForwarder forwarder) : IResolver
 {
     private const int NamesMax = 8;
 

@@ -1,0 +1,146 @@
+using Kapell.Consul.Cluster;
+using Kapell.Consul.Http;
+using Kapell.Consul.Settings;
+using Kapell.Consul.Tables;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Consul.Agents;
+
+/// <summary>Tells the leader that this agent lives, and keeps the catalog equal to the agent's registrations.</summary>
+internal sealed class Presence(
+    AgentSettings settings, IdentityFile identity, Greeter greeter, LocalState local, ServerPool servers, AgentRights rights, TimeProvider time, ILogger log)
+{
+    private static readonly TimeSpan Beat = TimeSpan.FromSeconds(3), WholeInterval = TimeSpan.FromMinutes(1), SyncPatience = TimeSpan.FromSeconds(2);
+    private readonly SemaphoreSlim _syncing = new(1);
+    private readonly RepeatedFault _beatFault = new(log, "reporting to the leader"), _syncFault = new(log, "writing registrations to the catalog");
+    private readonly TaskCompletionSource _registered = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile string _edition = ""; // the leader's last one
+    private string _syncedEdition = ""; // guarded by _syncing, like _syncedAt
+    private long _syncedAt;
+
+    /// <summary>Completes once the catalog has had the agent's node and registrations.</summary>
+    public Task Registered => _registered.Task;
+
+    public Task RunAsync(CancellationToken stopping) => Task.WhenAll(BeatAsync(stopping), FollowChangesAsync(stopping));
+
+    /// <summary>Gives the catalog a moment to take a change, so that its caller reads it back. The change is kept if that fails.</summary>
+    public async Task<Reply> SettleAsync()
+    {
+        await SyncAsync(CancellationToken.None).WaitAsync(SyncPatience, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return Reply.Empty;
+    }
+
+    /// <summary>Makes the next synchronization a whole one.</summary>
+    public Task<Reply> RepairAsync()
+    {
+        Volatile.Write(ref _syncedAt, 0);
+        return SettleAsync();
+    }
+
+    /// <summary>Reports once, and synchronizes.</summary>
+    /// <returns>False if no leader has taken the report.</returns>
+    public async Task<bool> ReportAsync(CancellationToken cancellation)
+    {
+        Call call = Messages.ToCall($"heartbeat?datacenter={settings.Datacenter}&store={identity.Current.Plan?.Id}", identity.Self);
+        try
+        {
+            HeartbeatAnswer answer = Messages.Read<HeartbeatAnswer>((await servers.SendAsync(call, Beat, cancellation)).Checked().Body);
+            Member[] others = [.. answer.Servers.Where(s => s.Name != settings.Node).Select(static s => s with { Status = MemberStatus.Alive })];
+
+            // While the store is founded, the leader's list still lacks servers that this agent has greeted.
+            identity.Update(now => now with
+            {
+                HasAcls = answer.HasAcls,
+                Servers = [.. others.Concat(_edition.Length == 0 ? now.Servers : []).DistinctBy(static s => s.Name)],
+            });
+            _edition = answer.Edition;
+            _beatFault.Report(null);
+        }
+        catch (Exception e) when (e is ConsulException or IOException)
+        {
+            _beatFault.Report(e.Message);
+            return false;
+        }
+
+        _ = SyncAsync(cancellation);
+        return true;
+    }
+
+    /// <summary>Takes the agent's node out of the catalog, and a server out of the store. Call it after <see cref="RunAsync"/> has ended.</summary>
+    public async Task LeaveAsync()
+    {
+        if (_edition.Length > 0 && await servers.SendAsync(Messages.ToCall("leave", identity.Self), Beat, CancellationToken.None) is { Status: not 200 } reply)
+        {
+            Log.Failed(log, "leaving the data centre", reply.Text);
+        }
+    }
+
+    private async Task BeatAsync(CancellationToken stopping)
+    {
+        while (true)
+        {
+            // A server without a store is still being greeted by its own start.
+            bool isFounding = settings.IsServer && identity.Current.Plan is null;
+            if (!isFounding && !settings.IsServer && identity.Current.Servers.Length == 0)
+            {
+                await greeter.GreetAllAsync(stopping);
+            }
+
+            bool isHeard = !isFounding && await ReportAsync(stopping);
+            if (!isHeard && !isFounding)
+            {
+                await greeter.GreetAllAsync(stopping);
+            }
+
+            await Task.Delay(isHeard ? Beat : isFounding ? Beat / 100 : settings.RetryInterval < Beat ? settings.RetryInterval : Beat, time, stopping);
+        }
+    }
+
+    private async Task FollowChangesAsync(CancellationToken stopping)
+    {
+        while (true)
+        {
+            Task changed = local.Changed;
+            await SyncAsync(stopping);
+            await changed.WaitAsync(stopping);
+        }
+    }
+
+    private async Task SyncAsync(CancellationToken cancellation)
+    {
+        await _syncing.WaitAsync(cancellation);
+        try
+        {
+            string edition = _edition;
+            if (edition.Length == 0)
+            {
+                return;
+            }
+
+            bool isWhole = edition != _syncedEdition || _syncedAt == 0 || time.GetElapsedTime(_syncedAt) > WholeInterval;
+            Sync sync = local.TakeChanges(MemberTable.NodeOf(identity.Self, settings.Datacenter, settings.Meta), rights.AgentToken, rights.DefaultToken, isWhole);
+            if (!isWhole && sync.Services.Length + sync.Checks.Length + sync.Removals.Length == 0)
+            {
+                return;
+            }
+
+            Reply reply = await servers.SendAsync(Messages.ToCall("sync", sync), SyncPatience, cancellation);
+            if (reply.Status == 200)
+            {
+                (_syncedEdition, _syncedAt) = (edition, isWhole ? time.GetTimestamp() : _syncedAt);
+                _syncFault.Report(Messages.Read<string[]>(reply.Body) is { Length: > 0 } refused ? string.Join("; ", refused.Take(5)) : null);
+                _registered.TrySetResult();
+            }
+            else
+            {
+                _syncedAt = 0;
+                local.Retry(sync);
+                _syncFault.Report(reply.Text);
+            }
+        }
+        finally
+        {
+            _syncing.Release();
+        }
+    }
+}

@@ -1,0 +1,184 @@
+using System.Security.Cryptography;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.Base;
+using Kapell.Consul.Access;
+using Kapell.Consul.Api;
+using Kapell.Consul.Http;
+using Kapell.Consul.Settings;
+using Kapell.Consul.Tables;
+using Kapell.Consul.Text;
+
+namespace Kapell.Consul.Agents;
+
+/// <summary>The routes below <c>/v1/agent</c> for the agent's services and checks.</summary>
+internal sealed class RegistrationRoutes(AgentSettings settings, LocalState local, AgentRights tokens, Presence presence, TimeProvider time)
+{
+    private const string NodeMaintenance = "_node_maintenance", ServiceMaintenance = "_service_maintenance:";
+
+    public void AddTo(Router routes)
+    {
+        void Read(string route, Func<Call, string, Rights, Reply> answer) =>
+            routes.Add("GET agent/" + route, async (call, name, _) => answer(call, name, await tokens.OfAsync(call)));
+        void Write(string route, Action<Call, string, Rights> change) => routes.Add("PUT agent/" + route, async (call, name, _) =>
+        {
+            change(call, name, await tokens.OfAsync(call));
+            return await presence.SettleAsync();
+        });
+
+        Read("services", (call, _, rights) => Listed(call, CatalogJson.ServiceSelectors,
+            local.Services.Select(static s => s.Service).Where(s => rights.CanRead(Resource.Service, s.Name)).Select(static s => (s.ID, Show(s)))));
+        Read("checks", (call, _, rights) => Listed(call, CatalogJson.CheckSelectors,
+            local.Checks.Select(local.Shown).Where(c => CanRead(rights, c)).Select(static c => (c.CheckID, Show(c)))));
+        Read("health/service/id/", (call, id, rights) => Health(call, rights, s => s.ID == id, $"ServiceId {id} not found", isList: false));
+        Read("health/service/name/", (call, name, rights) => Health(call, rights, s => s.Name == name, $"ServiceName {name} Not Found", isList: true));
+        routes.Add("GET agent/service/", ServiceAsync);
+        Write("service/register", (call, _, rights) => Register(call, call.Read(Registration.OfService), rights));
+        Write("check/register", (call, _, rights) => Register(call, call.Read(Registration.OfCheck), rights));
+        Write("service/deregister/", (_, id, rights) =>
+        {
+            DemandService(rights, id);
+            local.RemoveService(id);
+        });
+        Write("check/deregister/", (_, id, rights) =>
+        {
+            DemandCheck(rights, local.Check(id)?.Definition);
+            local.RemoveCheck(id);
+        });
+        foreach ((string verb, string status) in new[] { ("pass", Check.Passing), ("warn", Check.Warning), ("fail", Check.Critical) })
+        {
+            Write($"check/{verb}/", (call, id, rights) => Update(id, (status, call["note"] ?? ""), rights));
+        }
+
+        Write("check/update/", (call, id, rights) => Update(id, call.Read(static f => (f.Text("Status"), f.Text("Output"))), rights));
+        Write("maintenance", (call, _, rights) => Maintain(call, "", rights));
+        Write("service/maintenance/", (call, id, rights) => Maintain(call, id.Length > 0 ? id : throw ConsulException.BadRequest("Missing service ID"), rights));
+    }
+
+    private static JsonObject Show(Service service) =>
+        JsonSerializer.SerializeToNode(service with { Meta = service.Meta ?? [] }, RecordJson.Default.Service)!.AsObject();
+
+    private static JsonObject Show(Check check)
+    {
+        JsonObject json = JsonSerializer.SerializeToNode(check, RecordJson.Default.Check)!.AsObject();
+        (json["CreateIndex"], json["ModifyIndex"]) = (0, 0);
+        return json;
+    }
+
+    private static bool CanRead(Rights rights, Check check) =>
+        check.ServiceID.Length > 0 ? rights.CanRead(Resource.Service, check.ServiceName) : rights.CanRead(Resource.Node, check.Node);
+
+    private static Reply Listed(Call call, string[] selectors, IEnumerable<(string ID, JsonObject Json)> items)
+    {
+        Func<JsonNode?, bool> filter = Filter.Compile(call["filter"], selectors);
+        return Reply.Of(Json.Object(items.Where(i => filter(i.Json)).OrderBy(static i => i.ID, StringComparer.Ordinal).Select(static i => (i.ID, (JsonNode?)i.Json))));
+    }
+
+    private static string Worst(IEnumerable<string> statuses) =>
+        Array.Find(["maintenance", Check.Critical, Check.Warning], statuses.Contains) ?? Check.Passing;
+
+    private void DemandService(Rights rights, string id)
+    {
+        if (local.Service(id) is { } old)
+        {
+            rights.DemandWrite(Resource.Service, old.Service.Name);
+        }
+    }
+
+    private void DemandCheck(Rights rights, CheckDefinition? check)
+    {
+        if (check is { ServiceID.Length: 0 })
+        {
+            rights.DemandWrite(Resource.Node, settings.Node);
+        }
+
+        DemandService(rights, check?.ServiceID ?? "");
+    }
+
+    private void Register(Call call, Registration registration, Rights rights) =>
+        local.Register(registration with { Token = call.Token == tokens.DefaultToken ? "" : call.Token },
+            registration.Service is not null && call.Switch("replace-existing-checks", "Invalid value for ?replace-existing-checks"), () =>
+            {
+                if (registration.Service is { } service)
+                {
+                    rights.DemandWrite(Resource.Service, service.Name);
+                    DemandService(rights, service.ID);
+                }
+
+                foreach (CheckDefinition check in registration.Checks)
+                {
+                    DemandCheck(rights, check);
+                    DemandCheck(rights, local.Check(check.ID)?.Definition);
+                    if (check.Type == "script" && !settings.RunsRemoteScripts)
+                    {
+                        throw new ConsulException("Scripts are disabled on this agent from remote calls; to enable, configure 'enable_script_checks' to true");
+                    }
+                }
+            });
+
+    private void Update(string id, (string Status, string Output) result, Rights rights)
+    {
+        CheckDefinition? check = Check.IsStatus(result.Status) ? local.Check(id)?.Definition
+            : throw ConsulException.BadRequest($"Invalid check status: '{result.Status}'");
+        DemandCheck(rights, check);
+        local.Report(check is { Type: "ttl" } ? check : throw new ConsulException($"CheckID {GoQuote.Of(id)} does not have associated TTL"),
+            result.Status, result.Output);
+    }
+
+    private void Maintain(Call call, string service, Rights rights)
+    {
+        bool isOn = call["enable"] is { Length: > 0 } given ? call.Switch("enable", $"Invalid value for enable: {GoQuote.Of(given)}")
+            : throw ConsulException.BadRequest("Missing value for enable");
+        (string id, string what) = service.Length == 0 ? (NodeMaintenance, "Node") : local.Service(service) is not null ? (ServiceMaintenance + service, "Service")
+            : throw new ConsulException($"No service registered with ID {GoQuote.Of(service)}", 404);
+        CheckDefinition check = new(id, what + " Maintenance Mode", call["reason"] is { Length: > 0 } reason ? reason
+            : $"Maintenance mode is enabled for this {what.ToLowerInvariant()}, but no reason was provided. This is a default message.", service, "maintenance");
+        DemandCheck(rights, check);
+        if (isOn)
+        {
+            Register(call, new Registration(null, [check], ""), rights);
+        }
+        else
+        {
+            local.RemoveCheck(id);
+        }
+    }
+
+    private Reply Health(Call call, Rights rights, Func<Service, bool> isMeant, string missing, bool isList)
+    {
+        (string Status, JsonObject Json)[] found = [..
+            from service in local.Services.Select(static s => s.Service).Where(isMeant)
+            where rights.CanRead(Resource.Service, service.Name) ? true : throw ConsulException.Denied()
+            let checks = local.Checks.Select(local.Shown).Where(c => c.ServiceID.Length == 0 || c.ServiceID == service.ID).ToArray()
+            let status = Worst(checks.Select(static c => c.Type == "maintenance" ? c.Type : c.Status))
+            select (status, new JsonObject
+            {
+                ["AggregatedStatus"] = status, ["Service"] = Show(service), ["Checks"] = Json.Array(checks.Where(c => CanRead(rights, c)).Select(Show)),
+            })];
+        string worst = Worst(found.Select(static f => f.Status));
+        int code = found.Length == 0 ? 404 : worst == Check.Passing ? 200 : worst == Check.Warning ? 429 : 503;
+        return call["format"] == "text" || (found.Length == 0 && !isList) ? Reply.OfText(code, found.Length == 0 ? missing : worst)
+            : Reply.Of(isList ? Json.Array(found.Select(static f => f.Json)) : found[0].Json, code);
+    }
+
+    /// <summary>Returns one service, and blocks while its content has the hash that the caller knows.</summary>
+    private async ValueTask<Reply> ServiceAsync(Call call, string id, CancellationToken cancellation)
+    {
+        for (long began = time.GetTimestamp(); ;)
+        {
+            Task changed = local.Changed;
+            Service service = local.Service(id)?.Service ?? throw new ConsulException($"unknown service ID: {id}", 404);
+            (await tokens.OfAsync(call)).DemandRead(Resource.Service, service.Name);
+            JsonObject json = Show(service);
+            string hash = Convert.ToHexStringLower(SHA256.HashData(Json.Bytes(json)), 0, 8);
+            if (call["hash"] != hash || call.Wait - time.GetElapsedTime(began) is not { Ticks: > 0 } left)
+            {
+                json["ContentHash"] = hash;
+                return Reply.Of(json) with { Headers = [("X-Consul-ContentHash", hash)] };
+            }
+
+            await changed.WaitAsync(left, time, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellation.ThrowIfCancellationRequested();
+        }
+    }
+}

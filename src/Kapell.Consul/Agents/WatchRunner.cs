@@ -1,0 +1,73 @@
+using System.ComponentModel;
+using System.Globalization;
+using System.Text.Json.Nodes;
+using Kapell.Consul.Http;
+using Kapell.Consul.Settings;
+using Kapell.Consul.Text;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Consul.Agents;
+
+/// <summary>Runs a watch of the configuration: it repeats a blocking query, and hands each new answer to the handler.</summary>
+internal sealed class WatchRunner(WatchDefinition watch, Func<Call, CancellationToken, ValueTask<Reply>> agent, Probes probes, TimeProvider time, ILogger log)
+{
+    private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(2);
+    private readonly RepeatedFault _fault = new(log, $"the watch of {watch.Target.TrimEnd('?', '&')}");
+
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        (ulong index, byte[]? last) = (0, null);
+        while (true)
+        {
+            try
+            {
+                Reply reply = await agent(new Call("GET", $"{watch.Target}index={index}") { Token = watch.Token }, stopping);
+                byte[] body = Shape(reply.Status == 404 && reply.Index > 0 ? null : JsonNode.Parse(reply.Checked().Body), index);
+                if (reply.Index != index && (last is null || !body.AsSpan().SequenceEqual(last)))
+                {
+                    await HandleAsync(body, reply.Index.ToString(CultureInfo.InvariantCulture), stopping);
+                }
+
+                // After a failure the handler gets the answer again.
+                (index, last) = (reply.Index < index ? 0 : reply.Index, body);
+                _fault.Report(null);
+            }
+            catch (Exception e) when (e is ConsulException or HttpRequestException or IOException or Win32Exception or FormatException
+                || (e is OperationCanceledException && !stopping.IsCancellationRequested))
+            {
+                _fault.Report(e.Message);
+                await Task.Delay(RetryPause, time, stopping);
+            }
+        }
+    }
+
+    private byte[] Shape(JsonNode? answer, ulong seen) => Json.Bytes(watch.Type switch
+    {
+        "key" => answer?[0],
+        "event" => Json.Array(answer!.AsArray().Where(e => (ulong)e!["LTime"]! > seen).Select(static e => e!.DeepClone())),
+        _ => answer,
+    });
+
+    private async Task HandleAsync(byte[] body, string index, CancellationToken stopping)
+    {
+        if (watch.Args.Length > 0)
+        {
+            // A program that fails has run, so it is not run again for this answer.
+            if (await Probes.RunProgramAsync(watch.Args, [new("CONSUL_INDEX", index)], [.. body, (byte)'\n'], stopping) is (not 0 and var code, var output))
+            {
+                Log.Failed(log, $"the watch handler {watch.Args[0]}", $"exit status {code}: {output}");
+            }
+
+            return;
+        }
+
+        using CancellationTokenSource late = new(watch.Timeout, time);
+        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(stopping, late.Token);
+        (int status, _, string text) = await probes.SendAsync(watch.Method, watch.Url,
+            [.. watch.Header, new("Content-Type", [Reply.JsonType]), new("X-Consul-Index", [index])], body, watch.SkipsVerify, either.Token);
+        if (status / 100 != 2)
+        {
+            Log.Failed(log, "an HTTP watch handler", $"status {status}: {text}");
+        }
+    }
+}

@@ -1,0 +1,110 @@
+using System.Text.Json.Nodes;
+using Kapell.Consul.Access;
+using Kapell.Consul.Http;
+using Kapell.Consul.Tables;
+using Kapell.Consul.Text;
+
+namespace Kapell.Consul.Api;
+
+/// <summary>The reads below <c>/v1/catalog</c> and <c>/v1/health</c>. They leave out what the caller may not see.</summary>
+internal static class CatalogReads
+{
+    public static void AddTo(ServerApi api)
+    {
+        api.AddRead("GET catalog/nodes", static (call, _) => List(call, Keys.NodesMark, CatalogJson.NodeSelectors,
+            (state, rights) => state.Range(Keys.Nodes).Where(node => Shows(call, rights, node)).Select(static n => (n, n.ToJson()))));
+        api.AddRead("GET catalog/services", static (call, _) => Query.OfCatalog(Keys.ServicesMark, view => Services(call, view)));
+        api.AddRead("GET catalog/service/", static (call, name) => List(call, Keys.ServiceMark(Named(name, "service name")),
+            CatalogJson.InstanceSelectors,
+            (state, rights) => Instances(call, state, rights, name).Select(static i => (i.Node, CatalogJson.OfInstance(i.Node, i.Service)))));
+        api.AddRead("GET catalog/node/", static (call, node) => OfNode(call, node, static (json, services) => json is null ? null
+            : new JsonObject { ["Node"] = json, ["Services"] = Json.Object(services.Select(static s => ((string)s["ID"]!, (JsonNode?)s))) }));
+        api.AddRead("GET catalog/node-services/", static (call, node) => OfNode(call, node,
+            static (json, services) => new JsonObject { ["Node"] = json, ["Services"] = json is null ? null : Json.Array(services) }));
+        api.AddRead("GET health/service/", Health);
+        api.AddRead("GET health/node/", static (call, node) =>
+            Checks(call, Keys.NodeChecksMark(Named(node, "node name")), state => state.Range(Keys.Check(node))));
+        api.AddRead("GET health/checks/", static (call, name) => Checks(call, Keys.HealthMark(Named(name, "service name")),
+            state => state.Instances(name).SelectMany(i => ChecksOf(state, i.Node, i.Service).Where(static c => c.As<Check>().ServiceID.Length > 0))));
+        api.AddRead("GET health/state/", static (call, status) => status.Length == 0 ? throw ConsulException.BadRequest("Missing check state")
+            : Checks(call, Keys.ChecksMark, state => state.Range(Keys.Checks).Where(check => status == "any" || check.As<Check>().Status == status)));
+
+        // There are no round-trip estimates: every agent has the coordinate at which Consul's agents start.
+        api.AddRead("GET coordinate/nodes", static (_, _) => new Query(Keys.NodesMark, static view => view.Store.IndexOf(Keys.NodesMark),
+            static view => Reply.Of(Json.Array(view.Store.Members().Where(m => m.Status != MemberStatus.Left && view.Rights.CanRead(Resource.Node, m.Name))
+                .Select(static m => new JsonObject { ["Node"] = m.Name, ["Segment"] = "", ["Coord"] = Origin() })))));
+    }
+
+    public static JsonNode Origin() => JsonNode.Parse("""{"Vec":[0,0,0,0,0,0,0,0],"Error":1.5,"Adjustment":0,"Height":0.00001}""")!;
+
+    public static bool CanRead(this Rights rights, Check check) =>
+        rights.CanRead(Resource.Node, check.Node) && (check.ServiceID.Length == 0 || rights.CanRead(Resource.Service, check.ServiceName));
+
+    private static string Named(string name, string what) => name.Length > 0 ? name : throw ConsulException.BadRequest("Missing " + what);
+
+    private static bool HasMeta(Call call, Row node) => call.All("node-meta").Select(static pair => pair.Split(':', 2))
+        .All(pair => node.As<Node>().Meta?.GetValueOrDefault(pair[0]) == (pair.Length > 1 ? pair[1] : ""));
+
+    private static bool Shows(Call call, Rights rights, Row node) => rights.CanRead(Resource.Node, node.As<Node>().Name) && HasMeta(call, node);
+
+    private static IEnumerable<(Row Node, Row Service)> Instances(Call call, State state, Rights rights, string name) =>
+        state.Instances(name).Where(i => Shows(call, rights, i.Node) && rights.CanRead(Resource.Service, name)
+            && call.All("tag").All(tag => i.Service.As<Service>().Tags.Contains(tag, StringComparer.OrdinalIgnoreCase)));
+
+    // The node's own checks come first.
+    private static Row[] ChecksOf(State state, Row node, Row service) => [.. state.Range(Keys.Check(node.As<Node>().Name))
+        .Where(check => check.As<Check>().ServiceID is var id && (id.Length == 0 || id == service.As<Service>().ID))
+        .OrderBy(static check => check.As<Check>().ServiceID.Length > 0)];
+
+    /// <summary>Lists the items of both catalogs that pass the filter. Those on the node that <c>near</c> names come first.</summary>
+    private static Query List(Call call, string mark, string[] selectors, Func<State, Rights, IEnumerable<(Row Node, JsonObject Json)>> find)
+    {
+        Func<JsonNode?, bool> filter = Filter.Compile(call["filter"], selectors);
+        string? near = call["near"] == "_agent" ? call.Node : call["near"];
+        return Query.OfCatalog(mark, view => Reply.Of(Json.Array(view.Catalogs.SelectMany(state => find(state, view.Rights))
+            .Where(item => filter(item.Json)).OrderBy(item => item.Node.As<Node>().Name != near).Select(static item => item.Json))));
+    }
+
+    private static Query Checks(Call call, string mark, Func<State, IEnumerable<Row>> find) => List(call, mark, CatalogJson.CheckSelectors,
+        (state, rights) => find(state).Where(check => rights.CanRead(check.As<Check>()))
+            .Select(check => (Node: state[Keys.Node(check.As<Check>().Node)]!, Json: check.ToJson())).Where(item => HasMeta(call, item.Node)));
+
+    private static Query Health(Call call, string name)
+    {
+        bool needsPassing = call.Switch("passing", "Invalid value for ?passing");
+        return List(call, Keys.HealthMark(Named(name, "service name")), CatalogJson.HealthSelectors, (state, rights) =>
+            from instance in Instances(call, state, rights, name)
+            let checks = ChecksOf(state, instance.Node, instance.Service)
+            where !needsPassing || checks.All(static check => check.As<Check>().Status == Check.Passing)
+            select (instance.Node, new JsonObject
+            {
+                ["Node"] = instance.Node.ToJson(),
+                ["Service"] = CatalogJson.OfService(instance.Service),
+                ["Checks"] = Json.Array(checks.Select(static check => check.ToJson())),
+            }));
+    }
+
+    private static Reply Services(Call call, View view)
+    {
+        Func<JsonNode?, bool> filter = Filter.Compile(call["filter"], CatalogJson.InstanceSelectors);
+        return Reply.Of(Json.Object(
+            from state in view.Catalogs
+            from node in state.Range(Keys.Nodes).Where(node => HasMeta(call, node))
+            from row in state.Range(Keys.Service(node.As<Node>().Name))
+            let service = row.As<Service>()
+            where view.Rights.CanRead(Resource.Service, service.Name) && (!call.Has("filter") || filter(CatalogJson.OfInstance(node, row)))
+            group service by service.Name into same
+            select (same.Key, (JsonNode?)Json.Array(same.SelectMany(static s => s.Tags).Distinct()))));
+    }
+
+    private static Query OfNode(Call call, string name, Func<JsonObject?, JsonObject[], JsonNode?> shape)
+    {
+        Func<JsonNode?, bool> filter = Filter.Compile(call["filter"], CatalogJson.ServiceSelectors);
+        return Query.OfCatalog(Keys.NodeMark(Named(name, "node name")), view =>
+        {
+            State? state = view.Rights.CanRead(Resource.Node, name) ? Array.Find(view.Catalogs, s => s[Keys.Node(name)] is not null) : null;
+            return Reply.Of(shape(state?[Keys.Node(name)]!.ToJson(), [.. (state?.Range(Keys.Service(name)) ?? [])
+                .Where(row => view.Rights.CanRead(Resource.Service, row.As<Service>().Name)).Select(CatalogJson.OfService).Where(s => filter(s))]));
+        });
+    }
+}

@@ -1,0 +1,65 @@
+using System.Buffers.Binary;
+using System.Security.Cryptography;
+using System.Text.Json;
+using Kapell.Consul.Access;
+using Kapell.Consul.Http;
+using Kapell.Consul.Tables;
+using Kapell.Consul.Text;
+
+namespace Kapell.Consul.Api;
+
+/// <summary>The routes below <c>/v1/event</c>. The store keeps the latest events, and each agent sees those whose filters match it.</summary>
+internal static class EventRoutes
+{
+    private const int EventsKept = 256, EventBytesMax = 512;
+
+    public static void AddTo(ServerApi api)
+    {
+        api.AddWrite("PUT event/fire/", Fire);
+        api.AddRead("GET event/list", static (call, _) => new Query(Keys.Events, view => Visible(call, view).LastOrDefault()?.LTime ?? 1,
+            view => Reply.Of(Json.Array(Visible(call, view).Select(static e => JsonSerializer.SerializeToNode(e, RecordJson.Default.UserEvent)))))
+        {
+            IsPrefix = true, Caching = Caching.Never,
+        });
+    }
+
+    private static Func<Draft, Rights, Reply> Fire(Call call, string name)
+    {
+        (string node, string service, string tag) = (call["node"] ?? "", call["service"] ?? "", call["tag"] ?? "");
+        string? fault = name.Length + call.Body.Length + node.Length + service.Length + tag.Length > EventBytesMax
+            ? $"user event exceeds configured limit of {EventBytesMax} bytes before encoding"
+            : tag.Length > 0 && service.Length == 0 ? "Cannot provide tag filter without service filter" : null;
+        if (name.Length == 0 || fault is not null)
+        {
+            throw fault is null ? ConsulException.BadRequest("Missing name") : new ConsulException(fault);
+        }
+
+        _ = (Filter.Pattern(node, "Invalid node filter"), Filter.Pattern(service, "Invalid service filter"), Filter.Pattern(tag, "Invalid tag filter"));
+        return (draft, rights) =>
+        {
+            rights.DemandWrite(Resource.Event, name);
+
+            // Go's client finds the event that an index stands for by XOR of the halves of its ID.
+            byte[] id = RandomNumberGenerator.GetBytes(16);
+            BinaryPrimitives.WriteUInt64BigEndian(id.AsSpan(8), BinaryPrimitives.ReadUInt64BigEndian(id) ^ draft.Index);
+            UserEvent fired = new(Uuid.Of(id), name, call.Body.Length > 0 ? call.Body : null, node, service, tag, 1, draft.Index);
+            draft.PutRecord($"{Keys.Events}{draft.Index:x16}", fired);
+            foreach (Row old in draft.State.Range(Keys.Events).SkipLast(EventsKept))
+            {
+                draft.Delete(old.Key);
+            }
+
+            return Reply.Of(JsonSerializer.SerializeToNode(fired with { LTime = 0 }, RecordJson.Default.UserEvent));
+        };
+    }
+
+    private static IEnumerable<UserEvent> Visible(Call call, View view)
+    {
+        static bool Matches(string pattern, string text) => pattern.Length == 0 || Filter.Pattern(pattern, "Invalid filter").IsMatch(text);
+        return view.Store.Range(Keys.Events).Select(static row => row.As<UserEvent>()).Where(e =>
+            (call["name"] is not { Length: > 0 } name || e.Name == name) && view.Rights.CanRead(Resource.Event, e.Name)
+            && Matches(e.NodeFilter, call.Node) && (e.ServiceFilter.Length == 0 || view.Store.Range(Keys.Service(call.Node))
+                .Select(static row => row.As<Service>())
+                .Any(s => Matches(e.ServiceFilter, s.Name) && (e.TagFilter.Length == 0 || s.Tags.Any(tag => Matches(e.TagFilter, tag))))));
+    }
+}

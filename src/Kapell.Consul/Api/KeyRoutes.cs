@@ -1,0 +1,84 @@
+using Kapell.Consul.Access;
+using Kapell.Consul.Http;
+using Kapell.Consul.Tables;
+using Kapell.Consul.Text;
+
+namespace Kapell.Consul.Api;
+
+/// <summary>The routes below <c>/v1/kv</c>.</summary>
+internal static class KeyRoutes
+{
+    public static void AddTo(ServerApi api)
+    {
+        api.AddRead("GET kv/", static (call, key) => call.Has("keys") || call.Has("recurse") ? List(call, key) : Get(call, Named(key)));
+        api.AddWrite("PUT kv/", static (call, key) => Put(call, Named(key)));
+        api.AddWrite("DELETE kv/", Delete);
+    }
+
+    private static string Named(string key) => key.Length > 0 ? key : throw ConsulException.BadRequest("Missing key name");
+
+    private static Query Get(Call call, string key) => new(Keys.Values + key,
+        view =>
+        {
+            view.Rights.DemandRead(Resource.Key, key);
+            return view.Store.KeyIndex(key);
+        },
+        view => view.Store.Key(key) is not { } row ? Reply.NotFound
+            // Users' values are never sniffed as pages.
+            : call.Has("raw") ? new Reply(200, "text/plain; charset=utf-8", KeyValue.Of(row).Value.ToArray()) : Entries([row]))
+    {
+        Caching = Caching.ForWaiters,
+    };
+
+    private static Query List(Call call, string prefix) => new(Keys.Values + prefix, view => view.Store.TreeIndex(prefix), view =>
+    {
+        Row[] rows = [.. view.Store.Tree(prefix).Where(row => view.Rights.CanRead(Resource.Key, KeyValue.NameOf(row)))];
+        string separator = call["separator"] ?? call["seperator"] ?? "";
+        string Folder(string key) => separator.Length > 0 && key.IndexOf(separator, prefix.Length, StringComparison.Ordinal) is >= 0 and var at
+            ? key[..(at + separator.Length)] : key;
+        return rows.Length == 0 && !(call.Has("keys") && prefix.Length == 0) ? Reply.NotFound
+            : call.Has("keys") ? Reply.Of(Json.Array(rows.Select(KeyValue.NameOf).Select(Folder).Distinct())) : Entries(rows);
+    })
+    {
+        IsPrefix = true,
+    };
+
+    private static Reply Entries(Row[] rows) => new(200, Reply.JsonType, Json.Bytes(json =>
+    {
+        json.WriteStartArray();
+        Array.ForEach(rows, row => KeyValue.Write(json, row));
+        json.WriteEndArray();
+    }));
+
+    private static Func<Draft, Rights, Reply> Put(Call call, string key)
+    {
+        call.RefuseTogether("cas", "acquire", "release");
+        KeyValue content = new(call.Unsigned("flags"), 0, call["acquire"] ?? call["release"] ?? "", call.Body);
+        ulong expected = call.Unsigned("cas");
+        return (draft, rights) =>
+        {
+            rights.DemandWrite(Resource.Key, key);
+            return Reply.Of(call.Has("acquire") ? !draft.IsDelayed(key) && draft.Acquire(key, content)
+                : call.Has("release") ? draft.Release(key, content)
+                : draft.SetKeyIf(key, content, call.Has("cas") ? expected : draft.State.Key(key)?.ModifyIndex ?? 0));
+        };
+    }
+
+    private static Func<Draft, Rights, Reply> Delete(Call call, string key)
+    {
+        call.RefuseTogether("recurse", "cas");
+        ulong expected = call.Unsigned("cas");
+        key = call.Has("recurse") ? key : Named(key);
+        return (draft, rights) =>
+        {
+            if (!call.Has("recurse"))
+            {
+                rights.DemandWrite(Resource.Key, key);
+                return Reply.Of(draft.DeleteKeyIf(key, call.Has("cas") ? expected : draft.State.Key(key)?.ModifyIndex ?? 0));
+            }
+
+            draft.DeleteTree(rights.CanWriteTree(key) ? key : throw ConsulException.Denied());
+            return Reply.True;
+        };
+    }
+}

@@ -1,0 +1,134 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.Base;
+using Kapell.Consul.Access;
+using Kapell.Consul.Http;
+using Kapell.Consul.Tables;
+using Kapell.Consul.Text;
+
+namespace Kapell.Consul.Api;
+
+/// <summary>The route <c>/v1/txn</c>. Operations run in order, see earlier ones and share one index. If one fails, none has an effect.</summary>
+internal static class TransactionRoute
+{
+    public const int OperationsMax = 128;
+
+    public static void AddTo(ServerApi api, int valueBytesMax) => api.AddWrite("PUT txn", (call, _) =>
+    {
+        Operation[] operations = Parse(call.Body, api.Datacenter, valueBytesMax);
+        return (draft, rights) => Run(operations, draft, rights);
+    });
+
+    private static Operation[] Parse(byte[] body, string datacenter, int valueBytesMax)
+    {
+        try
+        {
+            JsonElement all = Fields.Parse(body);
+            int count = all.ValueKind == JsonValueKind.Array ? all.GetArrayLength() : throw new FormatException("expected a list of operations");
+            return count > OperationsMax ? throw new ConsulException($"Transaction contains too many operations ({count} > {OperationsMax})", 413)
+                : [.. all.EnumerateArray().Select(static e => new Fields([e], isConfiguration: false))
+                    .Select(f => f.Has("KV") ? OfKey(f.Block("KV"), valueBytesMax) : CatalogOperations.Of(f, datacenter)).OfType<Operation>()];
+        }
+        catch (FormatException e)
+        {
+            throw ConsulException.BadRequest("Failed to parse body: " + e.Message);
+        }
+    }
+
+    private static Reply Run(Operation[] operations, Draft draft, Rights rights)
+    {
+        List<JsonNode?> results = [], errors = [];
+        void ForEach(Action<Operation> step)
+        {
+            foreach ((int position, Operation operation) in operations.Index())
+            {
+                try
+                {
+                    step(operation);
+                }
+                catch (ConsulException e)
+                {
+                    errors.Add(new JsonObject { ["OpIndex"] = position, ["What"] = e.Message });
+                }
+            }
+        }
+
+        ForEach(operation => operation.Admit(draft, rights));
+        if (errors.Count == 0)
+        {
+            ForEach(operation => results.AddRange(operation.Run(draft, rights).Select(r => Json.Object([(operation.Kind, r)]))));
+        }
+
+        if (errors.Count > 0)
+        {
+            draft.Undo();
+        }
+
+        JsonObject json = new() { ["Results"] = errors.Count > 0 ? null : Json.Array(results), ["Errors"] = errors.Count > 0 ? Json.Array(errors) : null };
+        bool writes = operations.Any(static o => o.Writes);
+        if (!writes)
+        {
+            (json["Index"], json["LastContact"], json["KnownLeader"], json["ConsistencyLevel"]) = (0, 0, true, "");
+        }
+
+        return Reply.Of(json, errors.Count > 0 ? 409 : 200) with { Headers = writes ? [] : ServerApi.WithLeader };
+    }
+
+    private static Operation OfKey(Fields fields, int valueBytesMax)
+    {
+        (string verb, string key, ulong index) = (fields.Text("Verb"), fields.Text("Key"), fields.Unsigned("Index"));
+        KeyValue content = new(fields.Unsigned("Flags"), 0, fields.Text("Session"), Convert.FromBase64String(fields.Text("Value")));
+        if (content.Value.Length > valueBytesMax)
+        {
+            throw new ConsulException($"Value for key {GoQuote.Of(key)} is too large ({content.Value.Length} > {valueBytesMax} bytes)", 413);
+        }
+
+        bool writes = verb is "set" or "cas" or "lock" or "unlock" or "delete" or "delete-cas" or "delete-tree";
+        return new Operation("KV", writes, (draft, rights) => RunOnKey(draft, verb, key, content, index)
+            .Where(row => rights.CanRead(Resource.Key, KeyValue.NameOf(row)))
+            .Select(row => JsonNode.Parse(Json.Bytes(json => KeyValue.Write(json, row, verb is "get" or "get-tree")))))
+        {
+            Admit = (draft, rights) =>
+            {
+                bool isAllowed = key.Length == 0 && verb is not ("delete-tree" or "get-tree") ? throw new ConsulException("Must provide key")
+                    : verb == "delete-tree" ? rights.CanWriteTree(key)
+                    : writes ? rights.CanWrite(Resource.Key, key) : verb == "get-tree" || rights.CanRead(Resource.Key, key);
+                if (!isAllowed || (verb == "lock" && draft.IsDelayed(key)))
+                {
+                    throw isAllowed ? new ConsulException($"failed to lock key {GoQuote.Of(key)} due to lock delay") : ConsulException.Denied();
+                }
+            },
+        };
+    }
+
+    private static IEnumerable<Row> RunOnKey(Draft draft, string verb, string key, KeyValue content, ulong index)
+    {
+        Row? old = draft.State.Key(key);
+        string name = GoQuote.Of(key);
+        if (verb == "delete-tree")
+        {
+            draft.DeleteTree(key);
+        }
+
+        string? fault = verb switch
+        {
+            "set" or "cas" => draft.SetKeyIf(key, content, verb == "cas" ? index : old?.ModifyIndex ?? 0) ? null
+                : $"failed to set key {name}, index is stale",
+            "delete" or "delete-cas" => draft.DeleteKeyIf(key, verb == "delete-cas" ? index : old?.ModifyIndex ?? 0) ? null
+                : $"failed to delete key {name}, index is stale",
+            "lock" => draft.Acquire(key, content) ? null : $"failed to lock key {name}, lock is already held",
+            "unlock" => draft.Release(key, content) ? null : $"failed to unlock key {name}, lock isn't held, or is held by another session",
+            "get" => old is null ? $"key {name} doesn't exist" : null,
+            "check-not-exists" => old is null ? null : $"key {name} exists",
+            "check-index" => old is null ? $"failed to check index, key {name} doesn't exist"
+                : old.ModifyIndex == index ? null : $"failed index check for key {name}, current modify index {old.ModifyIndex} != {index}",
+            "check-session" => old is null ? $"failed to check session, key {name} doesn't exist"
+                : KeyTable.HolderOf(old) == content.Session ? null
+                : $"failed session check for key {name}, current session {GoQuote.Of(KeyTable.HolderOf(old))} != {GoQuote.Of(content.Session)}",
+            "get-tree" or "delete-tree" => null,
+            _ => $"unknown KV verb {GoQuote.Of(verb)}",
+        };
+        return fault is not null ? throw new ConsulException(fault) : verb == "get-tree" ? draft.State.Tree(key)
+            : draft.State.Key(key) is { } row ? [row] : [];
+    }
+}

@@ -1,0 +1,112 @@
+using System.Collections.Concurrent;
+using Kapell.Consul.Api;
+using Kapell.Consul.Http;
+using Kapell.Consul.Settings;
+using Kapell.Consul.Tables;
+using Kapell.Consul.Text;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Consul.Cluster;
+
+/// <summary>Knows the servers of other data centres, and forwards calls to them. Leaders tell each other their servers every few seconds.</summary>
+internal sealed class Federation(ServerApi api, AgentSettings settings, AgentLink link, TimeProvider time, ILogger log)
+{
+    private const int DatacentersMax = 256;
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(3);
+    private readonly ConcurrentDictionary<string, ServerPool> _pools = [];
+    private readonly ConcurrentDictionary<string, string> _lost = []; // the reason, by data centre
+    private readonly HashSet<string> _joined = [];
+    private readonly RepeatedFault _fault = new(log, "reaching other data centres");
+
+    private State State => api.Replica?.Holder.Current?.State ?? State.Empty;
+
+    /// <summary>This data centre, and then the others.</summary>
+    private Datacenter[] All => [new(api.Datacenter, State.Servers()), .. State.Range(Keys.Datacenters).Select(static row => row.As<Datacenter>())];
+
+    public void AddRoutes()
+    {
+        api.Routes.Add("GET catalog/datacenters", (_, _) => State.Index > 1 ? Reply.Of(Json.Array(All.Select(static d => d.Name))) : Reply.Misdirected);
+        api.Routes.Add("GET kapell/datacenters", (_, _) => State.Index > 1 ? Messages.ToReply(All) : Reply.Misdirected);
+        api.Routes.Add("PUT kapell/wan", async (call, _, _) =>
+        {
+            Datacenter[] told = Messages.Read<Datacenter[]>(call.Body);
+            return told.Length > 0 && call.IsServerOf(told[0].Name) ? await LearnAsync(told) : throw ConsulException.Denied();
+        });
+        api.Routes.Add("PUT kapell/join-wan/", async (call, endpoint, cancellation) => !call.IsServerOf(api.Datacenter) ? throw ConsulException.Denied()
+            : api.Replica?.Term is null ? Reply.Misdirected : await GreetAsync(PoolOf(() => [endpoint]), cancellation));
+    }
+
+    /// <summary>Sends a call to the data centre that it names.</summary>
+    public ValueTask<Reply> ForwardAsync(Call call, string datacenter, CancellationToken cancellation) =>
+        State.Index <= 1 ? new(Reply.Misdirected)
+        : State[Keys.Datacenters + datacenter] is null ? new(Reply.OfText(500, "No path to datacenter"))
+        : _lost.TryGetValue(datacenter, out string? reason) ? new(Reply.OfText(500, $"Remote DC has no server currently reachable ({reason})"))
+        : PoolFor(datacenter).SendAsync(call, ServerPool.HoldDefault, cancellation);
+
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        for (; ; await Task.Delay(_joined.Count < settings.JoinWan.Length ? settings.RetryInterval : Interval, time, stopping))
+        {
+            List<string> faults = [];
+            foreach (string seed in api.Replica?.Term is null ? [] : settings.JoinWan.Except(_joined).ToArray())
+            {
+                Reply reply = await GreetAsync(PoolOf(() => [seed]), stopping);
+                faults.AddRange(reply.Status == 200 && _joined.Add(seed) ? [] : [reply.Text]);
+            }
+
+            // Every server probes, so that each can refuse at once what cannot arrive.
+            await Task.WhenAll(All.Skip(1).Select(async other =>
+            {
+                Reply reply = api.Replica?.Term is null ? await PoolFor(other.Name).SendAsync(new Call("GET", "status/leader"), TimeSpan.Zero, stopping)
+                    : await GreetAsync(PoolFor(other.Name), stopping);
+                bool isLost = reply.Status == 500 && reply.Text.StartsWith("rpc error", StringComparison.Ordinal);
+                _ = isLost ? _lost.TryAdd(other.Name, reply.Text) : _lost.TryRemove(other.Name, out _);
+            }));
+            faults.AddRange(_lost.Select(static lost => $"{lost.Key}: {lost.Value}").Order(StringComparer.Ordinal));
+            _fault.Report(faults.Count == 0 ? null : string.Join("; ", faults));
+        }
+    }
+
+    private ServerPool PoolOf(Func<string[]> servers) => new(servers, null, link, time) { WaitsForUnreachable = false };
+
+    private ServerPool PoolFor(string datacenter) => _pools.GetOrAdd(datacenter,
+        name => PoolOf(() => [.. State.Get<Datacenter>(Keys.Datacenters + name)?.Servers.Select(static s => s.Endpoint) ?? []]));
+
+    private async Task<Reply> GreetAsync(ServerPool other, CancellationToken cancellation)
+    {
+        try
+        {
+            Reply reply = (await other.SendAsync(Messages.ToCall("wan", All), TimeSpan.Zero, cancellation)).Checked();
+            return await LearnAsync(Messages.Read<Datacenter[]>(reply.Body));
+        }
+        catch (ConsulException e)
+        {
+            return Reply.OfText(e.Status, e.Message);
+        }
+    }
+
+    /// <summary>
+    /// Stores what a data centre says of itself, and adds those that only it knows. A follower only answers: the caller then knows all of
+    /// its servers, and reaches the leader next time.
+    /// </summary>
+    private async ValueTask<Reply> LearnAsync(Datacenter[] told)
+    {
+        if (told is [] || told[0].Name == api.Datacenter)
+        {
+            throw new ConsulException($"the other server is in the data centre {api.Datacenter} too; join it without -wan", 409);
+        }
+
+        // A caller that knows this data centre already can find its leader.
+        Reply reply = await api.WriteAsync(draft =>
+        {
+            foreach (Datacenter other in told.Take(DatacentersMax).Where(d => d.Name != api.Datacenter && d.Servers.Length > 0
+                && (d == told[0] || draft.State[Keys.Datacenters + d.Name] is null)))
+            {
+                draft.PutRecord(Keys.Datacenters + other.Name, other);
+            }
+
+            return Reply.Empty;
+        });
+        return reply.Status == 200 || (State.Index > 1 && told.All(d => d.Name != api.Datacenter)) ? Messages.ToReply(All) : reply;
+    }
+}

@@ -1,0 +1,77 @@
+using System.Text.Json;
+using Kapell.Consul.Settings;
+using Kapell.Consul.Tables;
+using Kapell.Consul.Text;
+using Kapell.Storage;
+
+namespace Kapell.Consul.Cluster;
+
+/// <summary>Format 1 of <c>agent.json</c>: who the agent is, and whom it knows.</summary>
+/// <param name="StoreMember">The name of the server's Raft member. It is random, so a server that lost its disk cannot vote twice.</param>
+/// <param name="MayFound">False once the server has had a store: it then only joins, and never starts an empty data centre.</param>
+/// <param name="HasAcls">True if the servers last said that they enforce ACLs.</param>
+internal sealed record Identity(
+    int Format, string NodeId, string Datacenter, string StoreMember, StorePlan? Plan, bool MayFound, bool HasAcls, Member[] Servers);
+
+/// <summary>Keeps an agent's <see cref="Identity"/> on disk. Thread-safe.</summary>
+internal sealed class IdentityFile
+{
+    private const int Format = 1;
+    private readonly Lock _lock = new(); // guards writes
+    private readonly AgentSettings _settings;
+    private readonly string _path;
+    private volatile Identity _current;
+
+    /// <exception cref="InvalidDataException">The folder belongs to Consul, to another data centre or to a newer program.</exception>
+    public IdentityFile(string folder, AgentSettings settings)
+    {
+        (_path, _settings) = (Path.Combine(folder, "agent.json"), settings);
+        Identity? saved = Read(_path);
+        string? fault = saved is null && File.Exists(Path.Combine(folder, "raft", "raft.db"))
+            ? "holds the data of a Consul server, which Kapell cannot read; use another folder, and move keys with consul kv export and import"
+            : saved is null && Directory.Exists(Path.Combine(folder, "store")) ? "has a store but no agent.json; restore that file, or use another folder"
+            : saved is null ? null : saved.Format != Format ? "was written by a newer Kapell; run that version"
+            : saved.Datacenter != settings.Datacenter ? $"belongs to the data centre {saved.Datacenter}, not to {settings.Datacenter}"
+            : saved.Plan is not null && !settings.IsServer ? "belongs to a server; start it with -server, or use another folder" : null;
+        _current = fault is not null ? throw new InvalidDataException($"the data folder {folder} {fault}")
+            : saved ?? new Identity(Format, Uuid.New(), settings.Datacenter, Uuid.New(), null, MayFound: true, HasAcls: false, []);
+        if (saved is null)
+        {
+            DurableFile.Write(_path, Encode(_current));
+        }
+    }
+
+    public Identity Current => _current;
+
+    public Member Self => new(_settings.NodeId.Length > 0 ? _settings.NodeId : _current.NodeId, _settings.Node, _settings.Advertise.ToString(),
+        _settings.AdvertisedAgentPort, _settings.IsServer ? _settings.AdvertisedStorePort : 0, _settings.IsServer ? _current.StoreMember : "",
+        MemberStatus.Alive);
+
+    public Identity Update(Func<Identity, Identity> change)
+    {
+        lock (_lock)
+        {
+            Identity next = change(_current);
+            if (Encode(next) is var bytes && !bytes.AsSpan().SequenceEqual(Encode(_current)))
+            {
+                DurableFile.Write(_path, bytes);
+            }
+
+            return _current = next;
+        }
+    }
+
+    private static byte[] Encode(Identity identity) => JsonSerializer.SerializeToUtf8Bytes(identity, MessageJson.Default.Identity);
+
+    private static Identity? Read(string path)
+    {
+        try
+        {
+            return File.Exists(path) ? Messages.Read<Identity>(File.ReadAllBytes(path)) : null;
+        }
+        catch (ConsulException)
+        {
+            throw new InvalidDataException($"{path} is damaged; restore it, or start the agent with an empty folder and let it join again");
+        }
+    }
+}

@@ -1,0 +1,36 @@
+using Kapell.Consul.Cluster;
+using Kapell.Consul.Http;
+using Kapell.Consul.Tables;
+using Microsoft.AspNetCore.Http;
+
+namespace Kapell.Consul.Hosting;
+
+/// <summary>The rules of the port for other agents. A server answers what it can itself, and never passes a call on within its data centre.</summary>
+/// <param name="server">Null on a client, which only answers greetings.</param>
+internal sealed class AgentPortRules(AgentTls tls, Greeter greeter, Server? server) : IPortRules
+{
+    private const int BodyBytesMax = 32 << 20;
+
+    public Call Admit(Call call, HttpContext context)
+    {
+        IHeaderDictionary headers = context.Request.Headers;
+        if (!headers.ContainsKey(AgentLink.NodeHeader) || !tls.HasProof(headers[AgentLink.ProofHeader].ToString()))
+        {
+            throw new ConsulException("this port is for agents with the same key in encrypt", 403);
+        }
+
+        System.Security.Cryptography.X509Certificates.X509Certificate2? certificate = context.Connection.ClientCertificate;
+        return call with
+        {
+            Token = Uri.UnescapeDataString(headers[AgentLink.TokenHeader].ToString()),
+            Node = Uri.UnescapeDataString(headers[AgentLink.NodeHeader].ToString()),
+            IsServerOf = datacenter => tls.IsServer(certificate, datacenter),
+        };
+    }
+
+    public ValueTask<(int Bytes, string Setting)> LimitAsync(Call call, CancellationToken cancellation) =>
+        new((call.Path == "snapshot" ? Snapshot.BytesMax : BodyBytesMax, ""));
+
+    public ValueTask<Reply> HandleAsync(Call call, CancellationToken cancellation) => call.Path == "kapell/hello" ? new(greeter.Answer(call))
+        : server?.HandleAsync(call, cancellation) ?? new(Reply.Misdirected);
+}

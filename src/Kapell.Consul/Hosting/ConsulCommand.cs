@@ -1,0 +1,145 @@
+using System.Net;
+using System.Runtime.InteropServices;
+using System.Security.Cryptography;
+using Kapell.Base;
+using Kapell.Consul.Settings;
+using Kapell.Consul.Tables;
+using Kapell.Storage;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Consul.Hosting;
+
+/// <summary><c>kapell consul agent</c>: a server or client agent for Consul's clients.</summary>
+public static class ConsulCommand
+{
+    /// <summary>Runs the command inside another program, until <paramref name="stopping"/> is cancelled. Returns the exit code.</summary>
+    public static Task<int> RunAsync(
+        IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping) =>
+        RunAsync(args, time, seed, logs, (output, output), isProcess: false, stopping);
+
+    /// <summary>Runs the command as the whole process: signals make the agent stop, leave or reload. Returns the exit code.</summary>
+    public static Task<int> RunAloneAsync(IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, TextWriter errors) =>
+        RunAsync(args, time, seed, logs, (output, errors), isProcess: true, CancellationToken.None);
+
+    private static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs,
+        (TextWriter Out, TextWriter Error) console, bool isProcess, CancellationToken stopping)
+    {
+        try
+        {
+            if (args is ["version" or "-version" or "--version" or "-v"])
+            {
+                await console.Out.WriteLineAsync($"Consul v{MemberTable.Version}\nKapell's agent for Consul's clients; see kapell version");
+                return 0;
+            }
+
+            AgentFlags flags = args is ["agent", ..] ? new([.. args.Skip(1)]) : args is [] or ["-h" or "-help" or "--help"] ? new(["-h"])
+                : throw new FlagException($"there is only the command agent, not {GoQuote.Of(args[0])}: Consul's own program works with it as a client");
+            await (flags.Help is { } help ? console.Out.WriteLineAsync(help) : ServeAsync(flags, time, new Prng(seed), logs, console.Out, isProcess, stopping));
+            return 0;
+        }
+        catch (OperationCanceledException)
+        {
+            return 0; // The agent was stopped during its start.
+        }
+        catch (Exception e) when (e is FlagException or IOException or UnauthorizedAccessException or InvalidDataException or ConsulException
+            or CryptographicException)
+        {
+            await console.Error.WriteLineAsync(VisibleText.Of($"consul: {e.Message}" + (e is FlagException ? "\n  next: kapell consul agent -help" : "")));
+            return 1;
+        }
+    }
+
+    private static async Task ServeAsync(AgentFlags flags, TimeProvider time, Prng random, ILoggerFactory logs, TextWriter output, bool isProcess,
+        CancellationToken stopping)
+    {
+        AgentSettings settings = flags.Load();
+        bool isScratch = settings.DataDirectory.Length == 0;
+        string folder = isScratch ? Directory.CreateTempSubdirectory("kapell-consul-").FullName : Path.GetFullPath(settings.DataDirectory);
+        try
+        {
+            _ = OperatingSystem.IsWindows() ? Directory.CreateDirectory(folder) : Directory.CreateDirectory(folder, DurableFile.Private | UnixFileMode.UserExecute);
+            using DirectoryLock owned = DirectoryLock.Acquire(folder);
+            Surroundings world = new(folder, time, random, new LevelledLogs(logs, settings.LogLevel));
+            ServiceManager? manager = isProcess ? ServiceManager.Take() : null;
+            using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+            await using Agent agent = new(settings, flags.Load, world);
+            PosixSignalRegistration[] signals = isProcess ? Listen(agent, settings, ending, world.Log) : [];
+            try
+            {
+                await agent.RunAsync(() => Announce(settings, logs.CreateLogger("consul"), isProcess ? output : TextWriter.Null, manager), ending.Token);
+            }
+            finally
+            {
+                Array.ForEach(signals, static signal => signal.Dispose());
+                if (settings.PidFile.Length > 0 && File.Exists(settings.PidFile) && File.ReadAllText(settings.PidFile) == $"{Environment.ProcessId}")
+                {
+                    File.Delete(settings.PidFile);
+                }
+            }
+        }
+        finally
+        {
+            if (isScratch)
+            {
+                FolderTree.Delete(folder);
+            }
+        }
+    }
+
+    private static PosixSignalRegistration[] Listen(Agent agent, AgentSettings settings, CancellationTokenSource ending, ILogger log)
+    {
+        int stops = 0;
+        void Stop(PosixSignalContext context)
+        {
+            // A second signal ends the process at once.
+            context.Cancel = Interlocked.Increment(ref stops) == 1;
+            ((context.Signal == PosixSignal.SIGINT ? settings.LeavesOnInterrupt : settings.LeavesOnTerminate) ? agent.Leave : (Action)ending.Cancel)();
+        }
+
+        void Reload(PosixSignalContext context)
+        {
+            try
+            {
+                context.Cancel = true;
+                agent.Reload();
+                Log.Notice(log, "services, checks and watches are reloaded");
+            }
+            catch (ConsulException e)
+            {
+                Log.Failed(log, "reloading", e.Message);
+            }
+        }
+
+        return [PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop), PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop),
+            PosixSignalRegistration.Create(PosixSignal.SIGHUP, Reload)];
+    }
+
+    // The warnings ignore log_level.
+    private static void Announce(AgentSettings settings, ILogger log, TextWriter output, ServiceManager? manager)
+    {
+        if (settings.PidFile.Length > 0)
+        {
+            DurableFile.WriteText(settings.PidFile, $"{Environment.ProcessId}", DurableFile.Public);
+        }
+
+        string ports = string.Join(", ", new[] { ("HTTP", settings.HttpPort), ("HTTPS", settings.HttpsPort), ("DNS", settings.DnsPort) }
+            .Where(static p => p.Item2 > 0).SelectMany(p => settings.Clients.Select(a => $"{p.Item1} on {new IPEndPoint(a, p.Item2)}")));
+        output.WriteLine(VisibleText.Line(
+            $"==> Consul agent running! {(settings.IsServer ? "Server" : "Client")} {settings.Node} in {settings.Datacenter}; {ports}"));
+        SecuritySettings security = settings.Security;
+        bool isOpen = !security.HasAcls || security.AllowsByDefault, isExposed = !IPAddress.IsLoopback(settings.Bind);
+        bool servesOthers = settings.Clients.Any(static a => !IPAddress.IsLoopback(a)) && (settings.HttpPort > 0 || (settings.HttpsPort > 0 && !security.VerifiesClients));
+        string?[] warnings =
+        [
+            isOpen && (servesOthers || (isExposed && settings.IsServer)) ? "this agent listens beyond loopback without ACLs: whoever reaches it can read and "
+                + "change every key and service" + (settings.RunsRemoteScripts ? ", and run programs here" : "") + ". Set acl { enabled = true, default_policy = \"deny\" }" : null,
+            isExposed && settings.IsServer && security.Key.Length == 0 && !security.VerifiesAgents
+                ? $"whoever reaches the ports {settings.StorePort} and {settings.AgentPort} can join as a server, and then has all data. Set encrypt, or verify_incoming" : null,
+        ];
+        Array.ForEach([.. warnings.OfType<string>()], warning => Log.Insecure(log, warning));
+        if (manager?.Ready("agent running") is { } fault)
+        {
+            Log.Failed(log, "notifying systemd", fault);
+        }
+    }
+}

@@ -1,0 +1,114 @@
+using System.Text;
+using Kapell.Base;
+using Kapell.Client;
+using Kapell.Client.Informers;
+using Kapell.Consul.Access;
+using Kapell.Consul.Api;
+using Kapell.Consul.Cluster;
+using Kapell.Consul.Discovery;
+using Kapell.Consul.Http;
+using Kapell.Consul.Replication;
+using Kapell.Consul.Settings;
+using Kapell.Consul.Tables;
+using Kapell.Consul.Text;
+using Kapell.Storage;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Consul.Hosting;
+
+/// <summary>The part of an agent that holds the state: its routes, its member of the store, and its links to other data centres.</summary>
+internal sealed class Server : IDisposable
+{
+    private readonly AgentSettings _settings;
+    private readonly IdentityFile _identity;
+    private readonly Greeter _greeter;
+    private readonly Waiters _waiters;
+    private readonly Surroundings _world;
+    private readonly KubeClient? _kubernetes;
+    private readonly InformerFactory? _informers;
+
+    public Server(AgentSettings settings, IdentityFile identity, Greeter greeter, AgentLink link, Waiters waiters, Surroundings world)
+    {
+        (_settings, _identity, _greeter, _waiters, _world) = (settings, identity, greeter, waiters, world);
+        Api = new ServerApi(settings.Datacenter,
+            new TokenResolver(settings.Security.HasAcls, settings.Security.AllowsByDefault, settings.Datacenter, world.Time), waiters, world.Time);
+        Federation = new Federation(Api, settings, link, world.Time, world.Log);
+        KeyRoutes.AddTo(Api);
+        TransactionRoute.AddTo(Api, settings.ValueBytesMax);
+        SessionRoutes.AddTo(Api, settings.SessionTtlMin);
+        CatalogReads.AddTo(Api);
+        CatalogWrites.AddTo(Api);
+        EventRoutes.AddTo(Api);
+        AclRoutes.AddTo(Api, world.Time);
+        SnapshotRoutes.AddTo(Api, Prepare);
+        SyncRoutes.AddTo(Api);
+        new MemberRoutes(Api, identity, greeter).Add();
+        Federation.AddRoutes();
+        if (settings.Kubeconfig.Length > 0)
+        {
+            _kubernetes = new KubeClient(Kubeconfig.LoadRestConfig(settings.Kubeconfig).WithUserAgent("kapell-consul"), world.Time, world.Logs);
+            _informers = new InformerFactory(_kubernetes, world.Time, world.Random.Split(), world.Logs);
+            KubernetesCatalog catalog = new(_informers, settings.Datacenter, waiters);
+            Api.Kubernetes = () => catalog.Current;
+        }
+    }
+
+    public ServerApi Api { get; }
+
+    public Federation Federation { get; }
+
+    /// <summary>True once the agent is leaving, so that its removal from the store is no reason to join again.</summary>
+    public bool IsLeaving { get; set; }
+
+    public ValueTask<Reply> HandleAsync(Call call, CancellationToken cancellation) =>
+        call["dc"] is { Length: > 0 } other && !other.Equals(_settings.Datacenter, StringComparison.OrdinalIgnoreCase)
+            ? Federation.ForwardAsync(call, other.ToLowerInvariant(), cancellation) : Api.Routes.HandleAsync(call, cancellation);
+
+    public Task RunAsync(CancellationToken stopping) => Parts.RunAsync([KeepStoreAsync, Federation.RunAsync,
+        _informers is null ? cancellation => Task.Delay(Timeout.InfiniteTimeSpan, _world.Time, cancellation) : _informers.RunAsync], stopping);
+
+    public void Dispose() => _kubernetes?.Dispose();
+
+    private void Prepare(Draft draft)
+    {
+        draft.SetMember(_identity.Self, _settings.Datacenter);
+        draft.Put(Keys.Leader, Encoding.UTF8.GetBytes(_identity.Self.StoreEndpoint));
+        if (_settings.Security.HasAcls)
+        {
+            draft.PrepareAcls(_settings.Security.ManagementToken);
+        }
+    }
+
+    private async Task KeepStoreAsync(CancellationToken stopping)
+    {
+        string directory = EmbeddedStore.DataDirectory(_world.Folder);
+        for (Prng random = _world.Random.Split(); ;)
+        {
+            // A store without a plan is that of a former membership. It may hold the only copy of something, so it is kept.
+            if (_identity.Current.Plan is null && Directory.Exists(directory))
+            {
+                DurableFile.Rename(directory, $"{directory}.former-{_world.Time.GetUtcNow():yyyyMMdd-HHmmss}");
+            }
+
+            StorePlan plan = await _greeter.PlanAsync(stopping);
+            EmbeddedStore store = new(_settings, _world.Folder, plan, _identity.Self.StoreMember, _greeter.PeerUrl(_identity.Self));
+            using Replica replica = new(store.Client, _waiters, _settings.Datacenter, Prepare, _world.Time, _world.Log);
+            Api.Replica = replica;
+            try
+            {
+                await Parts.RunAsync([replica.RunAsync,
+                    cancellation => store.RunAsync(_world.Time, random.NextUInt64(), new LevelledLogs(_world.Logs, LogLevel.Warning), cancellation)], stopping);
+            }
+            finally
+            {
+                Api.Replica = null;
+                _waiters.WakeAll();
+            }
+
+            stopping.ThrowIfCancellationRequested();
+            _identity.Update(static now => now with { Plan = null, StoreMember = Uuid.New() });
+            await Task.Delay(IsLeaving ? Timeout.InfiniteTimeSpan : TimeSpan.Zero, _world.Time, stopping);
+            Log.Notice(_world.Log, $"this server is no member of the store any more, and joins again; its old data is kept beside {directory}");
+        }
+    }
+}

@@ -1,0 +1,72 @@
+using System.Text.Json;
+
+namespace Kapell.Consul.Tables;
+
+/// <summary>The changes of one write, which all get one index. Dropping the draft undoes them.</summary>
+internal sealed class Draft(State before, DateTimeOffset now)
+{
+    private State? _changed;
+
+    /// <summary>The state with the changes so far.</summary>
+    public State State => _changed ?? before;
+
+    public ulong Index => before.Index + 1;
+
+    public DateTimeOffset Now => now;
+
+    public List<string> Changed { get; } = [];
+
+    /// <summary>The rows whose time to live starts again.</summary>
+    public List<string> Renewed { get; } = [];
+
+    /// <returns>False if the row has this content already; its index then stays.</returns>
+    public bool Put(string key, ReadOnlySpan<byte> content)
+    {
+        Row? old = State[key];
+        if (old is not null && old.Content.Span.SequenceEqual(content))
+        {
+            return false;
+        }
+
+        Set(key, Row.Of(key, old?.CreateIndex ?? Index, Index, content));
+        return true;
+    }
+
+    public bool PutRecord<T>(string key, T record) => Put(key, JsonSerializer.SerializeToUtf8Bytes(record, Row.TypeOf<T>()));
+
+    /// <returns>The row that was deleted; null if there was none.</returns>
+    public Row? Delete(string key)
+    {
+        Row? old = State[key];
+        if (old is not null)
+        {
+            Set(key, null);
+        }
+
+        return old;
+    }
+
+    /// <summary>Moves marks or tombstones to this draft's index.</summary>
+    public void Mark(params ReadOnlySpan<string> marks)
+    {
+        foreach (string mark in marks)
+        {
+            if (State[mark]?.ModifyIndex != Index)
+            {
+                Set(mark, Row.Of(mark, Index, Index, []));
+            }
+        }
+    }
+
+    public void Undo()
+    {
+        _changed = null;
+        Changed.Clear();
+    }
+
+    private void Set(string key, Row? row)
+    {
+        _changed = State.With(key, row) with { Index = Index };
+        Changed.Add(key);
+    }
+}

@@ -1,0 +1,48 @@
+namespace Kapell.Consul.Tables;
+
+/// <summary>The keys of all rows. Names of nodes and services match without regard to case, and contain no NUL.</summary>
+internal static class Keys
+{
+    public const string Values = "k/", Tombstones = "g/", Delays = "d/", Sessions = "s/", Nodes = "n/", Services = "v/", Checks = "c/";
+    public const string Members = "m/", Datacenters = "w/", Events = "e/", Tokens = "t/", Policies = "p/", Marks = "i/";
+
+    /// <summary>Exists once ACLs have been bootstrapped.</summary>
+    public const string Bootstrap = "b/";
+
+    /// <summary>The leader's address and Raft port, as text.</summary>
+    public const string Leader = "r/";
+
+    // A mark is an empty row whose ModifyIndex is the index of a query. A missing mark or tombstone has the index of Floor.
+    public const string Floor = "i/floor", NodesMark = "i/nodes", ServicesMark = "i/services", ChecksMark = "i/checks";
+    public const string SessionsMark = "i/sessions", AclMark = "i/acl";
+
+    public static string Node(string node) => Nodes + Fold(node);
+
+    public static string Member(string node) => Members + Fold(node);
+
+    public static string Service(string node, string id = "") => $"{Services}{Fold(node)}\0{id}";
+
+    public static string Check(string node, string id = "") => $"{Checks}{Fold(node)}\0{id}";
+
+    /// <summary>An index: the prefix of a service's instances. The key of each instance's row follows it.</summary>
+    public static string Instances(string service) => $"x/{Fold(service)}\0";
+
+    /// <summary>An index: the prefix of the keys that a session holds.</summary>
+    public static string Locks(string session) => $"l/{session}\0";
+
+    /// <summary>An index: the prefix of the IDs of a node's sessions.</summary>
+    public static string SessionsOf(string node) => $"o/{Fold(node)}\0";
+
+    /// <summary>An index from a token's secret to its accessor.</summary>
+    public static string Secret(string secret) => "u/" + secret;
+
+    public static string NodeMark(string node) => "i/node/" + Fold(node);
+
+    public static string NodeChecksMark(string node) => "i/checks/" + Fold(node);
+
+    public static string ServiceMark(string service) => "i/service/" + Fold(service);
+
+    public static string HealthMark(string service) => "i/health/" + Fold(service);
+
+    private static string Fold(string name) => name.ToLowerInvariant();
+}

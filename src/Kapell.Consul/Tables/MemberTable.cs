@@ -1,0 +1,46 @@
+namespace Kapell.Consul.Tables;
+
+/// <summary>Keeps each agent's node, its check <c>serfHealth</c> and a server's service <c>consul</c> in step with its membership.</summary>
+internal static class MemberTable
+{
+    /// <summary>The version of Consul that agents report: the oldest one that Nomad schedules on.</summary>
+    public const string Version = "1.8.0";
+    public const string ServerService = "consul";
+
+    public static IEnumerable<Member> Members(this State state) => state.Range(Keys.Members).Select(static row => row.As<Member>());
+
+    public static Member[] Servers(this State state) =>
+        [.. state.Instances(ServerService).Select(i => state.Get<Member>(Keys.Member(i.Node.As<Node>().Name))).OfType<Member>()
+            .Where(static m => m.StorePort > 0).Distinct()];
+
+    public static Node NodeOf(Member member, string datacenter, Dictionary<string, string>? meta)
+    {
+        string family = member.Address.Contains(':', StringComparison.Ordinal) ? "_ipv6" : "_ipv4";
+        return new Node(member.ID, member.Name, member.Address, datacenter,
+            new[] { "lan", "lan" + family, "wan", "wan" + family }.ToDictionary(static name => name, _ => member.Address), meta);
+    }
+
+    public static void SetMember(this Draft draft, Member member, string datacenter)
+    {
+        draft.PutRecord(Keys.Member(member.Name), member);
+        if (member.Status == MemberStatus.Left)
+        {
+            draft.DeleteNode(member.Name);
+            return;
+        }
+
+        bool isAlive = member.Status == MemberStatus.Alive;
+        draft.SetNode(NodeOf(member, datacenter, draft.State.Get<Node>(Keys.Node(member.Name))?.Meta));
+        draft.SetCheck(new Check(member.Name, Check.Alive, "Serf Health Status", isAlive ? Check.Passing : Check.Critical, "",
+            isAlive ? "Agent alive and reachable" : "Agent not live or unreachable", "", "", [], "", []));
+        if (member.StorePort > 0)
+        {
+            draft.SetService(member.Name, new Service(ServerService, ServerService, [], "", null, new() { ["version"] = Version },
+                member.StorePort, Weights.Default, EnableTagOverride: false));
+        }
+        else
+        {
+            draft.DeleteService(member.Name, ServerService);
+        }
+    }
+}

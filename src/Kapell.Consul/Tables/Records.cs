@@ -1,0 +1,91 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+
+namespace Kapell.Consul.Tables;
+
+// The JSON of these records is both what the store holds (format 1) and what the API shows: do not rename a property.
+internal sealed record Node(
+    string ID, [property: JsonPropertyName("Node")] string Name, string Address, string Datacenter,
+    Dictionary<string, string>? TaggedAddresses, Dictionary<string, string>? Meta);
+
+internal sealed record Service(
+    string ID, [property: JsonPropertyName("Service")] string Name, string[] Tags, string Address,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] Dictionary<string, ServiceAddress>? TaggedAddresses,
+    Dictionary<string, string>? Meta, int Port, Weights Weights, bool EnableTagOverride);
+
+internal sealed record ServiceAddress(string Address, int Port);
+
+internal sealed record Weights(int Passing, int Warning)
+{
+    public static Weights Default { get; } = new(1, 1);
+}
+
+/// <param name="Definition">How an external program is to run the check; the catalog only keeps it.</param>
+internal sealed record Check(
+    string Node, string CheckID, string Name, string Status, string Notes, string Output, string ServiceID, string ServiceName,
+    string[] ServiceTags, string Type, Dictionary<string, JsonElement> Definition)
+{
+    public const string Passing = "passing", Warning = "warning", Critical = "critical";
+
+    /// <summary>The ID of the check that says whether a node's agent lives.</summary>
+    public const string Alive = "serfHealth";
+
+    public static bool IsStatus(string status) => status is Passing or Warning or Critical;
+}
+
+/// <param name="LockDelay">In nanoseconds.</param>
+internal sealed record Session(
+    string ID, string Name, string Node, long LockDelay, string Behavior, string TTL, string[] NodeChecks, SessionCheck[]? ServiceChecks);
+
+internal sealed record SessionCheck(string ID, string Namespace = "");
+
+/// <summary>The time until which a key cannot be acquired, after its holder's session ended.</summary>
+internal sealed record LockDelay(DateTimeOffset Until);
+
+internal sealed record UserEvent(
+    string ID, string Name, byte[]? Payload, string NodeFilter, string ServiceFilter, string TagFilter, int Version, ulong LTime);
+
+/// <summary>An agent.</summary>
+/// <param name="Port">The port for other agents.</param>
+/// <param name="StorePort">The port of a server's Raft member; 0 for a client.</param>
+/// <param name="StoreMember">The name of a server's Raft member; empty for a client.</param>
+internal sealed record Member(string ID, string Name, string Address, int Port, int StorePort, string StoreMember, MemberStatus Status)
+{
+    [JsonIgnore]
+    public string Endpoint => At(Port);
+
+    [JsonIgnore]
+    public string StoreEndpoint => At(StorePort);
+
+    private string At(int port) => Address.Contains(':', StringComparison.Ordinal) ? $"[{Address}]:{port}" : $"{Address}:{port}";
+}
+
+/// <summary>The numbers are those of Consul's API.</summary>
+internal enum MemberStatus
+{
+    Alive = 1,
+    Left = 3,
+    Failed = 4,
+}
+
+/// <summary>Another data centre.</summary>
+internal sealed record Datacenter(string Name, Member[] Servers);
+
+internal sealed record Token(
+    string AccessorID, string SecretID, string Description, string[] Policies, bool Local,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] DateTime? ExpirationTime, DateTime CreateTime);
+
+internal sealed record Policy(
+    string ID, string Name, string Description, string Rules,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string[]? Datacenters);
+
+[JsonSerializable(typeof(Node))]
+[JsonSerializable(typeof(Service))]
+[JsonSerializable(typeof(Check))]
+[JsonSerializable(typeof(Session))]
+[JsonSerializable(typeof(LockDelay))]
+[JsonSerializable(typeof(UserEvent))]
+[JsonSerializable(typeof(Datacenter))]
+[JsonSerializable(typeof(Token))]
+[JsonSerializable(typeof(Policy))]
+internal sealed partial class RecordJson : JsonSerializerContext;

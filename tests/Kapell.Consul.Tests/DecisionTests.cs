@@ -1,0 +1,103 @@
+using Kapell.Consul.Cluster;
+using Kapell.Consul.Replication;
+using Kapell.Consul.Tables;
+using Kapell.Consul.Text;
+using Kapell.Etcd.Client;
+
+namespace Kapell.Consul.Tests;
+
+/// <summary>The parts that decide, stepped without an agent.</summary>
+public sealed class DecisionTests
+{
+    [Fact]
+    public void A_stalled_leader_ends_no_session_and_a_new_leader_starts_every_TTL_again()
+    {
+        Draft draft = new(State.Empty, default);
+        draft.SetNode(new Node("", "n", "a", "dc1", null, null));
+        draft.CreateSession(new Session("s", "", "n", 0, "release", "10s", [], null));
+        int SecondsUntilEnd(TimeSpan step)
+        {
+            Expiry expiry = new(draft.State, "dc1", default);
+            return Enumerable.Range(1, 100).First(_ =>
+            {
+                Draft next = new(draft.State, default);
+                expiry.Step(next, step);
+                return next.State[Keys.Sessions + "s"] is null;
+            });
+        }
+
+        Assert.Equal((20, 20), (SecondsUntilEnd(TimeSpan.FromSeconds(1)), SecondsUntilEnd(TimeSpan.FromHours(1))));
+    }
+
+    [Fact]
+    public void Reaping_tombstones_lowers_no_index()
+    {
+        Draft draft = new(State.Empty, default);
+        draft.SetKey("a/b", new KeyValue(0, 0, "", default));
+        (draft = new Draft(draft.State, default)).DeleteKey("a/b");
+        (ulong deleted, Expiry expiry) = (draft.Index, new Expiry(draft.State, "dc1", default));
+        for (int i = 0; i < 15 * 60; i++)
+        {
+            expiry.Step(draft = new Draft(draft.State, default), TimeSpan.FromSeconds(1));
+        }
+
+        Assert.Empty(draft.State.Range(Keys.Tombstones));
+        Assert.True(draft.State.TreeIndex("a") >= deleted && draft.State.KeyIndex("a/b") >= deleted);
+    }
+
+    [Fact]
+    public void Neighbouring_deletions_are_one_range_that_covers_no_remaining_row()
+    {
+        Draft draft = new(State.Empty, default);
+        draft.Put("c", []);
+        Assert.Equal(["c/1/a c/1/b\0", "put", "c/1/d "], StoreLayout.Operations(1, draft.State, ["d", "b", "c", "a"]).Select(static o =>
+            o is EtcdDelete d ? $"{System.Text.Encoding.UTF8.GetString(d.Key.Span)} {System.Text.Encoding.UTF8.GetString(d.End.Span)}" : "put"));
+    }
+
+    [Fact]
+    public void Only_the_lowest_of_enough_fresh_servers_founds_and_only_if_all_known_ones_answer()
+    {
+        static Hello Of(string name, string store = "") => new(new Member(name, name, "a", 1, 2, name, MemberStatus.Alive), "dc1", 3, store, "off", []);
+        Hello a = Of("a"), b = Of("b"), c = Of("c");
+        Assert.Equal([a.Self, b.Self, c.Self], Greeter.Founders(a, [c, b, Of("d")], []));
+        Assert.Empty(Greeter.Founders(b, [a, c], []));
+        Assert.Empty(Greeter.Founders(a, [b, b, a], []));
+        Assert.Empty(Greeter.Founders(a, [b, c, Of("d", "store")], []));
+        Assert.Empty(Greeter.Founders(a, [b, c], [Of("silent").Self]));
+    }
+
+    [Theory]
+    [InlineData("\uFEFFa = 1 # c\r\nb \"x y\" { c = [true, \"\\n\",] } // d", """{"a":1,"b":{"x y":{"c":[true,"\n"]}}}""")]
+    [InlineData("/* c */ a = { b = 1, b = 2 }", """{"a":{"b":1,"b":2}}""")]
+    [InlineData("a = <<-END\n  x\n  END\n", """{"a":"x\n"}""")]
+    public void HCL_becomes_JSON(string text, string json) => Assert.Equal(json, Hcl.Parse(text).GetRawText());
+
+    [Theory]
+    [InlineData("a = b")]
+    [InlineData("a { b = 1")]
+    [InlineData("a = \"\\x\"")]
+    [InlineData("a = [[[[[[[[[[[[[[[[[[[[[[[[[[[[[[1]]]]]]]]]]]]]]]]]]]]]]]]]]]]]]")]
+    public void Invalid_HCL_is_refused_with_its_line(string text) => Assert.StartsWith("line 1: ", Assert.Throws<FormatException>(() => Hcl.Parse(text)).Message);
+
+    [Fact]
+    public void A_filter_is_limited_in_length_and_depth()
+    {
+        Assert.Contains("characters", Assert.Throws<ConsulException>(() => Filter.Compile(new string('a', Filter.LengthMax + 1), [])).Message);
+        Assert.Contains("nested", Assert.Throws<ConsulException>(() => Filter.Compile(new string('(', 100), [])).Message);
+    }
+
+    [Fact]
+    public void A_change_wakes_only_the_waiters_of_its_row_and_prefixes()
+    {
+        Waiters waiters = new();
+        Waiters.Topic[] topics = [waiters.Join("k/a", false), waiters.Join("k/ab", false), waiters.Join("k/a", true), waiters.Join("k/b", true), waiters.Join("k/abc", true)];
+        waiters.Wake(["k/ab"]);
+        Assert.Equal([false, true, true, false, false], topics.Select(static t => t.Task.IsCompleted));
+        for (int i = topics.Length; i < Waiters.WaitersMax; i++)
+        {
+            waiters.Join("k/a", false);
+        }
+
+        Assert.Equal(429, Assert.Throws<ConsulException>(() => waiters.Join("k/a", false)).Status);
+    }
+}
