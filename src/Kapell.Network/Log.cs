@@ -73,6 +73,10 @@ internal static partial class Log
     [LoggerMessage(22, LogLevel.Error, "the virtual address {Address}: {Why}")]
     public static partial void VirtualIpFailed(ILogger log, string address, string why);
 
+    [LoggerMessage(23, LogLevel.Error,
+        "network policies select pods with IPv6 addresses, and are not enforced for IPv6: this kernel lacks CONFIG_NF_TABLES_IPV6")]
+    public static partial void Ipv6PoliciesNotEnforced(ILogger log);
+
     [LoggerMessage(170, LogLevel.Warning, "--oom-score-adj was not applied: {Why} Lowering the score takes CAP_SYS_RESOURCE")]
     public static partial void OomScoreKept(ILogger log, string why);
 

@@ -26,9 +26,9 @@ internal sealed class ConnectionRelay
     /// <exception cref="SocketException">The port is in use.</exception>
     public static Socket Listen(IPEndPoint address)
     {
-        const int Ip = 0, FreeBind = 15; // IPPROTO_IP and IP_FREEBIND in linux/in.h
+        const int Ip = 0, FreeBind = 15; // IPPROTO_IP and IP_FREEBIND in linux/in.h; IPv6 sockets take it too
         Socket listener = new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
-        if (OperatingSystem.IsLinux() && address.AddressFamily == AddressFamily.InterNetwork)
+        if (OperatingSystem.IsLinux())
         {
             listener.SetRawSocketOption(Ip, FreeBind, BitConverter.GetBytes(1)); // the pod bridge may not have its address yet
         }

@@ -24,9 +24,10 @@ internal static class FirewallAccess
 
         List<string> faults = [];
         bool written = false;
-        IReadOnlyList<ForeignChain> chains = ForeignChain.Read(listed);
-        string filter = chains.Any(static c => c.IsOfIptables) || HasOldTables() ? await ListFilterAsync(cancellation) : "";
-        chains = [.. chains.Where(static c => !c.IsOfIptables), .. ForeignChain.ReadFilter(filter)];
+        IReadOnlyList<ForeignChain> chains = ForeignChain.Read(listed, pods.Family);
+        string filter = chains.Any(static c => c.IsOfIptables) || HasOldTables(pods.Family)
+            ? await ListFilterAsync(pods.Family, cancellation) : "";
+        chains = [.. chains.Where(static c => !c.IsOfIptables), .. ForeignChain.ReadFilter(filter, pods.Family)];
         IReadOnlyList<FirewallRule> wanted = FirewallRule.Wanted(filter, pods), there = FirewallRule.Ours(filter, pods);
         string firewalld = chains.Any(static c => c.IsOfFirewalld)
             ? (await MachineProgram.RunAsync("nft", ["--terse", "list", "table", "inet", "firewalld"], "", cancellation)).Output : "";
@@ -36,12 +37,12 @@ internal static class FirewallAccess
         {
             foreach (FirewallRule old in there.Where(t => !wanted.Any(t.IsSame)))
             {
-                await old.DeleteAsync(cancellation);
+                await old.DeleteAsync(pods.Family, cancellation);
             }
 
             foreach (FirewallRule rule in missing)
             {
-                await rule.InsertAsync(cancellation);
+                await rule.InsertAsync(pods.Family, cancellation);
             }
 
             await Firewalld.TrustAsync(untrusted, cancellation);
@@ -50,8 +51,8 @@ internal static class FirewallAccess
         else
         {
             faults.AddRange(missing.Select(
-                m => $"a firewall of this machine blocks pod traffic: {m.Chain} lacks Kapell's rule; next: iptables -I {m.Chain} "
-                    + $"{m.Rule}"));
+                m => $"a firewall of this machine blocks pod traffic: {m.Chain} lacks Kapell's rule; next: {pods.Family.Iptables} -I "
+                    + $"{m.Chain} {m.Rule}"));
             faults.AddRange(untrusted.Select(
                 static m => $"firewalld blocks pod traffic; next: firewall-cmd {string.Join(' ', Firewalld.Command(m))}"));
         }
@@ -72,12 +73,12 @@ internal static class FirewallAccess
     public static async Task CloseAsync(PodDevices pods, CancellationToken cancellation)
     {
         (int code, string listed, _) = await MachineProgram.RunAsync("nft", ["--json", "list", "chains"], "", cancellation);
-        IReadOnlyList<ForeignChain> chains = code == 0 ? ForeignChain.Read(listed) : [];
-        if (chains.Any(static c => c.IsOfIptables) || HasOldTables())
+        IReadOnlyList<ForeignChain> chains = code == 0 ? ForeignChain.Read(listed, pods.Family) : [];
+        if (chains.Any(static c => c.IsOfIptables) || HasOldTables(pods.Family))
         {
-            foreach (FirewallRule rule in FirewallRule.Ours(await ListFilterAsync(cancellation), pods))
+            foreach (FirewallRule rule in FirewallRule.Ours(await ListFilterAsync(pods.Family, cancellation), pods))
             {
-                await rule.DeleteAsync(cancellation);
+                await rule.DeleteAsync(pods.Family, cancellation);
             }
         }
 
@@ -88,10 +89,10 @@ internal static class FirewallAccess
     }
 
     /// <summary>True if iptables-legacy has a filter table, which nft does not list.</summary>
-    private static bool HasOldTables()
+    private static bool HasOldTables(IpFamily family)
     {
-        const string Names = "/proc/net/ip_tables_names";
-        return File.Exists(Names) && File.ReadAllText(Names).Contains("filter", StringComparison.Ordinal);
+        string names = $"/proc/net/{family.Table}_tables_names";
+        return File.Exists(names) && File.ReadAllText(names).Contains("filter", StringComparison.Ordinal);
     }
 
     private static string[] Rules(string filter, string chain) =>
@@ -106,9 +107,9 @@ internal static class FirewallAccess
             && !l.StartsWith("chain ", StringComparison.Ordinal) && !l.StartsWith("type ", StringComparison.Ordinal))];
     }
 
-    private static async Task<string> ListFilterAsync(CancellationToken cancellation)
+    private static async Task<string> ListFilterAsync(IpFamily family, CancellationToken cancellation)
     {
-        (int code, string output, string errors) = await MachineProgram.RunAsync("iptables", ["-w", "-S"], "", cancellation);
-        return code == 0 ? output : throw new RulesetException($"iptables -S: {errors.Trim()}");
+        (int code, string output, string errors) = await MachineProgram.RunAsync(family.Iptables, ["-w", "-S"], "", cancellation);
+        return code == 0 ? output : throw new RulesetException($"{family.Iptables} -S: {errors.Trim()}");
     }
 }

@@ -11,7 +11,8 @@ internal sealed record FirewallRule(string Chain, string Rule)
     /// The chains that Docker and ufw provide for user rules. Docker never flushes its chain; <c>ufw reload</c> flushes ufw's.
     /// </summary>
     private static readonly (string Chain,
-        string Hook)[] Chains = [("DOCKER-USER", Forward), ("ufw-before-forward", Forward), ("ufw-before-input", Input)];
+        string Hook)[] Chains = [("DOCKER-USER", Forward), ("ufw-before-forward", Forward), ("ufw-before-input", Input),
+            ("ufw6-before-forward", Forward), ("ufw6-before-input", Input)];
 
     /// <summary>Returns the rules that Kapell needs in those Docker and ufw chains that exist in the filter table.</summary>
     /// <param name="listed">The output of <c>iptables -S</c>.</param>
@@ -43,22 +44,22 @@ internal sealed record FirewallRule(string Chain, string Rule)
         Chain == other.Chain && Rule.Split(' ').Order(StringComparer.Ordinal)
             .SequenceEqual(other.Rule.Split(' ').Order(StringComparer.Ordinal));
 
-    public Task InsertAsync(CancellationToken cancellation) => RunAsync("-I", cancellation);
+    public Task InsertAsync(IpFamily family, CancellationToken cancellation) => RunAsync(family, "-I", cancellation);
 
-    public Task DeleteAsync(CancellationToken cancellation) => RunAsync("-D", cancellation);
+    public Task DeleteAsync(IpFamily family, CancellationToken cancellation) => RunAsync(family, "-D", cancellation);
 
     private static string[] Ends(PodDevices pods) => [pods.Bridge, pods.Tunnel];
 
     /// <summary>The iptables comment that identifies one cluster's rules.</summary>
     private static string Mark(PodDevices pods) => "kapell-" + pods.Bridge;
 
-    private async Task RunAsync(string action, CancellationToken cancellation)
+    private async Task RunAsync(IpFamily family, string action, CancellationToken cancellation)
     {
-        (int code, _, string errors) = await MachineProgram.RunAsync("iptables", ["-w", action, Chain, .. Rule.Split(' ')], "",
+        (int code, _, string errors) = await MachineProgram.RunAsync(family.Iptables, ["-w", action, Chain, .. Rule.Split(' ')], "",
             cancellation);
         if (code != 0)
         {
-            throw new RulesetException($"iptables {action} {Chain} {Rule}: {errors.Trim()}");
+            throw new RulesetException($"{family.Iptables} {action} {Chain} {Rule}: {errors.Trim()}");
         }
     }
 }

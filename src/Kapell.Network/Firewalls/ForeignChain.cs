@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using Kapell.Machinery;
+using Kapell.Network.Proxy;
 
 namespace Kapell.Network.Firewalls;
 
@@ -14,16 +15,16 @@ internal sealed partial record ForeignChain(string Family, string Table, string 
     public bool IsOfFirewalld => Table == "firewalld";
 
     /// <summary>True for the FORWARD and INPUT chains of iptables, which Docker, ufw and users write to.</summary>
-    public bool IsOfIptables => Family == "ip" && Table == "filter" && Name is "FORWARD" or "INPUT";
+    public bool IsOfIptables => Family is "ip" or "ip6" && Table == "filter" && Name is "FORWARD" or "INPUT";
 
-    /// <summary>Parses the output of <c>nft --json list chains</c>.</summary>
-    public static IReadOnlyList<ForeignChain> Read(string json)
+    /// <summary>Parses the output of <c>nft --json list chains</c>, and returns the chains that see a family's packets.</summary>
+    public static IReadOnlyList<ForeignChain> Read(string json, IpFamily family)
     {
         using JsonDocument document = JsonDocument.Parse(json);
         return
         [
             .. document.RootElement.Items("nftables").Select(static n => n.Get("chain"))
-                .Where(static c => c.Text("hook") is "forward" or "input" && c.Text("family") is "ip" or "inet"
+                .Where(c => c.Text("hook") is "forward" or "input" && (c.Text("family") == family.Table || c.Text("family") == "inet")
                     && !c.Text("table").StartsWith(OwnTables, StringComparison.Ordinal))
                 .Select(static c => new ForeignChain(c.Text("family"), c.Text("table"), c.Text("name"), c.Text("hook"),
                     c.Text("policy") == "drop")),
@@ -31,9 +32,9 @@ internal sealed partial record ForeignChain(string Family, string Table, string 
     }
 
     /// <summary>Parses the output of <c>iptables -S</c>, which also covers iptables-legacy.</summary>
-    public static IEnumerable<ForeignChain> ReadFilter(string filter) => ((string[])["FORWARD", "INPUT"])
+    public static IEnumerable<ForeignChain> ReadFilter(string filter, IpFamily family) => ((string[])["FORWARD", "INPUT"])
         .Where(name => filter.Contains($"-P {name} ", StringComparison.Ordinal))
-        .Select(name => new ForeignChain("ip", "filter", name, name.ToLowerInvariant(),
+        .Select(name => new ForeignChain(family.Table, "filter", name, name.ToLowerInvariant(),
             filter.Contains($"-P {name} DROP", StringComparison.Ordinal)));
 
     /// <param name="rules">Each rule without the chain's name.</param>
@@ -50,7 +51,7 @@ internal sealed partial record ForeignChain(string Family, string Table, string 
             return null;
         }
 
-        string insert = IsOfIptables ? $"iptables -I {Name}" : $"nft insert rule {Family} {Table} {Name}";
+        string insert = IsOfIptables ? $"{pods.Family.Iptables} -I {Name}" : $"nft insert rule {Family} {Table} {Name}";
         // Packets from and to pods of other nodes go through the tunnel.
         string ends = $"{{ {pods.Bridge}, {pods.Tunnel} }}";
         string from = IsOfIptables ? $"{insert} -i {pods.Bridge} -j ACCEPT; {insert} -i {pods.Tunnel} -j ACCEPT"

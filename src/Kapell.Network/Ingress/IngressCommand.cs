@@ -4,6 +4,8 @@ using Kapell.Client;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Component;
+using Kapell.Network.Addresses;
+using Kapell.Network.ApiServers;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Ingress;
@@ -18,7 +20,8 @@ public static class IngressCommand
         FlagSet flags = new("kapell ingress", "Forwards HTTP and HTTPS to services by the rules of ingresses.");
         FlagValue<string> kubeconfig = flags.String("kubeconfig", "", "Path of the kubeconfig for the API server.");
         FlagValue<string> bind = flags.String("bind-address", "0.0.0.0", "The address to listen on.");
-        FlagValue<string> node = flags.String("node-ip", "", "The address to publish in the status of ingresses.");
+        FlagValue<string> node = flags.String("node-ip", "",
+            "The address to publish in the status of ingresses, or one of each IP family.");
         FlagValue<int> http = flags.Int("http-port", 80, "Port for HTTP; 0 for none.");
         FlagValue<int> https = flags.Int("https-port", 443, "Port for HTTPS; 0 for none.");
         FlagValue<bool> shared = flags.Bool("beside-other-servers", false,
@@ -27,7 +30,7 @@ public static class IngressCommand
         return await ComponentCommand.RunAsync(flags, args, output, async () =>
         {
             if (kubeconfig.Value.Length == 0 || !IPAddress.TryParse(bind.Value, out IPAddress? address)
-                || !IPAddress.TryParse(node.Value, out _))
+                || SharedAddresses.Parse(node.Value) is null)
             {
                 throw new FlagException(
                     "--kubeconfig, --bind-address and --node-ip are needed: the API server to work for, and where to listen");
@@ -44,7 +47,7 @@ public static class IngressCommand
             using IngressForwarder forwarder = new(clients, gate, () => controller.Table);
             controller.Ports.AddRange(new (int Number, IngressCertificates? Tls)[] { (http.Value, null), (https.Value, certificates) }
                 .Where(static p => p.Number > 0)
-                .Select(p => new IngressPort(new IPEndPoint(address, p.Number), p.Tls, forwarder.HandleAsync, time)));
+                .Select(p => new IngressPort(new IPEndPoint(address, p.Number), p.Tls, PlainClient.Before(forwarder.HandleAsync), time)));
             await ComponentCommand.RunPartsAsync(stopping, informers.RunAsync, events.RunAsync, controller.RunAsync);
         });
     }

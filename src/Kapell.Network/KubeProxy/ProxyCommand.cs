@@ -122,7 +122,7 @@ public static class ProxyCommand
             }, pages, flags.DemandsPorts, log, stopping);
             using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
             PolicyController? policies = options.PolicyTable.Length > 0
-                ? new PolicyController(informers, nft, options.PolicyTable, time, log) : null;
+                ? new PolicyController(informers, nft, options.PolicyTable, time, log) { Bridge = options.PodInterface } : null;
             Task reading = informers.RunAsync(ending.Token);
             Task watching = new RulesetWatch(log).RunAsync(change =>
             {

@@ -5,6 +5,7 @@ using Kapell.Client;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Component;
+using Kapell.Network.ApiServers;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.LoadBalancer;
@@ -18,13 +19,13 @@ public static class LoadBalancerCommand
     {
         FlagSet flags = new("kapell loadbalancer", "Gives services of type LoadBalancer the address of this node.");
         FlagValue<string> kubeconfig = flags.String("kubeconfig", "", "Path of the kubeconfig for the API server.");
-        FlagValue<string> address = flags.String("node-ip", "", "The address that services get.");
+        FlagValue<string> address = flags.String("node-ip", "", "The address that services get, or one of each IP family.");
         FlagValue<bool> shared = flags.Bool("beside-other-servers", false,
             "This command runs on every API server's machine, and services get the addresses of all live servers.");
         flags.Examples.Add("kapell loadbalancer --kubeconfig=/etc/kubernetes/loadbalancer.conf --node-ip=192.0.2.10");
         return await ComponentCommand.RunAsync(flags, args, output, async () =>
         {
-            if (kubeconfig.Value.Length == 0 || !IPAddress.TryParse(address.Value, out IPAddress? node))
+            if (kubeconfig.Value.Length == 0 || SharedAddresses.Parse(address.Value) is not { } node)
             {
                 throw new FlagException("--kubeconfig and --node-ip are needed: the API server to work for, and the address to give");
             }
@@ -33,7 +34,8 @@ public static class LoadBalancerCommand
             InformerFactory informers = new(client, time, new Prng(seed), logs);
             ILogger log = logs.CreateLogger("Kapell.Network.LoadBalancer");
             EventRecorder events = new(client, "kapell-loadbalancer", Environment.MachineName, time, log);
-            NodeBalancer balancer = new(client, informers, events, node.ToString(), shared.Value, () => Listening(node), time, log);
+            NodeBalancer balancer = new(client, informers, events, string.Join<IPAddress>(',', node), shared.Value, () => Listening(node),
+                time, log);
             await ComponentCommand.RunPartsAsync(stopping, informers.RunAsync, events.RunAsync, balancer.RunAsync);
         });
     }
@@ -41,10 +43,10 @@ public static class LoadBalancerCommand
     /// <summary>
     /// The ports on which host processes listen at the node's address. A service on such a port would shadow the process.
     /// </summary>
-    private static HashSet<(string Protocol, int Port)> Listening(IPAddress node)
+    private static HashSet<(string Protocol, int Port)> Listening(IPAddress[] node)
     {
         IPGlobalProperties machine = IPGlobalProperties.GetIPGlobalProperties();
-        bool IsHere(IPEndPoint p) => p.Address.Equals(node) || p.Address.Equals(IPAddress.Any) || p.Address.Equals(IPAddress.IPv6Any);
+        bool IsHere(IPEndPoint p) => node.Contains(p.Address) || p.Address.Equals(IPAddress.Any) || p.Address.Equals(IPAddress.IPv6Any);
         return
         [
             .. machine.GetActiveTcpListeners().Where(IsHere).Select(static p => ("TCP", p.Port)),

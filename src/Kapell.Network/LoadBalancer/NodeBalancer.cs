@@ -55,7 +55,8 @@ internal sealed class NodeBalancer : IReconciler<string>
         foreach ((KubeObject service, string taken) in Decide(_services.List(), _listening()))
         {
             string[] shown = SharedAddresses.ShownBy(service);
-            IReadOnlyList<string> wanted = _addresses.Wanted(taken.Length == 0, shown);
+            IReadOnlyList<string> wanted =
+                _addresses.Wanted(taken.Length == 0, shown, service.Spec.Items("ipFamilies").Select(static f => f.ToString()));
             if (!shown.SequenceEqual(wanted))
             {
                 JsonObject json = service.ToNode();

@@ -20,6 +20,7 @@ internal sealed class PolicyController : IReconciler<string>
     private readonly ILogger _log;
     private readonly TableCheck _check;
     private string _written = "";
+    private bool _lacksIpv6;
     private IReadOnlyList<IpFamily>? _families; // null until the kernel has been probed
 
     public PolicyController(InformerFactory informers, IRuleset ruleset, string table, TimeProvider time, ILogger log)
@@ -35,6 +36,9 @@ internal sealed class PolicyController : IReconciler<string>
             informer.AddHandler(InformerHandler.ForAll(_ => _queue.AddAfter("", Gather)));
         }
     }
+
+    /// <summary>The bridge of this node's pods; empty if it is unknown.</summary>
+    public string Bridge { get; init; } = "";
 
     public string Name => "network-policy";
 
@@ -64,7 +68,15 @@ internal sealed class PolicyController : IReconciler<string>
         IReadOnlyDictionary<string, string>? Labels(string space) => _namespaces.Get(new ObjectKey("", space))?.Labels;
         _families ??= await IpFamily.UsableAsync(_ruleset, Socket.OSSupportsIPv6, "type filter hook forward priority filter; drop;",
             cancellation);
-        string[] scripts = [.. _families.Select(f => new PolicyRules(f == IpFamily.V6, pods, Labels).Write(_table, policies))];
+        string Script(IpFamily family) => new PolicyRules(family == IpFamily.V6, pods, Labels) { Bridge = Bridge }.Write(_table, policies);
+        bool lacksIpv6 = !_families.Contains(IpFamily.V6) && Script(IpFamily.V6).Contains('{');
+        if (lacksIpv6 && !_lacksIpv6)
+        {
+            Log.Ipv6PoliciesNotEnforced(_log);
+        }
+
+        _lacksIpv6 = lacksIpv6;
+        string[] scripts = [.. _families.Select(Script)];
         string script = string.Concat(scripts);
         bool isDamaged = script == _written && await _check.IsDamagedAsync(cancellation);
         if (isDamaged)

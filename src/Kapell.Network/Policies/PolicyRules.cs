@@ -19,6 +19,9 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
     private readonly Dictionary<string, string> _sets = new(StringComparer.Ordinal); // set name to its elements
     private readonly Dictionary<string, string> _chains = new(StringComparer.Ordinal); // chain name to its rules
 
+    /// <summary>The bridge of this node's pods; empty if it is unknown.</summary>
+    public string Bridge { get; init; } = "";
+
     private string Ip => isV6 ? "ip6" : "ip";
 
     /// <summary>Returns the nft script that replaces the whole table.</summary>
@@ -61,9 +64,14 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
         // Accept replies and hairpin traffic (a pod reaching itself through a service). Only the forward hook is filtered, so the kubelet's
         // probes always arrive.
         return text.Append($"chain forward {{ type filter hook forward priority filter; policy accept;\nct state established,related "
-            + $"accept\n{Ip} saddr . {Ip} daddr @own accept\n")
+            + $"accept\n{(isV6 ? OnLink() : "")}{Ip} saddr . {Ip} daddr @own accept\n")
             .Append($"{Ip} saddr vmap @outgoing\n{Ip} daddr vmap @incoming\n}}\n}}\n").ToString();
     }
+
+    // Unlike ARP, neighbour discovery between the pods of a bridge passes the forward hook. Link-local addresses are in no pod's status,
+    // so they would bypass the policies.
+    private string OnLink() => "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } ip6 hoplimit 255 accept\n"
+        + (Bridge.Length == 0 ? "" : $"iifname \"{Bridge}\" ip6 saddr fe80::/10 drop\niifname \"{Bridge}\" ip6 daddr fe80::/10 drop\n");
 
     private static bool Has(KubeObject policy, string type)
     {

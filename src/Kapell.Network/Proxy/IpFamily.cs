@@ -1,3 +1,6 @@
+using System.Net;
+using System.Net.Sockets;
+
 namespace Kapell.Network.Proxy;
 
 /// <summary>An IP address family, with its names in nftables and in the Kubernetes API.</summary>
@@ -19,6 +22,13 @@ internal sealed record IpFamily(string Table, string AddressType, string ApiName
         hasIpv6 && await ruleset.IsAcceptedAsync($"table ip6 kapell-probe {{ chain a {{ {chain} }}; }}\n", cancellation) ? [V4, V6] : [V4];
 
     public static IpFamily Of(string address) => address.Contains(':', StringComparison.Ordinal) ? V6 : V4;
+
+    public static IpFamily Of(IPAddress address) => address.AddressFamily == AddressFamily.InterNetworkV6 ? V6 : V4;
+
+    public static IpFamily Of(IPNetwork range) => Of(range.BaseAddress);
+
+    /// <summary>The program that manages this family's iptables rules.</summary>
+    public string Iptables => Table + "tables";
 
     /// <summary>Formats an address and port as a DNAT target.</summary>
     public string Target(string address, int port) => this == V6 ? $"[{address}]:{port}" : $"{address}:{port}";

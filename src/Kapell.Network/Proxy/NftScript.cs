@@ -13,6 +13,9 @@ internal sealed class NftScript(ProxyOptions options)
     /// <summary>The address families that get rules. Elements of other families are skipped.</summary>
     public IReadOnlyList<IpFamily> Families { get; set; } = AllFamilies;
 
+    /// <summary>A chain with the features that the rules need from the kernel.</summary>
+    public const string Probe = "type nat hook prerouting priority -100; fib daddr type local accept;";
+
     private const string NoTable = "add table {0} {1}\ndelete table {0} {1}\n";
     private readonly Dictionary<(IpFamily Family, Lookup Lookup), int> _slots = [];
     private readonly HashSet<(IpFamily, Lookup, int)> _picks = [];

@@ -74,8 +74,7 @@ internal sealed class ServiceProxy
             await informer.WaitForSyncAsync(stopping);
         }
 
-        _script.Families = await IpFamily.UsableAsync(_ruleset, Socket.OSSupportsIPv6,
-            "type nat hook prerouting priority -100; fib daddr type local accept;", stopping);
+        _script.Families = await IpFamily.UsableAsync(_ruleset, Socket.OSSupportsIPv6, NftScript.Probe, stopping);
         if (Socket.OSSupportsIPv6 && _script.Families.Count == 1)
         {
             Log.NoIpv6Rules(_log);
@@ -90,7 +89,8 @@ internal sealed class ServiceProxy
             _dirty.Add(service.Key);
         }
 
-        await using HealthPorts health = new(System.Net.IPAddress.Any, _log);
+        bool hasIpv6 = _script.Families.Contains(IpFamily.V6) && _options.ClusterRanges.Any(static r => IpFamily.Of(r) == IpFamily.V6);
+        await using HealthPorts health = new(hasIpv6 ? System.Net.IPAddress.IPv6Any : System.Net.IPAddress.Any, _log);
         while (!stopping.IsCancellationRequested)
         {
             IReadOnlyCollection<ObjectKey> keys = await _dirty.TakeAsync(stopping);

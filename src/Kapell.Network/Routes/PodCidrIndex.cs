@@ -3,23 +3,23 @@ using System.Net;
 
 namespace Kapell.Network.Routes;
 
-/// <summary>Tracks the nodes' pod CIDRs, and detects overlaps between CIDRs of any size.</summary>
+/// <summary>Tracks the nodes' pod CIDRs of one IP family, and detects overlaps between CIDRs of any size.</summary>
 internal sealed class PodCidrIndex
 {
-    private readonly Dictionary<(uint First, int Length), string> _ranges = [];
-    private readonly Dictionary<(uint First, int Length), string> _inside = []; // each enclosing CIDR, and a node within it
+    private readonly Dictionary<(UInt128 First, int Length), string> _ranges = [];
+    private readonly Dictionary<(UInt128 First, int Length), string> _inside = []; // each enclosing CIDR, and a node within it
 
     /// <returns>The node whose CIDR overlaps this one, or null if the CIDR was free and is now recorded for this node.</returns>
     public string? Take(IPNetwork range, string node)
     {
-        (uint First, int Length)[] wider = [.. Wider(range)];
+        (UInt128 First, int Length)[] wider = [.. Wider(range)];
         if (_inside.TryGetValue(wider[0], out string? owner) || wider.Any(w => _ranges.TryGetValue(w, out owner)))
         {
             return owner;
         }
 
         _ranges[wider[0]] = node;
-        foreach ((uint, int) one in wider)
+        foreach ((UInt128, int) one in wider)
         {
             _inside.TryAdd(one, node);
         }
@@ -28,12 +28,12 @@ internal sealed class PodCidrIndex
     }
 
     /// <summary>Returns the CIDR itself and all CIDRs that contain it.</summary>
-    private static IEnumerable<(uint First, int Length)> Wider(IPNetwork range)
+    private static IEnumerable<(UInt128 First, int Length)> Wider(IPNetwork range)
     {
-        uint first = BinaryPrimitives.ReadUInt32BigEndian(range.BaseAddress.GetAddressBytes());
+        UInt128 first = BinaryPrimitives.ReadUInt128BigEndian([.. range.BaseAddress.GetAddressBytes(), .. new byte[12]]); // left-aligned
         for (int length = range.PrefixLength; length > 0; length--)
         {
-            yield return (first & (uint.MaxValue << (32 - length)), length);
+            yield return (first & (UInt128.MaxValue << (128 - length)), length);
         }
 
         yield return (0, 0);

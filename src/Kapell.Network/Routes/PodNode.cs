@@ -1,8 +1,9 @@
 using System.Net;
+using System.Security.Cryptography;
 
 namespace Kapell.Network.Routes;
 
-/// <summary>The data that other nodes need to route to a node's pods.</summary>
+/// <summary>The data that other nodes need to route to a node's pods in one IP family.</summary>
 /// <param name="Name">The name of the Node object.</param>
 /// <param name="Address">The node's InternalIP.</param>
 /// <param name="Range">The node's pod CIDR.</param>
@@ -12,7 +13,8 @@ internal sealed record PodNode(string Name, IPAddress Address, IPNetwork Range)
     public const string MacPrefix = "0a:6b:";
 
     /// <summary>The MAC address of the node's VXLAN device. It is derived from the node's IP, so nodes need not exchange it.</summary>
-    public string Mac => MacPrefix + string.Join(':', Address.GetAddressBytes().Select(static b => b.ToString("x2", null)));
+    public string Mac => MacPrefix + string.Join(':', (Address.GetAddressBytes() is { Length: 4 } four ? four
+        : SHA256.HashData(Address.GetAddressBytes())[..4]).Select(static b => b.ToString("x2", null)));
 
     /// <summary>The IP address of the node's VXLAN device: the base address of the pod CIDR, which no pod gets.</summary>
     public IPAddress Gateway => Range.BaseAddress;

@@ -89,7 +89,7 @@ internal sealed class RouteController : IReconciler<string>
         if (hasTunnel)
         {
             Say($"routes lead to the pods of other nodes: {plan.Others.Count}");
-            if (await ForwardingCheck.FaultAsync(cancellation) is { } fault)
+            if (await ForwardingCheck.FaultAsync(_options.Family, cancellation) is { } fault)
             {
                 faults.Add(fault);
             }
@@ -119,7 +119,7 @@ internal sealed class RouteController : IReconciler<string>
             if (rules != _written || await _check.IsDamagedAsync(cancellation))
             {
                 await _ruleset.ApplyAsync(rules, cancellation);
-                _check.Written([("ip", _options.Table)]);
+                _check.Written([(_options.Family.Table, _options.Table)]);
                 _written = rules;
             }
         }
@@ -129,7 +129,7 @@ internal sealed class RouteController : IReconciler<string>
                 $"packets of pods may leave with the wrong source, because the table {_options.Table} could not be written: {e.Message}");
         }
 
-        if (hasTunnel)
+        if (hasTunnel && _options.Family == IpFamily.V4)
         {
             await _ruleset.OpenLoopbackAsync(_options.Device, cancellation);
         }
@@ -154,7 +154,7 @@ internal sealed class RouteController : IReconciler<string>
     {
         if (state != _state)
         {
-            Log.RoutesAre(_log, state);
+            Log.RoutesAre(_log, _options.Family == IpFamily.V6 ? "IPv6: " + state : state);
             _state = state;
         }
     }

@@ -1,8 +1,9 @@
 using System.Net;
+using Kapell.Network.Proxy;
 
 namespace Kapell.Network.Routes;
 
-/// <summary>The settings of a node's route controller.</summary>
+/// <summary>The settings of a node's route controller. Each IP family has its own.</summary>
 internal sealed record RouteOptions
 {
     public required string NodeName { get; init; }
@@ -15,6 +16,8 @@ internal sealed record RouteOptions
 
     /// <summary>The cluster's pod CIDR.</summary>
     public required IPNetwork ClusterRange { get; init; }
+
+    public IpFamily Family => IpFamily.Of(ClusterRange);
 
     /// <summary>The name of the nftables table.</summary>
     public required string Table { get; init; }

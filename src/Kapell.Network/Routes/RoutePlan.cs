@@ -1,17 +1,17 @@
 using System.Net;
-using System.Net.Sockets;
 using Kapell.Machinery;
+using Kapell.Network.Proxy;
 
 namespace Kapell.Network.Routes;
 
-/// <summary>The pod routes that one machine needs, computed as a pure function of the Node objects.</summary>
+/// <summary>The pod routes that one machine needs in one IP family, computed as a pure function of the Node objects.</summary>
 internal sealed class RoutePlan
 {
     /// <summary>The reserved range that simulated nodes and their pods use. It is not routable.</summary>
     private static readonly IPNetwork Simulated = IPNetwork.Parse("240.0.0.0/4");
 
     private static readonly IPNetwork[] Unusable = [IPNetwork.Parse("0.0.0.0/8"), IPNetwork.Parse("127.0.0.0/8"),
-        IPNetwork.Parse("224.0.0.0/4")];
+        IPNetwork.Parse("224.0.0.0/4"), IPNetwork.Parse("::/127"), IPNetwork.Parse("fe80::/10"), IPNetwork.Parse("ff00::/8")];
     private readonly List<PodNode> _others = [];
     private readonly List<string> _faults = [];
     private readonly IPNetwork _cluster;
@@ -80,23 +80,29 @@ internal sealed class RoutePlan
             return null;
         }
 
-        IPAddress? address = addresses.Select(static a => IPAddress.TryParse(a, out IPAddress? ip) ? ip : null)
-            .FirstOrDefault(static ip => ip?.AddressFamily == AddressFamily.InterNetwork);
+        IPAddress[] all = [.. addresses.Select(static a => IPAddress.TryParse(a, out IPAddress? ip) ? ip : null).OfType<IPAddress>()];
+        if (Array.Exists(all, Simulated.Contains))
+        {
+            return null;
+        }
+
+        string family = IpFamily.Of(_cluster).ApiName;
+        IPAddress? address = Array.Find(all, ip => ip.AddressFamily == _cluster.BaseAddress.AddressFamily);
         IPNetwork? range = ranges.Select(static r => IPNetwork.TryParse(r, out IPNetwork parsed) ? parsed : (IPNetwork?)null)
-            .FirstOrDefault(static r => r?.BaseAddress.AddressFamily == AddressFamily.InterNetwork);
+            .FirstOrDefault(r => r?.BaseAddress.AddressFamily == _cluster.BaseAddress.AddressFamily);
         if (address is null)
         {
-            return Fault(node, $"it has no IPv4 address, only {string.Join(", ", addresses)}",
-                "start its kubelet with --node-ip and an IPv4 address");
+            return Fault(node, $"it has no {family} address, only {string.Join(", ", addresses)}",
+                $"start its kubelet with --node-ip and an {family} address");
         }
 
         if (range is not { } pods)
         {
-            return Fault(node, $"it has no IPv4 range of pods, only {string.Join(", ", ranges)}",
-                "start the controller manager with an IPv4 --cluster-cidr");
+            return Fault(node, $"it has no {family} range of pods, only {string.Join(", ", ranges)}",
+                $"start the controller manager with an {family} --cluster-cidr");
         }
 
-        if (Simulated.Contains(address) || Simulated.Contains(pods.BaseAddress))
+        if (Simulated.Contains(pods.BaseAddress))
         {
             return null;
         }

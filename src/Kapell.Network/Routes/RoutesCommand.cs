@@ -1,9 +1,9 @@
 using System.Net;
-using System.Net.Sockets;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Client.Informers;
 using Kapell.Component;
+using Kapell.Network.Firewalls;
 using Kapell.Network.Proxy;
 using Microsoft.Extensions.Logging;
 
@@ -27,9 +27,10 @@ public static class RoutesCommand
         FlagValue<string> kubeconfig = flags.String("kubeconfig", "",
             "Path of the kubeconfig for the API server. The user needs to list and watch nodes.");
         FlagValue<string> hostname = flags.String("hostname-override", "", "The node's name; empty for the machine's.");
-        FlagValue<string> device = flags.String("device", "vxlan-kapell", "Name of the VXLAN device, at most 15 characters.");
+        FlagValue<string> device = flags.String("device", "vxlan-kapell",
+            "Name of the VXLAN device, at most 15 characters. That for IPv6 has a 6 appended.");
         FlagValue<string> bridge = flags.String("bridge", "", "The bridge of this node's pods.");
-        FlagValue<string> cluster = flags.String("cluster-cidr", "", "The cluster's pod CIDR.");
+        FlagValue<string> cluster = flags.String("cluster-cidr", "", "The cluster's pod CIDR, or one of each IP family.");
         FlagValue<string> table = flags.String("nft-table", "kapell-routes", "Name of the table that holds the packet rules.");
         FlagValue<bool> masquerade = flags.Bool("masquerade", true, "Packets of pods that leave the cluster get the node's address.");
         FlagValue<int> port = flags.Int("vxlan-port", 8472,
@@ -43,14 +44,14 @@ public static class RoutesCommand
                 throw new FlagException("routes between pods need Linux");
             }
 
-            RouteOptions options = new()
+            RouteOptions[] families = Array.ConvertAll(RangesOf(cluster.Value), range => new RouteOptions
             {
                 NodeName = (hostname.Value.Length > 0 ? hostname.Value : Environment.MachineName).ToLowerInvariant(),
-                ClusterRange = RangeOf(cluster.Value),
-                Device = DeviceName("device", device.Value), Bridge = DeviceName("bridge", bridge.Value), Table = TableName(table.Value),
+                ClusterRange = range, Device = DeviceName("device", PodDevices.TunnelOf(device.Value, IpFamily.Of(range))),
+                Bridge = DeviceName("bridge", bridge.Value), Table = TableName(table.Value),
                 Masquerade = masquerade.Value,
                 VxlanPort = Number("vxlan-port", port.Value, ushort.MaxValue), VxlanId = Number("vxlan-id", id.Value, VxlanIdMax),
-            };
+            });
             if (kubeconfig.Value.Length == 0)
             {
                 throw new FlagException("--kubeconfig is needed: the API server that knows the nodes");
@@ -59,16 +60,21 @@ public static class RoutesCommand
             using KubeClient client = new(Kubeconfig.LoadRestConfig(kubeconfig.Value).WithUserAgent("kapell-routes"), time, logs);
             InformerFactory informers = new(client, time, new Prng(seed), logs);
             ILogger log = logs.CreateLogger("Kapell.Network.Routes");
-            RouteController controller = new(informers, new NftProgram(), new Tunnel(options), options, time, log);
-            await ComponentCommand.RunPartsAsync(stopping, informers.RunAsync, controller.RunAsync,
-                ending => new RulesetWatch(log).RunAsync(controller.Heard, ending));
+            RouteController[] controllers =
+                [.. families.Select(options => new RouteController(informers, new NftProgram(), new Tunnel(options), options, time, log))];
+            await ComponentCommand.RunPartsAsync(stopping,
+            [
+                informers.RunAsync, .. controllers.Select<RouteController, Func<CancellationToken, Task>>(static c => c.RunAsync),
+                ending => new RulesetWatch(log).RunAsync(change => Array.ForEach(controllers, c => c.Heard(change)), ending),
+            ]);
         });
     }
 
-    private static IPNetwork RangeOf(string text) =>
-        IPNetwork.TryParse(text, out IPNetwork range) && range.BaseAddress.AddressFamily == AddressFamily.InterNetwork ? range
+    private static IPNetwork[] RangesOf(string text) =>
+        text.Split(',') is var items && items.All(static r => IPNetwork.TryParse(r, out _))
+            && items.DistinctBy(IpFamily.Of).Count() == items.Length ? Array.ConvertAll(items, IPNetwork.Parse)
         : throw new FlagException(text.Length == 0 ? "--cluster-cidr is needed: the cluster's pod CIDR"
-            : $"--cluster-cidr: \"{text}\" is not one range of IPv4 addresses, such as 10.244.0.0/16");
+            : $"--cluster-cidr: \"{text}\" is not one range, or one of each IP family, such as 10.244.0.0/16,fd00:10:244::/56");
 
     private static string DeviceName(string flag, string name) =>
         name.Length is > 0 and <= DeviceNameMax && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.')

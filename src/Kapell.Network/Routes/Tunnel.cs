@@ -41,10 +41,11 @@ internal sealed class Tunnel(RouteOptions options)
 
     private async Task<TunnelEntry[]> ReadAsync(CancellationToken cancellation)
     {
+        string family = options.Family == IpFamily.V6 ? "-6" : "-4";
         JsonElement forwarding = await IpProgram.ShowAsync("bridge", $"fdb show dev {options.Device}", cancellation);
-        JsonElement neighbours = await IpProgram.ShowAsync("ip", $"-4 neigh show dev {options.Device} nud permanent", cancellation);
+        JsonElement neighbours = await IpProgram.ShowAsync("ip", $"{family} neigh show dev {options.Device} nud permanent", cancellation);
         return [.. TunnelEntries.Read(forwarding, neighbours,
-            await IpProgram.ShowAsync("ip", $"-4 route show dev {options.Device}", cancellation))];
+            await IpProgram.ShowAsync("ip", $"{family} route show dev {options.Device}", cancellation))];
     }
 
     private static async Task<IReadOnlyList<string>> ChangeAsync(IReadOnlyList<TunnelCommand> changes, CancellationToken cancellation)

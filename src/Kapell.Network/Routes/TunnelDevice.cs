@@ -3,7 +3,12 @@ namespace Kapell.Network.Routes;
 /// <summary>Computes the commands that create or repair the VXLAN device. Pure.</summary>
 internal static class TunnelDevice
 {
-    private const int HeaderBytes = 50; // VXLAN encapsulation overhead
+    /// <summary>The overhead of VXLAN over IPv4 and over IPv6.</summary>
+    public const int HeaderBytes = 50, Ipv6HeaderBytes = 70;
+
+    /// <summary>The smallest MTU with which a device has IPv6 (RFC 8200).</summary>
+    public const int Ipv6MtuMin = 1280;
+
     private const int MtuOfEthernet = 1500;
 
     /// <summary>True if the device is Kapell's. A device of the same name that another program created must not be changed.</summary>
@@ -28,6 +33,14 @@ internal static class TunnelDevice
                     + $"{name}");
         }
 
+        bool isV4 = options.Family == Proxy.IpFamily.V4;
+        int mtu = (under.IsLoopback ? MtuOfEthernet : under.Mtu) - (isV4 ? HeaderBytes : Ipv6HeaderBytes);
+        if (!isV4 && mtu < Ipv6MtuMin)
+        {
+            throw new Proxy.RulesetException($"the MTU of {under.Name} is {under.Mtu}, and a tunnel for IPv6 needs "
+                + $"{Ipv6MtuMin + Ipv6HeaderBytes}; next: raise it, or choose another interface's address with --node-ip");
+        }
+
         List<string> commands = [];
         VxlanSettings wanted = new(options.VxlanId, options.VxlanPort, local, Learns: false);
         if (link is not null && (link.Vxlan != wanted || link.Mac != own.Mac))
@@ -38,23 +51,22 @@ internal static class TunnelDevice
 
         if (link is null)
         {
-            // No outer UDP checksum, as RFC 7348 recommends: NICs can then offload segmentation.
-            commands.Add($"link add name {name} address {own.Mac} type vxlan id {wanted.Id} dstport {wanted.Port} local {local} nolearning "
-                + $"noudpcsum");
+            // No outer UDP checksum, as RFC 7348 recommends: NICs can then offload segmentation. IPv6 requires the checksum.
+            commands.Add($"link add name {name} address {own.Mac} type vxlan id {wanted.Id} dstport {wanted.Port} local {local} nolearning"
+                + (isV4 ? " noudpcsum" : ""));
         }
 
-        int mtu = (under.IsLoopback ? MtuOfEthernet : under.Mtu) - HeaderBytes;
         if (link?.Mtu != mtu)
         {
             commands.Add($"link set dev {name} mtu {mtu}");
         }
 
-        (string, int) address = (own.Gateway.ToString(), 32);
+        (string, int) address = (own.Gateway.ToString(), isV4 ? 32 : 128);
         commands.AddRange((link?.Addresses ?? []).Where(a => a != address)
             .Select(a => $"address del {a.Address}/{a.PrefixLength} dev {name}"));
         if (link?.Addresses.Contains(address) != true)
         {
-            commands.Add($"address add {own.Gateway}/32 dev {name}");
+            commands.Add($"address add {own.Gateway}/{address.Item2} dev {name}{(isV4 ? "" : " nodad")}");
         }
 
         if (link?.IsUp != true)

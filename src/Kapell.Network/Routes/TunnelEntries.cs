@@ -24,8 +24,10 @@ internal static class TunnelEntries
         .. Each(forwarding).Where(static e => e.Has("dst"))
             .Select(static e => new TunnelEntry(EntryKind.Forwarding, e.Text("mac"), e.Text("dst"))),
         .. Each(neighbours).Select(static e => new TunnelEntry(EntryKind.Neighbour, e.Text("dst"), e.Text("lladdr"))),
-        .. Each(routes).Select(static e => new TunnelEntry(EntryKind.Route,
-            e.Text("dst").Contains('/', StringComparison.Ordinal) ? e.Text("dst") : e.Text("dst") + "/32",
+        // The kernel adds routes of its own for the device's IPv6 addresses.
+        .. Each(routes).Where(static e => e.Text("protocol") != "kernel").Select(static e => new TunnelEntry(EntryKind.Route,
+            e.Text("dst").Contains('/', StringComparison.Ordinal) ? e.Text("dst")
+                : e.Text("dst") + (e.Text("dst").Contains(':', StringComparison.Ordinal) ? "/128" : "/32"),
             RouteValue(e.Text("gateway"), e.Text("prefsrc")))),
     ];
 

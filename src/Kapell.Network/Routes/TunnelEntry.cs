@@ -6,7 +6,7 @@ internal enum EntryKind
     /// <summary>An FDB entry: maps a remote VXLAN device's MAC address to its node's IP address.</summary>
     Forwarding,
 
-    /// <summary>A neighbour (ARP) entry: maps a remote VXLAN device's IP address to its MAC address.</summary>
+    /// <summary>A neighbour (ARP or NDP) entry: maps a remote VXLAN device's IP address to its MAC address.</summary>
     Neighbour,
 
     /// <summary>A route: sends a node's pod CIDR to the IP address of its VXLAN device.</summary>

@@ -64,8 +64,8 @@ public sealed class FirewallTests
         string hook, string policy, string family, string rules, string? said)
     {
         string json = $$"""{"nftables": [{"chain": {"family": "{{family}}", "table": "mine", "name": "x", "hook": "{{hook}}", "prio": 0, "policy": "{{policy}}"} }]}""";
-        string? fault = ForeignChain.Read(json).Select(c => c.FaultFor(rules.Split('\n', StringSplitOptions.RemoveEmptyEntries), Pods))
-            .SingleOrDefault();
+        string? fault = ForeignChain.Read(json, Pods.Family)
+            .Select(c => c.FaultFor(rules.Split('\n', StringSplitOptions.RemoveEmptyEntries), Pods)).SingleOrDefault();
         Assert.Contains(said ?? "", fault ?? "", StringComparison.Ordinal);
         Assert.Equal(said is null, fault is null);
     }
@@ -73,7 +73,7 @@ public sealed class FirewallTests
     [Fact]
     public void The_tables_of_iptables_are_judged_by_what_iptables_prints()
     {
-        ForeignChain forward = ForeignChain.ReadFilter(Docker).Single(static c => c.Drops);
+        ForeignChain forward = ForeignChain.ReadFilter(Docker, Pods.Family).Single(static c => c.Drops);
         Assert.Contains("next: iptables -I FORWARD -i kap1 -j ACCEPT", forward.FaultFor([], Pods)!, StringComparison.Ordinal);
     }
 }
