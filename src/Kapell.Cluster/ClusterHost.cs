@@ -153,7 +153,9 @@ internal sealed class ClusterHost : IAsyncDisposable
         _newAddress = address;
 
         // The address falls back to the pods' gateway when the machine has none; that is not a move.
-        if (isSettled && (address != before || _isMoving) && address != Nodes.Gateway(_role.Plan.PodRange))
+        bool isFallback = DualStack.Items(address).Except(DualStack.Items(before))
+            .Any(a => DualStack.Items(_role.Plan.PodRange).Any(range => a == Nodes.Gateway(range)));
+        if (isSettled && (address != before || _isMoving) && !isFallback)
         {
             _isMoving = true; // a move that fails may have changed the plan already
             await _role.MoveAsync(address, stopping);

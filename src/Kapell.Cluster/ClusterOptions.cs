@@ -15,7 +15,7 @@ internal sealed record ClusterOptions
     public required string DataDir { get; init; }
     public required string NodeName { get; init; }
 
-    /// <summary>The node's IP address; empty to detect it.</summary>
+    /// <summary>The node's IP address, or one of each family; a missing one is detected.</summary>
     public string NodeIp { get; init; } = "";
 
     /// <summary>The interface whose address the node prefers; empty for none.</summary>
@@ -69,7 +69,7 @@ internal sealed record ClusterOptions
     /// <summary>The number of simulated nodes up to which the autoscaler scales; 0 disables the autoscaler.</summary>
     public int SimulatedNodesMax { get; init; }
 
-    /// <summary>The CIDR of all pods; empty to choose one automatically.</summary>
+    /// <summary>The CIDRs of all pods, as a <see cref="DualStack"/> list; empty to choose one automatically.</summary>
     public string ClusterCidr { get; init; } = "";
 
     public string ServiceCidr { get; init; } = "10.96.0.0/12";
@@ -142,7 +142,8 @@ internal sealed record ClusterOptions
     /// The address at which pods reach their node's DNS server and balancer. Another CNI may use the node's whole range, so the node then
     /// has a reserved address.
     /// </summary>
-    public string GatewayOf(string podRange) => Runs("cni") ? Cidr.Address(podRange, 1) : "240.255.255.254";
+    public string GatewayOf(string podRange) => Runs("cni") ? Cidr.Address(podRange, 1)
+        : DualStack.HasIpv6(DualStack.Primary(podRange)) ? "fdff:ffff:ffff:ffff::fffe" : "240.255.255.254";
 
     /// <summary>Options for a temporary etcd and API server on free loopback ports, used to read a backup.</summary>
     public static ClusterOptions OnLoopback(string dataDir, string name)

@@ -33,10 +33,13 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     /// </summary>
     private string Advertised => options.BindAddress == "0.0.0.0" ? nodeAddress : options.BindAddress;
 
-    /// <summary>The peer URL of this server's etcd member.</summary>
-    public string PeerUrl => $"https://{Advertised}:{options.EtcdPeerPort}";
+    /// <summary>The address to listen on. IPv6's wildcard accepts IPv4 too.</summary>
+    private string Bound => options.BindAddress == "0.0.0.0" && DualStack.HasIpv6(podNetwork) ? "::" : options.BindAddress;
 
-    private string ClientUrl => $"https://{Advertised}:{options.EtcdPort}";
+    /// <summary>The peer URL of this server's etcd member.</summary>
+    public string PeerUrl => "https://" + DualStack.WithPort(Advertised, options.EtcdPeerPort);
+
+    private string ClientUrl => "https://" + DualStack.WithPort(Advertised, options.EtcdPort);
 
     private IEnumerable<string> StoreUrls => layout.Record.Read().Servers.Where(s => s.Name != options.NodeName).Select(static s => s.Url);
 
@@ -58,8 +61,8 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         return WithOwn("etcd",
         [
             $"--name={options.NodeName}", $"--data-dir={layout.Etcd}",
-            $"--listen-client-urls=https://{options.BindAddress}:{options.EtcdPort}", $"--advertise-client-urls={ClientUrl}",
-            $"--listen-peer-urls=https://{options.BindAddress}:{options.EtcdPeerPort}", $"--initial-advertise-peer-urls={PeerUrl}",
+            $"--listen-client-urls=https://{DualStack.WithPort(Bound, options.EtcdPort)}", $"--advertise-client-urls={ClientUrl}",
+            $"--listen-peer-urls=https://{DualStack.WithPort(Bound, options.EtcdPeerPort)}", $"--initial-advertise-peer-urls={PeerUrl}",
             .. layout.Record.Read().Seed is { } others ? (string[])["--initial-cluster-state=existing", $"--initial-cluster={others},{own}"]
                 : [$"--initial-cluster={own}"],
             $"--keep-voters={options.Voters}", $"--max-learners={LearnersMax}", $"--peer-addresses-file={layout.PeerAddressesFile}",
@@ -84,8 +87,8 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--audit-policy-file={ClusterAudit.PolicyFile(layout)}", $"--audit-log-path={ClusterAudit.LogFile(layout)}",
         .. options.Runs("history") ? (string[])[$"--history-socket={options.HistorySocket ?? layout.HistorySocket}"] : [],
         "--audit-log-maxsize=100", "--audit-log-maxbackup=10", "--audit-log-maxage=30",
-        $"--bind-address={(options.VirtualIp.Contains(':') && options.BindAddress == "0.0.0.0" ? "::" : options.BindAddress)}",
-        $"--secure-port={options.SecurePort}", $"--advertise-address={nodeAddress}",
+        $"--bind-address={(options.VirtualIp.Contains(':') && options.BindAddress == "0.0.0.0" ? "::" : Bound)}",
+        $"--secure-port={options.SecurePort}", $"--advertise-address={DualStack.Primary(nodeAddress)}",
         $"--tls-cert-file={Pki("apiserver.crt")}", $"--tls-private-key-file={Pki("apiserver.key")}", $"--client-ca-file={Pki("ca.crt")}",
         $"--service-cluster-ip-range={options.ServiceCidr}",
         "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
@@ -140,7 +143,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         .. node.Name == options.NodeName ? (string[])
             [$"--kubeconfig={Kubeconfig("kubelet")}", $"--root-dir={layout.Kubelet}", $"--pod-manifest-path={layout.Manifests}"] :
             [$"--kubeconfig={Kubeconfig("kubelet-" + node.Name)}", $"--root-dir={layout.Kubelet}-{node.Name}"],
-        $"--address={options.BindAddress}", $"--port={node.Port}", $"--tls-cert-file={Pki("kubelet.crt")}",
+        $"--address={Bound}", $"--port={node.Port}", $"--tls-cert-file={Pki("kubelet.crt")}",
         $"--tls-private-key-file={Pki("kubelet.key")}",
         $"--client-ca-file={Pki("ca.crt")}", $"--pod-max-pids={PodPidsMax}",
         .. options.SeccompDefault ? (string[])["--seccomp-default"] : [], $"--local-path-dir={layout.Volumes}",
@@ -158,7 +161,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     private string[] BalancerAddresses(bool isServer) => [isServer ? "" : $"127.0.0.1:{BalancerPort}", BalancerForPods];
 
     /// <summary>The address at which pods reach the balancer; empty until the node has a pod CIDR.</summary>
-    private string BalancerForPods => podRange.Length == 0 ? "" : $"{Gateway}:{BalancerPort}";
+    private string BalancerForPods => podRange.Length == 0 ? "" : DualStack.WithPort(Gateway, BalancerPort);
 
     /// <param name="isServer">True if this machine runs an API server, which occupies the port on the loopback.</param>
     public IReadOnlyList<string> ApiServerBalancer(bool isServer) =>
@@ -175,7 +178,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--pod-interface-name-prefix={ClusterLayout.BridgePrefix}",
         $"--network-policies={(options.Runs("network-policies") ? "true" : "false")}",
         "--healthz-bind-address=", // several clusters may share this machine
-        $"--metrics-bind-address={(options.MetricsAddress.Length == 0 ? "" : $"{options.MetricsAddress}:10249")}",
+        $"--metrics-bind-address={(options.MetricsAddress.Length == 0 ? "" : DualStack.WithPort(options.MetricsAddress, 10249))}",
         .. BalancerPort > 0 ? (string[])[$"--node-apiserver-address={BalancerForPods}"] : [],
         .. options.Runs("dns") ? (string[])[$"--node-dns-address={Gateway}"] : [],
     ]);
@@ -191,7 +194,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     /// <summary>The flags of a node's own DNS server, which listens on the node's address in the pod network.</summary>
     /// <param name="user">The name of the kubeconfig to use.</param>
     public IReadOnlyList<string> Dns(string user) =>
-        [$"--kubeconfig={Kubeconfig(user)}", $"--status-address={Gateway}:9153", .. StandbyDns()];
+        [$"--kubeconfig={Kubeconfig(user)}", $"--status-address={DualStack.WithPort(Gateway, 9153)}", .. StandbyDns()];
 
     /// <summary>The flags of the standby DNS server, which answers while this process is down.</summary>
     public IReadOnlyList<string> StandbyDns() =>
@@ -203,7 +206,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     ];
 
     public IReadOnlyList<string> Ingress() =>
-        [$"--kubeconfig={Kubeconfig("ingress")}", $"--node-ip={nodeAddress}", $"--bind-address={options.BindAddress}",
+        [$"--kubeconfig={Kubeconfig("ingress")}", $"--node-ip={nodeAddress}", $"--bind-address={Bound}",
             "--beside-other-servers"];
 
     public IReadOnlyList<string> LoadBalancer() =>
@@ -230,10 +233,10 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         "--scan-interval=5s", "--scale-down-unneeded-time=1m", "--scale-down-delay-after-add=1m", "--node-delete-delay-after-taint=1s",
     ];
 
-    /// <summary>The node's pod CIDR, as written into the CNI configuration.</summary>
+    /// <summary>The node's pod CIDRs, as written into the CNI configuration.</summary>
     public string PodRange => podRange;
 
-    /// <summary>The IP address at which other nodes reach this one.</summary>
+    /// <summary>The IP addresses at which other nodes reach this one, as a <see cref="DualStack"/> list.</summary>
     public string NodeAddress => nodeAddress;
 
     /// <summary>Copies this plan with another node address.</summary>

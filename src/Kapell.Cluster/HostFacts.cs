@@ -1,15 +1,20 @@
 using System.Diagnostics;
+using System.Globalization;
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 
 namespace Kapell.Cluster;
 
 /// <summary>Queries this machine's capabilities, network addresses and processes.</summary>
 internal static class HostFacts
 {
+    /// <summary>The overhead of VXLAN over IPv6, and the smallest MTU with which a device has IPv6.</summary>
+    private const int Ipv6HeaderBytes = 70, Ipv6MtuMin = 1280;
+
     private static readonly string[] OfContainers = [ClusterLayout.BridgePrefix, ClusterLayout.TunnelPrefix, "veth", "cni", "docker",
         "br-"];
 
@@ -20,26 +25,63 @@ internal static class HostFacts
         return line is not null && (Convert.ToUInt64(line["CapEff:".Length..].Trim(), 16) >> 24 & 1) == 1;
     }
 
-    /// <summary>The first IPv4 address of an interface that is up and not a container device, or else the fallback.</summary>
+    /// <summary>The first address of an interface that is up and not a container device, or else the fallback.</summary>
     /// <param name="except">An address to skip, such as the virtual IP.</param>
     /// <param name="preferred">The interface to try first.</param>
-    public static string NodeAddress(string fallback, string except = "", string preferred = "") =>
-        AddressOf(preferred, except) ?? FirstAddress(CardsToOthers(), except) ?? fallback;
+    public static string NodeAddress(string fallback, string except = "", string preferred = "", bool isIpv6 = false) =>
+        AddressOf(preferred, except, isIpv6) ?? Addresses(CardsToOthers(), isIpv6).FirstOrDefault(a => a != except) ?? fallback;
 
-    /// <returns>The first IPv4 address of an interface; null if it is missing, down or has none.</returns>
-    public static string? AddressOf(string name, string except = "") => name.Length == 0 ? null : FirstAddress(
-        NetworkInterface.GetAllNetworkInterfaces().Where(n => n.Name == name && n.OperationalStatus != OperationalStatus.Down), except);
+    /// <returns>The first address of an interface; null if it is missing, down or has none.</returns>
+    public static string? AddressOf(string name, string except = "", bool isIpv6 = false) => name.Length == 0 ? null : Addresses(
+        NetworkInterface.GetAllNetworkInterfaces().Where(n => n.Name == name && n.OperationalStatus != OperationalStatus.Down), isIpv6)
+        .FirstOrDefault(a => a != except);
 
-    private static string? FirstAddress(IEnumerable<NetworkInterface> cards, string except) =>
-        cards.SelectMany(static c => c.GetIPProperties().UnicastAddresses).Select(static u => u.Address)
-            .Where(static a => a.AddressFamily == AddressFamily.InterNetwork && !IPAddress.IsLoopback(a)).Select(static a => a.ToString())
-            .FirstOrDefault(a => !a.StartsWith("169.254.", StringComparison.Ordinal) && a != except);
+    /// <returns>A local address itself if a node can have it in the family; else one of its interface, or null.</returns>
+    public static string? AddressBeside(string local, bool isIpv6)
+    {
+        if (!isIpv6 && !DualStack.HasIpv6(local))
+        {
+            return local;
+        }
+
+        IPAddress known = IPAddress.Parse(local);
+        return Addresses(NetworkInterface.GetAllNetworkInterfaces()
+            .Where(n => n.GetIPProperties().UnicastAddresses.Any(u => u.Address.Equals(known))), isIpv6)
+            .OrderByDescending(a => a == local).FirstOrDefault();
+    }
 
     /// <summary>
-    /// The MTU for pods: the smallest of this machine's interfaces with an IPv4 address, which any path out then carries.
+    /// The addresses that a node cannot have, because they are temporary (RFC 8981), duplicates, deprecated or still tentative.
     /// </summary>
-    public static int PodMtu() => CardsToOthers().Where(static c => FirstAddress([c], "") is not null)
-        .Select(static c => c.GetIPProperties().GetIPv4Properties().Mtu).Where(static mtu => mtu > 0).DefaultIfEmpty(1500).Min();
+    /// <param name="table">The lines of <c>/proc/net/if_inet6</c>.</param>
+    internal static IEnumerable<IPAddress> Passing(IEnumerable<string> table)
+    {
+        const int Flags = 0x01 | 0x08 | 0x20 | 0x40; // IFA_F_TEMPORARY, DADFAILED, DEPRECATED and TENTATIVE
+        return table.Select(static l => l.Split(' ', StringSplitOptions.RemoveEmptyEntries))
+            .Where(static c => c.Length > 4 && (int.Parse(c[4], NumberStyles.HexNumber, CultureInfo.InvariantCulture) & Flags) != 0)
+            .Select(static c => new IPAddress(Convert.FromHexString(c[0])));
+    }
+
+    private static IEnumerable<string> Addresses(IEnumerable<NetworkInterface> cards, bool isIpv6)
+    {
+        const string Table = "/proc/net/if_inet6";
+        return cards.SelectMany(static c => c.GetIPProperties().UnicastAddresses).Select(static u => u.Address)
+            .Where(a => a.AddressFamily == AddressFamily.InterNetworkV6 == isIpv6 && !IPAddress.IsLoopback(a) && !a.IsIPv6LinkLocal)
+            .Except(isIpv6 && File.Exists(Table) ? Passing(File.ReadAllLines(Table)) : []).Select(static a => a.ToString())
+            .Where(static a => !a.StartsWith("169.254.", StringComparison.Ordinal));
+    }
+
+    /// <summary>
+    /// The MTU for pods: the smallest of this machine's interfaces with an address, which any path out then carries. With IPv6 it leaves
+    /// room for the tunnel, so that TCP's segment size suits both ends, even if their machines' MTUs differ.
+    /// </summary>
+    public static int PodMtu(bool hasIpv6)
+    {
+        int least = CardsToOthers().Select(c => Addresses([c], isIpv6: false).Any() ? c.GetIPProperties().GetIPv4Properties().Mtu
+            : hasIpv6 && Addresses([c], isIpv6: true).Any() ? c.GetIPProperties().GetIPv6Properties().Mtu : 0)
+            .Where(static mtu => mtu > 0).DefaultIfEmpty(1500).Min();
+        return hasIpv6 ? Math.Max(least - Ipv6HeaderBytes, Ipv6MtuMin) : least;
+    }
 
     /// <summary>The broadcast address of each IPv4 network that this machine shares with others.</summary>
     public static IReadOnlyList<IPAddress> BroadcastAddresses() =>
@@ -53,24 +95,29 @@ internal static class HostFacts
 
     private static IEnumerable<NetworkInterface> CardsToOthers() => NetworkInterface.GetAllNetworkInterfaces().Where(static n =>
         n.OperationalStatus == OperationalStatus.Up && n.NetworkInterfaceType != NetworkInterfaceType.Loopback
-        && !Array.Exists(OfContainers, prefix => n.Name.StartsWith(prefix, StringComparison.Ordinal)));
+        && !IsOfContainers(n.Name));
+
+    /// <summary>True if a device's name shows that it leads to containers.</summary>
+    public static bool IsOfContainers(string device) =>
+        Array.Exists(OfContainers, prefix => device.StartsWith(prefix, StringComparison.Ordinal));
 
     /// <summary>The source address that this machine uses to reach a server.</summary>
     /// <exception cref="UpException">This machine has no route to the server.</exception>
     public static string AddressTowards(Uri server)
     {
-        using Socket socket = new(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp);
         try
         {
-            socket.Connect(server.DnsSafeHost, server.Port); // a UDP connect only selects the route
+            IPAddress target = Dns.GetHostAddresses(server.DnsSafeHost).MinBy(static a => a.AddressFamily != AddressFamily.InterNetwork)
+                ?? throw new SocketException((int)SocketError.HostNotFound);
+            using Socket socket = new(target.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
+            socket.Connect(target, server.Port); // a UDP connect only selects the route
+            return ((IPEndPoint)socket.LocalEndPoint!).Address.ToString(); // a connected socket has a local endpoint
         }
         catch (SocketException e)
         {
             throw new UpException($"this machine has no route to {server.Authority}: {e.Message}",
                 "check this machine's network and the cluster's address");
         }
-
-        return ((IPEndPoint)socket.LocalEndPoint!).Address.ToString(); // a connected socket has a local endpoint
     }
 
     /// <summary>

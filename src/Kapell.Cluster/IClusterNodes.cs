@@ -17,7 +17,7 @@ internal interface IClusterNodes : IAsyncDisposable
     /// <summary>Chooses the cluster CIDR. An empty <paramref name="wanted"/> leaves the choice to the implementation.</summary>
     Task<string> ChoosePodNetworkAsync(string wanted, CancellationToken stopping);
 
-    /// <summary>The IP address of the nodes.</summary>
+    /// <summary>The IP addresses of the nodes, one for each family of the pod CIDRs.</summary>
     string Address(string podRange);
 
     /// <summary>The source address that a worker node uses to reach a server.</summary>

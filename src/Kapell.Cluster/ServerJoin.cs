@@ -19,8 +19,8 @@ namespace Kapell.Cluster;
 /// After that <c>kapell up</c> starts it like every other server. Running the same command again resumes an interrupted join.
 /// </summary>
 /// <param name="flags">This machine's flags, which are saved for later starts.</param>
-/// <param name="address">This machine's address for the other servers; empty to use the source address towards them.</param>
-internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, string nodeName, string address,
+/// <param name="node">This machine's options, for its name and addresses.</param>
+internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, ClusterOptions node,
     IReadOnlyDictionary<string, string> flags, TimeProvider time, Action<string> say)
 {
     private readonly Polling _polling = new(time, TimeSpan.FromSeconds(60));
@@ -33,7 +33,7 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, s
         using InstanceLock locked = InstanceLock.Take(layout);
         MachineCheck.Prepare(layout);
         ClusterFacts cluster = await ClusterFinder.FindAsync(invitation.Server, invitation.Token, invitation.AuthorityHash, time, stopping);
-        string own = address.Length > 0 ? address : HostFacts.AddressTowards(invitation.Server);
+        string own = NodeAddresses.OfJoining(cluster.Settings.ClusterCidr, node, () => HostFacts.AddressTowards(invitation.Server));
         using ECDsa key = Key();
         string name = "kapell-server-" + Convert.ToHexStringLower(SHA256.HashData(
             [.. key.ExportSubjectPublicKeyInfo(), .. Encoding.ASCII.GetBytes(invitation.Token)]))[..16]; // a new invitation asks anew
@@ -45,22 +45,22 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, s
         }
 
         Dictionary<string, string> kept = new(flags);
-        if (own != HostFacts.NodeAddress(""))
+        if (own != DualStack.Map(own, static a => HostFacts.NodeAddress("", isIpv6: DualStack.HasIpv6(a))))
         {
             kept["node-ip"] = own; // multi-homed: only this address reaches the other servers
         }
 
         state.Write(layout, kept);
         File.Delete(layout.PkiFile(NodeCertificates.Client + ".crt")); // the API servers refuse one from before a removal
-        _ = new ClusterPki(layout, time).Ensure(nodeName, own, Cidr.Address(cluster.Settings.ServiceCidr, 1));
+        _ = new ClusterPki(layout, time).Ensure(node.NodeName, own, Cidr.Address(cluster.Settings.ServiceCidr, 1));
         using ClusterClient client = new(layout, "ca", "super-admin", invitation.Server.Port, invitation.Server.Host);
         string network = cluster.Settings.ClusterCidr;
-        await NodeRange.TakeAsync(client, layout, nodeName, (Cidr.FirstNodeRange(network), network), _polling, stopping);
-        ClusterOptions options = new() { DataDir = layout.DataDir, NodeName = nodeName };
+        await NodeRange.TakeAsync(client, layout, node.NodeName, (Cidr.FirstNodeRange(network), network), _polling, stopping);
+        ClusterOptions options = new() { DataDir = layout.DataDir, NodeName = node.NodeName };
         await new OperationRunner(options with { EtcdPort = state.PortOf("etcd-port", options.EtcdPort) }, time, say)
         {
             Member = static () => MemberState.Stopped,
-            PeerUrl = () => $"https://{own}:{state.PortOf("etcd-peer-port", options.EtcdPeerPort)}",
+            PeerUrl = () => "https://" + DualStack.WithPort(own, state.PortOf("etcd-peer-port", options.EtcdPeerPort)),
         }.RunAsync(new Lifecycle.Joining(state.Servers, state.Epoch), stopping);
 
         // Delete the certificate request, because its annotation holds the encrypted keys.
@@ -116,7 +116,7 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, s
 
     private async Task RequestAsync(KubeClient guest, ECDsa key, string name, CancellationToken stopping)
     {
-        CertificateRequest sheet = new(new X500DistinguishedName("CN=" + nodeName), key, HashAlgorithmName.SHA256);
+        CertificateRequest sheet = new(new X500DistinguishedName("CN=" + node.NodeName), key, HashAlgorithmName.SHA256);
         JsonObject request = new()
         {
             ["apiVersion"] = "certificates.k8s.io/v1", ["kind"] = "CertificateSigningRequest",

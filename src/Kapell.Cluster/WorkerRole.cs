@@ -69,7 +69,7 @@ internal sealed class WorkerRole(
         string address = Address(), podRange = "";
         await Parts.StepAsync("client certificate", () => EnsureClientAsync(stopping));
         await Parts.StepAsync("addresses for pods", async () => podRange = await RegisterAsync(address, stopping));
-        await Parts.StepAsync("server certificate", () => EnsureServingAsync([Options.NodeName, address], stopping));
+        await Parts.StepAsync("server certificate", () => EnsureServingAsync([Options.NodeName, .. DualStack.Items(address)], stopping));
         await Parts.StepAsync("containerd and image registry", () => Nodes.StartAsync(podRange, stopping));
         Plan = new ComponentPlan(node, Layout, address, node.ClusterCidr, podRange) { BalancerPort = Plan.BalancerPort };
         await Parts.RestartOutdatedAsync(); // the balancer now also listens on the pods' gateway
@@ -98,14 +98,14 @@ internal sealed class WorkerRole(
 
     public override KubeClient Connect() => ClusterRequests.AsNode(Layout, Time);
 
-    public override string Address() => Options.NodeIp.Length > 0 ? Options.NodeIp
-        : HostFacts.AddressOf(Options.NodeInterface) ?? Nodes!.AddressTowards(new Uri(_cluster!.Server));
+    public override string Address() =>
+        NodeAddresses.OfJoining(_cluster!.Settings.ClusterCidr, Options, () => Nodes!.AddressTowards(new Uri(_cluster.Server)));
 
     public override async Task MoveAsync(string address, CancellationToken stopping)
     {
         using KubeClient own = Connect();
         await _node.RegisterAsync(own, address, stopping); // the certificate may name only the Node's addresses
-        await EnsureServingAsync([Options.NodeName, address], stopping);
+        await EnsureServingAsync([Options.NodeName, .. DualStack.Items(address)], stopping);
         Plan = Plan.At(address);
     }
 
@@ -287,7 +287,7 @@ internal sealed class WorkerRole(
         KubeObject slice = await own.GetAsync(Resources.EndpointSlices, new ObjectKey("default", "kubernetes"), stopping);
         long port = slice.Root.Items("ports").FirstOrDefault().Long("port");
         new ApiServers(Layout).Write(
-            [.. slice.Root.Items("endpoints").SelectMany(static e => e.Items("addresses")).Select(a => $"{a}:{port}")]);
+            [.. slice.Root.Items("endpoints").SelectMany(static e => e.Items("addresses")).Select(a => DualStack.WithPort($"{a}", port))]);
     }
 
     /// <summary>Discovers the servers by broadcast if none answers at its known address.</summary>

@@ -68,7 +68,7 @@ internal static class ClusterDns
 
     private static JsonObject Slice(string server) => new()
     {
-        ["apiVersion"] = "discovery.k8s.io/v1", ["kind"] = "EndpointSlice", ["addressType"] = "IPv4",
+        ["apiVersion"] = "discovery.k8s.io/v1", ["kind"] = "EndpointSlice", ["addressType"] = DualStack.FamilyOf(server),
         ["metadata"] = new JsonObject
         {
             ["name"] = "kube-dns-kapell", ["namespace"] = "kube-system",

@@ -8,7 +8,7 @@ namespace Kapell.Cluster.Objects;
 
 /// <summary>
 /// Assigns a node's pod CIDR. The value in the Node object is authoritative, because the other nodes route to it. A missing Node is created
-/// with a free CIDR before its first pod runs.
+/// with a free CIDR before its first pod runs. All ranges are <see cref="DualStack"/> lists.
 /// </summary>
 internal static class NodeRange
 {
@@ -52,14 +52,16 @@ internal static class NodeRange
                     $"volumes: kubectl delete node {node}");
         }
 
-        HashSet<string> taken = [.. all.OfType<JsonObject>().Select(RangeOf).OfType<string>()];
-        string range = !taken.Contains(wanted) ? wanted : CidrBlocks.Parse(network, IPNetwork.Parse(wanted).PrefixLength)?.FirstFree(taken)
+        HashSet<string> taken = [.. all.OfType<JsonObject>().Select(RangeOf).OfType<string>().SelectMany(DualStack.Items)];
+        string range = DualStack.Map(wanted, one => !taken.Contains(one) ? one
+            : CidrBlocks.Parse(DualStack.Find(network, one) ?? "", IPNetwork.Parse(one).PrefixLength)?.FirstFree(taken)
             ?? throw new UpException($"all blocks of the pods' range {network} belong to nodes",
-                "delete nodes that are gone: kubectl get nodes; kubectl delete node NAME");
+                "delete nodes that are gone: kubectl get nodes; kubectl delete node NAME"));
         JsonObject json = own?.DeepClone().AsObject()
             ?? new JsonObject { ["apiVersion"] = "v1", ["kind"] = "Node", ["metadata"] = new JsonObject { ["name"] = node } };
         JsonObject spec = json["spec"] as JsonObject ?? [];
-        (spec["podCIDR"], spec["podCIDRs"]) = (range, new JsonArray(range));
+        (spec["podCIDR"], spec["podCIDRs"]) =
+            (DualStack.Primary(range), new JsonArray([.. DualStack.Items(range).Select(static r => (JsonNode)r)]));
         json["spec"] = spec.Parent is null ? spec : spec.DeepClone();
         (bool made, string said) = own is null ? await client.TryCreateAsync(Nodes, json, stopping)
             : await client.TryReplaceAsync(Nodes, json, stopping);
@@ -76,16 +78,21 @@ internal static class NodeRange
             ? Around(range) : null;
     }
 
-    private static string? RangeOf(JsonObject? node) => (string?)node?["spec"]?["podCIDR"] is { Length: > 0 } range ? range : null;
+    /// <returns>A Node's pod CIDRs; null if it has none yet.</returns>
+    public static string? RangeOf(JsonObject? node) =>
+        node?["spec"]?["podCIDRs"] is JsonArray { Count: > 1 } both ? string.Join(',', both.Select(static r => (string?)r))
+        : (string?)node?["spec"]?["podCIDR"] is { Length: > 0 } range ? range : null;
 
-    private static bool IsPartOf(string range, string network) =>
-        IPNetwork.TryParse(range, out IPNetwork inner) && IPNetwork.TryParse(network, out IPNetwork outer)
-            && outer.PrefixLength <= inner.PrefixLength && outer.Contains(inner.BaseAddress);
+    private static bool IsPartOf(string ranges, string network) => DualStack.Items(ranges).All(range =>
+        IPNetwork.TryParse(range, out IPNetwork inner) && IPNetwork.TryParse(DualStack.Find(network, range), out IPNetwork outer)
+            && outer.PrefixLength <= inner.PrefixLength && outer.Contains(inner.BaseAddress));
 
-    /// <summary>The /16 that contains a node's pod CIDR.</summary>
-    private static string Around(string range)
+    /// <summary>The /16 or /56 that contains each of a node's pod CIDRs.</summary>
+    private static string Around(string ranges) => DualStack.Map(ranges, static range =>
     {
-        string[] parts = range.Split('.');
-        return parts.Length == 4 ? $"{parts[0]}.{parts[1]}.0.0/16" : range;
-    }
+        byte[] bytes = IPNetwork.Parse(range).BaseAddress.GetAddressBytes();
+        int kept = bytes.Length == 4 ? 2 : 7;
+        bytes.AsSpan(kept).Clear();
+        return $"{new IPAddress(bytes)}/{kept * 8}";
+    });
 }

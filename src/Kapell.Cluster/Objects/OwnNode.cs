@@ -61,15 +61,18 @@ internal sealed class OwnNode(string name, string machine, TimeProvider time)
         return false;
     }
 
-    /// <summary>Creates the Node, or updates its address and machine annotation.</summary>
-    /// <returns>The node's pod CIDR; null if it has none yet.</returns>
+    /// <summary>Creates the Node, or updates its addresses and machine annotation.</summary>
+    /// <returns>The node's pod CIDRs; null if it has none yet.</returns>
     public async Task<string?> RegisterAsync(KubeClient client, string address, CancellationToken stopping)
     {
         JsonObject metadata = new() { ["name"] = name, ["annotations"] = new JsonObject { [Machine] = machine } };
         JsonObject status = new()
         {
-            ["addresses"] = new JsonArray(new JsonObject { ["type"] = "InternalIP", ["address"] = address },
-                new JsonObject { ["type"] = "Hostname", ["address"] = name }),
+            ["addresses"] = new JsonArray(
+            [
+                .. DualStack.Items(address).Select(static a => new JsonObject { ["type"] = "InternalIP", ["address"] = a }),
+                new JsonObject { ["type"] = "Hostname", ["address"] = name },
+            ]),
         };
         KubeObject? node = await FindAsync(client, stopping);
         if (node is null)
@@ -84,13 +87,13 @@ internal sealed class OwnNode(string name, string machine, TimeProvider time)
                 stopping);
         }
 
-        if (!node.Status.Items("addresses").Any(a => a.Text("address") == address))
+        if (DualStack.Items(address).Except(node.Status.Items("addresses").Select(static a => a.Text("address"))).Any())
         {
             node = await client.PatchAsync(Resources.Nodes, node.Key, PatchKind.Merge, new JsonObject { ["status"] = status },
                 RequestOptions.For("status"), stopping);
         }
 
-        return node.Spec.Text("podCIDR") is { Length: > 0 } range ? range : null;
+        return NodeRange.RangeOf(node.ToNode());
     }
 
     private async Task<string> BeatAsync(KubeClient client, CancellationToken stopping) =>

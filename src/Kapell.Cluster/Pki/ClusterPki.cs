@@ -26,6 +26,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
     /// <summary>The user's further names and addresses of the API server.</summary>
     public IReadOnlyList<string> MoreNames { get; init; } = [];
 
+    /// <param name="nodeAddress">The node's address, or one of each IP family with a comma between.</param>
     /// <param name="moreNodes">The names of the nodes after the first.</param>
     /// <returns>The names of the certificates and keys that were issued; renewals have their reason in parentheses.</returns>
     /// <exception cref="UpException">A CA or key file is damaged.</exception>
@@ -37,7 +38,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         using AuthorityFiles store = EnsureAuthority("etcd-ca", "kapell-etcd-ca", made);
         using AuthorityFiles frontProxy = EnsureAuthority("front-proxy-ca", "kapell-front-proxy-ca", made);
         EnsureLeaf(frontProxy, "front-proxy-client", new("front-proxy-client", [], CertificateUse.Client, []), made);
-        string[] local = ["localhost", nodeName, "127.0.0.1", "::1", nodeAddress];
+        string[] local = ["localhost", nodeName, "127.0.0.1", "::1", .. nodeAddress.Split(',')];
         string[] service = ["kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local",
             serviceAddress];
         string node = "system:node:" + nodeName;

@@ -30,7 +30,7 @@ internal static class OwnedFlags
         ("etcd-prefix etcd-servers-overrides", "backups and restores would miss objects"),
         ("encryption-provider-config*", "kapell certificates rotates these keys, and backups hold them"),
         ("apiserver/anonymous-auth", "joining machines read cluster-info without credentials, and health checks read /readyz"),
-        ("node-cidr-mask-size*", "each node has a /24"),
+        ("node-cidr-mask-size*", "each node has a /24, or a /64 of IPv6"),
         ("rotate-certificates rotate-server-certificates bootstrap-kubeconfig", "kapell renews the node's certificates"),
         ("kubelet/register-node kubelet/enable-server", "kapell waits for the node, and the API server calls it"),
         ("kubelet/authorization-mode", "the kubelet's port gives access to all containers; grant rights with RBAC"),

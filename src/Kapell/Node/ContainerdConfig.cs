@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Cluster.Settings;
 using static Kapell.Cli.Node.ContainerdSetting;
 
@@ -80,6 +81,8 @@ internal sealed class ContainerdConfig(ClusterLayout layout, NodePrograms progra
             new(Cri + ".containerd.default_runtime_name", Quote(settings.DefaultRuntime)),
             new(Cri + ".cni.bin_dir", Quote(settings.HasOwnNetwork ? programs.CniFolder : UsualCniPlugins)),
             new(Cri + ".cni.conf_dir", Quote(settings.HasOwnNetwork ? layout.Cni + "/net.d" : UsualCniSettings)),
+            .. settings.ClusterRanges is [var pods, ..] && DualStack.HasIpv6(DualStack.Primary(pods))
+                ? (ContainerdSetting[])[new(Cri + ".cni.ip_pref", Quote("ipv6"))] : [], // a pod's first address
         ];
     }
 

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Node;
@@ -236,12 +237,12 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
                   "isGateway": true,
                   "isDefaultGateway": true,
                   "hairpinMode": true,
-                  "mtu": {{HostFacts.PodMtu()}},
+                  "mtu": {{HostFacts.PodMtu(DualStack.HasIpv6(podCidr))}},
                   "ipMasq": {{(masquerade ? "true" : "false")}},
                   "ipam": {
                     "type": "host-local",
                     "dataDir": "{{layout.Cni}}/ipam",
-                    "ranges": [[{ "subnet": "{{podCidr}}" }]]
+                    "ranges": [{{DualStack.Map(podCidr, static range => $"[{{ \"subnet\": \"{range}\" }}]")}}]
                   }
                 },
                 { "type": "portmap", "capabilities": { "portMappings": true }, "snat": true }

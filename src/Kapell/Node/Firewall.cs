@@ -1,5 +1,6 @@
 using System.Net;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Network.Firewalls;
 using Kapell.Network.Proxy;
 
@@ -17,20 +18,29 @@ internal static class Firewall
     /// <returns>The problems that still block pod traffic, each with the next step.</returns>
     public static async Task<IReadOnlyList<string>> OpenAsync(ClusterLayout layout, string podRange, bool mend, CancellationToken stopping)
     {
-        try
+        List<string> faults = [];
+        foreach (string range in DualStack.Items(podRange))
         {
-            return (await FirewallAccess.OpenAsync(Pods(layout, podRange), mend, stopping)).Faults;
+            try
+            {
+                faults.AddRange((await FirewallAccess.OpenAsync(Pods(layout, range), mend, stopping)).Faults);
+            }
+            catch (RulesetException e)
+            {
+                faults.Add(e.Message);
+            }
         }
-        catch (RulesetException e)
-        {
-            return [e.Message];
-        }
+
+        return faults;
     }
 
     /// <summary>Removes the rules of a cluster that is down.</summary>
-    public static Task CloseAsync(ClusterLayout layout, CancellationToken stopping) =>
-        FirewallAccess.CloseAsync(Pods(layout, "0.0.0.0/32"), stopping);
+    public static async Task CloseAsync(ClusterLayout layout, CancellationToken stopping)
+    {
+        await FirewallAccess.CloseAsync(Pods(layout, "0.0.0.0/32"), stopping);
+        await FirewallAccess.CloseAsync(Pods(layout, "::/128"), stopping);
+    }
 
     private static PodDevices Pods(ClusterLayout layout, string podRange) =>
-        new(layout.Bridge, layout.Tunnel, VxlanPort, IPNetwork.Parse(podRange));
+        new(layout.Bridge, PodDevices.TunnelOf(layout.Tunnel, IpFamily.Of(podRange)), VxlanPort, IPNetwork.Parse(podRange));
 }

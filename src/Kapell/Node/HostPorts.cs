@@ -6,6 +6,7 @@ using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
 using Kapell.Network.Proxy;
+using Kapell.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cli.Node;
@@ -15,7 +16,8 @@ namespace Kapell.Cli.Node;
 /// another program removes the rules, the plugin is called again with the settings from libcni's cache.
 /// </summary>
 [SupportedOSPlatform("linux")]
-internal sealed class HostPorts(ClusterLayout layout, string plugins, TimeProvider time, ILogger log) : IAsyncDisposable
+internal sealed class HostPorts(ClusterLayout layout, string plugins, IEnumerable<IpFamily> families, TimeProvider time, ILogger log)
+    : IAsyncDisposable
 {
     private static readonly TimeSpan Gather = TimeSpan.FromMilliseconds(200);
     private readonly CancellationTokenSource _stopping = new();
@@ -100,8 +102,9 @@ internal sealed class HostPorts(ClusterLayout layout, string plugins, TimeProvid
             return;
         }
 
-        string rules = (await HostProcess.RunAsync("iptables", ["-w", "-t", "nat", "-S"], stopping)).Output;
-        foreach (Attachment pod in pods.Where(p => !rules.Contains(p.ContainerId, StringComparison.Ordinal)))
+        ProcessResult[] rules =
+            await Task.WhenAll(families.Select(f => HostProcess.RunAsync(f.Iptables, ["-w", "-t", "nat", "-S"], stopping)));
+        foreach (Attachment pod in pods.Where(p => rules.Any(r => !r.Output.Contains(p.ContainerId, StringComparison.Ordinal))))
         {
             try
             {

@@ -7,6 +7,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Kubelet;
 using Kapell.Kubelet.Pods;
 using Kapell.Machinery;
+using Kapell.Network.Firewalls;
 using Kapell.Network.Proxy;
 using Kapell.Storage;
 
@@ -71,7 +72,8 @@ internal static class NodeCleaner
     public static async Task RemoveNetworkAsync(ClusterLayout layout, TextWriter output, CancellationToken stopping)
     {
         // Delete the unused bridge, because its route would shadow that of another cluster with the same CIDR.
-        foreach (string device in ((string[])[layout.Bridge, layout.Tunnel]).Where(HostFacts.HasInterface))
+        string[] devices = [layout.Bridge, layout.Tunnel, PodDevices.TunnelOf(layout.Tunnel, IpFamily.V6)];
+        foreach (string device in devices.Where(HostFacts.HasInterface))
         {
             await HostProcess.RunAsync("ip", ["link", "delete", device], stopping);
         }

@@ -1,6 +1,8 @@
 using System.Globalization;
+using System.Runtime.Versioning;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Node;
@@ -31,32 +33,43 @@ internal static class PodBridge
         return File.Exists(BridgeFilter);
     }
 
+    [SupportedOSPlatform("linux")]
     public static async Task EnsureAsync(string name, string podRange, ClusterOptions options, CancellationToken stopping)
     {
-        (string gateway, string serviceCidr) = (options.GatewayOf(podRange), options.ServiceCidr);
-        string prefix = options.Runs("cni") ? podRange[(podRange.IndexOf('/', StringComparison.Ordinal) + 1)..] : "32";
-        if (!HostFacts.HasInterface(name))
-        {
-            await IpAsync(["link", "add", "name", name, "type", "bridge"], stopping);
-        }
-
-        await IpAsync(["address", "replace", $"{gateway}/{prefix}", "dev", name], stopping);
-        await IpAsync(["link", "set", name, "up"], stopping);
-        // Clusters on one machine may share a service CIDR, so each route gets its own metric. It is deleted with its bridge.
-        string metric = (100 + (Convert.ToInt32(name[^4..], 16) % 900)).ToString(CultureInfo.InvariantCulture);
-        foreach (string range in (string[])[serviceCidr, SimulatedPods])
-        {
-            await IpAsync(["route", "replace", range, "dev", name, "src", gateway, "metric", metric], stopping);
-        }
-
-        UnsyncedFile.WriteText("/proc/sys/net/ipv4/ip_forward", "1");
+        Ipv6Forwarding? ipv6 = DualStack.HasIpv6(podRange) ? new("/proc/sys/net") : null;
+        await (ipv6?.CheckAsync(stopping) ?? Task.CompletedTask);
         if (!await HasFilterAsync(stopping))
         {
             throw new UpException("this kernel does not pass bridged packets to netfilter, so services would not answer between "
                 + "pods", "modprobe br_netfilter");
         }
 
-        UnsyncedFile.WriteText(BridgeFilter, "1");
+        if (!HostFacts.HasInterface(name))
+        {
+            await IpAsync(["link", "add", "name", name, "type", "bridge"], stopping);
+        }
+
+        ipv6?.Enable(name);
+        await IpAsync(["link", "set", name, "up"], stopping);
+
+        // Clusters on one machine may share a service CIDR, so each route gets its own metric. It is deleted with its bridge.
+        string metric = (100 + (Convert.ToInt32(name[^4..], 16) % 900)).ToString(CultureInfo.InvariantCulture);
+        foreach (string own in DualStack.Items(podRange))
+        {
+            (string gateway, bool isIpv6) = (options.GatewayOf(own), DualStack.HasIpv6(own));
+            string prefix = options.Runs("cni") ? own[(own.IndexOf('/', StringComparison.Ordinal) + 1)..] : isIpv6 ? "128" : "32";
+            await IpAsync(["address", "replace", $"{gateway}/{prefix}", "dev", name, .. isIpv6 ? (string[])["nodad"] : []], stopping);
+            foreach (string range in DualStack.Items(options.ServiceCidr).Append(SimulatedPods).Where(r => DualStack.HasIpv6(r) == isIpv6))
+            {
+                await IpAsync(["route", "replace", range, "dev", name, "src", gateway, "metric", metric], stopping);
+            }
+
+            if (!isIpv6)
+            {
+                UnsyncedFile.WriteText("/proc/sys/net/ipv4/ip_forward", "1");
+                UnsyncedFile.WriteText(BridgeFilter, "1");
+            }
+        }
     }
 
     /// <summary>Deletes the bridge. Stop its pods first, or they lose their network.</summary>

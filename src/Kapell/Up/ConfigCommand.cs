@@ -65,6 +65,7 @@ internal static class ConfigCommand
             JoinCommand.RefuseServerSettings(join);
         }
 
+        _ = join is null ? IpFamilies.Check(cluster) : null;
         await UpCommand.CheckStartAsync(cluster, settings, time);
         return settings.Values;
     }

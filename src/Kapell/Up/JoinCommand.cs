@@ -79,9 +79,7 @@ internal static class JoinCommand
 
         if (!hasStore && options.Request is { } invitation)
         {
-            ServerJoin join = new(layout, invitation, options.Cluster.NodeName,
-                options.Cluster.NodeIp.Length > 0 ? options.Cluster.NodeIp : HostFacts.AddressOf(options.Cluster.NodeInterface) ?? "",
-                options.Flags, time, output.WriteLine);
+            ServerJoin join = new(layout, invitation, options.Cluster, options.Flags, time, output.WriteLine);
             bool isJoined = false;
             await Foreground.RunAsync(async stopping =>
             {

@@ -5,7 +5,9 @@ using Kapell.Cli.Node;
 using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Kubelet;
+using Kapell.Network.Proxy;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cli.Up;
@@ -51,8 +53,9 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             .ChooseAsync(wanted, stopping);
 
     /// <param name="podRange">Empty for a simulated node.</param>
-    public static string AddressOf(ClusterOptions options, string podRange) => options.NodeIp.Length > 0 ? options.NodeIp
-        : HostFacts.NodeAddress(podRange.Length > 0 ? options.GatewayOf(podRange) : "127.0.0.1", options.VirtualIp, options.NodeInterface);
+    public static string AddressOf(ClusterOptions options, string podRange) => NodeAddresses.Choose(podRange, options.NodeIp, range =>
+        HostFacts.NodeAddress(range.Length > 0 ? options.GatewayOf(range) : "127.0.0.1", options.VirtualIp, options.NodeInterface,
+            DualStack.HasIpv6(range)));
 
     public string Address(string podRange) => AddressOf(options, podRange);
 
@@ -119,7 +122,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             output.WriteLine("  " + unit);
         }
 
-        _hostPorts = new HostPorts(_layout, _programs.CniFolder, time, log);
+        _hostPorts = new HostPorts(_layout, _programs.CniFolder, DualStack.Items(podRange).Select(IpFamily.Of), time, log);
         _hostPorts.Start();
         return $"registry on 127.0.0.1:{_mirror.Port}";
     }

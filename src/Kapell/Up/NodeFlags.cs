@@ -41,7 +41,8 @@ internal sealed class NodeFlags
         flags.Group("Node and network");
         _node = flags.String("node-name", MachineName, "Name of the node: lower case letters, digits, '-' and '.', at most 63.");
         _address = flags.String("node-ip", "",
-            "The node's IPv4 address, where the other nodes reach it; empty: that of --node-interface, or else the first.");
+            "The node's address, where the other nodes reach it, or IPV4,IPV6 in a dual-stack cluster; empty: that of --node-interface, or "
+                + "else the first.");
         _interface = flags.String("node-interface", "",
             "The interface whose address the node takes, while it has one. A new cluster takes that of the default route.");
         _labels = flags.List("node-label", [], "KEY=VALUE: labels of the node.");
@@ -65,7 +66,7 @@ internal sealed class NodeFlags
         _kubelet = flags.Int("kubelet-port", 10250, "The kubelet's port.");
         _mirror = flags.Int("mirror-port", 0, "The local image registry's port (loopback); 0 takes a free one at each start.");
         _metrics = flags.String("metrics-address", "",
-            "An IPv4 address, such as 0.0.0.0, at which controllers (10257), scheduler (10259) and proxy (10249) serve metrics, where "
+            "An address, such as 0.0.0.0 or ::, at which controllers (10257), scheduler (10259) and proxy (10249) serve metrics, where "
                 + "Prometheus' charts look for them. The API server's /metrics has them without this flag.");
     }
 
@@ -93,8 +94,9 @@ internal sealed class NodeFlags
     public ClusterOptions Read()
     {
         CheckNodeName(_node.Value);
-        CheckIpv4("node-ip", _address.Value);
-        CheckIpv4("metrics-address", _metrics!.Value); // AddPorts has run
+        CheckEach("node-ip", [_address.Value], IpFamilies.FaultOfAddresses);
+        CheckEach("metrics-address", [_metrics!.Value], // AddPorts has run
+            static a => a.Length == 0 || IPAddress.TryParse(a, out _) ? null : "this is not an IP address");
         CheckEach("node-label", _labels.Value, NodeMarks.FaultOfLabel);
         CheckEach("node-taint", _taints.Value, NodeMarks.FaultOfTaint);
         CheckEach("dns-domain", _domains.Value,
@@ -108,7 +110,7 @@ internal sealed class NodeFlags
             NodeInterface = _interface.Value, NodeLabels = _labels.Value, NodeTaints = _taints.Value, DnsDomains = _domains.Value,
             ComponentFlags = [.. ComponentFlag.Parts.SelectMany(c => _all.Items(c + "-arg").Select(a => ComponentFlag.Parse(c, a)))],
             DataDir = DataDir, Offline = _offline.Value, Images = Path.GetFullPath(_images.Value), NodeName = _node.Value,
-            NodeIp = _address.Value, MetricsAddress = _metrics.Value,
+            NodeIp = IpFamilies.Canonical(_address.Value), MetricsAddress = IpFamilies.Canonical(_metrics.Value),
             // Callers run AddPorts and AddLogs before Read.
             KubeletPort = _kubelet!.Value, MirrorPort = _mirror!.Value, ReadyTimeout = _ready.Value,
             LogLevel = _verbosity!.Value >= 4 ? LogLevel.Debug : LogLevel.Information,
@@ -131,17 +133,8 @@ internal sealed class NodeFlags
     public static void CheckInterface(StartSettings settings) => CheckEach("node-interface",
         settings.Values.Except(settings.Saved).Where(static s => s is { Name: "node-interface", Text.Length: > 0 })
             .Select(static s => s.Text),
-        static name => HostFacts.AddressOf(name) is null ? "this machine has no such interface with an IPv4 address; see ip address"
-            : null);
-
-    private static void CheckIpv4(string flag, string address)
-    {
-        if (address.Length > 0 && !(IPAddress.TryParse(address, out IPAddress? ip)
-            && ip.AddressFamily == System.Net.Sockets.AddressFamily.InterNetwork))
-        {
-            throw new FlagException($"--{flag}: \"{address}\" is not an IPv4 address");
-        }
-    }
+        static name => (HostFacts.AddressOf(name) ?? HostFacts.AddressOf(name, isIpv6: true)) is null
+            ? "this machine has no such interface with an address; see ip address" : null);
 
     /// <summary>Validates the name early: if the API server refused it, the start would only time out waiting for the node.</summary>
     private static void CheckNodeName(string name)

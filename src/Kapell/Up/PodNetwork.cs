@@ -1,8 +1,9 @@
 using System.Net;
 using System.Net.NetworkInformation;
-using System.Net.Sockets;
 using Kapell.Cli.Node;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Network.Addresses;
 
 namespace Kapell.Cli.Up;
 
@@ -27,10 +28,11 @@ internal sealed class PodNetwork(ClusterLayout layout, PodCidrFiles book, Func<i
         string chosen = wanted.Length > 0 ? wanted : kept;
         IReadOnlyList<(string Range, ClusterLayout Cluster)> others = book.Others(layout);
         (string Name, IPAddress Address,
-            int Prefix)[] foreign = [.. Addresses().Where(a => a.Name != layout.Bridge && a.Name != layout.Tunnel)];
+            int Prefix)[] foreign =
+            [.. Addresses().Where(a => a.Name != layout.Bridge && !a.Name.StartsWith(layout.Tunnel, StringComparison.Ordinal))];
         foreach ((string name, IPAddress address,
             _) in foreign.Where(a => a.Name.StartsWith(ClusterLayout.BridgePrefix, StringComparison.Ordinal) && Overlap(chosen, a))
-                .ToArray())
+                .DistinctBy(static a => a.Name).ToArray())
         {
             if (others.All(o => o.Cluster.Bridge != name || InstanceLock.Holder(o.Cluster) is null)
                 && await OrphanedBridge.TryRemoveAsync(name, address, stopping))
@@ -74,19 +76,14 @@ internal sealed class PodNetwork(ClusterLayout layout, PodCidrFiles book, Func<i
 
     private static IEnumerable<(string Name, IPAddress Address, int Prefix)> Addresses() =>
         NetworkInterface.GetAllNetworkInterfaces().SelectMany(n => n.GetIPProperties().UnicastAddresses
-            .Where(a => a.Address.AddressFamily == AddressFamily.InterNetwork).Select(a => (n.Name, a.Address, a.PrefixLength)));
+            .Select(a => (n.Name, a.Address, a.PrefixLength)));
 
-    private static bool Overlap(string cidr, (string Name, IPAddress Address, int Prefix) other) =>
-        IPNetwork.TryParse(cidr, out IPNetwork range)
-        && (range.Contains(other.Address)
-            || (other.Prefix < range.PrefixLength && other.Prefix > 0 && SameStart(range.BaseAddress, other.Address, other.Prefix)));
+    private static bool Overlap(string cidrs, (string Name, IPAddress Address, int Prefix) other) =>
+        Overlap(cidrs, other.Prefix > 0 ? $"{other.Address}/{other.Prefix}" : $"{other.Address}");
 
-    private static bool Overlap(string a, string b) =>
-        IPNetwork.TryParse(a, out IPNetwork one) && IPNetwork.TryParse(b, out IPNetwork two)
-            && (one.Contains(two.BaseAddress) || two.Contains(one.BaseAddress));
+    /// <summary>True if two lists of CIDRs have an address in common.</summary>
+    public static bool Overlap(string a, string b) =>
+        Ranges(a).Any(one => Ranges(b).Any(two => one.Contains(two.BaseAddress) || two.Contains(one.BaseAddress)));
 
-    private static bool SameStart(IPAddress a, IPAddress b, int bits) =>
-        (Number(a) ^ Number(b)) >> (32 - bits) == 0;
-
-    private static uint Number(IPAddress address) => System.Buffers.Binary.BinaryPrimitives.ReadUInt32BigEndian(address.GetAddressBytes());
+    private static IEnumerable<IPNetwork> Ranges(string list) => DualStack.Items(list).Select(AddressRange.Parse).OfType<IPNetwork>();
 }

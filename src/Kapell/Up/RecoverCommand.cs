@@ -4,6 +4,7 @@ using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Lifecycle;
 
 namespace Kapell.Cli.Up;
@@ -49,7 +50,7 @@ internal static class RecoverCommand
             if (step is not StopServer)
             {
                 runner.Content = step is InspectStore ? await store.InspectAsync(isRunning: holder is not null, stopping)
-                    : await store.BuildAsync($"https://{host}:{options.EtcdPeerPort}", stopping);
+                    : await store.BuildAsync("https://" + DualStack.WithPort(host, options.EtcdPeerPort), stopping);
                 return;
             }
 

@@ -5,6 +5,7 @@ using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
 using Kapell.Lifecycle;
@@ -31,7 +32,7 @@ internal static class RestoreCommand
         FlagValue<string> node = flags.String("node-name", NodeFlags.MachineName,
             "Name of this machine's node. The name of the former server keeps its pods and local volumes.");
         FlagValue<string> address = flags.String("node-ip", "",
-            "The machine's IPv4 address; empty: the first that is not on a container interface.");
+            "The machine's address, or one of each IP family; empty: the first that is not on a container interface.");
         FlagValue<string> only = flags.String("only", "",
             "Copy from the backup into the cluster that runs here: NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME. Existing objects " +
             "are not changed.");
@@ -99,7 +100,8 @@ internal static class RestoreCommand
                     BackupReplay.Run(snapshot, changes, new VolumeRelocation(layout.Volumes, isCopy.Value));
                     ClusterOptions options = UpOptions.AsLastStarted(layout);
                     string host = MachineNode.AddressOf(options, PodCidrFiles.Kept(layout));
-                    await StoreRestore.RunAsync(snapshot, layout.NextEtcd, options.NodeName, $"https://{host}:{options.EtcdPeerPort}");
+                    await StoreRestore.RunAsync(snapshot, layout.NextEtcd, options.NodeName,
+                        "https://" + DualStack.WithPort(host, options.EtcdPeerPort));
                 });
             }
 

@@ -4,6 +4,8 @@ using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Network.Addresses;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
@@ -24,22 +26,24 @@ internal static class ServiceRange
     [
         First, .. Enumerable.Range(7, 8).Select(static i => $"10.{i * 16}.0.0/12"),
         .. Enumerable.Range(20, 12).Select(static i => $"172.{i}.0.0/16"), "192.168.128.0/17", "198.18.0.0/15",
+        .. Enumerable.Range(96, 4).Select(static i => $"fd00:10:{i}::/112"),
     ];
 
     /// <param name="layout">The cluster's folder.</param>
     /// <param name="wanted">The value of --service-cidr; empty to choose automatically.</param>
     /// <param name="networks">The machine's networks; see <see cref="Networks"/>.</param>
+    /// <param name="pods">The pod CIDRs, whose IP families the services get; empty for IPv4.</param>
     /// <returns>The range, and a warning if it overlaps a network; otherwise that is empty.</returns>
     /// <exception cref="UpException">All candidate ranges are in use.</exception>
     public static (string Range, string Fault) Choose(ClusterLayout layout, string wanted,
-        IReadOnlyList<(IPNetwork Range, string Device)> networks)
+        IReadOnlyList<(IPNetwork Range, string Device)> networks, string pods = "")
     {
         string file = layout.ConfFile("service-cidr");
         string kept = File.Exists(file) ? File.ReadAllText(file).Trim() : Directory.Exists(layout.Etcd) ? First : "";
-        string range = wanted.Length > 0 ? wanted : kept.Length > 0 ? kept
-            : Candidates.FirstOrDefault(c => Overlapping(c, networks).Device is null)
+        string range = wanted.Length > 0 ? wanted : DualStack.Map(pods, like => DualStack.Find(kept, like)
+            ?? Candidates.FirstOrDefault(c => DualStack.HasIpv6(c) == DualStack.HasIpv6(like) && Overlapping(c, networks).Device is null)
                 ?? throw new UpException("this machine has addresses in or routes to all ranges that services usually get",
-                    "choose one that nothing else needs with --service-cidr");
+                    "choose one that nothing else needs with --service-cidr"));
         if (range != kept)
         {
             Directory.CreateDirectory(layout.Conf);
@@ -69,8 +73,8 @@ internal static class ServiceRange
     public static IReadOnlyList<(IPNetwork Range, string Device)> Networks() =>
     [
         .. NetworkInterface.GetAllNetworkInterfaces().SelectMany(static n => n.GetIPProperties().UnicastAddresses
-            .Where(static a => a.Address.AddressFamily == AddressFamily.InterNetwork)
-            .Select(a => (Range(Number(a.Address), a.PrefixLength), n.Name))).Where(IsForeign),
+            .Select(static a => AddressRange.Parse($"{a.Address}/{a.PrefixLength}")).OfType<IPNetwork>().Select(r => (r, n.Name)))
+            .Where(IsForeign),
         .. File.Exists(RouteTable) ? Routes(File.ReadAllText(RouteTable)) : [],
         .. (File.Exists(Resolver) ? File.ReadAllLines(Resolver) : []).Select(static l => l.Split(' ', '\t'))
             .Select(static w => w is ["nameserver", .., var last] && IPAddress.TryParse(last, out IPAddress? server) ? server : null)
@@ -87,13 +91,10 @@ internal static class ServiceRange
         && !network.Device.StartsWith(ClusterLayout.TunnelPrefix, StringComparison.Ordinal);
 
     private static (IPNetwork Range, string? Device) Overlapping(string range, IReadOnlyList<(IPNetwork Range, string Device)> networks) =>
-        IPNetwork.TryParse(range, out IPNetwork own)
-            ? networks.FirstOrDefault(n => n.Range.Contains(own.BaseAddress) || own.Contains(n.Range.BaseAddress)) : default;
+        networks.FirstOrDefault(n => PodNetwork.Overlap(range, n.Range.ToString()));
 
     private static uint Hex(string text) =>
         System.Buffers.Binary.BinaryPrimitives.ReverseEndianness(uint.Parse(text, NumberStyles.HexNumber, CultureInfo.InvariantCulture));
-
-    private static uint Number(IPAddress address) => System.Buffers.Binary.BinaryPrimitives.ReadUInt32BigEndian(address.GetAddressBytes());
 
     private static IPNetwork Range(uint address, long bits)
     {

@@ -3,6 +3,7 @@ using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
@@ -18,6 +19,7 @@ internal static class UpCommand
             return 0;
         }
 
+        string pods = IpFamilies.Check(options.Cluster);
         await CheckStartAsync(options.Cluster, options.Settings, time);
         if (options.Detach)
         {
@@ -37,6 +39,11 @@ internal static class UpCommand
         (string Why, string Next)? simulated = await NodeChoice.ChooseAsync(options.Node, layout, options.Install, withSudo, output);
         if (simulated is (string why, string next))
         {
+            if (DualStack.HasIpv6(pods))
+            {
+                throw new UpException($"IPv6 needs a real node, and this one would be simulated, because {why}", next);
+            }
+
             output.WriteLine($"the node is simulated, because {why}: pods are scheduled and seem to run, but no container starts\n"
                 + $"  for real containers: {next.Replace("run: ", "", StringComparison.Ordinal)}");
         }
@@ -49,7 +56,7 @@ internal static class UpCommand
             output.WriteLine($"as at the last start: {VisibleText.Line(string.Join(' ', notable))}");
         }
 
-        (string services, string fault) = ServiceRange.Choose(layout, options.Cluster.ServiceCidr, ServiceRange.Networks());
+        (string services, string fault) = ServiceRange.Choose(layout, options.Cluster.ServiceCidr, ServiceRange.Networks(), pods);
         output.Write(fault.Length > 0 ? fault + "\n" : "");
         ClusterOptions cluster = options.Cluster with
         {

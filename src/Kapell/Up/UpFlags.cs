@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Net;
-using System.Net.Sockets;
 using Kapell.Base;
 using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
@@ -32,9 +31,12 @@ internal sealed class UpFlags
         Node = new NodeFlags(All, "The cluster's data folder; the kubeconfig is DIR/kubeconfig, the process id DIR/kapell.pid.");
         flags.Group("Cluster");
         _cluster = flags.String("cluster-cidr", "",
-            "The CIDR for pods; empty takes 10.244.0.0/16, or the next that no other cluster of this machine has, and keeps it.");
+            "The CIDR for pods; empty takes 10.244.0.0/16, or the next that no other cluster of this machine has, and keeps it. An IPv6 "
+                + "range makes an IPv6-only cluster, and a pair such as 10.244.0.0/16,fd00:10:244::/56 a dual-stack one, whose first "
+                + "family is primary.");
         _service = flags.String("service-cidr", "",
-            "The CIDR for services; empty takes 10.96.0.0/12, or the next range that this machine does not use, and keeps it.");
+            "The CIDR for services; empty takes 10.96.0.0/12, or the next range that this machine does not use, and keeps it. It has "
+                + "the IP families of --cluster-cidr; for IPv6 empty takes fd00:10:96::/112.");
         _names = flags.List("tls-san", [], "More DNS names and addresses for the API server's certificate.");
         _apply = flags.String("apply", "", "A folder of manifests, applied at the start and whenever a file changes. Nothing is deleted.");
         _disable = flags.String("disable", "",
@@ -100,8 +102,8 @@ internal sealed class UpFlags
         string[] names = [.. _names.Value.Select(static n => IPAddress.TryParse(n, out IPAddress? a) ? $"{a}" : n.ToLowerInvariant())];
         NodeFlags.CheckEach("tls-san", names, static n => IPAddress.TryParse(n, out _) || Names.IsDns1123Subdomain(n).Count == 0
             || Names.IsWildcardDns1123Subdomain(n).Count == 0 ? null : "must be a DNS name or an IP address, without a port");
-        NodeFlags.CheckEach("cluster-cidr", [_cluster.Value], FaultOfRange);
-        NodeFlags.CheckEach("service-cidr", [_service.Value], FaultOfRange);
+        NodeFlags.CheckEach("cluster-cidr", [_cluster.Value], IpFamilies.FaultOfPodRanges);
+        NodeFlags.CheckEach("service-cidr", [_service.Value], IpFamilies.FaultOfServiceRanges);
         (int nodes, int nodesMax) = Range(_simulated.Value);
         return Node.Read() with
         {
@@ -112,8 +114,8 @@ internal sealed class UpFlags
             EtcdPort = _etcd.Value,
             EtcdPeerPort = _peer.Value,
             SecurePort = _secure.Value,
-            ClusterCidr = _cluster.Value,
-            ServiceCidr = _service.Value,
+            ClusterCidr = IpFamilies.Canonical(_cluster.Value),
+            ServiceCidr = IpFamilies.Canonical(_service.Value),
             TlsNames = names,
             ApplyFolder = _apply.Value,
             Disabled = disabled.Contains("cni") ? [.. disabled.Union(["routes", "network-policies"])] : disabled,
@@ -124,10 +126,6 @@ internal sealed class UpFlags
             SimulatedNodesMax = nodesMax,
         };
     }
-
-    private static string? FaultOfRange(string range) => range.Length == 0
-        || (IPNetwork.TryParse(range, out IPNetwork network) && network.BaseAddress.AddressFamily == AddressFamily.InterNetwork)
-            ? null : "this is not an IPv4 CIDR; write it like 10.244.0.0/16";
 
     /// <returns>The numbers of <c>MIN:MAX</c>; the maximum is 0 if only one number is given.</returns>
     private static (int Min, int Max) Range(string text)

@@ -39,7 +39,7 @@ public sealed class JoinOptionsTests : IDisposable
     [InlineData("--token is missing", "https://192.0.2.10:6443")]
     [InlineData("\"192.0.2.10:6443\" is not the https URL of a cluster", "192.0.2.10:6443", "--token", "a.b")]
     [InlineData("the cluster's address is missing", "--token", "abcdef.0123456789abcdef")]
-    [InlineData("\"::1\" is not an IPv4 address", "--node-ip", "::1")]
+    [InlineData("\"node1\": this is not an IP address", "--node-ip", "node1")]
     public void Invalid_arguments_are_refused_with_the_reason(string reason, params string[] args) =>
     Assert.Contains(reason, Assert.Throws<FlagException>(() => Parse(args)).Message, StringComparison.Ordinal);
 

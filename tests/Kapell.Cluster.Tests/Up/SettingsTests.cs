@@ -71,7 +71,7 @@ public sealed class SettingsTests : IDisposable
     [InlineData("node-label: {v: 1.10}", "put it in quotes")]
     [InlineData("\nnode-taint: [a=b]", "line 2: --node-taint \"a=b\": write it like")]
     [InlineData("tls-san: [\"a:6443\"]", "without a port")]
-    [InlineData("service-cidr: 10.0.0.0", "not an IPv4 CIDR")]
+    [InlineData("service-cidr: 10.0.0.0", "not a CIDR")]
     [InlineData("dns-domain: {svc.cluster.local: 192.0.2.1}", "answers for cluster.local")]
     [InlineData("dns-domain: {corp: ns.corp}", "corp.example=192.0.2.53")]
     [InlineData("registry-mirror: {docker.io: \"https://u:p@m.example\"}", "--registry-auth")]
