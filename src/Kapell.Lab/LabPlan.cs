@@ -29,4 +29,16 @@ public sealed record LabPlan
 
     /// <summary>The folder of container image archives that the machines can run.</summary>
     public string Images { get; init; } = "";
+
+    /// <summary>The IP families of a cluster lab: <c>ipv4</c>, <c>ipv6</c>, or both with a comma between, the primary first.</summary>
+    public string IpFamilies { get; init; } = "ipv4";
+
+    /// <summary>The MTUs of the machines that do not have 1500, by name.</summary>
+    public IReadOnlyDictionary<string, int> Mtus { get; init; } = new Dictionary<string, int>();
+
+    /// <summary>Returns the names of the control plane machines.</summary>
+    public IEnumerable<string> ServerNames() => Enumerable.Range(1, Servers).Select(i => Servers == 1 ? "server" : $"server{i}");
+
+    /// <summary>Returns the names of the worker machines.</summary>
+    public IEnumerable<string> NodeNames() => Enumerable.Range(1, Nodes).Select(static i => $"node{i}");
 }

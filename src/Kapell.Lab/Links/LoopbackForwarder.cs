@@ -55,7 +55,7 @@ internal sealed class LoopbackForwarder(NetworkSpace space) : IAsyncDisposable
         try
         {
             using Socket server = space.Run(
-                static () => new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true });
+                () => new Socket(Target.AddressFamily, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true });
             client.NoDelay = true;
             await using NetworkStream near = new(client, ownsSocket: true);
             await server.ConnectAsync(Target, _stopping.Token);

@@ -14,7 +14,7 @@ namespace Kapell.Lab.Links;
 public sealed class NetworkSwitch(NetworkSpace space) : IDisposable
 {
     private const string Bridge = "br0";
-    private const string Network = "10.9.0.";
+    private const string Network = "10.9.0.", Ipv6Network = "fd00:9::";
     private const int Clients = 254;
     private readonly Lock _lock = new(); // Guards _machines, _delays and the nftables rules.
     private readonly SortedSet<string> _machines = new(StringComparer.Ordinal);
@@ -27,7 +27,15 @@ public sealed class NetworkSwitch(NetworkSpace space) : IDisposable
     public void Make() => space.Ip(
         "link set lo up", $"link add {Bridge} type bridge", $"addr add {Network}{Clients}/24 dev {Bridge}", $"link set {Bridge} up");
 
+    /// <summary>Returns the IPv6 address on the switch's subnet for a machine number, starting at 1.</summary>
+    internal static string Ipv6AddressOf(int number) => Ipv6Network + number.ToString(System.Globalization.CultureInfo.InvariantCulture);
+
+    /// <summary>Gives the bridge an IPv6 address too.</summary>
+    internal void AddIpv6() => space.Ip($"addr add {Ipv6AddressOf(Clients)}/64 dev {Bridge} nodad");
+
     /// <summary>Creates a network namespace named after the machine, and connects it to the switch.</summary>
+    /// <param name="machine">The machine's name.</param>
+    /// <param name="address">The machine's address, or one of each IP family with a comma between.</param>
     public NetworkSpace Attach(string machine, string address)
     {
         lock (_lock)
@@ -36,7 +44,7 @@ public sealed class NetworkSwitch(NetworkSpace space) : IDisposable
             space.Ip($"link add {PortOf(machine)} type veth peer name eth0 netns {machine}",
                 $"link set {PortOf(machine)} master {Bridge} up");
             NetworkSpace own = new(machine);
-            own.Ip("link set lo up", $"addr add {address}/24 dev eth0", "link set eth0 up", $"route add default via {Network}{Clients}");
+            own.Ip(["link set lo up", "link set eth0 up", .. address.Split(',').SelectMany(Configure)]);
             _machines.Add(machine);
             return own;
         }
@@ -110,6 +118,10 @@ public sealed class NetworkSwitch(NetworkSpace space) : IDisposable
             frames.Dispose();
         }
     }
+
+    private static string[] Configure(string address) => address.Contains(':', StringComparison.Ordinal)
+        ? [$"addr add {address}/64 dev eth0 nodad", $"route add default via {Ipv6AddressOf(Clients)}"]
+        : [$"addr add {address}/24 dev eth0", $"route add default via {AddressOf(Clients)}"];
 
     private static string CableOf(string machine) => "v" + machine;
 

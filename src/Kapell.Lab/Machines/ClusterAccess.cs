@@ -78,7 +78,8 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
         if (servers.Count > 1)
         {
             UnsyncedFile.Copy(Path.Combine(server.Disk.Path, "data", "pki", "ca.crt"), PathOf("ca.crt"));
-            UnsyncedFile.WriteText(PathOf("servers"), string.Concat(servers.Select(static s => $"{s.Address}:{ApiPort}\n")));
+            UnsyncedFile.WriteText(PathOf("servers"),
+                string.Concat(servers.Select(static s => $"{new IPEndPoint(IPAddress.Parse(s.Address), ApiPort)}\n")));
             _balancer ??= new LabProcess(folder, "apiserver-balancer", new ProcessStartInfo("nsenter",
                 [$"--net={clients.File}", executable, "apiserver-balancer", $"--listen={api}", $"--servers-file={PathOf("servers")}",
                     $"--certificate-authority={PathOf("ca.crt")}"]));

@@ -33,12 +33,14 @@ public sealed class ClusterLab : ILab
     {
         (_plan, _time, _switch) = (plan, time, new NetworkSwitch(_space));
         _prng = prng;
-        _servers = [.. Enumerable.Range(1, plan.Servers).Select(i => Plan(plan.Servers == 1 ? "server" : $"server{i}"))];
-        _nodes = [.. Enumerable.Range(1, plan.Nodes).Select(i => Plan($"node{i}"))];
+        _servers = [.. plan.ServerNames().Select(Plan)];
+        _nodes = [.. plan.NodeNames().Select(Plan)];
         _access = new ClusterAccess(plan.Folder, plan.Executable, time);
     }
 
     private IEnumerable<Machine> All => _servers.Concat(_nodes);
+
+    private bool HasIpv6 => _plan.IpFamilies.Contains("ipv6", StringComparison.Ordinal);
 
     /// <inheritdoc/>
     public async Task StartAsync(IProgress<string> progress, CancellationToken cancellation)
@@ -46,6 +48,11 @@ public sealed class ClusterLab : ILab
         NetworkSpace.HideNames();
         Tool.Run($"ip netns add {_space.Name}");
         _switch.Make();
+        if (HasIpv6)
+        {
+            _switch.AddIpv6();
+        }
+
         _switch.Apply(_links.Stops);
         Task[] booting = [.. All.Select(m => Task.Run(async () =>
         {
@@ -206,7 +213,7 @@ public sealed class ClusterLab : ILab
         Machine machine = Find(name, "running", "killed");
         bool ran = machine.State == "running";
         await machine.KillAsync(cancellation);
-        machine.Address = NextAddress();
+        machine.Addresses = NextAddresses();
         if (ran)
         {
             await StartAsync(name, cancellation);
@@ -262,9 +269,12 @@ public sealed class ClusterLab : ILab
         await ControlGroup.DeleteLabAsync(_plan.Name, _time, CancellationToken.None);
     }
 
-    private Machine Plan(string name) => new(name, NextAddress(), _plan, _switch, _time);
+    private Machine Plan(string name) => new(name, NextAddresses(), _plan, _switch, _time);
 
-    private string NextAddress() => NetworkSwitch.AddressOf(++_lastAddress);
+    private string NextAddresses() => PerFamily(NetworkSwitch.AddressOf(++_lastAddress), NetworkSwitch.Ipv6AddressOf(_lastAddress));
+
+    private string PerFamily(string ipv4, string ipv6) =>
+        string.Join(',', _plan.IpFamilies.Split(',').Select(family => family == "ipv6" ? ipv6 : ipv4));
 
     /// <summary>
     /// Starts a server from its disk. With an empty disk it joins a running server, or starts a new cluster if no server runs.
@@ -272,7 +282,8 @@ public sealed class ClusterLab : ILab
     private async Task BeginServerAsync(Machine server, CancellationToken cancellation)
     {
         Machine? other = server.HasStore ? null : _servers.FirstOrDefault(s => s != server && s.State == "running" && s.HasStore);
-        string[] command = other is null ? ["up"] : ["join", .. Invite(other, "--control-plane")];
+        string[] ranges = HasIpv6 ? ["--cluster-cidr", PerFamily("10.244.0.0/16", "fd00:10:244::/56")] : [];
+        string[] command = other is null ? ["up", .. ranges] : ["join", .. Invite(other, "--control-plane")];
         Kapell(server, [.. command, .. Flags(server)]);
         await _opening.WaitAsync(cancellation);
         try
@@ -299,7 +310,7 @@ public sealed class ClusterLab : ILab
 
     private static string[] Flags(Machine machine) =>
         ["--detach", "--offline", "--install=false", "--images", BootScript.Images, "--node-name", machine.Name, "--node-ip",
-            machine.Address];
+            machine.Addresses];
 
     private static string Kapell(Machine machine, IReadOnlyList<string> arguments)
     {

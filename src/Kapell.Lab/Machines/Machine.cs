@@ -23,16 +23,19 @@ internal sealed class Machine : IDisposable
     private LabProcess? _outer; // The unshare process, parent of the machine's init, which dies with it.
     private int _init;
 
-    public Machine(string name, string address, LabPlan plan, NetworkSwitch cables, TimeProvider time)
+    public Machine(string name, string addresses, LabPlan plan, NetworkSwitch cables, TimeProvider time)
     {
-        (Name, Address, _plan, _cables, _time) = (name, address, plan, cables, time);
+        (Name, Addresses, _plan, _cables, _time) = (name, addresses, plan, cables, time);
         _group = new ControlGroup($"{ControlGroup.NameOf(plan.Name)}/{name}");
         Disk = new MachineDisk(Path.Combine(plan.Folder, name + ".img"), Path.Combine(plan.Folder, name), plan.DiskBytes);
     }
 
     public string Name { get; }
 
-    public string Address { get; set; }
+    /// <summary>One address for each IP family of the lab, with a comma between, the primary first.</summary>
+    public string Addresses { get; set; }
+
+    public string Address => Addresses.Split(',')[0];
 
     public MachineDisk Disk { get; }
 
@@ -61,7 +64,12 @@ internal sealed class Machine : IDisposable
     public async Task BootAsync(CancellationToken cancellation)
     {
         _group.Make(_plan.MemoryBytes);
-        _cables.Attach(Name, Address);
+        _cables.Attach(Name, Addresses);
+        if (_plan.Mtus.TryGetValue(Name, out int mtu))
+        {
+            Network.Ip($"link set eth0 mtu {mtu}");
+        }
+
         WriteScript("boot", BootScript.Boot);
         WriteScript("enter", BootScript.Enter);
         ProcessStartInfo start = new("nsenter",

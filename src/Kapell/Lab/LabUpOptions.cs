@@ -13,6 +13,9 @@ internal static class LabUpOptions
     private const int ServersMax = 5;
     private const int NodesMax = 50;
 
+    /// <summary>The limits of a machine's MTU: the switch's, and each family's minimum with the tunnel's header.</summary>
+    private const int MtuMax = 1500, MtuMin = 576 + 50, Ipv6MtuMin = 1280 + 70;
+
     /// <param name="prepareImages">Fills a folder with the images that pods need, because lab machines reach no registry and no package
     /// mirror.</param>
     /// <returns>Null if the help was asked for, and printed.</returns>
@@ -24,6 +27,9 @@ internal static class LabUpOptions
         FlagValue<int> servers = flags.Int("servers", 1, "Control plane machines of a cluster.");
         FlagValue<string> memory = flags.String("memory", "", "The memory limit of each machine, such as 512M.");
         FlagValue<string> images = flags.String("images", ClusterLayout.DefaultImages, "The folder of images that pods can run.");
+        FlagValue<string> families = flags.Choice("ip-families", "ipv4", ["ipv4", "ipv6", "ipv4,ipv6", "ipv6,ipv4"],
+            "ipv4, ipv6, or both with a comma between, the primary first: the IP families of the machines and their cluster.");
+        FlagValue<IReadOnlyList<string>> mtus = flags.List("mtu", [], "MACHINE=BYTES: the MTU of a machine's interface, instead of 1500.");
         flags.Parse(args);
         if (flags.HelpWanted)
         {
@@ -41,7 +47,8 @@ internal static class LabUpOptions
         LabPlan plan = new() { Name = name.Value, Folder = LabFolders.Of(name.Value), Executable = Environment.ProcessPath! };
         if (!isCluster)
         {
-            Check(!flags.WasSet("memory"), "--memory is for machines; a store lab has processes only");
+            string? misplaced = Array.Find(["memory", "ip-families", "mtu"], flags.WasSet);
+            Check(misplaced is null, $"--{misplaced} is for machines; a store lab has processes only");
             Check(members.Value is > 0 and <= StoreLab.MembersMax, $"--members must be from 1 to {StoreLab.MembersMax}");
             return plan with { Members = members.Value };
         }
@@ -49,6 +56,8 @@ internal static class LabUpOptions
         Check(!flags.WasSet("members"), "a lab is a store (--members) or a cluster (--nodes), not both");
         Check(servers.Value is > 0 and <= ServersMax, $"--servers must be from 1 to {ServersMax}");
         Check(nodes.Value is >= 0 and <= NodesMax, $"--nodes must be from 0 to {NodesMax}");
+        plan = plan with { Servers = servers.Value, Nodes = nodes.Value, IpFamilies = families.Value };
+        plan = plan with { Mtus = Mtus(mtus.Value, plan) };
         if (!Platform.IsLinux || !Environment.IsPrivilegedProcess)
         {
             throw new LabException(
@@ -57,8 +66,25 @@ internal static class LabUpOptions
         }
 
         await prepareImages(images.Value);
-        return plan with { Servers = servers.Value, Nodes = nodes.Value, MemoryBytes = Bytes(memory.Value),
-            Images = Path.GetFullPath(images.Value) };
+        return plan with { MemoryBytes = Bytes(memory.Value), Images = Path.GetFullPath(images.Value) };
+    }
+
+    private static Dictionary<string, int> Mtus(IEnumerable<string> items, LabPlan plan)
+    {
+        int least = plan.IpFamilies == "ipv4" ? MtuMin : Ipv6MtuMin;
+        string[] machines = [.. plan.ServerNames(), .. plan.NodeNames()];
+        Dictionary<string, int> mtus = [];
+        foreach (string item in items)
+        {
+            string[] parts = item.Split('=', 2);
+            Check(parts.Length == 2 && machines.Contains(parts[0]),
+                $"--mtu={item}: write it like {machines[^1]}=1400; the machines are {string.Join(", ", machines)}");
+            Check(int.TryParse(parts[1], NumberStyles.None, CultureInfo.InvariantCulture, out int mtu) && mtu >= least && mtu <= MtuMax,
+                $"--mtu={item}: the MTU must be from {least} to {MtuMax}");
+            mtus[parts[0]] = mtu;
+        }
+
+        return mtus;
     }
 
     private static long Bytes(string text)
