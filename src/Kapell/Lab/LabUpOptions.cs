@@ -57,7 +57,7 @@ internal static class LabUpOptions
         Check(servers.Value is > 0 and <= ServersMax, $"--servers must be from 1 to {ServersMax}");
         Check(nodes.Value is >= 0 and <= NodesMax, $"--nodes must be from 0 to {NodesMax}");
         plan = plan with { Servers = servers.Value, Nodes = nodes.Value, IpFamilies = families.Value };
-        plan = plan with { Mtus = Mtus(mtus.Value, plan) };
+        plan = plan with { Mtus = Mtus(mtus.Value, [.. plan.ServerNames(), .. plan.NodeNames()], families.Value != "ipv4") };
         if (!Platform.IsLinux || !Environment.IsPrivilegedProcess)
         {
             throw new LabException(
@@ -69,10 +69,9 @@ internal static class LabUpOptions
         return plan with { MemoryBytes = Bytes(memory.Value), Images = Path.GetFullPath(images.Value) };
     }
 
-    private static Dictionary<string, int> Mtus(IEnumerable<string> items, LabPlan plan)
+    internal static Dictionary<string, int> Mtus(IEnumerable<string> items, string[] machines, bool hasIpv6)
     {
-        int least = plan.IpFamilies == "ipv4" ? MtuMin : Ipv6MtuMin;
-        string[] machines = [.. plan.ServerNames(), .. plan.NodeNames()];
+        int least = hasIpv6 ? Ipv6MtuMin : MtuMin;
         Dictionary<string, int> mtus = [];
         foreach (string item in items)
         {

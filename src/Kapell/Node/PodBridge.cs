@@ -46,7 +46,9 @@ internal static class PodBridge
 
         if (!HostFacts.HasInterface(name))
         {
-            await IpAsync(["link", "add", "name", name, "type", "bridge"], stopping);
+            // A bridge without a MAC address of its own takes its ports' lowest. Pods would send to the old one for up to a minute.
+            string mac = "02:6b:" + string.Join(':', name[^8..].Chunk(2).Select(static c => new string(c)));
+            await IpAsync(["link", "add", "name", name, .. ipv6 is null ? [] : (string[])["address", mac], "type", "bridge"], stopping);
         }
 
         ipv6?.Enable(name);

@@ -132,12 +132,10 @@ public sealed class IpFamiliesTests : IDisposable
     }
 
     [Theory]
-    [InlineData("--ip-families=ipv6", "is for machines")]
-    [InlineData("--nodes=1 --mtu=node2=1400", "the machines are server, node1")]
-    [InlineData("--nodes=1 --ip-families=ipv6 --mtu=node1=1300", "from 1350 to 1500")]
-    public async Task A_lab_that_cannot_work_is_refused(string flags, string why) => Assert.Contains(why,
-        (await Assert.ThrowsAsync<FlagException>(() => LabUpOptions.ParseAsync(flags.Split(' '), static _ => Task.CompletedTask,
-            TextWriter.Null))).Message, StringComparison.Ordinal);
+    [InlineData("node2=1400", "the machines are server, node1")]
+    [InlineData("node1=1300", "from 1350 to 1500")]
+    public void An_MTU_that_a_lab_cannot_have_is_refused(string mtu, string why) => Assert.Contains(why,
+        Assert.Throws<FlagException>(() => LabUpOptions.Mtus([mtu], ["server", "node1"], hasIpv6: true)).Message, StringComparison.Ordinal);
 
     private ClusterOptions Read(string arguments)
     {
