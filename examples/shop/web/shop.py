@@ -2,6 +2,7 @@
 import json
 import os
 import signal
+import socket
 import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -51,4 +52,6 @@ with connect() as first, first.cursor() as table:
 
 # PID 1 of a container has no default signal handlers, so it would ignore SIGTERM.
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+if socket.has_dualstack_ipv6():
+    ThreadingHTTPServer.address_family = socket.AF_INET6  # also accepts IPv4
 ThreadingHTTPServer(("", 8080), Shop).serve_forever()
