@@ -60,8 +60,9 @@ public static class RoutesCommand
             using KubeClient client = new(Kubeconfig.LoadRestConfig(kubeconfig.Value).WithUserAgent("kapell-routes"), time, logs);
             InformerFactory informers = new(client, time, new Prng(seed), logs);
             ILogger log = logs.CreateLogger("Kapell.Network.Routes");
+            NftProgram nft = new();
             RouteController[] controllers =
-                [.. families.Select(options => new RouteController(informers, new NftProgram(), new Tunnel(options), options, time, log))];
+                [.. families.Select(options => new RouteController(informers, nft, new Tunnel(options), options, time, log))];
             await ComponentCommand.RunPartsAsync(stopping,
             [
                 informers.RunAsync, .. controllers.Select<RouteController, Func<CancellationToken, Task>>(static c => c.RunAsync),

@@ -7,9 +7,11 @@ using Kapell.Storage;
 namespace Kapell.Cli.Node;
 
 /// <summary>Prepares the kernel for pods with IPv6 addresses.</summary>
-/// <param name="root">The folder of the network's sysctls, <c>/proc/sys/net</c>.</param>
+/// <param name="root">The folder of the network's sysctls.</param>
 internal sealed class Ipv6Forwarding(string root)
 {
+    public static Ipv6Forwarding OfMachine => new("/proc/sys/net");
+
     private string Devices => Path.Combine(root, "ipv6/conf");
 
     /// <exception cref="UpException">The kernel cannot serve services or enforce network policies for IPv6.</exception>

@@ -36,7 +36,7 @@ internal static class PodBridge
     [SupportedOSPlatform("linux")]
     public static async Task EnsureAsync(string name, string podRange, ClusterOptions options, CancellationToken stopping)
     {
-        Ipv6Forwarding? ipv6 = DualStack.HasIpv6(podRange) ? new("/proc/sys/net") : null;
+        Ipv6Forwarding? ipv6 = DualStack.HasIpv6(podRange) ? Ipv6Forwarding.OfMachine : null;
         await (ipv6?.CheckAsync(stopping) ?? Task.CompletedTask);
         if (!await HasFilterAsync(stopping))
         {

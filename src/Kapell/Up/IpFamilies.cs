@@ -41,7 +41,8 @@ internal static class IpFamilies
         {
             throw new UpException($"--cluster-cidr has {families}, but the cluster in {layout.DataDir} has {before}. That cannot change, "
                 + "because the pod CIDRs of its nodes and the primary addresses of its services are immutable",
-                "leave the flag out; or make a new cluster with another --data-dir");
+                "leave the flag out; or make a new cluster with another --data-dir"
+                + (kept.Length > 0 ? "" : $". For a store from a snapshot, write its cluster's ranges into {layout.PodNetworkFile}"));
         }
 
         if (options.ServiceCidr.Length > 0 && DualStack.Families(options.ServiceCidr) != families)

@@ -48,6 +48,13 @@ internal static class UpCommand
                 + $"  for real containers: {next.Replace("run: ", "", StringComparison.Ordinal)}");
         }
 
+        if (Platform.IsLinux && DualStack.HasIpv6(pods))
+        {
+            // Check the kernel before the store is founded, which fixes the cluster's families.
+            await NodePackages.EnsureAsync(options.Install, withKubectl: true, output, CancellationToken.None);
+            await Ipv6Forwarding.OfMachine.CheckAsync(CancellationToken.None);
+        }
+
         string[] usual = ["--node-name=" + NodeFlags.MachineName, "--node-interface=" + ServiceRange.DefaultInterface(), "--node=real"];
         output.Write(options.Settings.File.Length > 0 ? $"settings from {options.Settings.File}\n"
             : ConfigFile.Exists(ConfigFile.Usual) ? $"{ConfigFile.Usual} is not read for this start; --config would name it\n" : "");

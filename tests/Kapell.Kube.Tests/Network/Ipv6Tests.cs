@@ -17,7 +17,11 @@ public sealed class Ipv6Tests
 {
     private static readonly RouteOptions Options = new()
     {
-        NodeName = "a", Device = "vx6", Bridge = "br", ClusterRange = IPNetwork.Parse("fd00:1::/56"), Table = "t",
+        NodeName = "a",
+        Device = "vx6",
+        Bridge = "br",
+        ClusterRange = IPNetwork.Parse("fd00:1::/56"),
+        Table = "t",
     };
 
     private static readonly RoutePlan Plan = RoutePlan.Of(
