@@ -1,9 +1,11 @@
 using System.ComponentModel;
 using Kapell.Base;
+using Kapell.Bench.Consul;
 using Kapell.Bench.Scale;
 using Kapell.Bench.Scheduling;
 using Kapell.Bench.Suite;
 using Kapell.Machinery;
+
 using CancellationTokenSource stopping = new();
 
 Console.CancelKeyPress += (_, e) =>
@@ -16,6 +18,7 @@ try
     return args switch
     {
         ["scale", .. string[] rest] => await ScaleCommand.RunAsync(rest, Console.Out, stopping.Token),
+        ["consul", .. string[] rest] => await ConsulBench.RunAsync(rest, Console.Out, stopping.Token),
         ["disk", .. string[] rest] => await DiskCommand.RunAsync(rest, Console.Out, stopping.Token),
         ["watches", .. string[] rest] => await WatchesCommand.RunAsync(rest, Console.Out, stopping.Token),
         ["cluster", .. string[] rest] => await ClusterCommand.RunAsync(rest, Console.Out, stopping.Token),

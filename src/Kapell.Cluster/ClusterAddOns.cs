@@ -54,6 +54,13 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
         await server.UntilAsync(async c => await ClusterDns.EnsureAsync(c, options.ServiceCidr, gateway, stopping)
             ?? await JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
         parts.Start("dns", Components.Dns, () => plan().Dns("dns"), startsAgain: true);
+        if (options.Consul)
+        {
+            Directory.CreateDirectory(plan().ConsulFiles.Folder);
+            PrivateFile.Write(plan().ConsulFiles.Defaults, "bind_addr = \"127.0.0.1\"\nbootstrap = true\n"u8.ToArray());
+            parts.Start("consul", Components.Consul, () => plan().Consul(), startsAgain: true);
+        }
+
         return $"DNS on {ClusterDns.Address(options.ServiceCidr)}";
     }
 

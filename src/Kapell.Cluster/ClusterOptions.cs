@@ -35,6 +35,9 @@ internal sealed record ClusterOptions
     /// <summary>Domains with DNS servers of their own, each as <c>DOMAIN=SERVER</c>.</summary>
     public IReadOnlyList<string> DnsDomains { get; init; } = [];
 
+    /// <summary>True runs a Consul server whose catalog has the cluster's Services.</summary>
+    public bool Consul { get; init; }
+
     /// <summary>A folder of manifests to apply; empty for none.</summary>
     public string ApplyFolder { get; init; } = "";
 

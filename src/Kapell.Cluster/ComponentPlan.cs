@@ -201,9 +201,19 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     [
         $"--bind-address={Gateway}", "--cluster-domain=cluster.local", $"--state-file={layout.NamesFile}",
         "--permit-port-sharing",
-        .. options.DnsDomains.Count > 0 ? (string[])[$"--stub-domains={string.Join(',', options.DnsDomains)}"] : [],
+        .. StubDomains is [_, ..] domains ? (string[])[$"--stub-domains={string.Join(',', domains)}"] : [],
         .. options.Offline ? Array.Empty<string>() : ["--resolv-conf=/etc/resolv.conf"],
     ];
+
+    /// <summary>The folder in which users configure the Consul server, and the file with the defaults that they override.</summary>
+    public (string Folder, string Defaults) ConsulFiles => (layout.ConfFile("consul.d"), layout.ConfFile("consul.hcl"));
+
+    /// <summary>The server reads the cluster as the DNS server does, whose rights are those that it needs.</summary>
+    public IReadOnlyList<string> Consul() => ["agent", "-server", $"-node={options.NodeName}", $"-data-dir={Path.Combine(layout.DataDir, "consul")}",
+        $"-kubeconfig={Kubeconfig("dns")}", $"-config-file={ConsulFiles.Defaults}", $"-config-dir={ConsulFiles.Folder}"];
+
+    private string[] StubDomains => [.. options.DnsDomains,
+        .. options.Consul && !options.DnsDomains.Any(static d => d.StartsWith("consul=", StringComparison.Ordinal)) ? (string[])["consul=127.0.0.1:8600"] : []];
 
     public IReadOnlyList<string> Ingress() =>
         [$"--kubeconfig={Kubeconfig("ingress")}", $"--node-ip={nodeAddress}", $"--bind-address={Bound}",

@@ -35,6 +35,8 @@ internal static class Components
 
     public static ComponentMain Story { get; } = Kapell.Story.StoryCommand.RunAsync;
 
+    public static ComponentMain Consul { get; } = Kapell.Consul.Hosting.ConsulCommand.RunAsync;
+
     /// <summary>Finds a component by its subcommand or its upstream program name; null for other names.</summary>
     public static ComponentMain? Find(string name) => name switch
     {

@@ -12,8 +12,8 @@ namespace Kapell.Cluster;
 /// <summary>Queries this machine's capabilities, network addresses and processes.</summary>
 internal static class HostFacts
 {
-    /// <summary>The overhead of VXLAN over IPv6, and the smallest MTU with which a device has IPv6.</summary>
-    private const int Ipv6HeaderBytes = 70, Ipv6MtuMin = 1280;
+    /// <summary>The overhead of VXLAN over IPv4 and over IPv6, and the smallest MTU with which a device has IPv6.</summary>
+    private const int HeaderBytes = 50, Ipv6HeaderBytes = 70, Ipv6MtuMin = 1280;
 
     private static readonly string[] OfContainers = [ClusterLayout.BridgePrefix, ClusterLayout.TunnelPrefix, "veth", "cni", "docker",
         "br-"];
@@ -72,7 +72,7 @@ internal static class HostFacts
     }
 
     /// <summary>
-    /// The MTU for pods: the smallest of this machine's interfaces with an address, which any path out then carries. With IPv6 it leaves
+    /// The MTU for pods: the smallest of this machine's interfaces with an address, which any path out then carries. It leaves
     /// room for the tunnel, so that TCP's segment size suits both ends, even if their machines' MTUs differ.
     /// </summary>
     public static int PodMtu(bool hasIpv6)
@@ -80,7 +80,7 @@ internal static class HostFacts
         int least = CardsToOthers().Select(c => Addresses([c], isIpv6: false).Any() ? c.GetIPProperties().GetIPv4Properties().Mtu
             : hasIpv6 && Addresses([c], isIpv6: true).Any() ? c.GetIPProperties().GetIPv6Properties().Mtu : 0)
             .Where(static mtu => mtu > 0).DefaultIfEmpty(1500).Min();
-        return hasIpv6 ? Math.Max(least - Ipv6HeaderBytes, Ipv6MtuMin) : least;
+        return hasIpv6 ? Math.Max(least - Ipv6HeaderBytes, Ipv6MtuMin) : least - HeaderBytes;
     }
 
     /// <summary>The broadcast address of each IPv4 network that this machine shares with others.</summary>

@@ -15,6 +15,9 @@ public sealed record LabPlan
     /// <summary>The number of members of a store lab; 0 for a cluster lab.</summary>
     public int Members { get; init; }
 
+    /// <summary>True if the members are servers for Consul's clients, and not members of a bare store.</summary>
+    public bool IsConsul { get; init; }
+
     /// <summary>The number of control plane machines of a cluster lab.</summary>
     public int Servers { get; init; }
 

@@ -80,7 +80,11 @@ public sealed partial class RandomCallTests
             };
             Answer answer = await agent.SendAsync(method, path, method == "GET" ? null : body);
             sessions.AddRange(path == "session/create" ? [(string)answer.Json["ID"]!] : []);
-            string line = Stated().Replace($"{method} {path} {body} -> {AnswerTests.Show(answer, Numbered)}", "index");
+
+            // For a write that changes nothing, Consul 1.7.3's transaction reports an index that it has not stored. So the keys are read.
+            string shown = path == "txn" ? AnswerTests.Show(answer) + AnswerTests.Show(await agent.GetAsync("kv/?recurse"), Numbered)
+                : AnswerTests.Show(answer, Numbered);
+            string line = Stated().Replace($"{method} {path} {body} -> {shown}", "index");
             transcript.Add(sessions.Index().Aggregate(line, static (text, s) => text.Replace(s.Item, $"S{s.Index}", StringComparison.Ordinal)));
         }
 

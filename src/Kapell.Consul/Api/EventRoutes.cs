@@ -42,7 +42,7 @@ internal static class EventRoutes
             // Go's client finds the event that an index stands for by XOR of the halves of its ID.
             byte[] id = RandomNumberGenerator.GetBytes(16);
             BinaryPrimitives.WriteUInt64BigEndian(id.AsSpan(8), BinaryPrimitives.ReadUInt64BigEndian(id) ^ draft.Index);
-            UserEvent fired = new(Uuid.Of(id), name, call.Body.Length > 0 ? call.Body : null, node, service, tag, 1, draft.Index);
+            UserEvent fired = new(Uuid.Of(id), name, call.Body.Length > 0 ? Convert.ToBase64String(call.Body) : null, node, service, tag, 1, draft.Index);
             draft.PutRecord($"{Keys.Events}{draft.Index:x16}", fired);
             foreach (Row old in draft.State.Range(Keys.Events).SkipLast(EventsKept))
             {

@@ -61,12 +61,16 @@ internal sealed class AgentSettings
         Watches = [.. fields.Blocks("watches").Select(WatchDefinition.Of)];
 
         // These settings are accepted with the value that describes what Kapell does anyway.
-        string? fault = !fields.Switch("disable_update_check", true) || !fields.Switch("disable_anonymous_signature", true) ? "Kapell never checks for updates"
-            : !fields.Switch("disable_remote_exec", true) ? "consul exec is not supported"
-            : !fields.Switch("disable_host_node_id", true) ? "node IDs are random, or node_id"
-            : !dns.Switch("allow_stale", true) || !dns.Switch("enable_truncate", true) ? "DNS always reads stale, and always flags truncation"
-            : fields.Switch("ui") || fields.Block("ui_config").Switch("enabled") ? "there is no web UI"
-            : fields.Block("connect").Switch("enabled") || ports.Number("grpc", -1) > 0 ? "there is no service mesh" : Fault();
+        (bool IsAsked, string Lack)[] lacking =
+        [
+            (!fields.Switch("disable_update_check", true) | !fields.Switch("disable_anonymous_signature", true), "Kapell never checks for updates"),
+            (!fields.Switch("disable_remote_exec", true), "consul exec is not supported"),
+            (!fields.Switch("disable_host_node_id", true), "node IDs are random, or node_id"),
+            (!dns.Switch("allow_stale", true) | !dns.Switch("enable_truncate", true), "DNS always reads stale, and always flags truncation"),
+            (fields.Switch("ui") | fields.Block("ui_config").Switch("enabled"), "there is no web UI"),
+            (fields.Block("connect").Switch("enabled") | ports.Number("grpc", -1) > 0, "there is no service mesh"),
+        ];
+        string? fault = Array.Find(lacking, static l => l.IsAsked).Lack ?? Fault();
         fields.RefuseUnread();
         if (fault is not null)
         {

@@ -42,8 +42,9 @@ internal sealed record SessionCheck(string ID, string Namespace = "");
 /// <summary>The time until which a key cannot be acquired, after its holder's session ended.</summary>
 internal sealed record LockDelay(DateTimeOffset Until);
 
+/// <param name="Payload">In base64.</param>
 internal sealed record UserEvent(
-    string ID, string Name, byte[]? Payload, string NodeFilter, string ServiceFilter, string TagFilter, int Version, ulong LTime);
+    string ID, string Name, string? Payload, string NodeFilter, string ServiceFilter, string TagFilter, int Version, ulong LTime);
 
 /// <summary>An agent.</summary>
 /// <param name="Port">The port for other agents.</param>

@@ -6,7 +6,7 @@ public sealed record LabFacts
     /// <summary>The lab's name.</summary>
     public required string Name { get; init; }
 
-    /// <summary>The type of the lab: <c>store</c> or <c>cluster</c>.</summary>
+    /// <summary>The type of the lab: <c>store</c>, <c>consul</c> or <c>cluster</c>.</summary>
     public required string Kind { get; init; }
 
     /// <summary>The state of each machine, or of each member in a store lab.</summary>

@@ -8,7 +8,7 @@ using Kapell.Lab.Faults;
 namespace Kapell.Lab.Members;
 
 /// <summary>
-/// A lab with only a store: member processes on loopback, each behind a relay. Needs no privileges, and runs on every OS.
+/// A lab with only a store, or with Consul servers: processes on loopback, each behind a relay. Needs no privileges, and runs on every OS.
 /// </summary>
 public sealed class StoreLab : ILab
 {
@@ -24,7 +24,7 @@ public sealed class StoreLab : ILab
     private readonly TimeProvider _time;
     private readonly LinkFaults _links = new();
     private readonly StoreMember[] _members;
-    private readonly ConcurrentDictionary<string, Relay> _relays = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, Relay[]> _relays = new(StringComparer.Ordinal);
 
     /// <summary>Plans the members, named a, b, c and so on, without starting them.</summary>
     public StoreLab(LabPlan plan, TimeProvider time)
@@ -38,17 +38,15 @@ public sealed class StoreLab : ILab
     public async Task StartAsync(IProgress<string> progress, CancellationToken cancellation)
     {
         // The client ports come first, so that they are consecutive.
-        int first = MemberPorts.FindRange(3 * _members.Length);
+        int first = MemberPorts.FindRange(PortsEach * _members.Length);
         for (int i = 0; i < _members.Length; i++)
         {
-            (_members[i].ClientPort, _members[i].PeerPort, _members[i].ListenPort) = (first + i, first + _members.Length + i,
-                first + (2 * _members.Length) + i);
-            StartRelay(_members[i]);
+            Place(_members[i], first + i, _members.Length);
         }
 
         foreach (StoreMember member in _members)
         {
-            member.Start(InitialCluster);
+            member.Start(_members);
         }
 
         progress.Report($"{CountedNoun.Of(_members.Length, "member")} {CountedNoun.Form(_members.Length, "is", "are")} starting");
@@ -76,7 +74,7 @@ public sealed class StoreLab : ILab
     {
         (StoreMember Member, EtcdStatus? Status)[] all =
             await Task.WhenAll(_members.Select(async m => (m, await AskAsync(m, cancellation))));
-        return StoreView.Of(_plan.Name, all, _links);
+        return StoreView.Of(_plan.Name, all, _links) with { Kind = _plan.IsConsul ? "consul" : "store" };
     }
 
     /// <inheritdoc/>
@@ -91,7 +89,7 @@ public sealed class StoreLab : ILab
     public async Task<string> StartAsync(string name, CancellationToken cancellation)
     {
         StoreMember member = Find(name, "killed", "ended");
-        member.Start(InitialCluster);
+        member.Start(_members);
         long began = _time.GetTimestamp();
         while (await AskAsync(member, cancellation) is null)
         {
@@ -136,7 +134,7 @@ public sealed class StoreLab : ILab
         }
 
         _links.Add(new Cut(names, oneWay));
-        foreach (Relay relay in _relays.Values)
+        foreach (Relay relay in _relays.Values.SelectMany(static r => r))
         {
             relay.BreakStopped();
         }
@@ -172,7 +170,8 @@ public sealed class StoreLab : ILab
     {
         StoreMember member = Find(name, "killed", "ended");
         member.Wipe();
-        return Task.FromResult($"{name} has lost its data, and its votes with it. It may only come back as a new member:\n"
+        return Task.FromResult(_plan.IsConsul ? $"{name} has lost its data, and joins as a new member: kapell lab start {name}"
+            : $"{name} has lost its data, and its votes with it. It may only come back as a new member:\n"
             + $"  etcdctl member remove {member.Id}\n  etcdctl member add {name} --peer-urls={member.PeerUrl}\n  kapell lab start {name}");
     }
 
@@ -182,16 +181,15 @@ public sealed class StoreLab : ILab
         StoreMember member = Find(name, "running", "killed", "ended");
         bool ran = member.State == "running";
         await member.KillAsync();
-        await _relays[name].DisposeAsync();
-        int first = MemberPorts.FindRange(3);
-        (member.ClientPort, member.PeerPort, member.ListenPort) = (first, first + 1, first + 2);
-        StartRelay(member);
+        await Task.WhenAll(_relays[name].Select(static r => r.DisposeAsync().AsTask()));
+        Place(member, MemberPorts.FindRange(PortsEach), 1);
         if (ran)
         {
             await StartAsync(name, cancellation);
         }
 
-        return $"{name} has new addresses: {member.ClientUrl} for clients, {member.PeerUrl} for members, who call the old one until they "
+        return _plan.IsConsul ? $"{name} has new addresses, {member.ClientUrl} for clients, and tells the leader by itself"
+            : $"{name} has new addresses: {member.ClientUrl} for clients, {member.PeerUrl} for members, who call the old one until they "
             + $"are told:\n"
             + $"  etcdctl member update {member.Id} --peer-urls={member.PeerUrl}";
     }
@@ -214,6 +212,11 @@ public sealed class StoreLab : ILab
     public LabShell ShellOf(string? name)
     {
         IEnumerable<StoreMember> wanted = name is null ? _members : [Find(name)];
+        if (wanted.First() is { Consul: { } ports } server)
+        {
+            return new LabShell([], new Dictionary<string, string> { ["CONSUL_HTTP_ADDR"] = server.ClientUrl, ["CONSUL_DNS_PORT"] = $"{ports.Dns}" });
+        }
+
         return new LabShell([], new Dictionary<string, string> { ["ETCDCTL_API"] = "3",
             ["ETCDCTL_ENDPOINTS"] = string.Join(',', wanted.Select(static m => m.ClientUrl)) });
     }
@@ -222,28 +225,35 @@ public sealed class StoreLab : ILab
     public async ValueTask DisposeAsync()
     {
         await Task.WhenAll(_members.Select(static m => m.KillAsync()));
-        foreach (Relay relay in _relays.Values)
+        foreach (Relay relay in _relays.Values.SelectMany(static r => r))
         {
             await relay.DisposeAsync();
         }
     }
 
-    private string InitialCluster => string.Join(',', _members.Select(static m => $"{m.Name}={m.PeerUrl}"));
+    private int PortsEach => _plan.IsConsul ? 6 : 3;
 
-    private void StartRelay(StoreMember member)
+    /// <summary>Gives a member its ports, which lie a stride apart, and starts its relays.</summary>
+    private void Place(StoreMember member, int first, int stride)
     {
-        Relay relay = new(member.Name, member.PeerPort, member.ListenPort, _links, url => Array.Find(_members, m => m.PeerUrl == url)?.Name,
-            _time);
+        (member.ClientPort, member.PeerPort, member.ListenPort) = (first, first + stride, first + (2 * stride));
+        member.Consul = _plan.IsConsul ? new ConsulPorts(first + (3 * stride), first + (4 * stride), first + (5 * stride)) : null;
+        _relays[member.Name] = [StartRelay(member, member.PeerPort, member.ListenPort),
+            .. member.Consul is { } ports ? (Relay[])[StartRelay(member, ports.Agent, ports.AgentListen)] : []];
+    }
+
+    private Relay StartRelay(StoreMember member, int port, int target)
+    {
+        Relay relay = new(member.Name, port, target, _links, url => Array.Find(_members, m => m.PeerUrl == url)?.Name, _time);
         try
         {
             relay.Start();
+            return relay;
         }
         catch (SocketException e)
         {
-            throw new LabException($"port {member.PeerPort} on loopback was taken just now: {e.Message}", "run the command again");
+            throw new LabException($"port {port} on loopback was taken just now: {e.Message}", "run the command again");
         }
-
-        _relays[member.Name] = relay;
     }
 
     private StoreMember Find(string name, params string[] states)
@@ -257,9 +267,10 @@ public sealed class StoreLab : ILab
 
     private async Task<EtcdStatus?> AskAsync(StoreMember member, CancellationToken cancellation)
     {
-        EtcdStatus? status = member.State == "running"
-            ? await EtcdStatus.ReadAsync(new EtcdClientOptions { Endpoints = [member.ClientUrl], CallTimeout = StatusTimeout }, _time,
-                cancellation) : null;
+        EtcdStatus? status = member.State != "running" ? null
+            : _plan.IsConsul ? await ConsulServer.StatusAsync(member, StatusTimeout, _time, cancellation)
+            : await EtcdStatus.ReadAsync(new EtcdClientOptions { Endpoints = [member.ClientUrl], CallTimeout = StatusTimeout }, _time,
+                cancellation);
         member.Id = status?.Member.ToString("x") ?? member.Id;
         return status;
     }

@@ -24,6 +24,9 @@ internal sealed class StoreMember(string name, string folder, string program, st
     /// <summary>The port on which the member accepts peer connections from its relay.</summary>
     public int ListenPort { get; set; }
 
+    /// <summary>The further ports of a Consul server; null for a member of a bare store.</summary>
+    public ConsulPorts? Consul { get; set; }
+
     public string ClientUrl => $"http://127.0.0.1:{ClientPort}";
 
     public string PeerUrl => $"http://127.0.0.1:{PeerPort}";
@@ -41,15 +44,15 @@ internal sealed class StoreMember(string name, string folder, string program, st
 
     private string ClockFile => Path.Combine(folder, name + ".clock");
 
-    /// <param name="initialCluster">All members with their peer URLs.</param>
-    public void Start(string initialCluster)
+    /// <param name="all">All members of the lab.</param>
+    public void Start(IReadOnlyList<StoreMember> all)
     {
         SetClock(ClockOffset);
-        ProcessStartInfo start = new(program,
+        ProcessStartInfo start = new(program, Consul is not null ? ConsulServer.Arguments(this, Data, all, mayFound: !_wiped) :
         [
             "etcd", "--name", name, "--data-dir", Data, "--listen-client-urls", ClientUrl, "--advertise-client-urls", ClientUrl,
             "--listen-peer-urls", $"http://127.0.0.1:{ListenPort}", "--initial-advertise-peer-urls", PeerUrl, "--initial-cluster",
-            initialCluster, "--record-raft-events",
+            string.Join(',', all.Select(static m => $"{m.Name}={m.PeerUrl}")), "--record-raft-events",
             // A wiped member may only return as a new member. With "existing" it reports an error unless it was added again.
             "--initial-cluster-state", _wiped ? "existing" : "new", "--initial-cluster-token", clusterToken,
         ]);

@@ -69,7 +69,7 @@ internal sealed class PolicyController : IReconciler<string>
         _families ??= await IpFamily.UsableAsync(_ruleset, Socket.OSSupportsIPv6, "type filter hook forward priority filter; drop;",
             cancellation);
         string Script(IpFamily family) => new PolicyRules(family == IpFamily.V6, pods, Labels) { Bridge = Bridge }.Write(_table, policies);
-        bool lacksIpv6 = !_families.Contains(IpFamily.V6) && Script(IpFamily.V6).Contains('{');
+        bool lacksIpv6 = !_families.Contains(IpFamily.V6) && Script(IpFamily.V6).Contains("@own", StringComparison.Ordinal);
         if (lacksIpv6 && !_lacksIpv6)
         {
             Log.Ipv6PoliciesNotEnforced(_log);

@@ -28,10 +28,12 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
     public string Write(string table, IReadOnlyList<KubeObject> policies)
     {
         List<string> incoming = [], outgoing = [], own = [];
+        bool isAnySelected = false;
         foreach (KubeObject pod in pods)
         {
             KubeObject[] mine = [.. policies.Where(
                 p => p.Namespace == pod.Namespace && Selector(p.Spec.Get("podSelector")).Matches(pod.Labels))];
+            isAnySelected |= mine.Length > 0;
             foreach (string address in Addresses(pod))
             {
                 own.AddRange(mine.Length > 0 ? [$"{address} . {address}"] : []);
@@ -43,7 +45,9 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
         StringBuilder text = new($"add table {Ip} {table}\ndelete table {Ip} {table}\n");
         if (incoming.Count + outgoing.Count == 0)
         {
-            return text.ToString();
+            // The pods of an IPv4 cluster have link-local IPv6 addresses too.
+            return text.Append(isV6 && isAnySelected && Bridge.Length > 0
+                ? $"table ip6 {table} {{\nchain forward {{ type filter hook forward priority filter; policy accept;\n{OnLink()}}}\n}}\n" : "").ToString();
         }
 
         string type = isV6 ? "ipv6_addr" : "ipv4_addr";

@@ -49,7 +49,10 @@ internal static class ConsoleCommand
         if (lab is not null)
         {
             // Query the lab now, so that a missing lab fails the command instead of the page.
-            bool isCluster = (await lab.FactsAsync(CancellationToken.None)).Kind == "cluster";
+            string kind = (await lab.FactsAsync(CancellationToken.None)).Kind;
+            bool isCluster = kind == "consul"
+                ? throw new UpException("the console shows stores and clusters, and this lab has Consul servers", "kapell lab status")
+                : kind == "cluster";
             file = isCluster ? (await lab.ShellAsync(null, CancellationToken.None)).Environment["KUBECONFIG"] : labName.Value.Length > 0
                 ? "" : file;
         }

@@ -23,6 +23,7 @@ internal static class LabUpOptions
     {
         FlagSet flags = LabHelp.FlagsOf("up", out FlagValue<string> name);
         FlagValue<int> members = flags.Int("members", 3, "Members of a store: a, b and so on, as processes of yours.");
+        FlagValue<int> consul = flags.Int("consul", 0, "Servers for Consul's clients, in place of a store's members.");
         FlagValue<int> nodes = flags.Int("nodes", 0, "Worker machines of a cluster.");
         FlagValue<int> servers = flags.Int("servers", 1, "Control plane machines of a cluster.");
         FlagValue<string> memory = flags.String("memory", "", "The memory limit of each machine, such as 512M.");
@@ -49,11 +50,14 @@ internal static class LabUpOptions
         {
             string? misplaced = Array.Find(["memory", "ip-families", "mtu"], flags.WasSet);
             Check(misplaced is null, $"--{misplaced} is for machines; a store lab has processes only");
-            Check(members.Value is > 0 and <= StoreLab.MembersMax, $"--members must be from 1 to {StoreLab.MembersMax}");
-            return plan with { Members = members.Value };
+            (string kind, int count) = flags.WasSet("consul") ? ("consul", consul.Value) : ("members", members.Value);
+            Check(kind == "members" || !flags.WasSet("members"), "a lab is a store (--members) or Consul's servers (--consul), not both");
+            Check(count is > 0 and <= StoreLab.MembersMax, $"--{kind} must be from 1 to {StoreLab.MembersMax}");
+            return plan with { Members = count, IsConsul = kind == "consul" };
         }
 
         Check(!flags.WasSet("members"), "a lab is a store (--members) or a cluster (--nodes), not both");
+        Check(!flags.WasSet("consul"), "a lab is Consul's servers (--consul) or a cluster (--nodes), not both");
         Check(servers.Value is > 0 and <= ServersMax, $"--servers must be from 1 to {ServersMax}");
         Check(nodes.Value is >= 0 and <= NodesMax, $"--nodes must be from 0 to {NodesMax}");
         plan = plan with { Servers = servers.Value, Nodes = nodes.Value, IpFamilies = families.Value };

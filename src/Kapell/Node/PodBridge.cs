@@ -48,7 +48,7 @@ internal static class PodBridge
         {
             // A bridge without a MAC address of its own takes its ports' lowest. Pods would send to the old one for up to a minute.
             string mac = "02:6b:" + string.Join(':', name[^8..].Chunk(2).Select(static c => new string(c)));
-            await IpAsync(["link", "add", "name", name, .. ipv6 is null ? [] : (string[])["address", mac], "type", "bridge"], stopping);
+            await IpAsync(["link", "add", "name", name, "address", mac, "type", "bridge"], stopping);
         }
 
         ipv6?.Enable(name);

@@ -110,6 +110,25 @@ internal static class StoreChapters
                 "컨트롤러, 스케줄러, kubelet은 API 서버에 Watch를 걸고, etcd에 Watch를 거는 것은 API 서버뿐입니다. Consul은 같은 일을 블로킹 쿼리(Blocking "
                     + "Query)로 합니다."],
         },
+        new("consul", Scene.Store, "quorum", ConsulRun.RunAsync)
+        {
+            Title = say["Consul asks and waits", "묻고 기다리는 Consul"],
+            Story = say[
+                "One change is made in etcd and in Consul. One client has a watch. The other sends a blocking query with the last index "
+                    + "that it saw. Then a service's health check fails.",
+                "etcd와 Consul에서 같은 값을 바꿉니다. 한 클라이언트는 Watch를 걸고, 다른 클라이언트는 마지막으로 본 인덱스로 블로킹 쿼리(Blocking Query)를 보냅니다. "
+                    + "그다음 서비스의 헬스 체크가 실패합니다."],
+            Question = say["What does the blocking query return?", "블로킹 쿼리는 무엇을 돌려줄까요?"],
+            Answers = say[
+                "the old value, at once|*the current value, once it has changed|every change from now on",
+                "이전 값을 바로|*값이 바뀌면 그때의 값|앞으로의 모든 변경"],
+            Meaning = say[
+                "a watch is a history, and a blocking query only the latest state: it must be sent again, and can skip changes. Consul "
+                    + "also checks services itself, which on etcd is the job of Kubernetes.",
+                "Watch는 변경의 이력이고 블로킹 쿼리는 최신 상태뿐입니다. 쿼리는 다시 보내야 하고 중간 변경을 건너뛸 수 있습니다. Consul은 서비스의 상태도 직접 확인합니다. "
+                    + "etcd 위에서는 Kubernetes가 그 일을 합니다."],
+            Needs = ["curl", "dig"],
+        },
         new("write", Scene.Store, "quorum", StoreRuns.WriteAsync)
         {
             Title = say["The four steps of a write", "쓰기의 네 단계"],

@@ -156,7 +156,7 @@ internal static class TourCommand
             if (part.Missing.Any())
             {
                 throw new LabException($"\"{part.Name}\" needs {string.Join(" and ", part.Missing)} on the PATH",
-                    "install it; on Debian: apt-get install kubernetes-client etcd-server etcd-client curl nftables");
+                    "install it; on Debian: apt-get install kubernetes-client etcd-server etcd-client curl dnsutils nftables");
             }
         }
 

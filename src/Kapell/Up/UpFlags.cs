@@ -13,6 +13,7 @@ namespace Kapell.Cli.Up;
 internal sealed class UpFlags
 {
     private const int SimulatedNodesMax = 20_000;
+    private readonly FlagValue<bool> _consul;
     private readonly FlagValue<string> _cluster, _service, _disable, _virtualIp, _simulated, _apply;
     private readonly FlagValue<int> _voters, _etcd, _peer, _secure;
     private readonly FlagValue<bool> _backupVolumes, _seccomp;
@@ -38,6 +39,8 @@ internal sealed class UpFlags
             "The CIDR for services; empty takes 10.96.0.0/12, or the next range that this machine does not use, and keeps it. It has "
                 + "the IP families of --cluster-cidr; for IPv6 empty takes fd00:10:96::/112.");
         _names = flags.List("tls-san", [], "More DNS names and addresses for the API server's certificate.");
+        _consul = flags.Bool("consul", false,
+            "Run a Consul server on 127.0.0.1:8500 whose catalog has the cluster's Services; this machine's pods resolve *.consul.");
         _apply = flags.String("apply", "", "A folder of manifests, applied at the start and whenever a file changes. Nothing is deleted.");
         _disable = flags.String("disable", "",
             "Components to disable, such as to run your own, separated by commas: " + string.Join(", ", ClusterOptions.Parts)
@@ -118,6 +121,7 @@ internal sealed class UpFlags
             ServiceCidr = IpFamilies.Canonical(_service.Value),
             TlsNames = names,
             ApplyFolder = _apply.Value,
+            Consul = _consul.Value && disabled.Contains("dns") ? throw new FlagException("--consul needs the DNS server, which --disable names") : _consul.Value,
             Disabled = disabled.Contains("cni") ? [.. disabled.Union(["routes", "network-policies"])] : disabled,
             AdmissionPlugins = _plugins.Value,
             RuntimeConfig = _runtime.Value,

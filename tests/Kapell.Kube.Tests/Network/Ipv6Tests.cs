@@ -101,6 +101,16 @@ public sealed class Ipv6Tests
         Assert.DoesNotContain("ip6", Rules(false), StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void A_policy_closes_link_local_addresses_in_an_IPv4_cluster_too()
+    {
+        KubeObject pod = YamlObject.Of("{metadata: {name: p, namespace: n}, status: {podIPs: [{ip: 10.244.0.2}]}}");
+        string Rules(string space) => new PolicyRules(isV6: true, [pod], static _ => null) { Bridge = "br" }
+            .Write("t", [YamlObject.Of($"{{metadata: {{name: x, namespace: {space}}}, spec: {{podSelector: {{}}}}}}")]);
+        Assert.Contains("ip6 daddr fe80::/10 drop", Rules("n"), StringComparison.Ordinal);
+        Assert.DoesNotContain("drop", Rules("other"), StringComparison.Ordinal);
+    }
+
     [Theory]
     [InlineData("IPv4 IPv6", "192.0.2.1 fd00::1")]
     [InlineData("IPv6", "fd00::1")]
