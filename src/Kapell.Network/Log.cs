@@ -73,6 +73,15 @@ internal static partial class Log
     [LoggerMessage(22, LogLevel.Error, "the virtual address {Address}: {Why}")]
     public static partial void VirtualIpFailed(ILogger log, string address, string why);
 
+    [LoggerMessage(30, LogLevel.Information, "{Resource} are watched for the Gateway API")]
+    public static partial void GatewayKindWatched(ILogger log, string resource);
+
+    [LoggerMessage(31, LogLevel.Information, "{Resource} are no longer watched for the Gateway API")]
+    public static partial void GatewayKindEnded(ILogger log, string resource);
+
+    [LoggerMessage(32, LogLevel.Warning, "Ingresses are served without Gateways for now: the Gateway API's objects could not be read yet")]
+    public static partial void GatewaysLate(ILogger log);
+
     [LoggerMessage(170, LogLevel.Warning, "--oom-score-adj was not applied: {Why} Lowering the score takes CAP_SYS_RESOURCE")]
     public static partial void OomScoreKept(ILogger log, string why);
 

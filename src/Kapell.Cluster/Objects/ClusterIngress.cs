@@ -13,6 +13,10 @@ internal static class ClusterIngress
         "read networking.k8s.io ingresses,ingressclasses", "update networking.k8s.io ingresses/status", "read core services,secrets",
         "read discovery.k8s.io endpointslices",
         "create,patch,update core,events.k8s.io events",
+        "read apiextensions.k8s.io customresourcedefinitions", "read core namespaces,configmaps",
+        "read gateway.networking.k8s.io gatewayclasses,gateways,httproutes,grpcroutes,tlsroutes,referencegrants,backendtlspolicies",
+        "update gateway.networking.k8s.io gatewayclasses/status,gateways/status,httproutes/status,grpcroutes/status,tlsroutes/status,"
+            + "backendtlspolicies/status",
     ];
 
     /// <returns>The error text, or null on success.</returns>

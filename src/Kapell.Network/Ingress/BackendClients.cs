@@ -1,14 +1,18 @@
+using System.Collections.Concurrent;
 using System.Net;
+using System.Net.Security;
 using System.Net.Sockets;
 using System.Text;
 using Kapell.Machinery;
+using Kapell.Network.Gateways;
 
 namespace Kapell.Network.Ingress;
 
 /// <summary>The HTTP clients of the ingress. They pass headers byte for byte, and add none.</summary>
 internal sealed class BackendClients : IDisposable
 {
-    private const int HeaderKibibytesMax = 128;
+    private const int HeaderKibibytesMax = 128, VerifyingMax = 4096;
+    private readonly ConcurrentDictionary<BackendTls, HttpMessageInvoker> _verifying = [];
     private readonly Func<ObjectKey, KubeObject?> _services;
 
     public BackendClients(Func<ObjectKey, KubeObject?> services)
@@ -29,7 +33,22 @@ internal sealed class BackendClients : IDisposable
     /// <summary>Returns the Service that a name such as <c>web.shop.svc.cluster.local</c> stands for; null for other names.</summary>
     public static ObjectKey? ServiceOf(string host) => host.Split('.') is [var name, var space, "svc", ..] ? new(space, name) : null;
 
-    public void Dispose() => Array.ForEach([Pods, ExternalNames, Authentication], static c => c.Dispose());
+    public HttpMessageInvoker For(IngressBackend backend, EndPoint endpoint)
+    {
+        if (backend.Tls is not { } tls)
+        {
+            return endpoint is DnsEndPoint ? ExternalNames : Pods;
+        }
+
+        if (!_verifying.ContainsKey(tls) && _verifying.Count >= VerifyingMax)
+        {
+            _verifying.Clear(); // Requests may still use these clients, so the garbage collector releases them.
+        }
+
+        return _verifying.GetOrAdd(tls, static t => Create((context, cancellation) => ShakeHandsAsync(t, context, cancellation), true));
+    }
+
+    public void Dispose() => Array.ForEach([Pods, ExternalNames, Authentication, .. _verifying.Values], static c => c.Dispose());
 
     private static HttpMessageInvoker Create(
         Func<SocketsHttpConnectionContext, CancellationToken, ValueTask<Stream>>? connect, bool verifies) => new(new SocketsHttpHandler
@@ -47,6 +66,22 @@ internal sealed class BackendClients : IDisposable
             PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
             SslOptions = { RemoteCertificateValidationCallback = verifies ? null : static (_, shown, _, _) => shown is not null },
         });
+
+    // HttpClient's own handshake would take the server name from the Host header.
+    private static async ValueTask<Stream> ShakeHandsAsync(BackendTls tls, SocketsHttpConnectionContext context, CancellationToken cancel)
+    {
+        SslStream stream = new(await OpenAsync([IPAddress.Parse(context.DnsEndPoint.Host)], context.DnsEndPoint.Port, cancel));
+        try
+        {
+            await stream.AuthenticateAsClientAsync(tls.Handshake(context.InitialRequestMessage.Version.Major == 2), cancel);
+            return stream;
+        }
+        catch
+        {
+            await stream.DisposeAsync();
+            throw;
+        }
+    }
 
     // The ingress runs in the machine's network, so a tenant's name must not lead to its loopback ports or to a cloud's metadata.
     private static bool IsLocal(IPAddress address)
@@ -68,10 +103,15 @@ internal sealed class BackendClients : IDisposable
             throw new HttpRequestException($"{host} has no address that the ingress may use");
         }
 
+        return await OpenAsync(addresses, context.DnsEndPoint.Port, cancellation);
+    }
+
+    private static async ValueTask<Stream> OpenAsync(IPAddress[] addresses, int port, CancellationToken cancellation)
+    {
         Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
         {
-            await socket.ConnectAsync(addresses, context.DnsEndPoint.Port, cancellation);
+            await socket.ConnectAsync(addresses, port, cancellation);
             return new NetworkStream(socket, ownsSocket: true);
         }
         catch

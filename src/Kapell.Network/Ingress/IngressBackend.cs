@@ -3,11 +3,13 @@ using System.Text.Json;
 using System.Text.RegularExpressions;
 using Kapell.Core.Services;
 using Kapell.Machinery;
+using Kapell.Network.Gateways;
+using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Network.Ingress;
 
-/// <summary>The target of an Ingress rule: the ready endpoints of a service port, or the host that an ExternalName names.</summary>
-/// <param name="WhyNone">The body of the 503 response that is sent if the endpoint list is empty.</param>
+/// <summary>The target of a rule: the ready endpoints of a service port, or the host that an ExternalName names.</summary>
+/// <param name="WhyNone">The body of the response that is sent if the endpoint list is empty.</param>
 internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> Endpoints)
 {
     /// <summary>The guards that the request must pass.</summary>
@@ -20,6 +22,27 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
 
     public string AppProtocol { get; init; } = "";
 
+    /// <summary>The status that is sent if the endpoint list is empty.</summary>
+    public int Code { get; init; } = StatusCodes.Status503ServiceUnavailable;
+
+    public ObjectKey Service { get; init; }
+
+    /// <summary>The requests that the rule covers, and its own guards.</summary>
+    public GuardedRoute? Scope { get; init; }
+
+    public int Weight { get; init; } = 1;
+
+    /// <summary>The rule of a Gateway API route. Null for an Ingress, like the following properties.</summary>
+    public RouteRule? Rule { get; init; }
+
+    public RouteMatch? Match { get; init; }
+
+    public RouteFilters? Filters { get; init; }
+
+    public BackendTls? Tls { get; init; }
+
+    public IReadOnlyList<(IngressBackend Backend, double Share)> Mirrors { get; init; } = [];
+
     public (bool IsTls, bool IsHttp2) Transport => (Tuning.Protocol ?? AppProtocol).ToLowerInvariant() switch
     {
         "https" or "kubernetes.io/wss" => (true, false),
@@ -27,6 +50,27 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
         "grpcs" or "h2" => (true, true),
         _ => (false, false),
     };
+
+    /// <summary>Returns an endpoint's URL. With a BackendTLSPolicy it is plain, because the client's connection does the handshake.</summary>
+    public string ServerOf(EndPoint endpoint) =>
+        $"{(Transport.IsTls && Tls is null ? "https" : "http")}://{(endpoint is DnsEndPoint dns ? $"{dns.Host}:{dns.Port}" : endpoint)}";
+
+    /// <summary>Returns the path and query for the backend, or for a route's redirect.</summary>
+    public SentTarget TargetOf(HttpRequest request, SentTarget sent)
+    {
+        if (Filters?.ChangesPath != true)
+        {
+            // The groups keep the client's escapes, unless only the normalized path matches.
+            return Tuning.Rewrite(sent, Pattern is null ? null
+                : !GuardedRoute.HasDotSegments(sent.Path) && Pattern.Match(sent.Path) is { Success: true } match ? match
+                : Pattern.Match(request.Path.ToUriComponent()));
+        }
+
+        string rest = Match is not { IsExact: false, Pattern: null, Path: var prefix } ? ""
+            : RouteMatch.HasPrefix(sent.Path, prefix) && !GuardedRoute.HasDotSegments(sent.Path) ? sent.Path[prefix.Length..]
+            : new PathString(request.Path.Value![prefix.Length..]).ToUriComponent();
+        return sent with { Path = Filters.Rewrite(rest) };
+    }
 
     /// <param name="reference">A backend's <c>service</c>: name, and port by number or name.</param>
     public static IngressBackend Of(string space, JsonElement reference, KubeObject? service, IEnumerable<KubeObject> slices)

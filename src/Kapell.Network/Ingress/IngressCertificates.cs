@@ -1,10 +1,9 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using System.Text;
 using System.Text.Json;
-using Kapell.Base;
 using Kapell.Machinery;
+using Kapell.Network.Gateways;
 
 namespace Kapell.Network.Ingress;
 
@@ -58,12 +57,13 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         return refused;
     }
 
-    public X509Certificate2 For(string? host)
+    /// <param name="otherwise">Replaces the default certificate.</param>
+    public X509Certificate2 For(string? host, X509Certificate2? otherwise = null)
     {
         Dictionary<string, X509Certificate2> hosts = _hosts;
         int dot = host?.IndexOf('.', StringComparison.Ordinal) ?? -1;
         return host is not null && (hosts.TryGetValue(host, out X509Certificate2? found)
-            || (dot > 0 && hosts.TryGetValue("*" + host[dot..], out found))) ? found : _other.Value;
+            || (dot > 0 && hosts.TryGetValue("*" + host[dot..], out found))) ? found : otherwise ?? _other.Value;
     }
 
     public void Dispose()
@@ -83,23 +83,8 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
     {
         string key = secret.Uid + " " + secret.ResourceVersion;
         named.Add(key);
-        return _read.GetOrAdd(key, _ => Parse(secret));
+        return _read.GetOrAdd(key, _ => SecretCertificate.Parse(secret));
     }
-
-    private static X509Certificate2? Parse(KubeObject secret)
-    {
-        try
-        {
-            return TlsCertificate.FromPem(Text(secret, "tls.crt"), Text(secret, "tls.key"));
-        }
-        catch (Exception e) when (e is CryptographicException or ArgumentException or FormatException)
-        {
-            return null; // Hosts of an invalid Secret get the default certificate; other hosts are unaffected.
-        }
-    }
-
-    private static string Text(KubeObject secret, string key) =>
-        Encoding.ASCII.GetString(Convert.FromBase64String(secret.Root.Get("data").Text(key)));
 
     private static X509Certificate2 Make(DateTimeOffset now)
     {

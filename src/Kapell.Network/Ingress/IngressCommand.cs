@@ -4,11 +4,12 @@ using Kapell.Client;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Component;
+using Kapell.Network.Gateways;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Ingress;
 
-/// <summary><c>kapell ingress</c>: an HTTP and HTTPS reverse proxy for Ingresses of class <c>kapell</c>.</summary>
+/// <summary><c>kapell ingress</c>: an HTTP and HTTPS reverse proxy for Ingresses of class <c>kapell</c>, and for Gateways.</summary>
 public static class IngressCommand
 {
     /// <summary>Runs the proxy until <paramref name="stopping"/> is cancelled. Returns the exit code: 2 if it cannot start.</summary>
@@ -38,13 +39,17 @@ public static class IngressCommand
             InformerFactory informers = new(client, time, new Prng(seed), logs);
             using IngressCertificates certificates = new(time);
             EventRecorder events = new(client, "kapell-ingress", Environment.MachineName, time, log);
-            IngressController controller = new(client, informers, events, certificates, node.Value, shared.Value, time, log);
             using BackendClients clients = new(informers.For(Resources.Services).Get);
             using IngressGate gate = new(https.Value, clients, time);
-            using IngressForwarder forwarder = new(clients, gate, () => controller.Table);
-            controller.Ports.AddRange(new (int Number, IngressCertificates? Tls)[] { (http.Value, null), (https.Value, certificates) }
-                .Where(static p => p.Number > 0)
-                .Select(p => new IngressPort(new IPEndPoint(address, p.Number), p.Tls, forwarder.HandleAsync, time)));
+            IngressController? controller = null;
+            using IngressForwarder forwarder = new(clients, gate, () => controller!.Table, time);
+            TlsRouter router = new(() => controller!.Table, certificates, time);
+            controller = new(client, informers, events, certificates, node.Value, shared.Value, time, log)
+            {
+                Ports = new GatewayPorts(http.Value, https.Value, client.Config.Server.Port),
+                NewPort = (number, isTls) =>
+                    new(new IPEndPoint(address, number), isTls ? certificates : null, forwarder.HandleAsync, time) { Router = router },
+            };
             await ComponentCommand.RunPartsAsync(stopping, informers.RunAsync, events.RunAsync, controller.RunAsync);
         });
     }

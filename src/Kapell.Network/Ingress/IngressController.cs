@@ -6,11 +6,12 @@ using Kapell.Client.Informers;
 using Kapell.Client.Queues;
 using Kapell.Machinery;
 using Kapell.Network.ApiServers;
+using Kapell.Network.Gateways;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Ingress;
 
-/// <summary>Keeps the routing table, certificates and ports in sync with the Ingresses, and writes the address into their status.</summary>
+/// <summary>Keeps the routing table, certificates and ports in sync with the Ingresses and Gateways, and writes their status.</summary>
 internal sealed class IngressController : IReconciler<string>
 {
     public const string Class = "kapell";
@@ -20,6 +21,7 @@ internal sealed class IngressController : IReconciler<string>
     private static readonly GroupVersionResource Ingresses = new("networking.k8s.io", "v1", "ingresses");
     private static readonly GroupVersionResource Classes = new("networking.k8s.io", "v1", "ingressclasses");
     private static readonly TimeSpan PortPause = TimeSpan.FromSeconds(5), Reminder = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan GatewayWait = TimeSpan.FromSeconds(5);
     private readonly KubeClient _client;
     private readonly SharedAddresses _addresses;
     private readonly IngressCertificates _certificates;
@@ -28,6 +30,10 @@ internal sealed class IngressController : IReconciler<string>
     private readonly EventRecorder _events;
     private readonly ILogger _log;
     private readonly TimeProvider _time;
+    private readonly GatewayWatch _gateways;
+    private readonly GatewayStatusWriter _statuses;
+    private readonly Dictionary<int, IngressPort> _open = []; // by number; used only by the single worker
+    private IReadOnlyList<KubeObject> _gatewayObjects = []; // used only by the single worker
     private Dictionary<(string Ingress, string Message), long> _told = []; // with its timestamp; used only by the single worker
     private volatile IngressTable _table = new([], static (_, _) => new IngressBackend("", []), static _ => null, static _ => null);
 
@@ -39,6 +45,9 @@ internal sealed class IngressController : IReconciler<string>
     {
         (_client, _events, _certificates, _time, _log) = (client, events, certificates, time, log);
         _queue = new WorkQueue<string>(time);
+        _gateways = new GatewayWatch(client, informers, time, log);
+        _gateways.Changed += () => _queue.Add("");
+        _statuses = new GatewayStatusWriter(client, _gateways, time);
         _ingresses = informers.For(Ingresses);
         _classes = informers.For(Classes);
         _services = informers.For(Resources.Services);
@@ -57,11 +66,26 @@ internal sealed class IngressController : IReconciler<string>
 
     public IngressTable Table => _table;
 
-    public List<IngressPort> Ports { get; } = [];
+    public required GatewayPorts Ports { get; init; }
 
-    public async Task RunAsync(CancellationToken stopping)
+    /// <summary>Creates a port from its number, and true for TLS.</summary>
+    public required Func<int, bool, IngressPort> NewPort { get; init; }
+
+    public Task RunAsync(CancellationToken stopping) => Task.WhenAll(ServeAsync(stopping), _gateways.RunAsync(stopping),
+        _statuses.RunAsync(_log, stopping));
+
+    private async Task ServeAsync(CancellationToken stopping)
     {
         await Task.WhenAll(new[] { _ingresses, _classes, _services, _slices, _secrets }.Select(i => i.WaitForSyncAsync(stopping)));
+        try
+        {
+            await _gateways.Started.WaitAsync(GatewayWait, _time, stopping);
+        }
+        catch (TimeoutException)
+        {
+            Log.GatewaysLate(_log);
+        }
+
         _queue.Add("");
         try
         {
@@ -69,7 +93,7 @@ internal sealed class IngressController : IReconciler<string>
         }
         finally
         {
-            await Task.WhenAll(Ports.Select(static p => p.DisposeAsync().AsTask()));
+            await Task.WhenAll(_open.Values.Select(static p => p.DisposeAsync().AsTask()));
         }
     }
 
@@ -77,14 +101,21 @@ internal sealed class IngressController : IReconciler<string>
     {
         HashSet<string> classes =
             [.. _classes.List().Where(static c => c.Spec.Text("controller") == Controller).Select(static c => c.Name)];
-        KubeObject[] ours = OldestFirst(
+        KubeObject[] ours = GatewayInput.OldestFirst(
             _ingresses.List().Where(
                 i => classes.Contains(i.Spec.Text("ingressClassName") is { Length: > 0 } name ? name
                     : i.Annotations.GetValueOrDefault(OldClass, ""))));
         IReadOnlyList<(KubeObject, string)> refused = _certificates.Take(ours, _secrets.Get);
-        _table = new IngressTable(ours, BackendOf, _services.Get, _secrets.Get);
-        List<string> taken = await ListenAsync(ours.Length > 0, cancellation);
-        Tell([.. ours.SelectMany(i => taken.Select(message => (i, "PortNotServed", message))),
+        _gatewayObjects = _gateways.List() ?? _gatewayObjects;
+        GatewayPlan plan = new(new GatewayInput(_gatewayObjects, Find), ours, Ports, Unenforced);
+        _table = new IngressTable(ours, BackendOf, _services.Get, _secrets.Get, plan) { Edition = (ulong)_time.GetTimestamp() };
+        (int Number, bool IsTls)[] shared = ours.Length == 0 ? [] : [.. new[] { (Ports.Http, false), (Ports.Https, true) }.Where(static p => p.Item1 > 0)];
+        Dictionary<int, string> taken = await ListenAsync([.. shared, .. plan.Listeners.Select(static l => (l.Port, l.IsTls))], cancellation);
+        string[] ofIngresses = [.. shared.Select(p => taken.GetValueOrDefault(p.Number)).OfType<string>()];
+        _statuses.Publish(new GatewayStatus(plan, taken.Keys.ToHashSet(), _addresses, _time), _gatewayObjects);
+        Tell([.. ours.SelectMany(i => ofIngresses.Select(message => (i, "PortNotServed", message))),
+            .. plan.Listeners.Where(l => taken.ContainsKey(l.Port)).Select(l => (l.Gateway, "PortNotServed", taken[l.Port])),
+            .. plan.RefusedHosts.Select(static r => (r.Key.Ingress, "HostNotServed", r.Value)),
             .. _table.Ignored.Select(static i => (i.Ingress, "AnnotationIgnored", i.Message)),
             .. _table.Unserved.Select(static u => (u.Ingress, "BackendNotServed", u.Message)),
             .. _table.Closed.Select(static c => (c.Ingress, "RouteNotServed", "requests get 503: " + c.Message)),
@@ -92,7 +123,7 @@ internal sealed class IngressController : IReconciler<string>
         foreach (KubeObject ingress in ours)
         {
             string[] shown = SharedAddresses.ShownBy(ingress);
-            IReadOnlyList<string> wanted = _addresses.Wanted(isServed: taken.Count < Ports.Count, shown);
+            IReadOnlyList<string> wanted = _addresses.Wanted(isServed: ofIngresses.Length < shared.Length, shown);
             if (shown.SequenceEqual(wanted))
             {
                 continue;
@@ -107,27 +138,27 @@ internal sealed class IngressController : IReconciler<string>
             : ReconcileResult.Done;
     }
 
-    /// <summary>Opens the ports, or leaves them to other programs while there is no Ingress.</summary>
+    /// <summary>Opens the wanted ports, and leaves all others to other programs.</summary>
     /// <returns>A message for each port that cannot be opened.</returns>
-    private async Task<List<string>> ListenAsync(bool isWanted, CancellationToken cancellation)
+    private async Task<Dictionary<int, string>> ListenAsync(HashSet<(int Number, bool IsTls)> wanted, CancellationToken cancellation)
     {
-        List<string> faults = [];
-        foreach (IngressPort port in Ports.Where(p => p.IsOpen != isWanted))
+        int[] unwanted = [.. _open.Where(p => !wanted.Contains((p.Key, p.Value.IsTls))).Select(static p => p.Key)];
+        await Task.WhenAll(unwanted.Select(number => _open.Remove(number, out IngressPort? port) ? port.DisposeAsync().AsTask() : Task.CompletedTask));
+        Dictionary<int, string> faults = [];
+        foreach ((int number, bool isTls) in wanted.Where(p => !_open.ContainsKey(p.Number)))
         {
-            if (!isWanted)
+            IngressPort port = NewPort(number, isTls);
+            if (await port.OpenAsync(cancellation) is { } fault)
             {
-                await port.DisposeAsync();
-            }
-            else if (await port.OpenAsync(cancellation) is { } fault)
-            {
-                faults.Add($"the ingress cannot listen on {port.Address}: {fault}; stop the program that has this port");
-                if (!_told.Keys.Any(t => t.Message == faults[^1]))
+                faults[number] = $"the ingress cannot listen on {port.Address}: {fault}; stop the program that has this port";
+                if (!_told.Keys.Any(t => t.Message == faults[number]))
                 {
-                    Log.IngressWaits(_log, faults[^1]);
+                    Log.IngressWaits(_log, faults[number]);
                 }
             }
             else
             {
+                _open[number] = port;
                 Log.IngressServes(_log, port.Address);
             }
         }
@@ -135,10 +166,12 @@ internal sealed class IngressController : IReconciler<string>
         return faults;
     }
 
-    /// <summary>Sorts Ingresses by age, so that a newer one cannot take over a host.</summary>
-    internal static KubeObject[] OldestFirst(IEnumerable<KubeObject> ingresses) =>
-        [.. ingresses.OrderBy(static i => i.Metadata.Text("creationTimestamp"), StringComparer.Ordinal).ThenBy(static i => i.Key.ToString(),
-            StringComparer.Ordinal)];
+    private KubeObject? Find(string kind, ObjectKey key) =>
+        (kind switch { "Service" => _services, "Secret" => _secrets, _ => _gateways.Of(kind) })?.Get(key);
+
+    private string? Unenforced(KubeObject service, bool seesRequests) => IngressGuard.Of(service, _secrets.Get) is not { } guard ? null
+        : guard.Faults is [var fault, ..] ? fault : seesRequests ? null
+        : $"annotations of the Service {service.Key} restrict access, which a mirror or a TLSRoute cannot enforce";
 
     /// <summary>
     /// Records a warning event for each new fault. Events expire, so a lasting fault is repeated, but not at every endpoint change.

@@ -1,5 +1,5 @@
 using System.Net;
-using System.Text.RegularExpressions;
+using Kapell.Network.Gateways;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.DependencyInjection;
@@ -12,7 +12,7 @@ namespace Kapell.Network.Ingress;
 /// </summary>
 internal sealed class IngressForwarder : IDisposable
 {
-    private const int TriesMax = 3;
+    public const int TriesMax = 3;
     private static readonly TimeSpan RequestIdleTimeout = TimeSpan.FromMinutes(5), StreamIdleTimeout = TimeSpan.FromDays(1);
     private static readonly UriCreationOptions Verbatim = new() { DangerousDisablePathAndQueryCanonicalization = true };
     private readonly ServiceProvider _yarp = new ServiceCollection().AddLogging().AddHttpForwarder().BuildServiceProvider();
@@ -20,28 +20,31 @@ internal sealed class IngressForwarder : IDisposable
     private readonly BackendClients _clients;
     private readonly IngressGate _gate;
     private readonly Func<IngressTable> _table;
+    private readonly RequestMirror _mirror;
+    private readonly TimeProvider _time;
     private uint _turn;
 
-    public IngressForwarder(BackendClients clients, IngressGate gate, Func<IngressTable> table)
+    public IngressForwarder(BackendClients clients, IngressGate gate, Func<IngressTable> table, TimeProvider time)
     {
-        (_clients, _gate, _table) = (clients, gate, table);
+        (_clients, _gate, _table, _time, _mirror) = (clients, gate, table, time, new RequestMirror(clients, time));
         _forwarder = _yarp.GetRequiredService<IHttpForwarder>();
     }
 
     public async Task HandleAsync(HttpContext context)
     {
         SentTarget sent = SentTarget.Of(context);
-        IngressBackend? backend = _table().Find(context.Request.Host.Host, context.Request.Path.Value ?? "/", sent.Path);
-        SentTarget target = backend?.Tuning.Rewrite(sent, Captures(backend.Pattern, context, sent)) ?? sent;
+        IngressBackend? backend = _table().Find(context, sent);
+        SentTarget target = backend?.TargetOf(context.Request, sent) ?? sent;
 
         // Backends end a path at # or skip blanks in it, and .. would leave the prefix of a rewrite: each could pass another rule's guard.
-        bool isAmbiguous = sent.Path.Any(static c => c is '#' or <= ' ')
-            || (backend?.Tuning.RewriteTarget is not null
+        bool isAmbiguous = sent.Path.Contains('#') || sent.Path.AsSpan().ContainsAnyInRange('\0', ' ')
+            || ((backend?.Tuning.RewriteTarget is not null || backend?.Filters?.ChangesPath == true)
                 && GuardedRoute.Normal(target.Path, resolvesDots: false).Split('/').Contains(".."));
         if ((isAmbiguous ? (StatusCodes.Status400BadRequest, "this path has a #, a blank, or a .. that cannot be passed on")
-            : await AnswerAsync(context, backend)) is not (int code, string text))
+            : await AnswerAsync(context, backend, target)) is not (int code, string text))
         {
-            await ForwardAsync(context, backend!, target);
+            await (backend!.Mirrors.Count == 0 || IsUpgrade(context) ? ForwardAsync(context, backend, target)
+                : _mirror.AroundAsync(context, backend, new Transformer(target, backend, null), () => ForwardAsync(context, backend, target)));
             return;
         }
 
@@ -55,13 +58,20 @@ internal sealed class IngressForwarder : IDisposable
 
     public void Dispose() => _yarp.Dispose();
 
-    // The groups keep the client's escapes, unless only the normalized path matches.
-    private static Match? Captures(Regex? pattern, HttpContext context, SentTarget sent) => pattern is null ? null
-        : !GuardedRoute.HasDotSegments(sent.Path) && pattern.Match(sent.Path) is { Success: true } match ? match
-        : pattern.Match(context.Request.Path.ToUriComponent());
+    private static bool IsUpgrade(HttpContext context) => context.Features.Get<IHttpUpgradeFeature>()?.IsUpgradableRequest == true
+        || context.Features.Get<IHttpExtendedConnectFeature>()?.IsExtendedConnect == true;
+
+    /// <summary>Changes the headers of the response, whether the backend or the ingress gives it.</summary>
+    private static void ChangeResponse(HttpContext context, IngressBackend backend) => context.Response.OnStarting(() =>
+    {
+        backend.Tuning.Cors?.Apply(context);
+        backend.Filters?.Cors?.Apply(context, CorsRules.IsPreflight(context.Request));
+        backend.Filters?.ResponseHeaders.ForEach(change => change.Apply(context.Response.Headers));
+        return Task.CompletedTask;
+    });
 
     /// <returns>The status and text with which the ingress itself answers; null if the request goes to the backend.</returns>
-    private async ValueTask<(int Code, string Text)?> AnswerAsync(HttpContext context, IngressBackend? backend)
+    private async ValueTask<(int Code, string Text)?> AnswerAsync(HttpContext context, IngressBackend? backend, SentTarget target)
     {
         if (backend is null)
         {
@@ -69,22 +79,26 @@ internal sealed class IngressForwarder : IDisposable
         }
 
         IngressTuning tuning = backend.Tuning;
-        if (tuning.Cors is { } cors)
+        bool hasCors = tuning.Cors is not null || backend.Filters?.Cors is not null;
+        if (hasCors || backend.Filters?.ResponseHeaders.Count > 0)
         {
-            context.Response.OnStarting(() =>
-            {
-                cors.Apply(context);
-                return Task.CompletedTask;
-            });
-            if (CorsRules.IsPreflight(context.Request))
-            {
-                return (StatusCodes.Status204NoContent, ""); // before the guards, because a browser sends no login with it
-            }
+            ChangeResponse(context, backend);
+        }
+
+        if (hasCors && CorsRules.IsPreflight(context.Request))
+        {
+            return (StatusCodes.Status204NoContent, ""); // before the guards, because a browser sends no login with it
         }
 
         if (backend.Guards.Count > 0 && await _gate.RefusalAsync(context, backend.Guards) is { } refusal)
         {
             return refusal;
+        }
+
+        if (backend.Filters is { RedirectCode: > 0 } redirect)
+        {
+            context.Response.Headers.Location = redirect.Location(context, target.ToString());
+            return (redirect.RedirectCode, "");
         }
 
         if (tuning.AppRoot is { } root && context.Request.Path == "/")
@@ -100,17 +114,18 @@ internal sealed class IngressForwarder : IDisposable
 
         return context.Request.ContentLength > tuning.BodyBytesMax
             ? (StatusCodes.Status413PayloadTooLarge, $"this route takes at most {tuning.BodyBytesMax} bytes")
-            : backend.Endpoints.Count == 0 ? (StatusCodes.Status503ServiceUnavailable, backend.WhyNone) : null;
+            : backend.Endpoints.Count == 0 ? (backend.Code, backend.WhyNone) : null;
     }
 
     private async Task ForwardAsync(HttpContext context, IngressBackend backend, SentTarget target)
     {
-        (bool isTls, bool isHttp2) = backend.Transport;
-        bool isUpgrade = context.Features.Get<IHttpUpgradeFeature>()?.IsUpgradableRequest == true
-            || context.Features.Get<IHttpExtendedConnectFeature>()?.IsExtendedConnect == true;
+        (bool isHttp2, bool isUpgrade) = (backend.Transport.IsHttp2, IsUpgrade(context));
+
+        // YARP ends a request also when its client goes away.
+        using CancellationTokenSource? late = backend.Rule?.Timeout is { } timeout && !isUpgrade ? new(timeout, _time) : null;
         ForwarderRequestConfig config = new()
         {
-            ActivityTimeout = backend.Tuning.IdleTimeout ?? (isUpgrade || isHttp2 ? StreamIdleTimeout : RequestIdleTimeout),
+            ActivityTimeout = backend.Tuning.IdleTimeout ?? (isUpgrade || isHttp2 || late is not null ? StreamIdleTimeout : RequestIdleTimeout),
             Version = isHttp2 && !isUpgrade ? HttpVersion.Version20 : HttpVersion.Version11,
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
         };
@@ -120,12 +135,16 @@ internal sealed class IngressForwarder : IDisposable
         for (int i = 0; i < tries; i++)
         {
             EndPoint endpoint = backend.Endpoints[(first + i) % count];
-            string server = $"{(isTls ? "https" : "http")}://{(endpoint is DnsEndPoint named ? $"{named.Host}:{named.Port}" : endpoint)}";
             string? cookie = stuck < 0 || i > 0 ? backend.Tuning.Sticky?.SetCookie(endpoint, context.Request.IsHttps) : null;
             context.Response.StatusCode = StatusCodes.Status200OK; // the forwarder refuses a response that an earlier try has set
-            ForwarderError error = await _forwarder.SendAsync(context, server,
-                endpoint is DnsEndPoint ? _clients.ExternalNames : _clients.Pods,
-                config, new Transformer(target, backend.Tuning, cookie), context.RequestAborted);
+            ForwarderError error = await _forwarder.SendAsync(context, backend.ServerOf(endpoint), _clients.For(backend, endpoint), config,
+                new Transformer(target, backend, cookie), late?.Token ?? CancellationToken.None);
+            if (error != ForwarderError.None && late?.IsCancellationRequested == true && !context.Response.HasStarted)
+            {
+                context.Response.StatusCode = StatusCodes.Status504GatewayTimeout;
+                return;
+            }
+
             if (error != ForwarderError.Request || context.Response.HasStarted)
             {
                 return;
@@ -133,18 +152,24 @@ internal sealed class IngressForwarder : IDisposable
         }
     }
 
-    private sealed class Transformer(SentTarget target, IngressTuning tuning, string? cookie) : HttpTransformer
+    private sealed class Transformer(SentTarget target, IngressBackend backend, string? cookie) : HttpTransformer
     {
         public override async ValueTask TransformRequestAsync(HttpContext context, HttpRequestMessage request, string destinationPrefix,
             CancellationToken cancellation)
         {
             await base.TransformRequestAsync(context, request, destinationPrefix, cancellation);
+            IngressTuning tuning = backend.Tuning;
             request.RequestUri = new Uri(destinationPrefix + target.Path + target.Query, Verbatim);
             ForwardedHeaders.Set(request, "Host", tuning.Host ?? (tuning.PassesHost ? context.Request.Host.Value : null));
             ForwardedHeaders.Set(context, request);
             if (tuning.ForwardedPrefix is { } prefix)
             {
                 ForwardedHeaders.Set(request, "X-Forwarded-Prefix", prefix);
+            }
+
+            foreach (HeaderChange change in backend.Filters?.RequestHeaders ?? [])
+            {
+                change.Apply(request);
             }
         }
 

@@ -28,6 +28,11 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
 
     public IPEndPoint Address => address;
 
+    /// <summary>Adds the Gateways' certificates and TLS passthrough to a port for TLS.</summary>
+    public TlsRouter? Router { get; init; }
+
+    public bool IsTls => certificates is not null;
+
     public bool IsOpen => _open is not null;
 
     /// <summary>The port's number, which the system chooses if the address has none.</summary>
@@ -77,10 +82,10 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
             {
                 l.Protocols = HttpProtocols.Http1AndHttp2;
                 _ = certificates is null ? (IConnectionBuilder)l.Use(next => connection => DetectHttp2Async(connection, next))
-                    : l.UseHttps(h =>
+                    : Routed(l).UseHttps(h =>
                     {
                         h.HandshakeTimeout = ServerTlsRules.HandshakeMax;
-                        h.ServerCertificateSelector = (_, host) => certificates.For(host);
+                        h.ServerCertificateSelector = (_, host) => Router?.CertificateFor(address.Port, host) ?? certificates.For(host);
                         h.OnAuthenticate = static (_, handshake) => ServerTlsRules.Usual.ApplyTo(handshake);
                     });
             });
@@ -92,6 +97,12 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
             return handle(context);
         });
         return application;
+    }
+
+    private ListenOptions Routed(ListenOptions port)
+    {
+        port.Use(next => Router is { } router ? connection => router.RouteAsync(connection, address.Port, next) : next);
+        return port;
     }
 
     /// <summary>Lets gRPC clients use the plain port: a connection that begins with HTTP/2's preface is served as HTTP/2.</summary>

@@ -1,32 +1,45 @@
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using Kapell.Machinery;
+using Kapell.Network.Gateways;
+using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Network.Ingress;
 
 /// <summary>
-/// The routing table of all Ingresses of one class: it matches the host first, then the longest path. Immutable, and rebuilt after each
-/// change.
+/// The routing table of all Ingresses and Gateway API routes: it matches the host first, then the longest path. Immutable, and rebuilt
+/// after each change.
 /// </summary>
 internal sealed class IngressTable
 {
     private static readonly TimeSpan MatchTimeout = TimeSpan.FromMilliseconds(250);
-    private readonly Dictionary<string, List<Rule>> _hosts = new(StringComparer.OrdinalIgnoreCase);
+    private static readonly IngressBackend Misdirected =
+        new("this host needs a connection of its own", []) { Code = StatusCodes.Status421MisdirectedRequest };
+
+    private readonly Dictionary<string, PathIndex> _hosts;
     private readonly List<(KubeObject Ingress, string Message)> _unserved = [];
     private readonly HashSet<(KubeObject Ingress, string Message)> _closed = [];
     private readonly HashSet<(KubeObject Ingress, string Message)> _ignored = [];
     private readonly Dictionary<ObjectKey, List<GuardedRoute>> _guarded = []; // by backend service
-    private readonly Rule? _default;
+    private readonly PathRule? _default;
 
     /// <param name="ingresses">The Ingresses, oldest first. The oldest wins a conflict.</param>
     /// <param name="backend">Resolves a namespace and a service reference (port by number or name) to its endpoints.</param>
     /// <param name="service">Finds a Service, for its annotations.</param>
     /// <param name="secret">Finds a Secret, for basic authentication.</param>
+    /// <param name="plan">The Gateways and their routes.</param>
     public IngressTable(
         IReadOnlyList<KubeObject> ingresses, Func<string, JsonElement, IngressBackend> backend, Func<ObjectKey, KubeObject?> service,
-        Func<ObjectKey, KubeObject?> secret)
+        Func<ObjectKey, KubeObject?> secret, GatewayPlan? plan = null)
     {
+        List<(string Host, PathRule Rule)> rules = [];
         (KubeObject Ingress, IngressGuard? Guard)[] all = [.. ingresses.Select(i => (i, IngressGuard.Of(i, secret)))];
+
+        // All rules share a Service's guard: a second check of its password would find the header removed by the first.
+        Dictionary<KubeObject, IngressGuard?> ofServices = [];
+        IngressGuard? OfService(KubeObject o) =>
+            ofServices.TryGetValue(o, out IngressGuard? known) ? known : ofServices[o] = IngressGuard.Of(o, secret);
 
         // An Ingress closes a host only for its own namespace: it must not be able to close the routes of other tenants.
         var closers = all.Where(static i => i.Guard is { ClosesHost: true })
@@ -34,10 +47,10 @@ internal sealed class IngressTable
             .ToLookup(static c => (c.Closer.Ingress.Namespace, c.Host), static c => c.Closer);
         foreach ((KubeObject ingress, IngressGuard? own) in all)
         {
-            Rule RuleOf(string host, string path, string pathType, JsonElement reference)
+            PathRule RuleOf(string host, string path, string pathType, JsonElement reference)
             {
                 ObjectKey target = new(ingress.Namespace, reference.Get("service").Text("name"));
-                IngressGuard? ofService = service(target) is { } found ? IngressGuard.Of(found, secret) : null;
+                IngressGuard? ofService = service(target) is { } found ? OfService(found) : null;
                 List<IngressGuard> guards = [.. new[] { own, ofService }.OfType<IngressGuard>()];
                 _closed.UnionWith(guards.SelectMany(static g => g.Faults).Select(fault => (ingress, fault)));
                 foreach ((KubeObject other, IngressGuard? guard) in closers[(ingress.Namespace, host)].Where(c => c.Guard != own))
@@ -54,10 +67,11 @@ internal sealed class IngressTable
 
                 IngressTuning tuning = new(ingress, service(target));
                 _ignored.UnionWith(tuning.Ignored.Select(message => (ingress, message)));
-                return new Rule(path, pathType == "Exact", Backend(ingress, reference, backend) with
-                {
-                    Tuning = tuning, Pattern = tuning.HasPatterns && pathType != "Exact" ? Compile(ingress, path) : null,
-                }, target, route);
+                bool isExact = pathType == "Exact";
+                Regex? pattern = tuning.HasPatterns && !isExact ? Compile(ingress, path) : null;
+                return new PathRule(pattern is null ? path.TrimEnd('/') : null, (path.Length, isExact ? 1 : 0), GatewayInput.Created(ingress),
+                    (asked, _) => pattern?.IsMatch(asked) ?? Matches(path, isExact, asked),
+                    [Backend(ingress, reference, backend) with { Tuning = tuning, Pattern = pattern, Service = target, Scope = route }]);
             }
 
             if (ingress.Spec.Get("defaultBackend") is { ValueKind: JsonValueKind.Object } rest)
@@ -68,27 +82,26 @@ internal sealed class IngressTable
             foreach (JsonElement rule in ingress.Spec.Items("rules"))
             {
                 string host = rule.Text("host");
-                if (!_hosts.TryGetValue(host, out List<Rule>? rules))
-                {
-                    _hosts.Add(host, rules = []);
-                }
-
-                foreach (JsonElement path in rule.Get("http").Items("paths"))
+                foreach (JsonElement path in plan?.RefusedHosts.ContainsKey((ingress, host)) == true ? [] : rule.Get("http").Items("paths"))
                 {
                     string text = path.Text("path") is { Length: > 0 } given ? given : "/";
-                    rules.Add(RuleOf(host, text, path.Text("pathType"), path.Get("backend")));
+                    rules.Add((host, RuleOf(host, text, path.Text("pathType"), path.Get("backend"))));
                 }
             }
         }
 
-        foreach (List<Rule> rules in _hosts.Values)
-        {
-            // The sort must be stable, so that the oldest Ingress wins a path that several Ingresses define.
-            Rule[] sorted = [.. rules.OrderByDescending(static r => r.Path.Length).ThenByDescending(static r => r.IsExact)];
-            rules.Clear();
-            rules.AddRange(sorted);
-        }
+        _hosts = rules.GroupBy(static r => r.Host.ToLowerInvariant(), static r => r.Rule)
+            .ToDictionary(static g => g.Key, static g => new PathIndex(g), StringComparer.Ordinal);
+        IReadOnlyList<IngressGuard> GuardsOf(string host, KubeObject target) =>
+            [.. closers[(target.Namespace, host)].Select(static c => c.Guard).Append(OfService(target)).OfType<IngressGuard>()];
+        Routes = plan is null ? null : new RouteTable(plan, backend, GuardsOf);
     }
+
+    /// <summary>The rules of the Gateway API's routes.</summary>
+    public RouteTable? Routes { get; }
+
+    /// <summary>Differs between a table and its successor: see <see cref="PathRule.Next"/>.</summary>
+    public ulong Edition { get; init; }
 
     /// <summary>The Ingresses with annotations that have no effect, each with a message.</summary>
     public IReadOnlyCollection<(KubeObject Ingress, string Message)> Ignored => _ignored;
@@ -99,33 +112,96 @@ internal sealed class IngressTable
     /// <summary>The Ingresses with routes that are closed because a restriction cannot be enforced, each with the reason.</summary>
     public IReadOnlyCollection<(KubeObject Ingress, string Message)> Closed => _closed;
 
-    /// <summary>Returns the backend of the matching rule, else the default backend, else null.</summary>
+    /// <summary>Returns the backend of the Ingresses' matching rule, else the default backend, else null.</summary>
     /// <param name="path">The decoded path without dot segments.</param>
     /// <param name="sent">The path as the backend gets it, if that differs.</param>
     public IngressBackend? Find(string host, string path, string? sent = null)
     {
-        host = host.TrimEnd('.');
-        int dot = host.IndexOf('.', StringComparison.Ordinal);
-        string[] names = [host, dot < 0 ? "" : "*" + host[dot..], ""];
-        Rule? rule = Match(names, path);
-        if (rule is null || !_guarded.TryGetValue(rule.Service, out List<GuardedRoute>? routes))
-        {
-            return rule?.Backend;
-        }
-
-        // A guard of the same service also applies if its rule covers the request, unless the rule that matched is more specific.
-        sent ??= path;
-        string[] readings = [GuardedRoute.Normal(path), GuardedRoute.Normal(sent), GuardedRoute.Normal(sent, resolvesDots: false)];
-        int Rank(GuardedRoute route) => Array.FindIndex(names, n => n.Equals(route.Host, StringComparison.OrdinalIgnoreCase));
-        bool Overrides(GuardedRoute other, string normal) => rule.Route.Covers(normal)
-            && (Rank(rule.Route) < Rank(other) || (Rank(rule.Route) == Rank(other) && rule.Route.Precedence > other.Precedence));
-        IEnumerable<GuardedRoute> others = routes.Where(r => Rank(r) >= 0 && readings.Any(n => r.Covers(n) && !Overrides(r, n)));
-        return rule.Backend with { Guards = [.. others.Prepend(rule.Route).SelectMany(static r => r.Guards).Distinct()] };
+        List<string> names = Hostnames.Covering(host);
+        return Match(names, path, hasIngresses: true, null, null) is { } backend ? Guarded(backend, names, path, sent ?? path) : null;
     }
 
-    private Rule? Match(string[] hosts, string path) =>
-        hosts.Select(host => _hosts.GetValueOrDefault(host)?.Find(r => r.Matches(path))).FirstOrDefault(static r => r is not null)
-        ?? _default;
+    /// <summary>Returns the backend of the Ingress or route that matches a request on its port, else null.</summary>
+    public IngressBackend? Find(HttpContext context, SentTarget sent)
+    {
+        (HttpRequest request, int port) = (context.Request, context.Connection.LocalPort);
+        List<string> names = Hostnames.Covering(request.Host.Host);
+        List<Listener>? listeners = Routes?.Plan.ListenersFor(port, names);
+
+        // A client may reuse a connection for each host of its certificate, but another listener has its own TLS settings.
+        if (listeners is [{ IsTls: true } listener, ..] && (listener.IsPassthrough
+            || (context.Features.Get<ITlsHandshakeFeature>()?.HostName is { Length: > 0 } greeted && greeted != names[0]
+                && Routes!.Plan.ListenersFor(port, Hostnames.Covering(greeted))?[0] != listener)))
+        {
+            return Misdirected;
+        }
+
+        string path = request.Path.Value ?? "/";
+        bool hasIngresses = Routes?.Plan.Ports is not { } ports || port == ports.Http || port == ports.Https;
+        IngressBackend? backend = Match(names, path, hasIngresses, listeners, request);
+        return backend is null ? null
+            : Guarded(backend, names, path, sent.Path, backend.Filters?.ChangesPath == true ? backend.TargetOf(request, sent).Path : null);
+    }
+
+    /// <returns>The backend of a TLSRoute, which has no endpoints if no route matches. Null if the ingress ends TLS for this host.</returns>
+    public IngressBackend? FindPassthrough(int port, string host)
+    {
+        List<string> names = Hostnames.Covering(host);
+        if (Routes?.Plan.ListenersFor(port, names) is not [{ IsPassthrough: true }, ..] listeners)
+        {
+            return null;
+        }
+
+        // The guards of an Ingress for this host and Service cannot be enforced on a connection that stays encrypted.
+        IngressBackend? backend = Match(names, "/", hasIngresses: false, listeners, null);
+        return backend is null && port == Routes.Plan.Ports.Https && names.Any(_hosts.ContainsKey) ? null
+            : backend is null || backend.Scope!.Guards.Count > 0
+                || _guarded.GetValueOrDefault(backend.Service)?.Any(r => names.Contains(r.Host)) == true ? new("", []) : backend;
+    }
+
+    /// <summary>Matches prefixes by whole path segments: <c>/foo</c> does not match <c>/foobar</c>.</summary>
+    private static bool Matches(string rule, bool isExact, string path) => isExact || path.Length < rule.Length
+        ? path == rule || (!isExact && path + "/" == rule)
+        : path.StartsWith(rule, StringComparison.Ordinal) && (path.Length == rule.Length || rule.EndsWith('/') || path[rule.Length] == '/');
+
+    private IngressBackend? Match(List<string> names, string path, bool hasIngresses, List<Listener>? listeners, HttpRequest? request)
+    {
+        for (int i = 0; i < names.Count; i++)
+        {
+            // The wildcard of an Ingress stands for one label only.
+            PathRule? rule = PathRule.Better(
+                hasIngresses && (i < 2 || i == names.Count - 1) ? _hosts.GetValueOrDefault(names[i])?.Find(path, request) : null,
+                listeners is null ? null : Routes!.Find(listeners, names[i], path, request!));
+            if (rule is not null)
+            {
+                return rule.Next(Edition);
+            }
+        }
+
+        return hasIngresses ? _default?.Backends[0] : null;
+    }
+
+    /// <summary>Adds the guards. One of the same Service also applies if its rule covers the request, unless this rule is more specific.</summary>
+    /// <param name="rewritten">The path that a route's filter gives to the backend, if any.</param>
+    private IngressBackend Guarded(IngressBackend backend, List<string> names, string path, string sent, string? rewritten = null)
+    {
+        GuardedRoute own = backend.Scope!;
+        if (!_guarded.TryGetValue(backend.Service, out List<GuardedRoute>? routes))
+        {
+            return own.Guards.Count == 0 ? backend : backend with { Guards = own.Guards };
+        }
+
+        string[] readings = [GuardedRoute.Normal(path), GuardedRoute.Normal(sent), GuardedRoute.Normal(sent, resolvesDots: false),
+            GuardedRoute.Normal(rewritten ?? path)];
+        int Rank(GuardedRoute route) => names.FindIndex(n => n.Equals(route.Host, StringComparison.OrdinalIgnoreCase));
+        bool Overrides(GuardedRoute other, string normal) => own.Covers(normal)
+            && (Rank(own) < Rank(other) || (Rank(own) == Rank(other) && own.Precedence > other.Precedence));
+
+        // A route has no annotations of its own, so being more specific does not lift an Ingress's guard.
+        IEnumerable<GuardedRoute> others = routes.Where(r => (Rank(r) is 0 or 1 || r.Host.Length == 0)
+            && readings.Any(n => r.Covers(n) && (backend.Rule is not null || !Overrides(r, n))));
+        return backend with { Guards = [.. others.Prepend(own).SelectMany(static r => r.Guards).Distinct()] };
+    }
 
     // As in ingress-nginx, a pattern matches the start of the path and ignores letter case. A match that times out fails the request.
     private Regex? Compile(KubeObject ingress, string path)
@@ -153,25 +229,5 @@ internal sealed class IngressTable
             + $"only";
         _unserved.Add((ingress, message));
         return new IngressBackend($"ingress {ingress.Key}: {message}", []);
-    }
-
-    private sealed record Rule(string Path, bool IsExact, IngressBackend Backend, ObjectKey Service, GuardedRoute Route)
-    {
-        /// <summary>Matches prefixes by whole path segments: <c>/foo</c> does not match <c>/foobar</c>.</summary>
-        public bool Matches(string path)
-        {
-            if (Backend.Pattern is { } pattern)
-            {
-                return pattern.IsMatch(path);
-            }
-
-            if (IsExact || path.Length < Path.Length)
-            {
-                return path == Path || (!IsExact && path + "/" == Path);
-            }
-
-            return path.StartsWith(Path, StringComparison.Ordinal)
-                && (path.Length == Path.Length || Path.EndsWith('/') || path[Path.Length] == '/');
-        }
     }
 }

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Kapell.Machinery;
+using Kapell.Network.Gateways;
 using Kapell.Network.Ingress;
 using Xunit;
 
@@ -14,7 +15,7 @@ public sealed class IngressCertificatesTests
     {
         using IngressCertificates certificates = new(TimeProvider.System);
         KubeObject older = Ingress("shop", "2026-01-01", "a.example"), newer = Ingress("a-thief", "2026-01-02", "a.example, b.example");
-        (KubeObject ingress, string message) = Assert.Single(certificates.Take(IngressController.OldestFirst([newer, older]), Secret));
+        (KubeObject ingress, string message) = Assert.Single(certificates.Take(GatewayInput.OldestFirst([newer, older]), Secret));
         Assert.Equal(("a-thief", "the certificate for a.example comes from the older ingress shop/i"), (ingress.Namespace, message));
         Assert.Equal("CN=shop", certificates.For("a.example").Subject);
         Assert.Equal("CN=a-thief", certificates.For("b.example").Subject);

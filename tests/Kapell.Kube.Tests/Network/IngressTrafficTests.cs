@@ -25,7 +25,7 @@ public sealed class IngressTrafficTests : IAsyncLifetime
     public IngressTrafficTests()
     {
         _gate = new IngressGate(443, _clients, TimeProvider.System);
-        _forwarder = new IngressForwarder(_clients, _gate, () => _table!);
+        _forwarder = new IngressForwarder(_clients, _gate, () => _table!, TimeProvider.System);
         _ingress = new IngressPort(Anywhere, null, _forwarder.HandleAsync, TimeProvider.System);
         (_plain, _second) = (new(Anywhere, null, EchoAsync, TimeProvider.System), new(Anywhere, null, EchoAsync, TimeProvider.System));
         _secure = new IngressPort(Anywhere, _certificates, EchoAsync, TimeProvider.System);

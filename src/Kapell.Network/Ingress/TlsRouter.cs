@@ -1,0 +1,91 @@
+using System.IO.Pipelines;
+using System.Net;
+using System.Net.Sockets;
+using System.Security.Cryptography.X509Certificates;
+using Kapell.Client.Certificates;
+using Kapell.Network.Gateways;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
+
+namespace Kapell.Network.Ingress;
+
+/// <summary>Decides by a connection's server name whether it goes to a TLSRoute's backend unread, or which certificate it gets.</summary>
+internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates certificates, TimeProvider time)
+{
+    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5);
+    private uint _turn;
+
+    public X509Certificate2 CertificateFor(int port, string? host)
+    {
+        X509Certificate2[] offered = [.. (table().Routes?.Plan.ListenersFor(port, Hostnames.Covering(host ?? "")) ?? [])
+            .Where(static l => l.Broken is null).SelectMany(static l => l.Certificates)];
+        bool isName = offered.Length > 0 && Uri.CheckHostName(host) == UriHostNameType.Dns;
+        return offered.FirstOrDefault(c => isName && c.MatchesHostname(host!)) ?? certificates.For(host, offered.FirstOrDefault());
+    }
+
+    /// <summary>Relays the connection, or passes it to <paramref name="terminate"/> with all its bytes.</summary>
+    public async Task RouteAsync(ConnectionContext connection, int port, ConnectionDelegate terminate)
+    {
+        if (table().Routes?.PassesThrough(port) != true)
+        {
+            await terminate(connection);
+        }
+        else if (await ServerNameAsync(connection.Transport.Input) is { } host)
+        {
+            await (table().FindPassthrough(port, host) is { } backend ? RelayAsync(connection, backend.Endpoints) : terminate(connection));
+        }
+    }
+
+    /// <returns>Null if the client stops before the end of its first message.</returns>
+    private async Task<string?> ServerNameAsync(PipeReader input)
+    {
+        using CancellationTokenSource silent = new(ServerTlsRules.HandshakeMax, time);
+        using CancellationTokenRegistration _ = silent.Token.Register(input.CancelPendingRead);
+        while (true)
+        {
+            ReadResult read = await input.ReadAsync(CancellationToken.None);
+            string? host = ClientHello.ServerName(read.Buffer);
+            input.AdvanceTo(read.Buffer.Start, host is null ? read.Buffer.End : read.Buffer.Start);
+            if (host is not null || read.IsCompleted || read.IsCanceled)
+            {
+                return host;
+            }
+        }
+    }
+
+    private async Task RelayAsync(ConnectionContext connection, IReadOnlyList<EndPoint> endpoints)
+    {
+        uint first = Interlocked.Increment(ref _turn);
+        for (int i = 0; i < Math.Min(endpoints.Count, IngressForwarder.TriesMax); i++)
+        {
+            using Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+            using CancellationTokenSource late = new(ConnectTimeout, time);
+            bool isConnected = false;
+            try
+            {
+                await socket.ConnectAsync(endpoints[(int)((first + i) % endpoints.Count)], late.Token);
+                isConnected = true;
+                await CopyAsync(connection, socket);
+                return;
+            }
+            catch (Exception e) when (e is SocketException or IOException or OperationCanceledException)
+            {
+                // TLS has no way to report this to the client but the end of the connection.
+                i = isConnected ? endpoints.Count : i;
+            }
+        }
+    }
+
+    private static async Task CopyAsync(ConnectionContext connection, Socket socket)
+    {
+        // The relay has no idle timeout, so keep-alive probes find a peer that has vanished.
+        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+        connection.Features.Get<IConnectionSocketFeature>()?.Socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+        await using NetworkStream backend = new(socket);
+        using CancellationTokenSource ended = new();
+        Task[] both = [connection.Transport.Input.CopyToAsync(backend, ended.Token), backend.CopyToAsync(connection.Transport.Output, ended.Token)];
+        await Task.WhenAny(both);
+        await ended.CancelAsync();
+        await Task.WhenAll(both);
+    }
+}
