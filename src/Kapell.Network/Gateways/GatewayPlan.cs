@@ -123,7 +123,8 @@ internal sealed class GatewayPlan
         List<Listener> peers = _listeners.GetValueOrDefault((port, hostname)) ?? [];
         Fault? conflict = Ports.IsReserved(port) ? new("PortUnavailable", $"port {port} is reserved for the cluster: use another one")
             : _isTls.GetValueOrDefault(port, listener.IsTls) != listener.IsTls
-                || peers.Any(p => p.Protocol != listener.Protocol && (hostname.Length > 0 || p.Gateway.Namespace == listener.Gateway.Namespace))
+                || peers.Any(p => p.Protocol != listener.Protocol
+                    && (hostname.Length > 0 || p.Gateway.Namespace == listener.Gateway.Namespace))
             ? new("ProtocolConflict", $"Ingresses or an older listener use port {port} with another protocol")
             : hostname.Length > 0 ? _owners.Take(hostname, port, listener.Gateway, listener) : null;
         listener.Refusal ??= conflict;
@@ -163,7 +164,8 @@ internal sealed class GatewayPlan
         }
 
         Fault? unsupported = route.Rules.Select(static (r, i) => r.Rule.Fault is { } f
-            ? f with { Message = $"Dropped Rule {i + 1}, whose requests fail: {f.Message}" } : null).FirstOrDefault(static f => f is not null);
+            ? f with { Message = $"Dropped Rule {i + 1}, whose requests fail: {f.Message}" } : null)
+            .FirstOrDefault(static f => f is not null);
         Fault? refusal = named.Length == 0 ? new("NoMatchingParent", "the Gateway has no listener with this sectionName and port")
             : allowing.Length == 0 ? new("NotAllowedByListeners", $"no listener allows {o.Kind}s of namespace {o.Namespace}")
             : !isAttached ? conflict ?? new("NoMatchingListenerHostname", "no listener's hostname matches one of the route's")

@@ -49,7 +49,8 @@ internal sealed class GatewayStatus(GatewayPlan plan, IReadOnlySet<int> closed, 
                 break;
             case "HTTPRoute" or "GRPCRoute" or "TLSRoute":
                 SetEntries(o, status, "parents", "parentRef", int.MaxValue,
-                    plan.Routes.GetValueOrDefault((o.Kind, o.Key))?.Parents.Select(static p => (Condition.Copy(p.Reference)!, p.Conditions)));
+                    plan.Routes.GetValueOrDefault((o.Kind, o.Key))?.Parents.Select(
+                        static p => (Condition.Copy(p.Reference)!, p.Conditions)));
                 break;
             case "BackendTLSPolicy" when _policies.TryGetValue(o.Key, out BackendPolicy? policy):
                 SetEntries(o, status, "ancestors", "ancestorRef", AncestorsMax, plan.Gateways.Values
@@ -84,7 +85,8 @@ internal sealed class GatewayStatus(GatewayPlan plan, IReadOnlySet<int> closed, 
         status["listeners"] = new JsonArray([.. listeners.Select(l => new JsonObject
         {
             ["name"] = l.Name, ["attachedRoutes"] = l.Routes.Count,
-            ["supportedKinds"] = new JsonArray([.. l.Kinds.Select(static k => new JsonObject { ["group"] = GatewayInput.Group, ["kind"] = k })]),
+            ["supportedKinds"] = new JsonArray(
+                [.. l.Kinds.Select(static k => new JsonObject { ["group"] = GatewayInput.Group, ["kind"] = k })]),
             ["conditions"] = Merge(o, o.Status.Items("listeners").FirstOrDefault(s => s.Text("name") == l.Name),
                 Condition.Of("Accepted", l.Refusal), Condition.Of("ResolvedRefs", l.Unresolved),
                 Condition.Of("Programmed", l.Broken is null ? unbound : l.Broken with { Reason = "Invalid" }),

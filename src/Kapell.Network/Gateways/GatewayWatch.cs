@@ -70,7 +70,8 @@ internal sealed class GatewayWatch : IReconciler<string>
             string edition = _definitions.Get(name)?.ResourceVersion ?? "";
             if (_versions.GetValueOrDefault(plural).Edition != edition)
             {
-                _versions[plural] = (edition, edition.Length == 0 ? null : VersionOf(await _client.GetAsync(Definitions, name, cancellation)));
+                _versions[plural] = (edition,
+                    edition.Length == 0 ? null : VersionOf(await _client.GetAsync(Definitions, name, cancellation)));
             }
         }
 

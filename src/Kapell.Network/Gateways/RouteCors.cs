@@ -16,7 +16,8 @@ internal sealed class RouteCors(JsonElement filter)
     public void Apply(HttpContext context, bool isPreflight)
     {
         (IHeaderDictionary asked, IHeaderDictionary headers) = (context.Request.Headers, context.Response.Headers);
-        foreach (string name in headers.Keys.Where(static k => k.StartsWith("Access-Control-", StringComparison.OrdinalIgnoreCase)).ToList())
+        foreach (string name in headers.Keys.Where(static k => k.StartsWith("Access-Control-", StringComparison.OrdinalIgnoreCase))
+            .ToList())
         {
             headers.Remove(name);
         }

@@ -51,7 +51,7 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
         _ => (false, false),
     };
 
-    /// <summary>Returns an endpoint's URL. With a BackendTLSPolicy it is plain, because the client's connection does the handshake.</summary>
+    /// <summary>Returns an endpoint's URL. With a BackendTLSPolicy it is plain: the connection does the handshake.</summary>
     public string ServerOf(EndPoint endpoint) =>
         $"{(Transport.IsTls && Tls is null ? "https" : "http")}://{(endpoint is DnsEndPoint dns ? $"{dns.Host}:{dns.Port}" : endpoint)}";
 

@@ -109,8 +109,10 @@ internal sealed class IngressController : IReconciler<string>
         _gatewayObjects = _gateways.List() ?? _gatewayObjects;
         GatewayPlan plan = new(new GatewayInput(_gatewayObjects, Find), ours, Ports, Unenforced);
         _table = new IngressTable(ours, BackendOf, _services.Get, _secrets.Get, plan) { Edition = (ulong)_time.GetTimestamp() };
-        (int Number, bool IsTls)[] shared = ours.Length == 0 ? [] : [.. new[] { (Ports.Http, false), (Ports.Https, true) }.Where(static p => p.Item1 > 0)];
-        Dictionary<int, string> taken = await ListenAsync([.. shared, .. plan.Listeners.Select(static l => (l.Port, l.IsTls))], cancellation);
+        (int Number, bool IsTls)[] shared = ours.Length == 0 ? []
+            : [.. new[] { (Ports.Http, false), (Ports.Https, true) }.Where(static p => p.Item1 > 0)];
+        Dictionary<int, string> taken = await ListenAsync([.. shared, .. plan.Listeners.Select(static l => (l.Port, l.IsTls))],
+            cancellation);
         string[] ofIngresses = [.. shared.Select(p => taken.GetValueOrDefault(p.Number)).OfType<string>()];
         _statuses.Publish(new GatewayStatus(plan, taken.Keys.ToHashSet(), _addresses, _time), _gatewayObjects);
         Tell([.. ours.SelectMany(i => ofIngresses.Select(message => (i, "PortNotServed", message))),
@@ -143,7 +145,8 @@ internal sealed class IngressController : IReconciler<string>
     private async Task<Dictionary<int, string>> ListenAsync(HashSet<(int Number, bool IsTls)> wanted, CancellationToken cancellation)
     {
         int[] unwanted = [.. _open.Where(p => !wanted.Contains((p.Key, p.Value.IsTls))).Select(static p => p.Key)];
-        await Task.WhenAll(unwanted.Select(number => _open.Remove(number, out IngressPort? port) ? port.DisposeAsync().AsTask() : Task.CompletedTask));
+        await Task.WhenAll(unwanted.Select(
+            number => _open.Remove(number, out IngressPort? port) ? port.DisposeAsync().AsTask() : Task.CompletedTask));
         Dictionary<int, string> faults = [];
         foreach ((int number, bool isTls) in wanted.Where(p => !_open.ContainsKey(p.Number)))
         {

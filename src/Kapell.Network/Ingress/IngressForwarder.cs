@@ -44,7 +44,8 @@ internal sealed class IngressForwarder : IDisposable
             : await AnswerAsync(context, backend, target)) is not (int code, string text))
         {
             await (backend!.Mirrors.Count == 0 || IsUpgrade(context) ? ForwardAsync(context, backend, target)
-                : _mirror.AroundAsync(context, backend, new Transformer(target, backend, null), () => ForwardAsync(context, backend, target)));
+                : _mirror.AroundAsync(context, backend, new Transformer(target, backend, null),
+                    () => ForwardAsync(context, backend, target)));
             return;
         }
 
@@ -125,7 +126,8 @@ internal sealed class IngressForwarder : IDisposable
         using CancellationTokenSource? late = backend.Rule?.Timeout is { } timeout && !isUpgrade ? new(timeout, _time) : null;
         ForwarderRequestConfig config = new()
         {
-            ActivityTimeout = backend.Tuning.IdleTimeout ?? (isUpgrade || isHttp2 || late is not null ? StreamIdleTimeout : RequestIdleTimeout),
+            ActivityTimeout = backend.Tuning.IdleTimeout
+                ?? (isUpgrade || isHttp2 || late is not null ? StreamIdleTimeout : RequestIdleTimeout),
             Version = isHttp2 && !isUpgrade ? HttpVersion.Version20 : HttpVersion.Version11,
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
         };

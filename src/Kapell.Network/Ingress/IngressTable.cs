@@ -69,7 +69,8 @@ internal sealed class IngressTable
                 _ignored.UnionWith(tuning.Ignored.Select(message => (ingress, message)));
                 bool isExact = pathType == "Exact";
                 Regex? pattern = tuning.HasPatterns && !isExact ? Compile(ingress, path) : null;
-                return new PathRule(pattern is null ? path.TrimEnd('/') : null, (path.Length, isExact ? 1 : 0), GatewayInput.Created(ingress),
+                return new PathRule(pattern is null ? path.TrimEnd('/') : null, (path.Length, isExact ? 1 : 0),
+                    GatewayInput.Created(ingress),
                     (asked, _) => pattern?.IsMatch(asked) ?? Matches(path, isExact, asked),
                     [Backend(ingress, reference, backend) with { Tuning = tuning, Pattern = pattern, Service = target, Scope = route }]);
             }
@@ -143,7 +144,7 @@ internal sealed class IngressTable
             : Guarded(backend, names, path, sent.Path, backend.Filters?.ChangesPath == true ? backend.TargetOf(request, sent).Path : null);
     }
 
-    /// <returns>The backend of a TLSRoute, which has no endpoints if no route matches. Null if the ingress ends TLS for this host.</returns>
+    /// <returns>A TLSRoute's backend, without endpoints if no route matches. Null if the ingress terminates TLS.</returns>
     public IngressBackend? FindPassthrough(int port, string host)
     {
         List<string> names = Hostnames.Covering(host);
@@ -181,7 +182,7 @@ internal sealed class IngressTable
         return hasIngresses ? _default?.Backends[0] : null;
     }
 
-    /// <summary>Adds the guards. One of the same Service also applies if its rule covers the request, unless this rule is more specific.</summary>
+    /// <summary>Adds the guards of the rule, and of the same Service's other rules that cover the request.</summary>
     /// <param name="rewritten">The path that a route's filter gives to the backend, if any.</param>
     private IngressBackend Guarded(IngressBackend backend, List<string> names, string path, string sent, string? rewritten = null)
     {

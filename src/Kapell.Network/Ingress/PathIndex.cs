@@ -34,7 +34,7 @@ internal sealed record PathRule(
     }
 }
 
-/// <summary>The rules of one host. A lookup costs one hash for each segment of the path, and one test for each regular expression.</summary>
+/// <summary>The rules of one host. A lookup costs one hash for each path segment, and one test for each pattern.</summary>
 internal sealed class PathIndex
 {
     private readonly Dictionary<string, PathRule[]>.AlternateLookup<ReadOnlySpan<char>> _byPrefix;
@@ -56,7 +56,8 @@ internal sealed class PathIndex
         PathRule? found = null;
         for (int end = path.Length; found is null && end >= 0; end = end == 0 ? -1 : Math.Max(0, path.LastIndexOf('/', end - 1)))
         {
-            found = end <= _longest && _byPrefix.TryGetValue(path.AsSpan(0, end), out PathRule[]? rules) ? First(rules, path, request) : null;
+            found = end <= _longest && _byPrefix.TryGetValue(path.AsSpan(0, end), out PathRule[]? rules) ? First(rules, path, request)
+                : null;
         }
 
         return PathRule.Better(found, First(_patterns, path, request));

@@ -5,7 +5,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Network.Ingress;
 
-/// <summary>The part of the routing table that comes from the Gateway API: for each listener and hostname, the rules of its routes.</summary>
+/// <summary>The Gateway API's part of the routing table: for each listener and hostname, the rules of its routes.</summary>
 internal sealed class RouteTable
 {
     private readonly Dictionary<(Listener, string Hostname), PathIndex> _indexes = [];
@@ -64,7 +64,8 @@ internal sealed class RouteTable
         if (target is { Fault: null, Service: { } service } && !_services.TryGetValue((service.Key, target.Port), out found!))
         {
             found = _services[(service.Key, target.Port)] = _backend(service.Namespace,
-                JsonElement.Parse($$$"""{"name":"{{{service.Name}}}","port":{"number":{{{target.Port}}}}}""")) with { Service = service.Key };
+                JsonElement.Parse($$$"""{"name":"{{{service.Name}}}","port":{"number":{{{target.Port}}}}}""")) with { Service =
+                    service.Key };
         }
 
         return found with

@@ -12,7 +12,7 @@ namespace Kapell.Network.Ingress;
 /// <summary>Decides by a connection's server name whether it goes to a TLSRoute's backend unread, or which certificate it gets.</summary>
 internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates certificates, TimeProvider time)
 {
-    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5), HalfClosedTimeout = TimeSpan.FromSeconds(30);
     private uint _turn;
 
     public X509Certificate2 CertificateFor(int port, string? host)
@@ -76,16 +76,25 @@ internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates ce
         }
     }
 
-    private static async Task CopyAsync(ConnectionContext connection, Socket socket)
+    private async Task CopyAsync(ConnectionContext connection, Socket socket)
     {
         // The relay has no idle timeout, so keep-alive probes find a peer that has vanished.
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-        connection.Features.Get<IConnectionSocketFeature>()?.Socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+        connection.Features.Get<IConnectionSocketFeature>()?.Socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive,
+            true);
         await using NetworkStream backend = new(socket);
-        using CancellationTokenSource ended = new();
-        Task[] both = [connection.Transport.Input.CopyToAsync(backend, ended.Token), backend.CopyToAsync(connection.Transport.Output, ended.Token)];
-        await Task.WhenAny(both);
-        await ended.CancelAsync();
+        using CancellationTokenSource ended = new(Timeout.InfiniteTimeSpan, time);
+        Task[] both = [connection.Transport.Input.CopyToAsync(backend, ended.Token),
+            backend.CopyToAsync(connection.Transport.Output, ended.Token)];
+
+        // A client that has finished sending may still wait for the rest of an answer.
+        bool isHalfClosed = await Task.WhenAny(both) == both[0] && both[0].IsCompletedSuccessfully;
+        ended.CancelAfter(isHalfClosed ? HalfClosedTimeout : TimeSpan.Zero);
+        if (isHalfClosed)
+        {
+            socket.Shutdown(SocketShutdown.Send);
+        }
+
         await Task.WhenAll(both);
     }
 }
