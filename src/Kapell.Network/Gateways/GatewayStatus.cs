@@ -65,6 +65,11 @@ internal sealed class GatewayStatus(GatewayPlan plan, IReadOnlySet<int> closed, 
         return JsonNode.DeepEquals(status, shown) ? null : status;
     }
 
+    /// <summary>The conditions of a route for all its parents; null for other objects.</summary>
+    public IEnumerable<(string Parent, Condition)>? OfRoute(KubeObject o) =>
+        plan.Routes.GetValueOrDefault((o.Kind, o.Key))?.Parents
+            .SelectMany(static p => p.Conditions.Select(c => (p.Reference.GetRawText(), c)));
+
     private JsonArray Merge(KubeObject o, JsonElement holder, params Condition[] wanted) =>
         Condition.Merge(holder, wanted, o.Generation, time.GetUtcNow());
 

@@ -28,8 +28,11 @@ internal sealed class GatewayStatusWriter : IReconciler<(string Kind, ObjectKey 
     /// <param name="objects">The objects from which the plan of <paramref name="status"/> was computed.</param>
     public void Publish(GatewayStatus status, IReadOnlyList<KubeObject> objects)
     {
+        Snapshot? old = _newest;
         _newest = new Snapshot(status, [.. objects.Select(static o => (o.Uid, o.Generation))]);
-        foreach (KubeObject o in objects)
+        bool IsUnchanged(KubeObject o) => old?.Seen.Contains((o.Uid, o.Generation)) == true
+            && old.Status.OfRoute(o) is { } before && status.OfRoute(o)?.SequenceEqual(before) == true;
+        foreach (KubeObject o in objects.Where(o => !IsUnchanged(o)))
         {
             _queue.Add((o.Kind, o.Key));
         }

@@ -87,7 +87,9 @@ internal sealed class RouteMatch
         return null;
     }
 
-    private static string Decode(string path) => path.StartsWith('/') ? PathString.FromUriComponent(path).Value! : path;
+    // The decoder throws for %00, which no request may have either.
+    private static string Decode(string path) =>
+        path.StartsWith('/') && !path.Contains("%00", StringComparison.Ordinal) ? PathString.FromUriComponent(path).Value! : path;
 
     /// <summary>Translates a gRPC method match into a path match: a call's path is <c>/service/method</c>.</summary>
     private static (string Type, string Value) PathOf(JsonElement match) =>

@@ -21,7 +21,7 @@ internal sealed class IngressController : IReconciler<string>
     private static readonly GroupVersionResource Ingresses = new("networking.k8s.io", "v1", "ingresses");
     private static readonly GroupVersionResource Classes = new("networking.k8s.io", "v1", "ingressclasses");
     private static readonly TimeSpan PortPause = TimeSpan.FromSeconds(5), Reminder = TimeSpan.FromMinutes(5);
-    private static readonly TimeSpan GatewayWait = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan GatewayWait = TimeSpan.FromSeconds(5), RebuildPauseMax = TimeSpan.FromMilliseconds(250);
     private readonly KubeClient _client;
     private readonly SharedAddresses _addresses;
     private readonly IngressCertificates _certificates;
@@ -34,6 +34,7 @@ internal sealed class IngressController : IReconciler<string>
     private readonly GatewayStatusWriter _statuses;
     private readonly Dictionary<int, IngressPort> _open = []; // by number; used only by the single worker
     private IReadOnlyList<KubeObject> _gatewayObjects = []; // used only by the single worker
+    private TimeSpan _rebuildTime; // used only by the single worker
     private Dictionary<(string Ingress, string Message), long> _told = []; // with its timestamp; used only by the single worker
     private volatile IngressTable _table = new([], static (_, _) => new IngressBackend("", []), static _ => null, static _ => null);
 
@@ -99,6 +100,9 @@ internal sealed class IngressController : IReconciler<string>
 
     public async Task<ReconcileResult> ReconcileAsync(string key, CancellationToken cancellation)
     {
+        // Changes gather for as long as the last rebuild took, so that a burst of them leaves half of the time to requests.
+        await _time.DelayAsync(_rebuildTime < RebuildPauseMax ? _rebuildTime : RebuildPauseMax, cancellation);
+        long began = _time.GetTimestamp();
         HashSet<string> classes =
             [.. _classes.List().Where(static c => c.Spec.Text("controller") == Controller).Select(static c => c.Name)];
         KubeObject[] ours = GatewayInput.OldestFirst(
@@ -109,6 +113,7 @@ internal sealed class IngressController : IReconciler<string>
         _gatewayObjects = _gateways.List() ?? _gatewayObjects;
         GatewayPlan plan = new(new GatewayInput(_gatewayObjects, Find), ours, Ports, Unenforced);
         _table = new IngressTable(ours, BackendOf, _services.Get, _secrets.Get, plan) { Edition = (ulong)_time.GetTimestamp() };
+        _rebuildTime = _time.GetElapsedTime(began);
         (int Number, bool IsTls)[] shared = ours.Length == 0 ? []
             : [.. new[] { (Ports.Http, false), (Ports.Https, true) }.Where(static p => p.Item1 > 0)];
         Dictionary<int, string> taken = await ListenAsync([.. shared, .. plan.Listeners.Select(static l => (l.Port, l.IsTls))],

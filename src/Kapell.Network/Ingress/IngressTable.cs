@@ -130,8 +130,8 @@ internal sealed class IngressTable
         List<Listener>? listeners = Routes?.Plan.ListenersFor(port, names);
 
         // A client may reuse a connection for each host of its certificate, but another listener has its own TLS settings.
-        if (listeners is [{ IsTls: true } listener, ..] && (listener.IsPassthrough
-            || (context.Features.Get<ITlsHandshakeFeature>()?.HostName is { Length: > 0 } greeted && greeted != names[0]
+        if (listeners is [{ IsTls: true } listener, ..] && (listener.IsPassthrough ? FindPassthrough(port, names[0]) is not null
+            : (context.Features.Get<ITlsHandshakeFeature>()?.HostName is { Length: > 0 } greeted && greeted != names[0]
                 && Routes!.Plan.ListenersFor(port, Hostnames.Covering(greeted))?[0] != listener)))
         {
             return Misdirected;
@@ -172,7 +172,7 @@ internal sealed class IngressTable
             // The wildcard of an Ingress stands for one label only.
             PathRule? rule = PathRule.Better(
                 hasIngresses && (i < 2 || i == names.Count - 1) ? _hosts.GetValueOrDefault(names[i])?.Find(path, request) : null,
-                listeners is null ? null : Routes!.Find(listeners, names[i], path, request!));
+                listeners is null ? null : Routes!.Find(listeners, names[i], path, request));
             if (rule is not null)
             {
                 return rule.Next(Edition);

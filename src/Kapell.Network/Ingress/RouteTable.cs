@@ -46,12 +46,16 @@ internal sealed class RouteTable
     public bool PassesThrough(int port) => _passthrough.Contains(port);
 
     /// <summary>Returns the best rule that the routes of the listeners have for one hostname.</summary>
-    public PathRule? Find(List<Listener> listeners, string hostname, string path, HttpRequest request)
+    /// <param name="request">Null for TLS passthrough.</param>
+    public PathRule? Find(List<Listener> listeners, string hostname, string path, HttpRequest? request)
     {
         PathRule? best = null;
         foreach (Listener listener in listeners)
         {
-            best = PathRule.Better(best, _indexes.GetValueOrDefault((listener, hostname))?.Find(path, request));
+            if (listener.IsPassthrough == request is null)
+            {
+                best = PathRule.Better(best, _indexes.GetValueOrDefault((listener, hostname))?.Find(path, request));
+            }
         }
 
         return best;
