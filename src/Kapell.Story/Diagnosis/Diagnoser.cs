@@ -34,6 +34,8 @@ internal sealed class Diagnoser(Surroundings around, Wording say)
             ("batch", "Job") => await workloads.OfJobAsync(o),
             ("batch", "CronJob") => await workloads.OfCronJobAsync(o),
             ("networking.k8s.io", "Ingress") => await new IngressDiagnosis(around, say).OfAsync(o),
+            (GatewayDiagnosis.Group, "Gateway") => await new GatewayDiagnosis(around, say).OfGatewayAsync(o),
+            (GatewayDiagnosis.Group, "HTTPRoute" or "GRPCRoute" or "TLSRoute") => await new GatewayDiagnosis(around, say).OfRouteAsync(o),
             ("", "ResourceQuota") => any.OfQuota(o),
             ("policy", "PodDisruptionBudget") => any.OfBudget(o),
             ("rbac.authorization.k8s.io", "RoleBinding" or "ClusterRoleBinding") => await any.OfBindingAsync(o),

@@ -20,6 +20,7 @@ public sealed class MistakesTests(ClusterFixture cluster) : IClassFixture<Cluste
     private const string Claim = "accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}";
     private const string Later = "ten minutes later";
     private const string Hold = "finalizers: [example.com/hold]", Apps = "apps/v1", Net = "networking.k8s.io/v1";
+    private const string Gateways = GatewayDiagnosis.Group + "/v1";
     private static readonly string Web = Workload("Deployment", Probed), Served = Service("targetPort: http");
 
     private static readonly Dictionary<string, string[]> Mistakes = new()
@@ -52,6 +53,12 @@ public sealed class MistakesTests(ClusterFixture cluster) : IClassFixture<Cluste
         ["ingress-tls"] = [Web, Served, Ingress(more: "tls: [{secretName: tls}],"), "? ing/a Secret tls is not there"],
         ["ingress-chain"] = [Workload("Deployment", behavior: "exit=3"), Served, Ingress(), "? ing/a service a pod a-.*exit code 3"],
         ["ingress-unserved"] = [Web, Served, Ingress(), "? ing/a no controller serves it"],
+        ["route-parent"] = [Route(), "? httproute/a Gateway route-parent/a is not there"],
+        ["route-class"] = [Gateway("kapel"), Route(), "? httproute/a Gateway a .*class kapel is not there.*did you mean kapell"],
+        ["route-refused"] = [Gateway("kapell"), Route("False"), @"? httproute/a is not accepted \(Why\).*because.*kubectl edit"],
+        ["route-chain"] = [Gateway("kapell"), Web, Service("targetPort: htpp"), Route("True"), "? httproute/a service a .*named htpp",
+            Served, "= httproute/a"],
+        ["gateway-listener"] = [Gateway("kapell", "False"), @"? gateway/a listener web is not accepted \(Why\)"],
         ["cron-suspended"] = [Cron("schedule: '* * * * *', suspend: true"), "? cronjob/a is suspended"],
         ["cron-never"] = [Cron("schedule: '0 0 30 2 *'"), "? cronjob/a never runs"],
         ["scaler-requests"] = [Web, "= deploy/a", Scaler("a"), "? hpa/a ScalingActive=False.*(missing request|metrics)"],
@@ -119,6 +126,21 @@ public sealed class MistakesTests(ClusterFixture cluster) : IClassFixture<Cluste
         cluster.Rules.ForImage("no/such", "pull-error=not found");
         await cluster.Cluster.ApplyAsync(
             "{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: a}, spec: {controller: a.b/c}}", Cancel);
+        foreach (string kind in (string[])["GatewayClass", "Gateway", "HTTPRoute"])
+        {
+            string plural = kind.ToLowerInvariant() + (kind == "GatewayClass" ? "es" : "s");
+            await cluster.Cluster.ApplyAsync($$"""
+                apiVersion: apiextensions.k8s.io/v1
+                kind: CustomResourceDefinition
+                metadata: {name: {{plural}}.{{GatewayDiagnosis.Group}}, annotations: {api-approved.kubernetes.io: unapproved} }
+                spec: {group: {{GatewayDiagnosis.Group}}, scope: {{(kind == "GatewayClass" ? "Cluster" : "Namespaced")}},
+                  names: {kind: {{kind}}, plural: {{plural}} }, versions: [{name: v1, served: true, storage: true,
+                    schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true} } }]}
+                """, Cancel);
+        }
+
+        await cluster.Cluster.ApplyAsync(
+            $"{{apiVersion: {Gateways}, kind: GatewayClass, metadata: {{name: kapell}}, status: {{{Accepted("True")}}}}}", Cancel);
         string?[] wrong = await Task.WhenAll(Mistakes.Select(m => TryAsync(m.Key, m.Value)));
         Assert.True(wrong.All(static w => w is null), string.Join('\n', wrong.OfType<string>()));
 
@@ -228,6 +250,16 @@ public sealed class MistakesTests(ClusterFixture cluster) : IClassFixture<Cluste
 
     private static string Ingress(string type = "a", string service = "a", int port = 80, string more = "") => Make(Net, "Ingress",
         $"spec: {{ingressClassName: {type}, {more} defaultBackend: {{service: {{name: {service}, port: {{number: {port}}}}}}}}}");
+
+    private static string Accepted(string status) =>
+        $"conditions: [{{type: Accepted, status: '{status}', reason: Why, message: because}}, {{type: Programmed, status: 'True'}}]";
+
+    private static string Gateway(string type, string accepted = "True") => Make(Gateways, "Gateway",
+        $"spec: {{gatewayClassName: {type}}}, status: {{{Accepted("True")}, listeners: [{{name: web, {Accepted(accepted)}}}]}}");
+
+    private static string Route(string accepted = "") => Make(Gateways, "HTTPRoute",
+        "spec: {parentRefs: [{name: a}], rules: [{backendRefs: [{name: a, port: 80}]}]}"
+            + (accepted.Length == 0 ? "" : $", status: {{parents: [{{parentRef: {{name: a}}, {Accepted(accepted)}}}]}}"));
 
     private static string Cron(string spec) =>
         Make("batch/v1", "CronJob", $"spec: {{{spec}, jobTemplate: {{spec: {{{Template(pod: "restartPolicy: Never")}}}}}}}");
