@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using Kapell.Base;
+using Kapell.Bench.Ingress;
 using Kapell.Bench.Scale;
 using Kapell.Bench.Scheduling;
 using Kapell.Bench.Suite;
@@ -20,6 +21,7 @@ try
         ["watches", .. string[] rest] => await WatchesCommand.RunAsync(rest, Console.Out, stopping.Token),
         ["cluster", .. string[] rest] => await ClusterCommand.RunAsync(rest, Console.Out, stopping.Token),
         ["scheduler", .. string[] rest] => await SchedulerCommand.RunAsync(rest, Console.Out, stopping.Token),
+        ["ingress", .. string[] rest] => await IngressCommand.RunAsync(rest, Console.Out, stopping.Token),
         ["suite", .. string[] rest] => await SuiteCommand.RunAsync(rest, Console.Out, stopping.Token),
         _ => await BenchCommand.RunAsync(args, Console.Out, stopping.Token),
     };
