@@ -30,7 +30,8 @@ internal sealed class IngressLoad(int port, bool isTls, string host, int bodyByt
                     SslStream secure = new(stream);
                     await secure.AuthenticateAsClientAsync(new SslClientAuthenticationOptions
                     {
-                        TargetHost = host, RemoteCertificateValidationCallback = static (_, shown, _, _) => shown is not null,
+                        TargetHost = host,
+                        RemoteCertificateValidationCallback = static (_, shown, _, _) => shown is not null,
                     }, cancellation);
                     stream = secure;
                 }

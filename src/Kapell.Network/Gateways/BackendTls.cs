@@ -17,7 +17,8 @@ internal sealed record BackendTls(string Hostname, string Authorities, string Na
     {
         SslClientAuthenticationOptions options = new()
         {
-            TargetHost = Hostname, AllowTlsResume = false,
+            TargetHost = Hostname,
+            AllowTlsResume = false,
             ApplicationProtocols = [isHttp2 ? SslApplicationProtocol.Http2 : SslApplicationProtocol.Http11],
         };
         RemoteCertificateValidationCallback verify = Authorities.Length == 0 ? static (_, _, _, errors) => errors == SslPolicyErrors.None

@@ -35,8 +35,12 @@ internal sealed record Condition(string Type, bool IsTrue, string Reason, string
             string since = shown.FirstOrDefault(s => s.Text("type") == c.Type && s.Text("status") == status).Text("lastTransitionTime");
             return new JsonObject
             {
-                ["type"] = c.Type, ["status"] = status, ["reason"] = c.Reason, ["message"] = c.Message,
-                ["observedGeneration"] = generation, ["lastTransitionTime"] = since.Length > 0 ? since : KubeTime.Format(now),
+                ["type"] = c.Type,
+                ["status"] = status,
+                ["reason"] = c.Reason,
+                ["message"] = c.Message,
+                ["observedGeneration"] = generation,
+                ["lastTransitionTime"] = since.Length > 0 ? since : KubeTime.Format(now),
             };
         }
 

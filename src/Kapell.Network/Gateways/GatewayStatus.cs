@@ -57,7 +57,10 @@ internal sealed class GatewayStatus(GatewayPlan plan, IReadOnlySet<int> closed, 
                     .Where(g => g.Listeners.Any(l => l.Routes.Any(r => policy.Routes.Contains(r.Route))))
                     .Select(g => ((JsonNode)new JsonObject
                     {
-                        ["group"] = GatewayInput.Group, ["kind"] = "Gateway", ["namespace"] = g.Object.Namespace, ["name"] = g.Object.Name,
+                        ["group"] = GatewayInput.Group,
+                        ["kind"] = "Gateway",
+                        ["namespace"] = g.Object.Namespace,
+                        ["name"] = g.Object.Name,
                     }, plan.Policies.ConditionsOf(policy))));
                 break;
         }
@@ -107,7 +110,8 @@ internal sealed class GatewayStatus(GatewayPlan plan, IReadOnlySet<int> closed, 
         List<(JsonNode Reference, Condition[] Conditions)> wanted = [.. entries ?? []];
         JsonNode Entry(int index, JsonElement shown) => new JsonObject
         {
-            [field] = wanted[index].Reference, ["controllerName"] = GatewayPlan.Controller,
+            [field] = wanted[index].Reference,
+            ["controllerName"] = GatewayPlan.Controller,
             ["conditions"] = Merge(o, shown, wanted[index].Conditions),
         };
         List<JsonNode?> all = [];

@@ -130,7 +130,8 @@ internal sealed class GatewayWatch : IReconciler<string>
 
         (_running[resource.Resource] = _informers.For(resource)).AddHandler(new InformerHandler
         {
-            OnAdded = Change, OnDeleted = Change,
+            OnAdded = Change,
+            OnDeleted = Change,
             OnUpdated = (before, now) => (now.Generation > 0 && now.Generation == before.Generation ? Touched : Change)?.Invoke(now),
         });
         Log.GatewayKindWatched(_log, resource.Resource);

@@ -18,7 +18,10 @@ internal sealed class RouteFilters
             string type = filter.Text("type");
             JsonElement settings = filter.Get(type switch
             {
-                "URLRewrite" => "urlRewrite", "CORS" => "cors", [var first, .. var rest] => char.ToLowerInvariant(first) + rest, _ => "",
+                "URLRewrite" => "urlRewrite",
+                "CORS" => "cors",
+                [var first, .. var rest] => char.ToLowerInvariant(first) + rest,
+                _ => "",
             });
             switch (settings.ValueKind == JsonValueKind.Object ? type : "")
             {

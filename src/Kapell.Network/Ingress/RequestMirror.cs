@@ -32,7 +32,8 @@ internal sealed class RequestMirror(BackendClients clients, TimeProvider time)
                 EndPoint endpoint = mirror.Endpoints[(int)(turn % mirror.Endpoints.Count)];
                 HttpRequestMessage copy = new()
                 {
-                    Method = HttpMethod.Parse(context.Request.Method), Content = hasBody ? new ByteArrayContent(body.ToArray()) : null,
+                    Method = HttpMethod.Parse(context.Request.Method),
+                    Content = hasBody ? new ByteArrayContent(body.ToArray()) : null,
                     Version = mirror.Transport.IsHttp2 ? HttpVersion.Version20 : HttpVersion.Version11,
                     VersionPolicy = HttpVersionPolicy.RequestVersionExact,
                 };

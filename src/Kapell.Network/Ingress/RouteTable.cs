@@ -68,13 +68,18 @@ internal sealed class RouteTable
         if (target is { Fault: null, Service: { } service } && !_services.TryGetValue((service.Key, target.Port), out found!))
         {
             found = _services[(service.Key, target.Port)] = _backend(service.Namespace,
-                JsonElement.Parse($$$"""{"name":"{{{service.Name}}}","port":{"number":{{{target.Port}}}}}""")) with { Service =
-                    service.Key };
+                JsonElement.Parse($$$"""{"name":"{{{service.Name}}}","port":{"number":{{{target.Port}}}}}""")) with
+            {
+                Service =
+                    service.Key
+            };
         }
 
         return found with
         {
-            Weight = target.Weight, Filters = target.Filters, Tls = target.Policy?.Tls,
+            Weight = target.Weight,
+            Filters = target.Filters,
+            Tls = target.Policy?.Tls,
             AppProtocol = target.IsGrpc ? found.Transport.IsTls ? "grpcs" : "grpc" : found.AppProtocol,
             Mirrors = [.. target.Mirrors.Select(m => (BackendOf(m.Target), m.Share))],
         };

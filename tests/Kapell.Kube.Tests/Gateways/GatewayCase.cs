@@ -61,16 +61,24 @@ internal sealed partial class GatewayCase(GatewayLab lab, int number, string tex
 
     private string Expand(string steps) => Shorthand().Replace(steps.Replace("\n ", " ", StringComparison.Ordinal), m => m.Value switch
     {
-        "$N" => _space, "$O" => _space + "-other", "$D" => _space + ".test", "$A" => $"{_port}", "$B" => $"{_port + 1}",
-        "$I" => $"{lab.IngressPorts.Http}", "$S" => $"{lab.IngressPorts.Https}", "$C" => GatewayLab.Controller,
-        "$G" => "group: gateway.networking.k8s.io", "$T" => JsonSerializer.Serialize(lab.Backends.Authority),
+        "$N" => _space,
+        "$O" => _space + "-other",
+        "$D" => _space + ".test",
+        "$A" => $"{_port}",
+        "$B" => $"{_port + 1}",
+        "$I" => $"{lab.IngressPorts.Http}",
+        "$S" => $"{lab.IngressPorts.Https}",
+        "$C" => GatewayLab.Controller,
+        "$G" => "group: gateway.networking.k8s.io",
+        "$T" => JsonSerializer.Serialize(lab.Backends.Authority),
         "$U" => JsonSerializer.Serialize(EchoBackends.Certificate("backend.test").Pem),
         ", HTTP" => $", protocol: HTTP, port: {_port}",
         ", HTTPS" => $", protocol: HTTPS, port: {_port + 1}",
         ", TLS" => $", protocol: TLS, port: {_port + 1}, tls: {{mode: Passthrough}}",
         ['@', .. var name] => $"backendRefs: [{{name: {name}, port: 80}}]",
         ['~', .. var path] => $"matches: [{{path: {{type: PathPrefix, value: {path}}}}}]",
-        "+URLRewrite" => "type: URLRewrite, urlRewrite", "+CORS" => "type: CORS, cors",
+        "+URLRewrite" => "type: URLRewrite, urlRewrite",
+        "+CORS" => "type: CORS, cors",
         ['+', .. var type] => $"type: {type}, {char.ToLowerInvariant(type[0])}{type[1..]}",
         var other => throw new FormatException(other),
     });

@@ -68,12 +68,18 @@ internal sealed class GatewayLab : IAsyncDisposable
 
     public static GroupVersionResource ResourceOf(string kind)
     {
-        string plural = kind.ToLowerInvariant() switch { [.. var stem, 'y'] when kind != "Gateway" => stem + "ies",
-            [.., 's'] and var name => name + "es", var name => name + "s" };
+        string plural = kind.ToLowerInvariant() switch
+        {
+            [.. var stem, 'y'] when kind != "Gateway" => stem + "ies",
+            [.., 's'] and var name => name + "es",
+            var name => name + "s"
+        };
         return new(kind switch
         {
-            "Ingress" => "networking.k8s.io", "EndpointSlice" => "discovery.k8s.io",
-            "CustomResourceDefinition" => "apiextensions.k8s.io", _ => Kinds.Contains(kind) ? GatewayInput.Group : "",
+            "Ingress" => "networking.k8s.io",
+            "EndpointSlice" => "discovery.k8s.io",
+            "CustomResourceDefinition" => "apiextensions.k8s.io",
+            _ => Kinds.Contains(kind) ? GatewayInput.Group : "",
         }, "v1", plural);
     }
 

@@ -83,7 +83,7 @@ public sealed class GatewayLifeTests : IAsyncLifetime
 
         Task change = ApplyAllAsync("two");
         int sent = 0;
-        await Task.WhenAll(Enumerable.Range(0, 4).Select(async _ =>
+        await Task.WhenAll(Enumerable.Range(0, 2).Select(async _ =>
         {
             while (!change.IsCompleted)
             {

@@ -21,7 +21,8 @@ internal static class GatewayProbe
         using CancellationTokenSource late = new(TimeSpan.FromSeconds(10));
         using HttpMessageInvoker client = new(new SocketsHttpHandler
         {
-            UseProxy = false, AllowAutoRedirect = false,
+            UseProxy = false,
+            AllowAutoRedirect = false,
             ConnectCallback = async (_, cancellation) =>
             {
                 Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
@@ -35,7 +36,8 @@ internal static class GatewayProbe
         using HttpRequestMessage request = new(HttpMethod.Parse(isGrpc ? "POST" : method == "WS" ? "GET" : method),
             new Uri(isTls ? "http" + url[5..] : url, Verbatim))
         {
-            Version = isGrpc ? HttpVersion.Version20 : HttpVersion.Version11, VersionPolicy = HttpVersionPolicy.RequestVersionExact,
+            Version = isGrpc ? HttpVersion.Version20 : HttpVersion.Version11,
+            VersionPolicy = HttpVersionPolicy.RequestVersionExact,
             Content = isGrpc ? new StringContent(body ?? "\0\0\0\0\0") { Headers = { ContentType = new("application/grpc") } }
                 : body is null ? null : new StringContent(body),
         };
@@ -77,7 +79,8 @@ internal static class GatewayProbe
         SslStream stream = new(plain);
         await stream.AuthenticateAsClientAsync(new SslClientAuthenticationOptions
         {
-            TargetHost = host, ApplicationProtocols = [isHttp2 ? SslApplicationProtocol.Http2 : SslApplicationProtocol.Http11],
+            TargetHost = host,
+            ApplicationProtocols = [isHttp2 ? SslApplicationProtocol.Http2 : SslApplicationProtocol.Http11],
             RemoteCertificateValidationCallback = static (_, shown, _, _) => shown is X509Certificate2,
         }, cancel);
         seen.Add("cert=" + stream.RemoteCertificate!.Subject[3..]);
