@@ -11,8 +11,6 @@ internal sealed record RouteTarget(KubeObject? Service, int Port, RouteFilters F
 {
     public int Weight { get; init; } = 1;
 
-    public bool IsGrpc { get; init; }
-
     public BackendPolicy? Policy { get; init; }
 
     public IReadOnlyList<(RouteTarget Target, double Share)> Mirrors { get; init; } = [];
@@ -73,8 +71,7 @@ internal sealed class Route
             : !port.Has("port") ? new("BackendNotFound", $"the Service {service.Key} has no TCP port {number}")
             : _guards(service, seesRequests) is { } why ? new("RefNotPermitted", why) : null;
         Unresolved ??= fault;
-        bool isGrpc = Object.Kind == "GRPCRoute";
         BackendPolicy? policy = fault is null && Object.Kind != "TLSRoute" ? _policies.For(service!, port.Text("name"), this) : null;
-        return new(fault is null ? service : null, number, filters, fault ?? policy?.Refusal) { Policy = policy, IsGrpc = isGrpc };
+        return new(fault is null ? service : null, number, filters, fault ?? policy?.Refusal) { Policy = policy };
     }
 }

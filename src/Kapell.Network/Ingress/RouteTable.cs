@@ -25,13 +25,12 @@ internal sealed class RouteTable
                 .GroupBy(static r => r.Name, static r => r.Route))
             {
                 _indexes[(listener, host.Key)] = new PathIndex(
-                    from route in host
+                    from route in host.OrderBy(static r => GatewayInput.Created(r.Object), StringComparer.Ordinal)
                     let created = GatewayInput.Created(route.Object)
-                    orderby created
                     from rule in route.Rules
                     from match in rule.Rule.Matches
                     select new PathRule(match.Pattern is null ? match.Path.TrimEnd('/') : null, match.Rank, created, match.Matches!,
-                        [.. rule.Targets.Select(t => BackendOf(t) with
+                        [.. rule.Targets.Select(t => BackendOf(t, route.Object.Kind == "GRPCRoute") with
                         {
                             Rule = rule.Rule, Match = match,
                             Scope = new GuardedRoute(host.Key, match.Pattern is null ? match.Path : "", match.IsExact ? "Exact" : "Prefix",
@@ -61,18 +60,15 @@ internal sealed class RouteTable
         return best;
     }
 
-    private IngressBackend BackendOf(RouteTarget target)
+    private IngressBackend BackendOf(RouteTarget target, bool isGrpc)
     {
         // The route's status has the reason. It names objects, which are not the client's business.
-        IngressBackend found = new("this route is not served: its status says why", []) { Code = StatusCodes.Status500InternalServerError };
+        int code = isGrpc ? StatusCodes.Status503ServiceUnavailable : StatusCodes.Status500InternalServerError; // 503 is UNAVAILABLE
+        IngressBackend found = new("this route is not served: its status says why", []) { Code = code };
         if (target is { Fault: null, Service: { } service } && !_services.TryGetValue((service.Key, target.Port), out found!))
         {
-            found = _services[(service.Key, target.Port)] = _backend(service.Namespace,
-                JsonElement.Parse($$$"""{"name":"{{{service.Name}}}","port":{"number":{{{target.Port}}}}}""")) with
-            {
-                Service =
-                    service.Key
-            };
+            JsonElement reference = JsonElement.Parse($$$"""{"name":"{{{service.Name}}}","port":{"number":{{{target.Port}}}}}""");
+            found = _services[(service.Key, target.Port)] = _backend(service.Namespace, reference) with { Service = service.Key };
         }
 
         return found with
@@ -80,8 +76,8 @@ internal sealed class RouteTable
             Weight = target.Weight,
             Filters = target.Filters,
             Tls = target.Policy?.Tls,
-            AppProtocol = target.IsGrpc ? found.Transport.IsTls ? "grpcs" : "grpc" : found.AppProtocol,
-            Mirrors = [.. target.Mirrors.Select(m => (BackendOf(m.Target), m.Share))],
+            AppProtocol = isGrpc ? found.Transport.IsTls ? "grpcs" : "grpc" : found.AppProtocol,
+            Mirrors = [.. target.Mirrors.Select(m => (BackendOf(m.Target, isGrpc), m.Share))],
         };
     }
 }
