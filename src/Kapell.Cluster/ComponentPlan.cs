@@ -209,11 +209,13 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     public (string Folder, string Defaults) ConsulFiles => (layout.ConfFile("consul.d"), layout.ConfFile("consul.hcl"));
 
     /// <summary>The server reads the cluster as the DNS server does, whose rights are those that it needs.</summary>
-    public IReadOnlyList<string> Consul() => ["agent", "-server", $"-node={options.NodeName}", $"-data-dir={Path.Combine(layout.DataDir, "consul")}",
+    public IReadOnlyList<string> Consul() =>
+        ["agent", "-server", $"-node={options.NodeName}", $"-data-dir={Path.Combine(layout.DataDir, "consul")}",
         $"-kubeconfig={Kubeconfig("dns")}", $"-config-file={ConsulFiles.Defaults}", $"-config-dir={ConsulFiles.Folder}"];
 
     private string[] StubDomains => [.. options.DnsDomains,
-        .. options.Consul && !options.DnsDomains.Any(static d => d.StartsWith("consul=", StringComparison.Ordinal)) ? (string[])["consul=127.0.0.1:8600"] : []];
+        .. options.Consul && !options.DnsDomains.Any(static d => d.StartsWith("consul=", StringComparison.Ordinal))
+            ? (string[])["consul=127.0.0.1:8600"] : []];
 
     public IReadOnlyList<string> Ingress() =>
         [$"--kubeconfig={Kubeconfig("ingress")}", $"--node-ip={nodeAddress}", $"--bind-address={Bound}",

@@ -36,7 +36,8 @@ public sealed class AgentTests
             await agent.PutAsync("kv/" + key);
         }
 
-        await agent.PutAsync("txn", """[{"KV":{"Verb":"delete-tree","Key":"t/"}},{"KV":{"Verb":"set","Key":"t/b"}},{"KV":{"Verb":"set","Key":"t/\uFF21"}}]""");
+        await agent.PutAsync("txn",
+            """[{"KV":{"Verb":"delete-tree","Key":"t/"}},{"KV":{"Verb":"set","Key":"t/b"}},{"KV":{"Verb":"set","Key":"t/\uFF21"}}]""");
         Answer keys = await agent.GetAsync("kv/?recurse"), health = await agent.GetAsync("health/service/web?passing");
         await agent.StopAsync();
         await agent.StartAsync();
@@ -65,12 +66,15 @@ public sealed class AgentTests
         await using TestAgent agent = await TestAgent.DevAsync("enable_script_checks = true");
         using TcpListener listener = new(IPAddress.Loopback, TestAgent.FreePort());
         listener.Start();
-        await agent.PutAsync("agent/service/register", $$$"""{"Name":"db","Check":{"TCP":"{{{listener.LocalEndpoint}}}","Interval":"1s"}}""");
+        await agent.PutAsync("agent/service/register",
+            $$$"""{"Name":"db","Check":{"TCP":"{{{listener.LocalEndpoint}}}","Interval":"1s"}}""");
         (string Fields, string Status)[] checks =
         [
-            ($"\"HTTP\":\"{agent.Url}/v1/status/leader\"", "passing"), ($"\"HTTP\":\"{agent.Url}/v1/nothing\"", "critical"), ("\"HTTP\":\"no url\"", "critical"),
+            ($"\"HTTP\":\"{agent.Url}/v1/status/leader\"", "passing"), ($"\"HTTP\":\"{agent.Url}/v1/nothing\"", "critical"),
+            ("\"HTTP\":\"no url\"", "critical"),
             ("\"Args\":[\"true\"]", "passing"), ("\"Args\":[\"false\"]", "warning"), ("\"Args\":[\"/no/such\"]", "critical"),
-            ("\"Args\":[\"sleep\",\"60\"],\"Timeout\":\"100ms\"", "critical"), ("\"GRPC\":\"127.0.0.1:1\"", "critical"), ("\"AliasService\":\"db\"", "passing"),
+            ("\"Args\":[\"sleep\",\"60\"],\"Timeout\":\"100ms\"", "critical"), ("\"GRPC\":\"127.0.0.1:1\"", "critical"),
+            ("\"AliasService\":\"db\"", "passing"),
             ("\"AliasService\":\"none\"", "critical"), ("\"TTL\":\"100ms\"", "critical"),
         ];
         foreach ((int i, (string fields, string status)) in checks.Index())
@@ -107,10 +111,13 @@ public sealed class AgentTests
         await agent.PutAsync("kv/k", "v");
         ulong index = (await agent.GetAsync("kv/k")).Index;
         await agent.UntilAsync("kv/copy?raw", static a => a.Text.Contains("dg==", StringComparison.Ordinal));
-        await TestAgent.UntilAsync(() => Task.FromResult(File.Exists(seen) && File.ReadAllText(seen).EndsWith($"}}\n{index}\n", StringComparison.Ordinal)), () => agent.Log);
+        await TestAgent.UntilAsync(
+            () => Task.FromResult(File.Exists(seen) && File.ReadAllText(seen).EndsWith($"}}\n{index}\n", StringComparison.Ordinal)),
+            () => agent.Log);
         File.WriteAllText(agent.ConfigFile, head + "service { name = \"third\" }\nservic = 1");
         Assert.Contains("servic is unknown", (await agent.SendAsync("PUT", "agent/reload")).Text);
-        await agent.UntilAsync("catalog/services", static a => a.Json.AsObject().Select(static s => s.Key).Order().SequenceEqual(["consul", "new", "registered"]));
+        await agent.UntilAsync("catalog/services",
+            static a => a.Json.AsObject().Select(static s => s.Key).Order().SequenceEqual(["consul", "new", "registered"]));
     }
 
     [Fact]
@@ -126,14 +133,16 @@ public sealed class AgentTests
         await target.PutAsync("kv/mine", "1");
         await target.PutAsync("agent/service/register", """{"Name":"web"}""");
         Task<Answer> waiting = target.GetAsync($"kv/mine?index={(await target.GetAsync("kv/mine")).Index}");
-        Assert.Equal(500, (await target.SendAsync("PUT", "snapshot", content: new ByteArrayContent(snapshot[..(snapshot.Length / 2)]))).Status);
+        Assert.Equal(500, (await target.SendAsync("PUT", "snapshot",
+            content: new ByteArrayContent(snapshot[..(snapshot.Length / 2)]))).Status);
         Assert.Equal(200, (await target.GetAsync("kv/mine")).Status);
         Assert.Equal(200, (await target.SendAsync("PUT", "snapshot", content: new ByteArrayContent(snapshot))).Status);
         Assert.Equal(404, (await waiting).Status);
         await target.UntilAsync("catalog/service/web", static a => a.Json.AsArray().Count == 1);
         await target.StopAsync();
         await target.StartAsync();
-        Assert.Equal(Enumerable.Range(0, 8).Select(static i => $"big/{i}"), (await target.GetAsync("kv/?keys")).Json.AsArray().GetValues<string>());
+        Assert.Equal(Enumerable.Range(0, 8).Select(static i => $"big/{i}"),
+            (await target.GetAsync("kv/?keys")).Json.AsArray().GetValues<string>());
     }
 
     [Fact]

@@ -28,19 +28,23 @@ public sealed partial class AnswerTests
         JsonNode? Plain(string name, JsonNode? node) => node switch
         {
             JsonObject fields => new JsonObject(fields.Where(static f => f.Key is not ("Hash" or "consul-network-segment"))
-                .OrderBy(static f => f.Key, StringComparer.Ordinal).Select(f => KeyValuePair.Create(f.Key, Plain(f.Key, f.Value)))) is var plain
+                .OrderBy(static f => f.Key, StringComparer.Ordinal)
+                .Select(f => KeyValuePair.Create(f.Key, Plain(f.Key, f.Value)))) is var plain
                 && plain.Count == 0 && name.EndsWith("Meta", StringComparison.Ordinal) ? null : plain,
             JsonArray items => new JsonArray([.. items.Select(item => Plain(name, item))]),
             _ when name is "CreateIndex" or "ModifyIndex" && index is not null => index($"{node}"),
-            _ => name is "CreateIndex" or "ModifyIndex" or "CreateTime" or "ExpirationTime" or "ContentHash" or "LTime" ? "*" : node?.DeepClone(),
+            _ => name is "CreateIndex" or "ModifyIndex" or "CreateTime" or "ExpirationTime" or "ContentHash" or "LTime" ? "*"
+                : node?.DeepClone(),
         };
         string type = answer.Headers.GetValueOrDefault("Content-Type", "");
         IEnumerable<string> headers = answer.Status >= 400 && answer.Status is not (404 or 405 or 409) ? [] : answer.Headers.Keys
             .Select(static h => h.ToLowerInvariant()).Order(StringComparer.Ordinal)
-            .Where(static h => h is "allow" or "location" || (h.StartsWith("x-consul-", StringComparison.Ordinal) && h != "x-consul-reason"))
+            .Where(static h => h is "allow" or "location"
+                || (h.StartsWith("x-consul-", StringComparison.Ordinal) && h != "x-consul-reason"))
             .Select(h => h.Replace("x-consul-", "", StringComparison.Ordinal) + (h.EndsWith("index", StringComparison.Ordinal)
                 || h.EndsWith("hash", StringComparison.Ordinal) ? "" : "=" + answer.Headers[h].Replace(" ", "", StringComparison.Ordinal)));
-        string body = answer.Status == 301 ? "" : type != "application/json" ? answer.Text : "json " + System.Text.Encoding.UTF8.GetString(Text.Json.Bytes(Plain("", answer.Json)));
+        string body = answer.Status == 301 ? "" : type != "application/json" ? answer.Text
+            : "json " + System.Text.Encoding.UTF8.GetString(Text.Json.Bytes(Plain("", answer.Json)));
         return $"{answer.Status} [{string.Join(' ', headers)}] {body}".TrimEnd();
     }
 
@@ -50,7 +54,8 @@ public sealed partial class AnswerTests
     {
         string file = Path.Combine(Folder(), name + ".txt");
         string[] expected = File.ReadAllLines(file);
-        await using TestAgent agent = await TestAgent.DevAsync(string.Join('\n', expected.Where(static l => l.StartsWith('=')).Select(static l => l[1..])), program);
+        await using TestAgent agent =
+            await TestAgent.DevAsync(string.Join('\n', expected.Where(static l => l.StartsWith('=')).Select(static l => l[1..])), program);
         await agent.UntilAsync("health/service/consul", static a => a.Text.Contains("serfHealth", StringComparison.Ordinal), "root");
         Dictionary<string, string> ids = [];
         List<string> actual = [];
@@ -86,7 +91,8 @@ public sealed partial class AnswerTests
             "UNTIL" => $"{(await agent.UntilAsync(words[1], a => Show(a).Contains(words[2], StringComparison.Ordinal), token)).Status}",
             _ => Show(await agent.SendAsync(words[0], words[1], words.ElementAtOrDefault(2), token)),
         };
-        return Uuid().Replace(shown, m => m.Value.Distinct().Count() <= 3 ? m.Value : ids.GetValueOrDefault(m.Value) ?? (ids[m.Value] = $"${ids.Count + 1}"));
+        return Uuid().Replace(shown,
+            m => m.Value.Distinct().Count() <= 3 ? m.Value : ids.GetValueOrDefault(m.Value) ?? (ids[m.Value] = $"${ids.Count + 1}"));
     }
 
     [GeneratedRegex("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")]

@@ -12,7 +12,8 @@ public sealed class ClusterTests
     [Fact]
     public async Task Three_servers_outlast_their_leader_and_take_back_one_that_lost_its_disk()
     {
-        await using TestAgent a = new("a", Three), b = new("b", Three + a.Join), c = new("c", Three + b.Join), client = new("d", Key + c.Join);
+        await using TestAgent a = new("a", Three), b = new("b", Three + a.Join), c = new("c", Three + b.Join),
+            client = new("d", Key + c.Join);
         TestAgent[] servers = [a, b, c];
         await Task.WhenAll(servers.Append(client).Select(static agent => agent.StartAsync()));
         await client.UntilAsync("health/state/passing", static answer => answer.Json.AsArray().Count == 4);
@@ -22,8 +23,10 @@ public sealed class ClusterTests
         ulong index = (await follower.GetAsync("kv/lock")).Index;
         Task<Answer[]> waiting = Task.WhenAll(client.GetAsync($"kv/lock?index={index}"), follower.GetAsync($"kv/lock?index={index}"));
         await leader.StopAsync();
-        await TestAgent.UntilAsync(async () => (await client.SendAsync("PUT", $"kv/lock?acquire={session}", "2")).Text == "true", () => client.Log);
-        Assert.All(await waiting, answer => Assert.Equal(("Mg==", session), ((string)answer.Json[0]!["Value"]!, (string)answer.Json[0]!["Session"]!)));
+        await TestAgent.UntilAsync(async () => (await client.SendAsync("PUT", $"kv/lock?acquire={session}", "2")).Text == "true",
+            () => client.Log);
+        Assert.All(await waiting,
+            answer => Assert.Equal(("Mg==", session), ((string)answer.Json[0]!["Value"]!, (string)answer.Json[0]!["Session"]!)));
 
         Directory.Delete(leader.Data, recursive: true);
         File.WriteAllText(leader.ConfigFile, Three + follower.Join);
@@ -39,7 +42,8 @@ public sealed class ClusterTests
     internal static async Task<TestAgent> LeaderAsync(TestAgent[] servers)
     {
         int at = -1;
-        await TestAgent.UntilAsync(async () => (at = Array.FindIndex(await Task.WhenAll(servers.Select(static s => s.GetAsync("agent/self"))),
+        await TestAgent.UntilAsync(
+            async () => (at = Array.FindIndex(await Task.WhenAll(servers.Select(static s => s.GetAsync("agent/self"))),
             static self => (string)self.Json["Stats"]!["consul"]!["leader"]! == "true")) >= 0, static () => "nobody leads");
         return servers[at];
     }
@@ -93,7 +97,8 @@ public sealed class JoiningTests
     [InlineData("encrypt = \"AAAAAAAAAAAAAAAAAAAAAA==\"\nserver = true\nbootstrap = true", "each founded")]
     public async Task An_agent_that_does_not_belong_is_not_joined(string configuration, string reason)
     {
-        await using TestAgent server = await TestAgent.DevAsync("encrypt = \"AAAAAAAAAAAAAAAAAAAAAA==\""), other = new("other", configuration);
+        await using TestAgent server = await TestAgent.DevAsync("encrypt = \"AAAAAAAAAAAAAAAAAAAAAA==\""),
+            other = new("other", configuration);
         await other.StartAsync();
         Answer answer = await other.SendAsync("PUT", $"agent/join/127.0.0.1:{server.AgentPort}");
         Assert.True(answer.Status >= 400 && answer.Text.Contains(reason, StringComparison.Ordinal), answer.Text);
@@ -110,8 +115,11 @@ public sealed class JoiningTests
         void Configure(TestAgent agent, string role, string rest)
         {
             using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-            using X509Certificate2 own = ServingCertificate.Request("CN=" + role, [role + ".dc1.consul"], key, isAuthority: false).Create(ca, ca.NotBefore, ca.NotAfter, [1]);
-            File.WriteAllText(agent.ConfigFile, string.Concat(new[] { ("ca", ca.ExportCertificatePem()), ("cert", own.ExportCertificatePem()), ("key", key.ExportPkcs8PrivateKeyPem()) }
+            using X509Certificate2 own = ServingCertificate.Request("CN=" + role, [role + ".dc1.consul"], key, isAuthority: false)
+                .Create(ca, ca.NotBefore, ca.NotAfter, [1]);
+            File.WriteAllText(agent.ConfigFile,
+                string.Concat(new[] { ("ca", ca.ExportCertificatePem()), ("cert", own.ExportCertificatePem()),
+                    ("key", key.ExportPkcs8PrivateKeyPem()) }
                 .Select(file =>
                 {
                     File.WriteAllText(Path.Combine(agent.Folder, file.Item1), file.Item2);
@@ -125,10 +133,13 @@ public sealed class JoiningTests
         Configure(impostor, "client", Acl + server.Join);
         await Task.WhenAll(server.StartAsync(), client.StartAsync(), impostor.StartAsync());
         await client.UntilAsync("catalog/node/c", static a => a.Text != "null", "root");
-        await TestAgent.UntilAsync(async () => (await client.SendAsync("PUT", "agent/service/register", """{"Name":"x"}""")).Status == 403, () => client.Log);
+        await TestAgent.UntilAsync(async () => (await client.SendAsync("PUT", "agent/service/register", """{"Name":"x"}""")).Status == 403,
+            () => client.Log);
         await client.PutAsync("agent/service/register", """{"Name":"web"}""", "root");
         await server.UntilAsync("catalog/service/web", static a => a.Json.AsArray().Count == 1, "root");
-        await TestAgent.UntilAsync(() => Task.FromResult(impostor.Log.Contains("is not a server's", StringComparison.Ordinal)), () => impostor.Log);
-        Assert.DoesNotContain("PRIVATE KEY", File.ReadAllText(Path.Combine(impostor.Data, "agent.json")) + File.ReadAllText(Path.Combine(client.Data, "agent.json")));
+        await TestAgent.UntilAsync(() => Task.FromResult(impostor.Log.Contains("is not a server's", StringComparison.Ordinal)),
+            () => impostor.Log);
+        Assert.DoesNotContain("PRIVATE KEY",
+            File.ReadAllText(Path.Combine(impostor.Data, "agent.json")) + File.ReadAllText(Path.Combine(client.Data, "agent.json")));
     }
 }

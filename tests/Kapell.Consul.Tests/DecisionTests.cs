@@ -51,13 +51,15 @@ public sealed class DecisionTests
         Draft draft = new(State.Empty, default);
         draft.Put("c", []);
         Assert.Equal(["c/1/a c/1/b\0", "put", "c/1/d "], StoreLayout.Operations(1, draft.State, ["d", "b", "c", "a"]).Select(static o =>
-            o is EtcdDelete d ? $"{System.Text.Encoding.UTF8.GetString(d.Key.Span)} {System.Text.Encoding.UTF8.GetString(d.End.Span)}" : "put"));
+            o is EtcdDelete d ? $"{System.Text.Encoding.UTF8.GetString(d.Key.Span)} {System.Text.Encoding.UTF8.GetString(d.End.Span)}"
+                : "put"));
     }
 
     [Fact]
     public void Only_the_lowest_of_enough_fresh_servers_founds_and_only_if_all_known_ones_answer()
     {
-        static Hello Of(string name, string store = "") => new(new Member(name, name, "a", 1, 2, name, MemberStatus.Alive), "dc1", 3, store, "off", []);
+        static Hello Of(string name, string store = "") =>
+            new(new Member(name, name, "a", 1, 2, name, MemberStatus.Alive), "dc1", 3, store, "off", []);
         Hello a = Of("a"), b = Of("b"), c = Of("c");
         Assert.Equal([a.Self, b.Self, c.Self], Greeter.Founders(a, [c, b, Of("d")], []));
         Assert.Empty(Greeter.Founders(b, [a, c], []));
@@ -77,12 +79,14 @@ public sealed class DecisionTests
     [InlineData("a { b = 1")]
     [InlineData("a = \"\\x\"")]
     [InlineData("a = [[[[[[[[[[[[[[[[[[[[[[[[[[[[[[1]]]]]]]]]]]]]]]]]]]]]]]]]]]]]]")]
-    public void Invalid_HCL_is_refused_with_its_line(string text) => Assert.StartsWith("line 1: ", Assert.Throws<FormatException>(() => Hcl.Parse(text)).Message);
+    public void Invalid_HCL_is_refused_with_its_line(string text) =>
+    Assert.StartsWith("line 1: ", Assert.Throws<FormatException>(() => Hcl.Parse(text)).Message);
 
     [Fact]
     public void A_filter_is_limited_in_length_and_depth()
     {
-        Assert.Contains("characters", Assert.Throws<ConsulException>(() => Filter.Compile(new string('a', Filter.LengthMax + 1), [])).Message);
+        Assert.Contains("characters",
+            Assert.Throws<ConsulException>(() => Filter.Compile(new string('a', Filter.LengthMax + 1), [])).Message);
         Assert.Contains("nested", Assert.Throws<ConsulException>(() => Filter.Compile(new string('(', 100), [])).Message);
     }
 
@@ -90,7 +94,8 @@ public sealed class DecisionTests
     public void A_change_wakes_only_the_waiters_of_its_row_and_prefixes()
     {
         Waiters waiters = new();
-        Waiters.Topic[] topics = [waiters.Join("k/a", false), waiters.Join("k/ab", false), waiters.Join("k/a", true), waiters.Join("k/b", true), waiters.Join("k/abc", true)];
+        Waiters.Topic[] topics = [waiters.Join("k/a", false), waiters.Join("k/ab", false), waiters.Join("k/a", true),
+            waiters.Join("k/b", true), waiters.Join("k/abc", true)];
         waiters.Wake(["k/ab"]);
         Assert.Equal([false, true, true, false, false], topics.Select(static t => t.Task.IsCompleted));
         for (int i = topics.Length; i < Waiters.WaitersMax; i++)

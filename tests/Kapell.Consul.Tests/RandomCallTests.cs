@@ -25,8 +25,10 @@ public sealed partial class RandomCallTests
     public async Task An_answer_never_changes_without_its_index_and_a_key_does_not_move_other_indexes()
     {
         await using TestAgent agent = await TestAgent.DevAsync();
-        string[] reads = ["kv/a?", "kv/a?recurse", "kv/?keys", "session/list?", "catalog/nodes?", "catalog/services?", "catalog/services?node-meta=m:1",
-            "catalog/service/s0?", "catalog/node/x0?", "health/service/s0?", "health/checks/s1?", "health/node/x1?", "health/state/critical?node-meta=m:1"];
+        string[] reads = ["kv/a?", "kv/a?recurse", "kv/?keys", "session/list?", "catalog/nodes?", "catalog/services?",
+            "catalog/services?node-meta=m:1",
+            "catalog/service/s0?", "catalog/node/x0?", "health/service/s0?", "health/checks/s1?", "health/node/x1?",
+            "health/state/critical?node-meta=m:1"];
         Prng random = new(1);
         Answer[] before = await Task.WhenAll(reads.Select(read => agent.GetAsync(read)));
         for (int step = 0; step < 400; step++)
@@ -37,9 +39,12 @@ public sealed partial class RandomCallTests
             {
                 0 => ("PUT", "kv/" + key, $"{N()}"),
                 1 => ("DELETE", $"kv/{key}{(N() == 0 ? "?recurse" : "")}", ""),
-                2 or 3 => ("PUT", "catalog/register", $$$"""{{{{node}}},"Address":"a{{{N()}}}","NodeMeta":{"m":"{{{N()}}}"},"Service":{"ID":"i{{{N()}}}","Service":"s{{{N()}}}","Tags":["t{{{N()}}}"]}}"""),
-                4 or 5 => ("PUT", "catalog/register", $$$"""{{{{node}}},"SkipNodeUpdate":true,"Check":{"Name":"c{{{N()}}}","Status":"{{{(N() == 0 ? "passing" : "critical")}}}","ServiceID":"{{{(N() == 0 ? "" : "i" + N())}}}"}}"""),
-                6 => ("PUT", "catalog/deregister", $"{{{node}{new[] { "", ",\"ServiceID\":\"i0\"", ",\"CheckID\":\"c0\"" }[random.NextInt(0, 3)]}}}"),
+                2 or 3 => ("PUT", "catalog/register",
+                    $$$"""{{{{node}}},"Address":"a{{{N()}}}","NodeMeta":{"m":"{{{N()}}}"},"Service":{"ID":"i{{{N()}}}","Service":"s{{{N()}}}","Tags":["t{{{N()}}}"]}}"""),
+                4 or 5 => ("PUT", "catalog/register",
+                    $$$"""{{{{node}}},"SkipNodeUpdate":true,"Check":{"Name":"c{{{N()}}}","Status":"{{{(N() == 0 ? "passing" : "critical")}}}","ServiceID":"{{{(N() == 0 ? "" : "i" + N())}}}"}}"""),
+                6 => ("PUT", "catalog/deregister",
+                    $"{{{node}{new[] { "", ",\"ServiceID\":\"i0\"", ",\"CheckID\":\"c0\"" }[random.NextInt(0, 3)]}}}"),
                 _ => ("PUT", "session/create", $$"""{{{node}},"Checks":["c{{N()}}"]}"""),
             };
             await agent.SendAsync(method, path, body);
@@ -71,9 +76,11 @@ public sealed partial class RandomCallTests
             string Operation() => $$$"""{"KV":{"Verb":"{{{Any("set", "cas", "lock", "unlock", "get", "get-tree", "check-index", "check-session", "check-not-exists", "delete", "delete-cas", "delete-tree")}}}","Key":"{{{Any(Names)}}}","Value":"{{{Any("", "eA==")}}}","Index":{{{Index()}}},"Session":"{{{Session()}}}"}}""";
             (string method, string path, string body) = (sessions.Count == 0 ? 0 : random.NextInt(0, 16)) switch
             {
-                0 => ("PUT", "session/create", $$"""{"LockDelay":"{{Any("0s", "0s", "0s", "0s", "0s", "60s")}}","Behavior":"{{Any("release", "delete")}}"}"""),
+                0 => ("PUT", "session/create",
+                    $$"""{"LockDelay":"{{Any("0s", "0s", "0s", "0s", "0s", "60s")}}","Behavior":"{{Any("release", "delete")}}"}"""),
                 1 => ("PUT", $"session/{Any("destroy", "renew")}/{Session()}", ""),
-                < 8 => ("PUT", $"kv/{Any(Names)}?flags={Any(0, 1)}&{Any("", "cas=" + Index(), "acquire=" + Session(), "release=" + Session())}", Any("", "x")),
+                < 8 => ("PUT", $"kv/{Any(Names)}?flags={Any(0, 1)}&"
+                    + Any("", "cas=" + Index(), "acquire=" + Session(), "release=" + Session()), Any("", "x")),
                 8 => ("DELETE", $"kv/{Any(Names)}?{Any("", "recurse", "cas=" + Index())}", ""),
                 < 12 => ("PUT", "txn", $"[{string.Join(',', Enumerable.Range(0, Any(1, 1, 2, 3)).Select(_ => Operation()))}]"),
                 _ => ("GET", $"kv/{Any(Names)}?{Any("", "", "recurse", "keys", "keys&separator=/")}", ""),
@@ -85,7 +92,8 @@ public sealed partial class RandomCallTests
             string shown = path == "txn" ? AnswerTests.Show(answer) + AnswerTests.Show(await agent.GetAsync("kv/?recurse"), Numbered)
                 : AnswerTests.Show(answer, Numbered);
             string line = Stated().Replace($"{method} {path} {body} -> {shown}", "index");
-            transcript.Add(sessions.Index().Aggregate(line, static (text, s) => text.Replace(s.Item, $"S{s.Index}", StringComparison.Ordinal)));
+            transcript.Add(sessions.Index().Aggregate(line,
+                static (text, s) => text.Replace(s.Item, $"S{s.Index}", StringComparison.Ordinal)));
         }
 
         return transcript;

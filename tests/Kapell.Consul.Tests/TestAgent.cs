@@ -100,7 +100,8 @@ internal sealed class TestAgent : IAsyncDisposable, ILoggerFactory, ILogger
             $"disable_update_check = true\nretry_interval = \"100ms\"\nports {{ http = {_http}, dns = {_dns}, server = {_store}, "
             + $"serf_lan = {AgentPort}, serf_wan = -1, grpc = -1 }}"];
         _stop = new CancellationTokenSource();
-        _process = _program is null ? null : Process.Start(new ProcessStartInfo(_program, [.. args, "-dev", "-log-level=err"]) { RedirectStandardOutput = true });
+        _process = _program is null ? null
+            : Process.Start(new ProcessStartInfo(_program, [.. args, "-dev", "-log-level=err"]) { RedirectStandardOutput = true });
         _process?.BeginOutputReadLine();
         Ended = _process is not null ? new TaskCompletionSource<int>().Task : Task.Run(async () =>
         {
@@ -129,7 +130,8 @@ internal sealed class TestAgent : IAsyncDisposable, ILoggerFactory, ILogger
         try
         {
             using HttpResponseMessage response = await Http.SendAsync(request);
-            return new Answer((int)response.StatusCode, await response.Content.ReadAsStringAsync(), response.Headers.Concat(response.Content.Headers)
+            return new Answer((int)response.StatusCode, await response.Content.ReadAsStringAsync(),
+                response.Headers.Concat(response.Content.Headers)
                 .ToDictionary(static h => h.Key, static h => string.Join(',', h.Value), StringComparer.OrdinalIgnoreCase));
         }
         catch (HttpRequestException e) when (e.HttpRequestError == HttpRequestError.ConnectionError)
@@ -191,6 +193,7 @@ internal sealed class TestAgent : IAsyncDisposable, ILoggerFactory, ILogger
 
     bool ILogger.IsEnabled(LogLevel logLevel) => true;
 
-    void ILogger.Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
+    void ILogger.Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+        Func<TState, Exception?, string> formatter) =>
         _log.Enqueue($"{Name}: {formatter(state, exception)} {exception}");
 }

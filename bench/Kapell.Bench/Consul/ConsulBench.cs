@@ -12,13 +12,16 @@ namespace Kapell.Bench.Consul;
 internal static class ConsulBench
 {
     private const int Clients = 64, Keys = 1000, Instances = 10, ConnectionsEach = 5000;
-    private static readonly byte[] Question = [0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 3, .. "web"u8, 7, .. "service"u8, 6, .. "consul"u8, 0, 0, 1, 0, 1];
+    private static readonly byte[] Question = [0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 3, .. "web"u8, 7, .. "service"u8, 6, .. "consul"u8, 0, 0,
+        1, 0, 1];
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("Kapell.Bench consul", "Measures the CPU and memory of a Consul server, ours and Consul's in turn.");
-        FlagValue<string> ours = flags.String("kapell", "artifacts/kapell", "Our program."), theirs = flags.String("consul", "consul", "Consul's program.");
-        FlagValue<TimeSpan> duration = flags.Duration("duration", TimeSpan.FromSeconds(5), "How long each load runs, after a warm-up of half that.");
+        FlagValue<string> ours = flags.String("kapell", "artifacts/kapell", "Our program."),
+            theirs = flags.String("consul", "consul", "Consul's program.");
+        FlagValue<TimeSpan> duration = flags.Duration("duration", TimeSpan.FromSeconds(5),
+            "How long each load runs, after a warm-up of half that.");
         FlagValue<int> waiters = flags.Int("waiters", 15_000, "The number of blocking queries; it must be below the limit of open files.");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -39,18 +42,22 @@ internal static class ConsulBench
         return 0;
     }
 
-    private static async Task<List<(string, double)>> MeasureAsync(string program, string settings, TimeSpan duration, int waiters, CancellationToken stopping)
+    private static async Task<List<(string, double)>> MeasureAsync(string program, string settings, TimeSpan duration, int waiters,
+        CancellationToken stopping)
     {
         DirectoryInfo folder = Directory.CreateTempSubdirectory("kapell-bench-consul-");
         List<int> ports = SuiteCluster.FreePorts(4);
         List<Socket> waiting = [];
         try
         {
-            await using Child server = Child.Start(program, ["agent", "-server", "-bootstrap", "-node=n", "-bind=127.0.0.1", "-log-level=err",
+            await using Child server = Child.Start(program,
+                ["agent", "-server", "-bootstrap", "-node=n", "-bind=127.0.0.1", "-log-level=err",
                 $"-data-dir={folder}/data", $"-hcl=disable_update_check = true {settings} ports {{ http = {ports[0]}, dns = {ports[1]}, "
                 + $"server = {ports[2]}, serf_lan = {ports[3]}, serf_wan = -1 }}"], $"{folder}/log");
-            using HttpClient http = new(new SocketsHttpHandler { UseProxy = false }) { BaseAddress = new Uri($"http://127.0.0.1:{ports[0]}/v1/") };
-            async Task PutAsync(string path, string body) => (await http.PutAsync(path, new StringContent(body), stopping)).EnsureSuccessStatusCode().Dispose();
+            using HttpClient http = new(
+                new SocketsHttpHandler { UseProxy = false }) { BaseAddress = new Uri($"http://127.0.0.1:{ports[0]}/v1/") };
+            async Task PutAsync(string path, string body) =>
+                (await http.PutAsync(path, new StringContent(body), stopping)).EnsureSuccessStatusCode().Dispose();
             for (Task first = Task.FromCanceled(new(true)); !first.IsCompletedSuccessfully; server.ThrowIfEnded())
             {
                 await Task.Delay(200, stopping);
@@ -77,13 +84,15 @@ internal static class ConsulBench
             [
                 ("put, µs", await CpuAsync(PutNextAsync)),
                 ("get, µs", await CpuAsync(client => http.GetByteArrayAsync($"kv/k/{client}", stopping))),
-                ($"health of {Instances} instances, µs", await CpuAsync(_ => http.GetByteArrayAsync("health/service/web?passing", stopping))),
+                ($"health of {Instances} instances, µs",
+                    await CpuAsync(_ => http.GetByteArrayAsync("health/service/web?passing", stopping))),
                 ("DNS query, µs", await CpuAsync(AskAsync)),
             ];
             Array.ForEach(sockets, static socket => socket.Dispose());
 
             using HttpResponseMessage hot = await http.GetAsync("kv/hot", stopping);
-            byte[] request = Encoding.ASCII.GetBytes($"GET /v1/kv/hot?index={hot.Headers.GetValues("X-Consul-Index").Single()} HTTP/1.1\r\nHost: a\r\n\r\n");
+            byte[] request = Encoding.ASCII.GetBytes(
+                $"GET /v1/kv/hot?index={hot.Headers.GetValues("X-Consul-Index").Single()} HTTP/1.1\r\nHost: a\r\n\r\n");
             long before = await SettledAsync(server.Id, stopping);
             for (int i = 0; i < waiters; i++)
             {
@@ -96,7 +105,8 @@ internal static class ConsulBench
             figures.Add(("memory of a waiting query, bytes", (double)(await SettledAsync(server.Id, stopping) - before) / waiters));
             figures.Add(($"put of another key beside {waiters} waiting queries, µs", await CpuAsync(PutNextAsync)));
             Task<int>[] answers = [.. waiting.Select(socket => socket.ReceiveAsync(new byte[16], stopping).AsTask())];
-            long began = answers.Any(static a => a.IsCompleted) ? throw new IOException("a blocking query returned early") : Stopwatch.GetTimestamp();
+            long began = answers.Any(static a => a.IsCompleted) ? throw new IOException("a blocking query returned early")
+                : Stopwatch.GetTimestamp();
             await PutAsync("kv/hot", "1");
             _ = (await Task.WhenAll(answers)).Contains(0) ? throw new IOException("a blocking query was not answered") : 0;
             return [.. figures, ("until all of them are answered, ms", Stopwatch.GetElapsedTime(began).TotalMilliseconds)];

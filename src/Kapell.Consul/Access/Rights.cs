@@ -106,7 +106,8 @@ internal sealed class Rights
             "write" => Level.Write,
             "deny" => Level.Deny,
             _ => throw new ConsulException(
-                $"Invalid {resource.ToString().ToLowerInvariant()} policy: {GoQuote.Of(word)} for {GoQuote.Of(name)}; use read, write or deny"),
+                $"Invalid {resource.ToString().ToLowerInvariant()} policy: {GoQuote.Of(word)} for {GoQuote.Of(name)}; use read, write or "
+                    + $"deny"),
         };
         (Resource, string, bool) key = (resource, Fold(resource, name), isPrefix);
         _rules[key] = (Level)Math.Max((int)level, (int)_rules.GetValueOrDefault(key));

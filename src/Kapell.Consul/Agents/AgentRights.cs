@@ -33,7 +33,8 @@ internal sealed class AgentRights(AgentSettings settings, IdentityFile identity,
             return HasAcls ? known.Rights : Rights.All;
         }
 
-        Reply reply = await servers.SendAsync(new Call("GET", "kapell/rights") { Token = call.Token }, isKnown ? TimeSpan.Zero : Hold, CancellationToken.None);
+        Reply reply = await servers.SendAsync(new Call("GET", "kapell/rights") { Token = call.Token }, isKnown ? TimeSpan.Zero : Hold,
+            CancellationToken.None);
         if (reply.Status >= 500 && isKnown)
         {
             return known.Rights;

@@ -14,7 +14,8 @@ namespace Kapell.Consul.Agents;
 /// <summary>The routes below <c>/v1/agent</c> for the agent itself and its membership.</summary>
 /// <param name="api">Null on a client.</param>
 internal sealed class AgentRoutes(
-    AgentSettings settings, IdentityFile identity, Greeter greeter, ServerPool servers, AgentRights tokens, Presence presence, ServerApi? api,
+    AgentSettings settings, IdentityFile identity, Greeter greeter, ServerPool servers, AgentRights tokens, Presence presence,
+    ServerApi? api,
     Waiters waiters, TimeProvider time)
 {
     public void AddTo(Router routes, Action reload, Action leave)
@@ -45,14 +46,17 @@ internal sealed class AgentRoutes(
     }
 
     private ValueTask<Reply> AskAsync(Call call, string method, string route, TimeSpan? hold = null) =>
-        servers.SendAsync(new Call(method, "kapell/" + route) { Token = call.Token }, hold ?? ServerPool.HoldDefault, CancellationToken.None);
+        servers.SendAsync(new Call(method, "kapell/" + route) { Token = call.Token }, hold ?? ServerPool.HoldDefault,
+            CancellationToken.None);
 
     private JsonObject Show(Member member, string datacenter, string suffix = "") => new()
     {
         ["Name"] = member.Name + suffix, ["Addr"] = member.Address, ["Port"] = member.Port,
-        ["Tags"] = Json.Object([("acls", tokens.HasAcls ? "1" : "0"), ("build", MemberTable.Version + ":kapell"), ("dc", datacenter), ("id", member.ID),
+        ["Tags"] = Json.Object([("acls", tokens.HasAcls ? "1" : "0"), ("build", MemberTable.Version + ":kapell"), ("dc", datacenter),
+            ("id", member.ID),
             ("role", member.StorePort > 0 ? "consul" : "node"), ("segment", ""), ("vsn", "2"), ("vsn_max", "3"), ("vsn_min", "2"),
-            .. member.StorePort > 0 ? ((string, JsonNode?)[])[("port", member.StorePort.ToString(CultureInfo.InvariantCulture)), ("raft_vsn", "3")] : []]),
+            .. member.StorePort > 0 ? ((string, JsonNode?)[])[("port", member.StorePort.ToString(CultureInfo.InvariantCulture)),
+                ("raft_vsn", "3")] : []]),
         ["Status"] = (int)member.Status,
         ["ProtocolMin"] = 1, ["ProtocolMax"] = 5, ["ProtocolCur"] = 2, ["DelegateMin"] = 2, ["DelegateMax"] = 5, ["DelegateCur"] = 4,
     };
@@ -66,10 +70,13 @@ internal sealed class AgentRoutes(
         },
         ["DebugConfig"] = new JsonObject
         {
-            ["Datacenter"] = settings.Datacenter, ["NodeName"] = settings.Node, ["ServerMode"] = settings.IsServer, ["DevMode"] = settings.IsDev,
-            ["AdvertiseAddrLAN"] = identity.Self.Address, ["HTTPPort"] = settings.HttpPort, ["HTTPSPort"] = settings.HttpsPort, ["DNSPort"] = settings.DnsPort,
+            ["Datacenter"] = settings.Datacenter, ["NodeName"] = settings.Node, ["ServerMode"] = settings.IsServer,
+            ["DevMode"] = settings.IsDev,
+            ["AdvertiseAddrLAN"] = identity.Self.Address, ["HTTPPort"] = settings.HttpPort, ["HTTPSPort"] = settings.HttpsPort,
+            ["DNSPort"] = settings.DnsPort,
             ["DNSDomain"] = settings.Domain + ".", ["ACLsEnabled"] = tokens.HasAcls, ["ConnectEnabled"] = false, ["GRPCPort"] = -1,
-            ["DNSAddrs"] = Json.Array(settings.DnsPort < 0 ? [] : settings.Clients.Select(a => $"udp://{new System.Net.IPEndPoint(a, settings.DnsPort)}")),
+            ["DNSAddrs"] = Json.Array(
+                settings.DnsPort < 0 ? [] : settings.Clients.Select(a => $"udp://{new System.Net.IPEndPoint(a, settings.DnsPort)}")),
         },
         ["Coord"] = CatalogReads.Origin(),
         ["Member"] = Show(identity.Self, settings.Datacenter),
@@ -77,8 +84,10 @@ internal sealed class AgentRoutes(
         {
             ["consul"] = Json.Object([("acl", tokens.HasAcls ? "enabled" : "disabled"), ("server", settings.IsServer ? "true" : "false"),
                 ("leader", api?.Replica?.Term is null ? "false" : "true")]),
-            ["raft"] = api?.Replica?.Status is not { } raft ? new JsonObject() : Json.Object([("id", $"{raft.Member}"), ("leader_id", $"{raft.Leader}"),
-                ("term", $"{raft.Term}"), ("commit_index", $"{raft.LogIndex}"), ("applied_index", $"{raft.AppliedIndex}"), ("revision", $"{raft.Revision}"),
+            ["raft"] = api?.Replica?.Status is not { } raft ? new JsonObject()
+                : Json.Object([("id", $"{raft.Member}"), ("leader_id", $"{raft.Leader}"),
+                ("term", $"{raft.Term}"), ("commit_index", $"{raft.LogIndex}"), ("applied_index", $"{raft.AppliedIndex}"),
+                ("revision", $"{raft.Revision}"),
                 ("state", raft.IsLearner ? "Learner" : raft.Leader == raft.Member ? "Leader" : "Follower")]),
         },
         ["Meta"] = Json.Object(settings.Meta),
@@ -90,7 +99,8 @@ internal sealed class AgentRoutes(
         ["Gauges"] = Json.Array(new (string Name, double Value)[]
         {
             ("consul.runtime.alloc_bytes", GC.GetTotalMemory(forceFullCollection: false)), ("consul.rpc.queries_blocking", waiters.Count),
-            ("consul.raft.applied_index", api?.Replica?.Status?.AppliedIndex ?? 0), ("consul.server.isLeader", api?.Replica?.Term is null ? 0 : 1),
+            ("consul.raft.applied_index", api?.Replica?.Status?.AppliedIndex ?? 0),
+            ("consul.server.isLeader", api?.Replica?.Term is null ? 0 : 1),
         }.Select(static g => new JsonObject { ["Name"] = g.Name, ["Value"] = g.Value, ["Labels"] = new JsonObject() })),
         ["Points"] = new JsonArray(), ["Counters"] = new JsonArray(), ["Samples"] = new JsonArray(),
     };
@@ -127,7 +137,9 @@ internal sealed class AgentRoutes(
 
         if (call.Has("wan"))
         {
-            return settings.IsServer ? (await AskAsync(call, "PUT", "join-wan/" + Uri.EscapeDataString(endpoint))).Checked() with { ContentType = null, Body = [] }
+            return settings.IsServer
+                ? (await AskAsync(call, "PUT", "join-wan/" + Uri.EscapeDataString(endpoint))).Checked() with { ContentType = null,
+                    Body = [] }
                 : throw new ConsulException("Must be a server to join WAN cluster");
         }
 

@@ -5,7 +5,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Consul.Agents;
 
 /// <summary>Runs each of the agent's checks at its interval, expires TTLs, and removes the services that stay critical.</summary>
-internal sealed class CheckRunner(LocalState local, Probes probes, AgentSettings settings, Func<string> defaultToken, TimeProvider time, ILogger log)
+internal sealed class CheckRunner(LocalState local, Probes probes, AgentSettings settings, Func<string> defaultToken, TimeProvider time,
+    ILogger log)
 {
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(250);
 
@@ -26,7 +27,8 @@ internal sealed class CheckRunner(LocalState local, Probes probes, AgentSettings
                     run.Stop.Dispose();
                 }
 
-                foreach (LocalCheck check in checks.Where(c => c.Definition.Type is not ("ttl" or "maintenance") && !running.ContainsKey(c.Definition)))
+                foreach (LocalCheck check in checks.Where(
+                    c => c.Definition.Type is not ("ttl" or "maintenance") && !running.ContainsKey(c.Definition)))
                 {
                     CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(stopping);
                     running.Add(check.Definition, (stop, RepeatAsync(check, stop.Token)));
@@ -34,7 +36,8 @@ internal sealed class CheckRunner(LocalState local, Probes probes, AgentSettings
 
                 local.ExpireTtls();
                 Array.ForEach(local.Overdue(), Deregister);
-                await changed.WaitAsync(checks.Length > 0 ? Tick : Timeout.InfiniteTimeSpan, time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await changed.WaitAsync(checks.Length > 0 ? Tick : Timeout.InfiniteTimeSpan, time, stopping)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 stopping.ThrowIfCancellationRequested();
             }
         }
@@ -71,7 +74,8 @@ internal sealed class CheckRunner(LocalState local, Probes probes, AgentSettings
         {
             (string status, string output) = await ProbeAsync(definition, check.Token.Length > 0 ? check.Token : defaultToken(), stopping);
             (successes, failures) = status == Check.Critical ? (0, failures + 1) : (successes + 1, 0);
-            if (!stopping.IsCancellationRequested && (status == Check.Critical ? failures >= definition.FailuresNeeded : successes >= definition.SuccessesNeeded))
+            if (!stopping.IsCancellationRequested
+                && (status == Check.Critical ? failures >= definition.FailuresNeeded : successes >= definition.SuccessesNeeded))
             {
                 local.Report(definition, status, output);
             }

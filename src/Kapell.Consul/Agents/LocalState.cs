@@ -13,7 +13,8 @@ internal sealed record LocalService(Service Service, string Token, bool IsConfig
 /// <param name="Since">When the check was last updated by its owner (a TTL check), or last changed its status (any other).</param>
 /// <param name="CriticalSince">When the check turned critical; null while it is not.</param>
 internal sealed record LocalCheck(
-    CheckDefinition Definition, string Token, bool IsConfigured, string Status, string Output, DateTimeOffset Since, DateTimeOffset? CriticalSince);
+    CheckDefinition Definition, string Token, bool IsConfigured, string Status, string Output, DateTimeOffset Since,
+    DateTimeOffset? CriticalSince);
 
 /// <summary>Format 1 of <c>registrations.json</c>.</summary>
 internal sealed record SavedRegistrations(int Format, LocalService[] Services, LocalCheck[] Checks);
@@ -65,7 +66,8 @@ internal sealed class LocalState
     public Check Shown(LocalCheck check)
     {
         (CheckDefinition definition, Service? service) = (check.Definition, Service(check.Definition.ServiceID)?.Service);
-        return new Check(_node, definition.ID, definition.Name, check.Status, definition.Notes, check.Output, definition.ServiceID, service?.Name ?? "",
+        return new Check(_node, definition.ID, definition.Name, check.Status, definition.Notes, check.Output, definition.ServiceID,
+            service?.Name ?? "",
             service?.Tags ?? [], definition.Type, []);
     }
 
@@ -86,7 +88,8 @@ internal sealed class LocalState
     public void Configure(Registration[] registrations) => Change(() =>
     {
         RemoveChecks(c => c.IsConfigured && registrations.SelectMany(static r => r.Checks).All(d => d.ID != c.Definition.ID));
-        Array.ForEach([.. _services.Values.Where(s => s.IsConfigured && registrations.All(r => r.Service?.ID != s.Service.ID))], s => Remove(s.Service.ID));
+        Array.ForEach([.. _services.Values.Where(s => s.IsConfigured && registrations.All(r => r.Service?.ID != s.Service.ID))],
+            s => Remove(s.Service.ID));
         Array.ForEach(registrations, registration => Add(registration, isConfigured: true));
     });
 
@@ -105,7 +108,8 @@ internal sealed class LocalState
                 DateTimeOffset now = _time.GetUtcNow();
                 _checks[definition.ID] = old with
                 {
-                    Status = status, Output = output.Length <= OutputMax ? output : output[..(char.IsHighSurrogate(output[OutputMax - 1]) ? OutputMax - 1 : OutputMax)],
+                    Status = status, Output = output.Length <= OutputMax ? output
+                        : output[..(char.IsHighSurrogate(output[OutputMax - 1]) ? OutputMax - 1 : OutputMax)],
                     Since = now, CriticalSince = status == Tables.Check.Critical ? old.CriticalSince ?? now : null,
                 };
                 if (status != old.Status)
@@ -122,7 +126,8 @@ internal sealed class LocalState
         lock (_lock)
         {
             DateTimeOffset now = _time.GetUtcNow();
-            foreach (LocalCheck check in _checks.Values.Where(c => c.Definition.Type == "ttl" && (now - c.Since).Duration() > c.Definition.Interval
+            foreach (LocalCheck check in _checks.Values.Where(
+                c => c.Definition.Type == "ttl" && (now - c.Since).Duration() > c.Definition.Interval
                 && !c.Output.StartsWith("TTL expired", StringComparison.Ordinal)).ToArray())
             {
                 Report(check.Definition, Tables.Check.Critical,
@@ -133,7 +138,8 @@ internal sealed class LocalState
 
     /// <summary>Returns the services with a check that has been critical for longer than it allows.</summary>
     public string[] Overdue() => [.. Checks.Where(c => c.Definition is { ServiceID.Length: > 0, DeregisterAfter.Ticks: > 0 }
-            && _time.GetUtcNow() - c.CriticalSince is { } critical && critical > c.Definition.DeregisterAfter && critical > DeregisterAfterMin)
+            && _time.GetUtcNow() - c.CriticalSince is { } critical && critical > c.Definition.DeregisterAfter
+            && critical > DeregisterAfterMin)
         .Select(static c => c.Definition.ServiceID).Distinct()];
 
     /// <summary>Returns what the catalog must get: the changes since the last call, or everything.</summary>
@@ -142,8 +148,10 @@ internal sealed class LocalState
     {
         string Or(string token) => token.Length > 0 ? token : defaultToken;
         Sync sync = new(node, Or(agentToken), isWhole,
-            [.. _services.Values.Where(s => isWhole || _dirty.ContainsKey((true, s.Service.ID))).Select(s => new SyncedService(s.Service, Or(s.Token)))],
-            [.. _checks.Values.Where(c => isWhole || _dirty.ContainsKey((false, c.Definition.ID))).Select(c => new SyncedCheck(Shown(c), Or(c.Token)))],
+            [.. _services.Values.Where(s => isWhole || _dirty.ContainsKey((true, s.Service.ID)))
+                .Select(s => new SyncedService(s.Service, Or(s.Token)))],
+            [.. _checks.Values.Where(c => isWhole || _dirty.ContainsKey((false, c.Definition.ID)))
+                .Select(c => new SyncedCheck(Shown(c), Or(c.Token)))],
             [.. _dirty.Where(d => !(d.Key.IsService ? _services.ContainsKey(d.Key.ID) : _checks.ContainsKey(d.Key.ID)))
                 .Select(d => new Removal(d.Key.IsService, d.Key.ID, Or(d.Value)))]);
         _dirty.Clear();
@@ -160,7 +168,8 @@ internal sealed class LocalState
     {
         try
         {
-            return JsonSerializer.Deserialize(File.ReadAllBytes(path), RegistrationJson.Default.SavedRegistrations) is { Format: Format } saved ? saved
+            return JsonSerializer.Deserialize(File.ReadAllBytes(path),
+                RegistrationJson.Default.SavedRegistrations) is { Format: Format } saved ? saved
                 : throw new InvalidDataException($"{path} was written by a newer Kapell; run that version");
         }
         catch (JsonException e)
@@ -187,7 +196,8 @@ internal sealed class LocalState
             {
                 change();
                 DurableFile.Write(_path, JsonSerializer.SerializeToUtf8Bytes(
-                    new SavedRegistrations(Format, [.. _services.Values], [.. _checks.Values]), RegistrationJson.Default.SavedRegistrations));
+                    new SavedRegistrations(Format, [.. _services.Values], [.. _checks.Values]),
+                    RegistrationJson.Default.SavedRegistrations));
             }
             catch (Exception e) when (e is ConsulException or IOException or UnauthorizedAccessException)
             {
@@ -197,7 +207,8 @@ internal sealed class LocalState
         }
     }
 
-    private LocalCheck Fresh(CheckDefinition definition, string token, bool isConfigured) => new(definition, token, isConfigured, definition.Status, "",
+    private LocalCheck Fresh(CheckDefinition definition, string token, bool isConfigured) =>
+        new(definition, token, isConfigured, definition.Status, "",
         _time.GetUtcNow(), definition.Status == Tables.Check.Critical ? _time.GetUtcNow() : null);
 
     private void Add(Registration registration, bool isConfigured)

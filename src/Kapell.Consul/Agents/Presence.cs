@@ -8,11 +8,14 @@ namespace Kapell.Consul.Agents;
 
 /// <summary>Tells the leader that this agent lives, and keeps the catalog equal to the agent's registrations.</summary>
 internal sealed class Presence(
-    AgentSettings settings, IdentityFile identity, Greeter greeter, LocalState local, ServerPool servers, AgentRights rights, TimeProvider time, ILogger log)
+    AgentSettings settings, IdentityFile identity, Greeter greeter, LocalState local, ServerPool servers, AgentRights rights,
+    TimeProvider time, ILogger log)
 {
-    private static readonly TimeSpan Beat = TimeSpan.FromSeconds(3), WholeInterval = TimeSpan.FromMinutes(1), SyncPatience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan Beat = TimeSpan.FromSeconds(3), WholeInterval = TimeSpan.FromMinutes(1),
+        SyncPatience = TimeSpan.FromSeconds(2);
     private readonly SemaphoreSlim _syncing = new(1);
-    private readonly RepeatedFault _beatFault = new(log, "reporting to the leader"), _syncFault = new(log, "writing registrations to the catalog");
+    private readonly RepeatedFault _beatFault = new(log, "reporting to the leader"),
+        _syncFault = new(log, "writing registrations to the catalog");
     private readonly TaskCompletionSource _registered = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile string _edition = ""; // the leader's last one
     private string _syncedEdition = ""; // guarded by _syncing, like _syncedAt
@@ -45,7 +48,8 @@ internal sealed class Presence(
         try
         {
             HeartbeatAnswer answer = Messages.Read<HeartbeatAnswer>((await servers.SendAsync(call, Beat, cancellation)).Checked().Body);
-            Member[] others = [.. answer.Servers.Where(s => s.Name != settings.Node).Select(static s => s with { Status = MemberStatus.Alive })];
+            Member[] others = [.. answer.Servers.Where(s => s.Name != settings.Node)
+                .Select(static s => s with { Status = MemberStatus.Alive })];
 
             // While the store is founded, the leader's list still lacks servers that this agent has greeted.
             identity.Update(now => now with
@@ -66,10 +70,13 @@ internal sealed class Presence(
         return true;
     }
 
-    /// <summary>Takes the agent's node out of the catalog, and a server out of the store. Call it after <see cref="RunAsync"/> has ended.</summary>
+    /// <summary>
+    /// Takes the agent's node out of the catalog, and a server out of the store. Call it after <see cref="RunAsync"/> has ended.
+    /// </summary>
     public async Task LeaveAsync()
     {
-        if (_edition.Length > 0 && await servers.SendAsync(Messages.ToCall("leave", identity.Self), Beat, CancellationToken.None) is { Status: not 200 } reply)
+        if (_edition.Length > 0 && await servers.SendAsync(Messages.ToCall("leave", identity.Self), Beat,
+            CancellationToken.None) is { Status: not 200 } reply)
         {
             Log.Failed(log, "leaving the data centre", reply.Text);
         }
@@ -92,7 +99,8 @@ internal sealed class Presence(
                 await greeter.GreetAllAsync(stopping);
             }
 
-            await Task.Delay(isHeard ? Beat : isFounding ? Beat / 100 : settings.RetryInterval < Beat ? settings.RetryInterval : Beat, time, stopping);
+            await Task.Delay(isHeard ? Beat : isFounding ? Beat / 100 : settings.RetryInterval < Beat ? settings.RetryInterval : Beat, time,
+                stopping);
         }
     }
 
@@ -118,7 +126,8 @@ internal sealed class Presence(
             }
 
             bool isWhole = edition != _syncedEdition || _syncedAt == 0 || time.GetElapsedTime(_syncedAt) > WholeInterval;
-            Sync sync = local.TakeChanges(MemberTable.NodeOf(identity.Self, settings.Datacenter, settings.Meta), rights.AgentToken, rights.DefaultToken, isWhole);
+            Sync sync = local.TakeChanges(MemberTable.NodeOf(identity.Self, settings.Datacenter, settings.Meta), rights.AgentToken,
+                rights.DefaultToken, isWhole);
             if (!isWhole && sync.Services.Length + sync.Checks.Length + sync.Removals.Length == 0)
             {
                 return;
@@ -128,7 +137,8 @@ internal sealed class Presence(
             if (reply.Status == 200)
             {
                 (_syncedEdition, _syncedAt) = (edition, isWhole ? time.GetTimestamp() : _syncedAt);
-                _syncFault.Report(Messages.Read<string[]>(reply.Body) is { Length: > 0 } refused ? string.Join("; ", refused.Take(5)) : null);
+                _syncFault.Report(Messages.Read<string[]>(reply.Body) is { Length: > 0 } refused ? string.Join("; ", refused.Take(5))
+                    : null);
                 _registered.TrySetResult();
             }
             else

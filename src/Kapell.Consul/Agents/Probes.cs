@@ -34,7 +34,8 @@ internal sealed class Probes(string node, Func<Call, CancellationToken, ValueTas
                 _ => await PortAsync(check, either.Token),
             };
         }
-        catch (Exception e) when (e is HttpRequestException or IOException or FormatException or Win32Exception or ConsulException or NotSupportedException
+        catch (Exception e) when (e is HttpRequestException or IOException or FormatException or Win32Exception or ConsulException
+            or NotSupportedException
             or ArgumentException or InvalidOperationException)
         {
             return (Check.Critical, e.GetBaseException().Message);
@@ -46,7 +47,8 @@ internal sealed class Probes(string node, Func<Call, CancellationToken, ValueTas
     }
 
     /// <returns>The status code, and the beginning of the body.</returns>
-    public async Task<(int Code, string Reason, string Body)> SendAsync(string method, string url, IEnumerable<KeyValuePair<string, string[]>> headers,
+    public async Task<(int Code, string Reason, string Body)> SendAsync(string method, string url,
+        IEnumerable<KeyValuePair<string, string[]>> headers,
         byte[] body, bool skipsVerify, CancellationToken cancellation)
     {
         using HttpRequestMessage request = new(HttpMethod.Parse(method), new Uri(url, UriKind.Absolute));
@@ -54,16 +56,19 @@ internal sealed class Probes(string node, Func<Call, CancellationToken, ValueTas
         foreach ((string name, string[] values) in headers)
         {
             _ = values.Any(static v => v.Any(char.IsControl)) ? throw new FormatException($"the header {name} has a control character")
-                : request.Headers.TryAddWithoutValidation(name, values) || request.Content?.Headers.TryAddWithoutValidation(name, values) == true;
+                : request.Headers.TryAddWithoutValidation(name, values)
+                    || request.Content?.Headers.TryAddWithoutValidation(name, values) == true;
         }
 
         request.Headers.TryAddWithoutValidation("User-Agent", request.Headers.Contains("User-Agent") ? [] : ["Consul Health Check"]);
         using HttpResponseMessage response = await (skipsVerify ? _trusting : _verifying).SendAsync(request, cancellation);
-        return ((int)response.StatusCode, response.ReasonPhrase ?? "", await HeadAsync(await response.Content.ReadAsStreamAsync(cancellation), cancellation));
+        return ((int)response.StatusCode, response.ReasonPhrase ?? "",
+            await HeadAsync(await response.Content.ReadAsStreamAsync(cancellation), cancellation));
     }
 
     /// <summary>Runs a program, and keeps the beginning of its output. Cancellation kills it with its children.</summary>
-    public static async Task<(int Code, string Output)> RunProgramAsync(string[] args, KeyValuePair<string, string>[] environment, byte[] input,
+    public static async Task<(int Code, string Output)> RunProgramAsync(string[] args, KeyValuePair<string, string>[] environment,
+        byte[] input,
         CancellationToken cancellation)
     {
         static async Task<string> DrainAsync(StreamReader pipe, CancellationToken cancellation)
@@ -75,7 +80,8 @@ internal sealed class Probes(string node, Func<Call, CancellationToken, ValueTas
 
         using Process process = ChildProcess.Start(args[0], args[1..], environment);
         await using CancellationTokenRegistration killer = cancellation.Register(() => process.Kill(entireProcessTree: true));
-        Task<string[]> output = Task.WhenAll(DrainAsync(process.StandardOutput, cancellation), DrainAsync(process.StandardError, cancellation));
+        Task<string[]> output = Task.WhenAll(DrainAsync(process.StandardOutput, cancellation),
+            DrainAsync(process.StandardError, cancellation));
         try
         {
             await process.StandardInput.BaseStream.WriteAsync(input, cancellation);
@@ -124,22 +130,26 @@ internal sealed class Probes(string node, Func<Call, CancellationToken, ValueTas
         string method = check.Method.Length > 0 ? check.Method : "GET";
         (int code, string reason, string body) =
             await SendAsync(method, check.Target, check.Header ?? [], Encoding.UTF8.GetBytes(check.Body), check.SkipsVerify, cancellation);
-        return (code / 100 == 2 ? Check.Passing : code == 429 ? Check.Warning : Check.Critical, $"HTTP {method} {check.Target}: {code} {reason} Output: {body}");
+        return (code / 100 == 2 ? Check.Passing : code == 429 ? Check.Warning : Check.Critical,
+            $"HTTP {method} {check.Target}: {code} {reason} Output: {body}");
     }
 
     private async Task<(string, string)> AliasAsync(CheckDefinition check, string token, CancellationToken cancellation)
     {
         string aliased = check.AliasNode.Length > 0 ? check.AliasNode : node;
         async Task<JsonNode?> ReadAsync(string route) => JsonNode.Parse(
-            (await servers(new Call("GET", $"{route}/{Uri.EscapeDataString(aliased)}?stale") { Token = token }, cancellation)).Checked().Body);
+            (await servers(new Call("GET", $"{route}/{Uri.EscapeDataString(aliased)}?stale") { Token = token },
+                cancellation)).Checked().Body);
         if (await ReadAsync("catalog/node") is not { } found || (check.Target.Length > 0 && found["Services"]![check.Target] is null))
         {
             return (Check.Critical, $"Service {check.Target} could not be found on node {aliased}");
         }
 
         JsonNode? worst = (await ReadAsync("health/node"))!.AsArray()
-            .Where(c => ((string)c!["ServiceID"]!) is var id && (id.Length == 0 || id == check.Target) && (string)c["Status"]! != Check.Passing
+            .Where(c => ((string)c!["ServiceID"]!) is var id && (id.Length == 0 || id == check.Target)
+                && (string)c["Status"]! != Check.Passing
                 && (aliased != node || (string)c["CheckID"]! != check.ID)).MinBy(static c => (string)c!["Status"]!, StringComparer.Ordinal);
-        return worst is null ? (Check.Passing, "All checks passing.") : ((string)worst["Status"]!, $"Aliased check \"{worst["Name"]}\" failing: {worst["Output"]}");
+        return worst is null ? (Check.Passing, "All checks passing.")
+            : ((string)worst["Status"]!, $"Aliased check \"{worst["Name"]}\" failing: {worst["Output"]}");
     }
 }

@@ -27,11 +27,13 @@ internal sealed class RegistrationRoutes(AgentSettings settings, LocalState loca
         });
 
         Read("services", (call, _, rights) => Listed(call, CatalogJson.ServiceSelectors,
-            local.Services.Select(static s => s.Service).Where(s => rights.CanRead(Resource.Service, s.Name)).Select(static s => (s.ID, Show(s)))));
+            local.Services.Select(static s => s.Service).Where(s => rights.CanRead(Resource.Service, s.Name))
+                .Select(static s => (s.ID, Show(s)))));
         Read("checks", (call, _, rights) => Listed(call, CatalogJson.CheckSelectors,
             local.Checks.Select(local.Shown).Where(c => CanRead(rights, c)).Select(static c => (c.CheckID, Show(c)))));
         Read("health/service/id/", (call, id, rights) => Health(call, rights, s => s.ID == id, $"ServiceId {id} not found", isList: false));
-        Read("health/service/name/", (call, name, rights) => Health(call, rights, s => s.Name == name, $"ServiceName {name} Not Found", isList: true));
+        Read("health/service/name/",
+            (call, name, rights) => Health(call, rights, s => s.Name == name, $"ServiceName {name} Not Found", isList: true));
         routes.Add("GET agent/service/", ServiceAsync);
         Write("service/register", (call, _, rights) => Register(call, call.Read(Registration.OfService), rights));
         Write("check/register", (call, _, rights) => Register(call, call.Read(Registration.OfCheck), rights));
@@ -52,7 +54,8 @@ internal sealed class RegistrationRoutes(AgentSettings settings, LocalState loca
 
         Write("check/update/", (call, id, rights) => Update(id, call.Read(static f => (f.Text("Status"), f.Text("Output"))), rights));
         Write("maintenance", (call, _, rights) => Maintain(call, "", rights));
-        Write("service/maintenance/", (call, id, rights) => Maintain(call, id.Length > 0 ? id : throw ConsulException.BadRequest("Missing service ID"), rights));
+        Write("service/maintenance/",
+            (call, id, rights) => Maintain(call, id.Length > 0 ? id : throw ConsulException.BadRequest("Missing service ID"), rights));
     }
 
     private static JsonObject Show(Service service) =>
@@ -71,7 +74,9 @@ internal sealed class RegistrationRoutes(AgentSettings settings, LocalState loca
     private static Reply Listed(Call call, string[] selectors, IEnumerable<(string ID, JsonObject Json)> items)
     {
         Func<JsonNode?, bool> filter = Filter.Compile(call["filter"], selectors);
-        return Reply.Of(Json.Object(items.Where(i => filter(i.Json)).OrderBy(static i => i.ID, StringComparer.Ordinal).Select(static i => (i.ID, (JsonNode?)i.Json))));
+        return Reply.Of(Json.Object(
+            items.Where(i => filter(i.Json)).OrderBy(static i => i.ID, StringComparer.Ordinal)
+                .Select(static i => (i.ID, (JsonNode?)i.Json))));
     }
 
     private static string Worst(IEnumerable<string> statuses) =>
@@ -111,7 +116,8 @@ internal sealed class RegistrationRoutes(AgentSettings settings, LocalState loca
                     DemandCheck(rights, local.Check(check.ID)?.Definition);
                     if (check.Type == "script" && !settings.RunsRemoteScripts)
                     {
-                        throw new ConsulException("Scripts are disabled on this agent from remote calls; to enable, configure 'enable_script_checks' to true");
+                        throw new ConsulException(
+                            "Scripts are disabled on this agent from remote calls; to enable, configure 'enable_script_checks' to true");
                     }
                 }
             });
@@ -129,10 +135,12 @@ internal sealed class RegistrationRoutes(AgentSettings settings, LocalState loca
     {
         bool isOn = call["enable"] is { Length: > 0 } given ? call.Switch("enable", $"Invalid value for enable: {GoQuote.Of(given)}")
             : throw ConsulException.BadRequest("Missing value for enable");
-        (string id, string what) = service.Length == 0 ? (NodeMaintenance, "Node") : local.Service(service) is not null ? (ServiceMaintenance + service, "Service")
+        (string id, string what) = service.Length == 0 ? (NodeMaintenance, "Node") : local.Service(service) is not null
+            ? (ServiceMaintenance + service, "Service")
             : throw new ConsulException($"No service registered with ID {GoQuote.Of(service)}", 404);
         CheckDefinition check = new(id, what + " Maintenance Mode", call["reason"] is { Length: > 0 } reason ? reason
-            : $"Maintenance mode is enabled for this {what.ToLowerInvariant()}, but no reason was provided. This is a default message.", service, "maintenance");
+            : $"Maintenance mode is enabled for this {what.ToLowerInvariant()}, but no reason was provided. This is a default message.",
+            service, "maintenance");
         DemandCheck(rights, check);
         if (isOn)
         {
@@ -153,7 +161,8 @@ internal sealed class RegistrationRoutes(AgentSettings settings, LocalState loca
             let status = Worst(checks.Select(static c => c.Type == "maintenance" ? c.Type : c.Status))
             select (status, new JsonObject
             {
-                ["AggregatedStatus"] = status, ["Service"] = Show(service), ["Checks"] = Json.Array(checks.Where(c => CanRead(rights, c)).Select(Show)),
+                ["AggregatedStatus"] = status, ["Service"] = Show(service),
+                ["Checks"] = Json.Array(checks.Where(c => CanRead(rights, c)).Select(Show)),
             })];
         string worst = Worst(found.Select(static f => f.Status));
         int code = found.Length == 0 ? 404 : worst == Check.Passing ? 200 : worst == Check.Warning ? 429 : 503;

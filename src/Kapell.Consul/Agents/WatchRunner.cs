@@ -9,7 +9,8 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Consul.Agents;
 
 /// <summary>Runs a watch of the configuration: it repeats a blocking query, and hands each new answer to the handler.</summary>
-internal sealed class WatchRunner(WatchDefinition watch, Func<Call, CancellationToken, ValueTask<Reply>> agent, Probes probes, TimeProvider time, ILogger log)
+internal sealed class WatchRunner(WatchDefinition watch, Func<Call, CancellationToken, ValueTask<Reply>> agent, Probes probes,
+    TimeProvider time, ILogger log)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(2);
     private readonly RepeatedFault _fault = new(log, $"the watch of {watch.Target.TrimEnd('?', '&')}");
@@ -53,7 +54,8 @@ internal sealed class WatchRunner(WatchDefinition watch, Func<Call, Cancellation
         if (watch.Args.Length > 0)
         {
             // A program that fails has run, so it is not run again for this answer.
-            if (await Probes.RunProgramAsync(watch.Args, [new("CONSUL_INDEX", index)], [.. body, (byte)'\n'], stopping) is (not 0 and var code, var output))
+            if (await Probes.RunProgramAsync(watch.Args, [new("CONSUL_INDEX", index)], [.. body, (byte)'\n'],
+                stopping) is (not 0 and var code, var output))
             {
                 Log.Failed(log, $"the watch handler {watch.Args[0]}", $"exit status {code}: {output}");
             }
@@ -64,7 +66,8 @@ internal sealed class WatchRunner(WatchDefinition watch, Func<Call, Cancellation
         using CancellationTokenSource late = new(watch.Timeout, time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(stopping, late.Token);
         (int status, _, string text) = await probes.SendAsync(watch.Method, watch.Url,
-            [.. watch.Header, new("Content-Type", [Reply.JsonType]), new("X-Consul-Index", [index])], body, watch.SkipsVerify, either.Token);
+            [.. watch.Header, new("Content-Type", [Reply.JsonType]), new("X-Consul-Index", [index])], body, watch.SkipsVerify,
+            either.Token);
         if (status / 100 != 2)
         {
             Log.Failed(log, "an HTTP watch handler", $"status {status}: {text}");

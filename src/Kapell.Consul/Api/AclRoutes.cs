@@ -17,7 +17,8 @@ internal static class AclRoutes
     {
         if (!api.Tokens.IsEnabled)
         {
-            Array.ForEach(["GET", "PUT", "DELETE"], method => api.Routes.Add(method + " acl/", static (_, _) => Reply.OfText(401, "ACL support disabled")));
+            Array.ForEach(["GET", "PUT", "DELETE"],
+                method => api.Routes.Add(method + " acl/", static (_, _) => Reply.OfText(401, "ACL support disabled")));
             return;
         }
 
@@ -26,7 +27,8 @@ internal static class AclRoutes
             .Where(row => call["policy"] is not { Length: > 0 } id || row.As<Token>().Policies.Contains(id))
             .Select(row => Without(Show(view.Store, row), "SecretID")))));
         api.AddRead("GET acl/token/", (call, id) => id == "self"
-            ? Read(view => Show(view.Store, call.Token.Length == 0 ? null : view.Store.TokenOf(call.Token, time.GetUtcNow())), needsRight: false)
+            ? Read(view => Show(view.Store, call.Token.Length == 0 ? null : view.Store.TokenOf(call.Token, time.GetUtcNow())),
+                needsRight: false)
             : Read(view =>
             {
                 JsonObject token = Show(view.Store, view.Store[Keys.Tokens + id]);
@@ -66,7 +68,8 @@ internal static class AclRoutes
         return json;
     }
 
-    private static Row? PolicyNamed(State state, string name) => state.Range(Keys.Policies).FirstOrDefault(row => row.As<Policy>().Name == name);
+    private static Row? PolicyNamed(State state, string name) =>
+        state.Range(Keys.Policies).FirstOrDefault(row => row.As<Policy>().Name == name);
 
     private static JsonObject Show(State state, Row? token)
     {
@@ -107,29 +110,35 @@ internal static class AclRoutes
     private static Func<Draft, Reply> PutToken(Fields fields, string id)
     {
         fields.Skip("CreateIndex", "ModifyIndex", "CreateTime", "Hash");
-        (string accessor, string secret, string description) = (fields.Text("AccessorID"), fields.Text("SecretID"), fields.Text("Description"));
+        (string accessor, string secret, string description) = (fields.Text("AccessorID"), fields.Text("SecretID"),
+            fields.Text("Description"));
         (string ID, string Name)[] links = [.. fields.Blocks("Policies").Select(static link => (link.Text("ID"), link.Text("Name")))];
         (bool isLocal, TimeSpan life) = (fields.Switch("Local"), fields.Duration("ExpirationTTL"));
         DateTime? end = fields.Text("ExpirationTime") is { Length: > 0 } text
             ? DateTimeOffset.Parse(text, System.Globalization.CultureInfo.InvariantCulture).UtcDateTime : null;
         return draft =>
         {
-            string[] policies = [.. links.Select(link => (link.ID.Length > 0 ? draft.State[Keys.Policies + link.ID] : PolicyNamed(draft.State, link.Name))
+            string[] policies = [.. links.Select(
+                link => (link.ID.Length > 0 ? draft.State[Keys.Policies + link.ID] : PolicyNamed(draft.State, link.Name))
                 ?.As<Policy>().ID ?? throw new ConsulException(
-                    link.ID.Length > 0 ? $"No such ACL policy with ID {GoQuote.Of(link.ID)}" : $"No such ACL policy with name {GoQuote.Of(link.Name)}")).Distinct()];
+                    link.ID.Length > 0 ? $"No such ACL policy with ID {GoQuote.Of(link.ID)}"
+                        : $"No such ACL policy with name {GoQuote.Of(link.Name)}")).Distinct()];
             if (id.Length > 0)
             {
                 Token old = draft.State.Get<Token>(Keys.Tokens + id) ?? throw new ConsulException($"Cannot find token {GoQuote.Of(id)}");
-                bool isSame = (accessor.Length == 0 || accessor == id) && (secret.Length == 0 || secret == old.SecretID) && life == TimeSpan.Zero
+                bool isSame = (accessor.Length == 0 || accessor == id) && (secret.Length == 0 || secret == old.SecretID)
+                    && life == TimeSpan.Zero
                     && (end is null || end == old.ExpirationTime);
                 return isSame ? Stored(draft, old with { Description = description, Policies = policies })
                     : throw new ConsulException("Changing a token's AccessorID, SecretID or expiration time is not permitted");
             }
 
             DateTime now = draft.Now.UtcDateTime;
-            Token token = new(accessor.Length > 0 ? accessor : Uuid.New(), secret.Length > 0 ? secret : Uuid.New(), description, policies, isLocal,
+            Token token = new(accessor.Length > 0 ? accessor : Uuid.New(), secret.Length > 0 ? secret : Uuid.New(), description, policies,
+                isLocal,
                 life == TimeSpan.Zero ? end : now + life, now);
-            string? fault = !Uuid.IsValid(token.AccessorID) || !Uuid.IsValid(token.SecretID) ? "Invalid Token: AccessorID and SecretID must be UUIDs"
+            string? fault = !Uuid.IsValid(token.AccessorID) || !Uuid.IsValid(token.SecretID)
+                ? "Invalid Token: AccessorID and SecretID must be UUIDs"
                 : draft.State[Keys.Tokens + token.AccessorID] is not null ? "Invalid Token: AccessorID is already in use"
                 : draft.State[Keys.Secret(token.SecretID)] is not null ? "Invalid Token: SecretID is already in use"
                 : token.ExpirationTime < now + LifeMin ? "ExpirationTime cannot be less than 1m0s in the future" : null;
@@ -164,7 +173,8 @@ internal static class AclRoutes
     {
         if (draft.State.Get<Token>(Keys.Tokens + id) is { } token)
         {
-            draft.DeleteToken(id != AclTable.AnonymousToken ? token : throw new ConsulException("Delete operation not permitted on the anonymous token"));
+            draft.DeleteToken(id != AclTable.AnonymousToken ? token
+                : throw new ConsulException("Delete operation not permitted on the anonymous token"));
         }
 
         return Reply.True;

@@ -28,7 +28,8 @@ internal static class CatalogInput
         Fields block = fields.Block("Weights");
         Weights weights = new(block.Number("Passing"), block.Number("Warning"));
         weights = !fields.Has("Weights") || (nameField == "Service" && weights == new Weights(0, 0)) ? Weights.Default : weights;
-        string? fault = weights.Passing < 1 ? "Passing must be greater than 0" : weights.Warning < 0 ? "Warning must be greater or equal than 0"
+        string? fault = weights.Passing < 1 ? "Passing must be greater than 0" : weights.Warning < 0
+            ? "Warning must be greater or equal than 0"
             : Math.Max(weights.Passing, weights.Warning) > WeightMax ? $"DNS Weight must be between 0 and {WeightMax}" : null;
         Dictionary<string, ServiceAddress> tagged = fields.Labelled("TaggedAddresses").DistinctBy(static a => a.Label)
             .OrderBy(static a => a.Label, StringComparer.Ordinal)
@@ -36,7 +37,8 @@ internal static class CatalogInput
         return fault is not null ? throw ConsulException.BadRequest("Invalid Weights: " + fault)
             : new Service(Name(fields, "ID") is { Length: > 0 } id ? id : name, name, fields.Texts("Tags"), address,
                 tagged.Count > 0 ? tagged : null, Meta(fields.Map("Meta"), "Invalid Service Meta"),
-                fields.Number("Port") is >= 0 and <= ushort.MaxValue and var port ? port : throw ConsulException.BadRequest("Invalid service port"),
+                fields.Number("Port") is >= 0 and <= ushort.MaxValue and var port ? port
+                    : throw ConsulException.BadRequest("Invalid service port"),
                 weights, fields.Switch("EnableTagOverride"));
     }
 
@@ -49,12 +51,14 @@ internal static class CatalogInput
         return new Check(Name(fields, "Node") is { Length: > 0 } named ? named : node,
             Name(fields, "CheckID") is { Length: > 0 } id ? id : Name(fields, "Name"), fields.Text("Name"), status, fields.Text("Notes"),
             fields.Text("Output"), fields.Text("ServiceID"), "", [],
-            fields.Text("Type") is { Length: > 0 } type ? type : definition.ContainsKey("HTTP") ? "http" : definition.ContainsKey("TCP") ? "tcp" : "",
+            fields.Text("Type") is { Length: > 0 } type ? type : definition.ContainsKey("HTTP") ? "http" : definition.ContainsKey("TCP")
+                ? "tcp" : "",
             definition);
     }
 
     /// <summary>Reads a name that becomes part of a row's key.</summary>
-    public static string Name(Fields fields, string field) => fields.Text(field) is { Length: <= NameLengthMax } name && !name.Contains('\0')
+    public static string Name(Fields fields, string field) =>
+        fields.Text(field) is { Length: <= NameLengthMax } name && !name.Contains('\0')
         ? name : throw ConsulException.BadRequest($"{field} may have at most {NameLengthMax} characters, and no NUL");
 
     public static Dictionary<string, string>? Meta(Dictionary<string, string>? meta, string refusal)

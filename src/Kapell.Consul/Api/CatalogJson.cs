@@ -9,7 +9,8 @@ internal static class CatalogJson
 {
     public static readonly string[] NodeSelectors = ["ID", "Node", "Address", "Datacenter", "TaggedAddresses.*", "Meta.*"];
     public static readonly string[] ServiceSelectors =
-        ["ID", "Service", "Kind", "Tags", "Address", "TaggedAddresses.*", "Meta.*", "Port", "Weights.*", "EnableTagOverride", "Proxy.*", "Connect.*"];
+        ["ID", "Service", "Kind", "Tags", "Address", "TaggedAddresses.*", "Meta.*", "Port", "Weights.*", "EnableTagOverride", "Proxy.*",
+            "Connect.*"];
     public static readonly string[] CheckSelectors =
         ["Node", "CheckID", "Name", "Status", "Notes", "Output", "ServiceID", "ServiceName", "ServiceTags", "Type"];
     public static readonly string[] InstanceSelectors =

@@ -44,12 +44,15 @@ internal static class CatalogOperations
                 : target.CanRead(rights, old) ? [target.Show(old)] : [];
         }
 
-        bool sets = verb is "set" or "cas" || (verb is "delete" or "delete-cas" ? false : throw new ConsulException($"unknown {kind} verb {GoQuote.Of(verb)}"));
+        bool sets = verb is "set" or "cas"
+            || (verb is "delete" or "delete-cas" ? false : throw new ConsulException($"unknown {kind} verb {GoQuote.Of(verb)}"));
         target.Demand(rights, draft.State, sets);
-        if (target.Name.Length == 0 || (verb.EndsWith("cas", StringComparison.Ordinal) && (old?.ModifyIndex ?? (sets ? 0 : ulong.MaxValue)) != index))
+        if (target.Name.Length == 0
+            || (verb.EndsWith("cas", StringComparison.Ordinal) && (old?.ModifyIndex ?? (sets ? 0 : ulong.MaxValue)) != index))
         {
             throw new ConsulException(
-                target.Name.Length == 0 ? $"Must provide {kind}" : $"failed to {(sets ? "set" : "delete")} {kind} {GoQuote.Of(target.Name)}, index is stale");
+                target.Name.Length == 0 ? $"Must provide {kind}"
+                    : $"failed to {(sets ? "set" : "delete")} {kind} {GoQuote.Of(target.Name)}, index is stale");
         }
 
         (sets ? target.Set : target.Delete)(draft);

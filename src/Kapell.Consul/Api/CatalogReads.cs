@@ -16,22 +16,28 @@ internal static class CatalogReads
         api.AddRead("GET catalog/services", static (call, _) => Query.OfCatalog(Keys.ServicesMark, view => Services(call, view)));
         api.AddRead("GET catalog/service/", static (call, name) => List(call, Keys.ServiceMark(Named(name, "service name")),
             CatalogJson.InstanceSelectors,
-            (state, rights) => Instances(call, state, rights, name).Select(static i => (i.Node, CatalogJson.OfInstance(i.Node, i.Service)))));
+            (state, rights) => Instances(call, state, rights, name)
+                .Select(static i => (i.Node, CatalogJson.OfInstance(i.Node, i.Service)))));
         api.AddRead("GET catalog/node/", static (call, node) => OfNode(call, node, static (json, services) => json is null ? null
-            : new JsonObject { ["Node"] = json, ["Services"] = Json.Object(services.Select(static s => ((string)s["ID"]!, (JsonNode?)s))) }));
+            : new JsonObject { ["Node"] = json,
+                ["Services"] = Json.Object(services.Select(static s => ((string)s["ID"]!, (JsonNode?)s))) }));
         api.AddRead("GET catalog/node-services/", static (call, node) => OfNode(call, node,
             static (json, services) => new JsonObject { ["Node"] = json, ["Services"] = json is null ? null : Json.Array(services) }));
         api.AddRead("GET health/service/", Health);
         api.AddRead("GET health/node/", static (call, node) =>
             Checks(call, Keys.NodeChecksMark(Named(node, "node name")), state => state.Range(Keys.Check(node))));
         api.AddRead("GET health/checks/", static (call, name) => Checks(call, Keys.HealthMark(Named(name, "service name")),
-            state => state.Instances(name).SelectMany(i => ChecksOf(state, i.Node, i.Service).Where(static c => c.As<Check>().ServiceID.Length > 0))));
-        api.AddRead("GET health/state/", static (call, status) => status.Length == 0 ? throw ConsulException.BadRequest("Missing check state")
-            : Checks(call, Keys.ChecksMark, state => state.Range(Keys.Checks).Where(check => status == "any" || check.As<Check>().Status == status)));
+            state => state.Instances(name)
+                .SelectMany(i => ChecksOf(state, i.Node, i.Service).Where(static c => c.As<Check>().ServiceID.Length > 0))));
+        api.AddRead("GET health/state/",
+            static (call, status) => status.Length == 0 ? throw ConsulException.BadRequest("Missing check state")
+            : Checks(call, Keys.ChecksMark,
+                state => state.Range(Keys.Checks).Where(check => status == "any" || check.As<Check>().Status == status)));
 
         // There are no round-trip estimates: every agent has the coordinate at which Consul's agents start.
         api.AddRead("GET coordinate/nodes", static (_, _) => new Query(Keys.NodesMark, static view => view.Store.IndexOf(Keys.NodesMark),
-            static view => Reply.Of(Json.Array(view.Store.Members().Where(m => m.Status != MemberStatus.Left && view.Rights.CanRead(Resource.Node, m.Name))
+            static view => Reply.Of(
+                Json.Array(view.Store.Members().Where(m => m.Status != MemberStatus.Left && view.Rights.CanRead(Resource.Node, m.Name))
                 .Select(static m => new JsonObject { ["Node"] = m.Name, ["Segment"] = "", ["Coord"] = Origin() })))));
     }
 
@@ -45,7 +51,8 @@ internal static class CatalogReads
     private static bool HasMeta(Call call, Row node) => call.All("node-meta").Select(static pair => pair.Split(':', 2))
         .All(pair => node.As<Node>().Meta?.GetValueOrDefault(pair[0]) == (pair.Length > 1 ? pair[1] : ""));
 
-    private static bool Shows(Call call, Rights rights, Row node) => rights.CanRead(Resource.Node, node.As<Node>().Name) && HasMeta(call, node);
+    private static bool Shows(Call call, Rights rights, Row node) =>
+        rights.CanRead(Resource.Node, node.As<Node>().Name) && HasMeta(call, node);
 
     private static IEnumerable<(Row Node, Row Service)> Instances(Call call, State state, Rights rights, string name) =>
         state.Instances(name).Where(i => Shows(call, rights, i.Node) && rights.CanRead(Resource.Service, name)
@@ -57,7 +64,8 @@ internal static class CatalogReads
         .OrderBy(static check => check.As<Check>().ServiceID.Length > 0)];
 
     /// <summary>Lists the items of both catalogs that pass the filter. Those on the node that <c>near</c> names come first.</summary>
-    private static Query List(Call call, string mark, string[] selectors, Func<State, Rights, IEnumerable<(Row Node, JsonObject Json)>> find)
+    private static Query List(Call call, string mark, string[] selectors,
+        Func<State, Rights, IEnumerable<(Row Node, JsonObject Json)>> find)
     {
         Func<JsonNode?, bool> filter = Filter.Compile(call["filter"], selectors);
         string? near = call["near"] == "_agent" ? call.Node : call["near"];
@@ -67,7 +75,8 @@ internal static class CatalogReads
 
     private static Query Checks(Call call, string mark, Func<State, IEnumerable<Row>> find) => List(call, mark, CatalogJson.CheckSelectors,
         (state, rights) => find(state).Where(check => rights.CanRead(check.As<Check>()))
-            .Select(check => (Node: state[Keys.Node(check.As<Check>().Node)]!, Json: check.ToJson())).Where(item => HasMeta(call, item.Node)));
+            .Select(check => (Node: state[Keys.Node(check.As<Check>().Node)]!, Json: check.ToJson()))
+            .Where(item => HasMeta(call, item.Node)));
 
     private static Query Health(Call call, string name)
     {
@@ -104,7 +113,8 @@ internal static class CatalogReads
         {
             State? state = view.Rights.CanRead(Resource.Node, name) ? Array.Find(view.Catalogs, s => s[Keys.Node(name)] is not null) : null;
             return Reply.Of(shape(state?[Keys.Node(name)]!.ToJson(), [.. (state?.Range(Keys.Service(name)) ?? [])
-                .Where(row => view.Rights.CanRead(Resource.Service, row.As<Service>().Name)).Select(CatalogJson.OfService).Where(s => filter(s))]));
+                .Where(row => view.Rights.CanRead(Resource.Service, row.As<Service>().Name)).Select(CatalogJson.OfService)
+                .Where(s => filter(s))]));
         });
     }
 }

@@ -8,7 +8,9 @@ using Kapell.Consul.Text;
 
 namespace Kapell.Consul.Api;
 
-/// <summary>The routes below <c>/v1/event</c>. The store keeps the latest events, and each agent sees those whose filters match it.</summary>
+/// <summary>
+/// The routes below <c>/v1/event</c>. The store keeps the latest events, and each agent sees those whose filters match it.
+/// </summary>
 internal static class EventRoutes
 {
     private const int EventsKept = 256, EventBytesMax = 512;
@@ -17,7 +19,8 @@ internal static class EventRoutes
     {
         api.AddWrite("PUT event/fire/", Fire);
         api.AddRead("GET event/list", static (call, _) => new Query(Keys.Events, view => Visible(call, view).LastOrDefault()?.LTime ?? 1,
-            view => Reply.Of(Json.Array(Visible(call, view).Select(static e => JsonSerializer.SerializeToNode(e, RecordJson.Default.UserEvent)))))
+            view => Reply.Of(Json.Array(
+                Visible(call, view).Select(static e => JsonSerializer.SerializeToNode(e, RecordJson.Default.UserEvent)))))
         {
             IsPrefix = true, Caching = Caching.Never,
         });
@@ -34,7 +37,8 @@ internal static class EventRoutes
             throw fault is null ? ConsulException.BadRequest("Missing name") : new ConsulException(fault);
         }
 
-        _ = (Filter.Pattern(node, "Invalid node filter"), Filter.Pattern(service, "Invalid service filter"), Filter.Pattern(tag, "Invalid tag filter"));
+        _ = (Filter.Pattern(node, "Invalid node filter"), Filter.Pattern(service, "Invalid service filter"),
+            Filter.Pattern(tag, "Invalid tag filter"));
         return (draft, rights) =>
         {
             rights.DemandWrite(Resource.Event, name);
@@ -42,7 +46,8 @@ internal static class EventRoutes
             // Go's client finds the event that an index stands for by XOR of the halves of its ID.
             byte[] id = RandomNumberGenerator.GetBytes(16);
             BinaryPrimitives.WriteUInt64BigEndian(id.AsSpan(8), BinaryPrimitives.ReadUInt64BigEndian(id) ^ draft.Index);
-            UserEvent fired = new(Uuid.Of(id), name, call.Body.Length > 0 ? Convert.ToBase64String(call.Body) : null, node, service, tag, 1, draft.Index);
+            UserEvent fired = new(Uuid.Of(id), name, call.Body.Length > 0 ? Convert.ToBase64String(call.Body) : null, node, service, tag, 1,
+                draft.Index);
             draft.PutRecord($"{Keys.Events}{draft.Index:x16}", fired);
             foreach (Row old in draft.State.Range(Keys.Events).SkipLast(EventsKept))
             {

@@ -34,7 +34,8 @@ internal static class KeyRoutes
     {
         Row[] rows = [.. view.Store.Tree(prefix).Where(row => view.Rights.CanRead(Resource.Key, KeyValue.NameOf(row)))];
         string separator = call["separator"] ?? call["seperator"] ?? "";
-        string Folder(string key) => separator.Length > 0 && key.IndexOf(separator, prefix.Length, StringComparison.Ordinal) is >= 0 and var at
+        string Folder(string key) =>
+            separator.Length > 0 && key.IndexOf(separator, prefix.Length, StringComparison.Ordinal) is >= 0 and var at
             ? key[..(at + separator.Length)] : key;
         return rows.Length == 0 && !(call.Has("keys") && prefix.Length == 0) ? Reply.NotFound
             : call.Has("keys") ? Reply.Of(Json.Array(rows.Select(KeyValue.NameOf).Select(Folder).Distinct())) : Entries(rows);

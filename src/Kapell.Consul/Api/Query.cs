@@ -27,7 +27,8 @@ internal sealed record Query(string Watched, Func<View, ulong> Index, Func<View,
     /// <summary>True if the query sees the Kubernetes catalog too, and its answer names its consistency.</summary>
     public bool ReadsCatalog { get; init; }
 
-    public static Query OfCatalog(string mark, Func<View, Reply> render) => new(mark, view => view.IndexOf(mark), render) { ReadsCatalog = true };
+    public static Query OfCatalog(string mark, Func<View, Reply> render) =>
+        new(mark, view => view.IndexOf(mark), render) { ReadsCatalog = true };
 }
 
 internal enum Caching

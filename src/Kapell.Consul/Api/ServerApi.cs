@@ -126,7 +126,8 @@ internal sealed class ServerApi(string datacenter, TokenResolver tokens, Waiters
         }
 
         Reply reply = query.Render(view) with { Index = index };
-        if (Interlocked.Add(ref _cachedBytes, CacheEntryBytes + reply.Body.Length + (2 * (key.Path.Length + key.Question.Length))) > CacheBytesMax)
+        if (Interlocked.Add(ref _cachedBytes,
+            CacheEntryBytes + reply.Body.Length + (2 * (key.Path.Length + key.Question.Length))) > CacheBytesMax)
         {
             Volatile.Write(ref _cachedBytes, 0);
             _cache.Clear();
@@ -139,7 +140,8 @@ internal sealed class ServerApi(string datacenter, TokenResolver tokens, Waiters
     {
         TimeSpan since = call.Has("stale") ? Replica?.SinceLeader ?? default : default;
         (string, string)[] leader = since == TimeSpan.Zero ? WithLeader
-            : [("X-Consul-KnownLeader", "false"), ("X-Consul-LastContact", ((long)since.TotalMilliseconds).ToString(CultureInfo.InvariantCulture))];
+            : [("X-Consul-KnownLeader", "false"),
+                ("X-Consul-LastContact", ((long)since.TotalMilliseconds).ToString(CultureInfo.InvariantCulture))];
         return !query.ReadsCatalog ? leader : call.Has("stale") ? [.. leader, (Consistency, "stale")]
             : call.Has("consistent") ? [.. leader, (Consistency, "consistent")] : FromLeader;
     }

@@ -32,20 +32,24 @@ internal static class SessionRoutes
 
     private static string Named(string id) => id.Length > 0 ? id : throw ConsulException.BadRequest("Missing session");
 
-    private static Query List(Func<State, IEnumerable<Row>> find) => new(Keys.SessionsMark, static view => view.Store.IndexOf(Keys.SessionsMark),
+    private static Query List(Func<State, IEnumerable<Row>> find) =>
+        new(Keys.SessionsMark, static view => view.Store.IndexOf(Keys.SessionsMark),
         view => Reply.Of(Json.Array(
-            find(view.Store).Where(row => view.Rights.CanRead(Resource.Session, row.As<Session>().Node)).Select(static row => row.ToJson()))));
+            find(view.Store).Where(row => view.Rights.CanRead(Resource.Session, row.As<Session>().Node))
+                .Select(static row => row.ToJson()))));
 
     private static Func<Draft, Rights, Reply> Change(string id, Func<Draft, Row?, Reply> change) => (draft, rights) =>
     {
         Row? row = draft.State.Session(id);
-        return row is null || rights.CanWrite(Resource.Session, row.As<Session>().Node) ? change(draft, row) : throw ConsulException.Denied();
+        return row is null || rights.CanWrite(Resource.Session, row.As<Session>().Node) ? change(draft, row)
+            : throw ConsulException.Denied();
     };
 
     private static Func<Draft, Rights, Reply> Create(Call call, TimeSpan ttlMin)
     {
         // Consul ignores unknown fields of a session.
-        Session session = (call.Body.Length > 0 ? call : call with { Body = [.. "{}"u8] }).Read(f => Read(f, call.Node), refusesUnknown: false);
+        Session session = (call.Body.Length > 0 ? call : call with { Body = [.. "{}"u8] }).Read(f => Read(f, call.Node),
+            refusesUnknown: false);
         return (draft, rights) =>
         {
             rights.DemandWrite(Resource.Session, session.Node);
@@ -57,7 +61,8 @@ internal static class SessionRoutes
             if (TtlOf(session.TTL) is { Ticks: not 0 } ttl && (ttl < ttlMin || ttl > TtlMax))
             {
                 throw new ConsulException(
-                    $"Invalid Session TTL '{(Int128)ttl.Ticks * 100}', must be between [{GoDuration.Format(ttlMin)}={GoDuration.Format(TtlMax)}]");
+                    $"Invalid Session TTL '{(Int128)ttl.Ticks * 100}', must be between "
+                        + $"[{GoDuration.Format(ttlMin)}={GoDuration.Format(TtlMax)}]");
             }
 
             draft.CreateSession(session);
@@ -73,7 +78,8 @@ internal static class SessionRoutes
         SessionCheck[] ofServices = [.. fields.Blocks("ServiceChecks").Select(static check => new SessionCheck(check.Text("ID")))];
         return new Session(Uuid.New(), fields.Text("Name"), fields.Text("Node") is { Length: > 0 } node ? node : ownNode, delay.Ticks * 100,
             fields.Text("Behavior") is { Length: > 0 } behavior ? behavior : "release", fields.Text("TTL"),
-            fields.Has("NodeChecks") || fields.Has("Checks") ? [.. fields.Texts("NodeChecks").Union(fields.Texts("Checks"))] : [Check.Alive],
+            fields.Has("NodeChecks") || fields.Has("Checks") ? [.. fields.Texts("NodeChecks").Union(fields.Texts("Checks"))]
+                : [Check.Alive],
             ofServices.Length > 0 ? ofServices : null);
     }
 

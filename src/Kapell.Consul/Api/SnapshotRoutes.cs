@@ -13,7 +13,8 @@ internal static class SnapshotRoutes
         api.AddLookup("GET snapshot", static (_, _, view) =>
         {
             view.Rights.DemandWrite(Resource.Acl);
-            return new Reply(200, "application/x-gzip", Snapshot.Write(view.Store)) { Index = view.Store.Index, Headers = ServerApi.WithLeader };
+            return new Reply(200, "application/x-gzip", Snapshot.Write(view.Store)) { Index = view.Store.Index,
+                Headers = ServerApi.WithLeader };
         });
         api.Routes.Add("PUT snapshot", async (call, _, _) =>
         {
@@ -26,7 +27,8 @@ internal static class SnapshotRoutes
             State saved = Snapshot.Read(call.Body);
             if (api.Tokens.IsEnabled && saved[Keys.Bootstrap] is null)
             {
-                throw new ConsulException("the snapshot has no ACLs, so after its restore anybody could bootstrap them: use consul kv import");
+                throw new ConsulException(
+                    "the snapshot has no ACLs, so after its restore anybody could bootstrap them: use consul kv import");
             }
 
             return await term.ReplaceAsync(current => Snapshot.Restored(current, saved)) ? await api.WriteAsync(draft =>

@@ -8,7 +8,9 @@ using Kapell.Consul.Text;
 
 namespace Kapell.Consul.Api;
 
-/// <summary>The route <c>/v1/txn</c>. Operations run in order, see earlier ones and share one index. If one fails, none has an effect.</summary>
+/// <summary>
+/// The route <c>/v1/txn</c>. Operations run in order, see earlier ones and share one index. If one fails, none has an effect.
+/// </summary>
 internal static class TransactionRoute
 {
     public const int OperationsMax = 128;
@@ -24,10 +26,13 @@ internal static class TransactionRoute
         try
         {
             JsonElement all = Fields.Parse(body);
-            int count = all.ValueKind == JsonValueKind.Array ? all.GetArrayLength() : throw new FormatException("expected a list of operations");
-            return count > OperationsMax ? throw new ConsulException($"Transaction contains too many operations ({count} > {OperationsMax})", 413)
+            int count = all.ValueKind == JsonValueKind.Array ? all.GetArrayLength()
+                : throw new FormatException("expected a list of operations");
+            return count > OperationsMax
+                ? throw new ConsulException($"Transaction contains too many operations ({count} > {OperationsMax})", 413)
                 : [.. all.EnumerateArray().Select(static e => new Fields([e], isConfiguration: false))
-                    .Select(f => f.Has("KV") ? OfKey(f.Block("KV"), valueBytesMax) : CatalogOperations.Of(f, datacenter)).OfType<Operation>()];
+                    .Select(f => f.Has("KV") ? OfKey(f.Block("KV"), valueBytesMax) : CatalogOperations.Of(f, datacenter))
+                    .OfType<Operation>()];
         }
         catch (FormatException e)
         {
@@ -64,7 +69,8 @@ internal static class TransactionRoute
             draft.Undo();
         }
 
-        JsonObject json = new() { ["Results"] = errors.Count > 0 ? null : Json.Array(results), ["Errors"] = errors.Count > 0 ? Json.Array(errors) : null };
+        JsonObject json = new() { ["Results"] = errors.Count > 0 ? null : Json.Array(results),
+            ["Errors"] = errors.Count > 0 ? Json.Array(errors) : null };
         bool writes = operations.Any(static o => o.Writes);
         if (!writes)
         {
@@ -80,7 +86,8 @@ internal static class TransactionRoute
         KeyValue content = new(fields.Unsigned("Flags"), 0, fields.Text("Session"), Convert.FromBase64String(fields.Text("Value")));
         if (content.Value.Length > valueBytesMax)
         {
-            throw new ConsulException($"Value for key {GoQuote.Of(key)} is too large ({content.Value.Length} > {valueBytesMax} bytes)", 413);
+            throw new ConsulException($"Value for key {GoQuote.Of(key)} is too large ({content.Value.Length} > {valueBytesMax} bytes)",
+                413);
         }
 
         bool writes = verb is "set" or "cas" or "lock" or "unlock" or "delete" or "delete-cas" or "delete-tree";
@@ -90,12 +97,14 @@ internal static class TransactionRoute
         {
             Admit = (draft, rights) =>
             {
-                bool isAllowed = key.Length == 0 && verb is not ("delete-tree" or "get-tree") ? throw new ConsulException("Must provide key")
+                bool isAllowed = key.Length == 0 && verb is not ("delete-tree" or "get-tree")
+                    ? throw new ConsulException("Must provide key")
                     : verb == "delete-tree" ? rights.CanWriteTree(key)
                     : writes ? rights.CanWrite(Resource.Key, key) : verb == "get-tree" || rights.CanRead(Resource.Key, key);
                 if (!isAllowed || (verb == "lock" && draft.IsDelayed(key)))
                 {
-                    throw isAllowed ? new ConsulException($"failed to lock key {GoQuote.Of(key)} due to lock delay") : ConsulException.Denied();
+                    throw isAllowed ? new ConsulException($"failed to lock key {GoQuote.Of(key)} due to lock delay")
+                        : ConsulException.Denied();
                 }
             },
         };
@@ -124,7 +133,8 @@ internal static class TransactionRoute
                 : old.ModifyIndex == index ? null : $"failed index check for key {name}, current modify index {old.ModifyIndex} != {index}",
             "check-session" => old is null ? $"failed to check session, key {name} doesn't exist"
                 : KeyTable.HolderOf(old) == content.Session ? null
-                : $"failed session check for key {name}, current session {GoQuote.Of(KeyTable.HolderOf(old))} != {GoQuote.Of(content.Session)}",
+                : $"failed session check for key {name}, current session {GoQuote.Of(KeyTable.HolderOf(old))} != "
+                    + $"{GoQuote.Of(content.Session)}",
             "get-tree" or "delete-tree" => null,
             _ => $"unknown KV verb {GoQuote.Of(verb)}",
         };

@@ -46,7 +46,8 @@ internal sealed class AgentLink(AgentSettings settings, AgentTls tls, string ori
         {
             using HttpResponseMessage response = await _http.SendAsync(request, either.Token);
             (string Name, string Value)[] headers = [.. response.Headers.NonValidated.Concat(response.Content.Headers.NonValidated)
-                .Where(static h => h.Key == "Allow" || h.Key.StartsWith("X-Consul-", StringComparison.Ordinal)).Select(static h => (h.Key, h.Value.ToString()))];
+                .Where(static h => h.Key == "Allow" || h.Key.StartsWith("X-Consul-", StringComparison.Ordinal))
+                .Select(static h => (h.Key, h.Value.ToString()))];
             return new Reply((int)response.StatusCode, response.Content.Headers.ContentType?.ToString(),
                 await response.Content.ReadAsByteArrayAsync(either.Token))
             {
@@ -60,9 +61,11 @@ internal sealed class AgentLink(AgentSettings settings, AgentTls tls, string ori
 
             // A cancellation that is not ours is the handler's timeout for connecting.
             bool wasSent = e is HttpRequestException failed
-                ? failed.HttpRequestError is not (HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError or HttpRequestError.SecureConnectionError)
+                ? failed.HttpRequestError is not (HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError
+                    or HttpRequestError.SecureConnectionError)
                 : e is not OperationCanceledException || late.IsCancellationRequested;
-            throw new LinkException($"{endpoint}: {(e is OperationCanceledException ? "no answer in time" : e.GetBaseException().Message)}", wasSent);
+            throw new LinkException($"{endpoint}: {(e is OperationCanceledException ? "no answer in time" : e.GetBaseException().Message)}",
+                wasSent);
         }
     }
 

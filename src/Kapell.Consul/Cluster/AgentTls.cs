@@ -43,7 +43,8 @@ internal sealed class AgentTls
     /// <summary>What a caller sends, inside TLS, to show that it has the shared key; empty without one.</summary>
     public string Proof { get; } = "";
 
-    public HttpsConnectionAdapterOptions? ForAgents => _security.AgentsUseTls ? Serving(_security.VerifiesAgents, _security.VerifiesServerName)
+    public HttpsConnectionAdapterOptions? ForAgents =>
+        _security.AgentsUseTls ? Serving(_security.VerifiesAgents, _security.VerifiesServerName)
         : _derived is null ? null : new HttpsConnectionAdapterOptions { ServerCertificate = _derived };
 
     public HttpsConnectionAdapterOptions ForClients => Serving(_security.VerifiesClients, isAsked: false);
@@ -53,11 +54,13 @@ internal sealed class AgentTls
     {
         ClientCertificateContext = _security.AgentsUseTls ? SslStreamCertificateContext.Create(_own!, _chain, offline: true) : null,
         CertificateChainPolicy = new X509ChainPolicy { DisableCertificateDownloads = true, RevocationMode = X509RevocationMode.NoCheck },
-        RemoteCertificateValidationCallback = (_, shown, chain, _) => shown is X509Certificate2 certificate && Fault(certificate, chain) is var fault
+        RemoteCertificateValidationCallback = (_, shown, chain, _) => shown is X509Certificate2 certificate
+            && Fault(certificate, chain) is var fault
             && (fault is null ? true : throw new AuthenticationException(fault)),
     };
 
-    public bool HasProof(string? shown) => CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(shown ?? ""), Encoding.UTF8.GetBytes(Proof));
+    public bool HasProof(string? shown) =>
+        CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(shown ?? ""), Encoding.UTF8.GetBytes(Proof));
 
     /// <param name="certificate">The caller's verified certificate, if it showed one.</param>
     public bool IsServer(X509Certificate2? certificate, string datacenter) => !_security.VerifiesServerName
@@ -66,13 +69,17 @@ internal sealed class AgentTls
     private static IEnumerable<string> NamesOf(X509Certificate2 certificate) =>
         certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>().SelectMany(static names => names.EnumerateDnsNames());
 
-    private byte[] Derive(string purpose) => HKDF.DeriveKey(HashAlgorithmName.SHA256, _security.Key, 32, info: Encoding.ASCII.GetBytes("kapell consul " + purpose));
+    private byte[] Derive(string purpose) =>
+        HKDF.DeriveKey(HashAlgorithmName.SHA256, _security.Key, 32, info: Encoding.ASCII.GetBytes("kapell consul " + purpose));
 
     private string? Fault(X509Certificate2 certificate, X509Chain? chain) => !_security.AgentsUseTls
-        ? (certificate.GetPublicKey().AsSpan().SequenceEqual(_derived!.GetPublicKey()) ? null : "the other agent has another key in encrypt")
-        : _anchors!.Verify(certificate, chain?.ChainPolicy.ExtraStore, TrustAnchors.ServerUsage) is not X509ChainStatusFlags.NoError and var flags
+        ? (certificate.GetPublicKey().AsSpan().SequenceEqual(_derived!.GetPublicKey()) ? null
+            : "the other agent has another key in encrypt")
+        : _anchors!.Verify(certificate, chain?.ChainPolicy.ExtraStore, TrustAnchors.ServerUsage) is not X509ChainStatusFlags.NoError
+            and var flags
         ? $"the other agent's certificate is not trusted by ca_file: {flags}"
-        : !_security.VerifiesServerName || NamesOf(certificate).Any(name => name.Split('.', 3) is ["server", _, var domain] && domain == _domain)
+        : !_security.VerifiesServerName
+            || NamesOf(certificate).Any(name => name.Split('.', 3) is ["server", _, var domain] && domain == _domain)
         ? null : $"the other agent's certificate does not name server.DATACENTER.{_domain}";
 
     private HttpsConnectionAdapterOptions Serving(bool isRequired, bool isAsked) => new()
@@ -84,6 +91,7 @@ internal sealed class AgentTls
         ClientCertificateValidation = (certificate, chain, _) =>
             _anchors!.Verify(certificate, chain?.ChainPolicy.ExtraStore, TrustAnchors.ClientUsage) == X509ChainStatusFlags.NoError,
         OnAuthenticate = static (_, handshake) =>
-            handshake.CertificateChainPolicy = new X509ChainPolicy { DisableCertificateDownloads = true, RevocationMode = X509RevocationMode.NoCheck },
+            handshake.CertificateChainPolicy = new X509ChainPolicy { DisableCertificateDownloads = true,
+                RevocationMode = X509RevocationMode.NoCheck },
     };
 }

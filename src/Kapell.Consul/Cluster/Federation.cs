@@ -8,7 +8,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Consul.Cluster;
 
-/// <summary>Knows the servers of other data centres, and forwards calls to them. Leaders tell each other their servers every few seconds.</summary>
+/// <summary>
+/// Knows the servers of other data centres, and forwards calls to them. Leaders tell each other their servers every few seconds.
+/// </summary>
 internal sealed class Federation(ServerApi api, AgentSettings settings, AgentLink link, TimeProvider time, ILogger log)
 {
     private const int DatacentersMax = 256;
@@ -21,18 +23,21 @@ internal sealed class Federation(ServerApi api, AgentSettings settings, AgentLin
     private State State => api.Replica?.Holder.Current?.State ?? State.Empty;
 
     /// <summary>This data centre, and then the others.</summary>
-    private Datacenter[] All => [new(api.Datacenter, State.Servers()), .. State.Range(Keys.Datacenters).Select(static row => row.As<Datacenter>())];
+    private Datacenter[] All =>
+        [new(api.Datacenter, State.Servers()), .. State.Range(Keys.Datacenters).Select(static row => row.As<Datacenter>())];
 
     public void AddRoutes()
     {
-        api.Routes.Add("GET catalog/datacenters", (_, _) => State.Index > 1 ? Reply.Of(Json.Array(All.Select(static d => d.Name))) : Reply.Misdirected);
+        api.Routes.Add("GET catalog/datacenters",
+            (_, _) => State.Index > 1 ? Reply.Of(Json.Array(All.Select(static d => d.Name))) : Reply.Misdirected);
         api.Routes.Add("GET kapell/datacenters", (_, _) => State.Index > 1 ? Messages.ToReply(All) : Reply.Misdirected);
         api.Routes.Add("PUT kapell/wan", async (call, _, _) =>
         {
             Datacenter[] told = Messages.Read<Datacenter[]>(call.Body);
             return told.Length > 0 && call.IsServerOf(told[0].Name) ? await LearnAsync(told) : throw ConsulException.Denied();
         });
-        api.Routes.Add("PUT kapell/join-wan/", async (call, endpoint, cancellation) => !call.IsServerOf(api.Datacenter) ? throw ConsulException.Denied()
+        api.Routes.Add("PUT kapell/join-wan/",
+            async (call, endpoint, cancellation) => !call.IsServerOf(api.Datacenter) ? throw ConsulException.Denied()
             : api.Replica?.Term is null ? Reply.Misdirected : await GreetAsync(PoolOf(() => [endpoint]), cancellation));
     }
 
@@ -40,7 +45,8 @@ internal sealed class Federation(ServerApi api, AgentSettings settings, AgentLin
     public ValueTask<Reply> ForwardAsync(Call call, string datacenter, CancellationToken cancellation) =>
         State.Index <= 1 ? new(Reply.Misdirected)
         : State[Keys.Datacenters + datacenter] is null ? new(Reply.OfText(500, "No path to datacenter"))
-        : _lost.TryGetValue(datacenter, out string? reason) ? new(Reply.OfText(500, $"Remote DC has no server currently reachable ({reason})"))
+        : _lost.TryGetValue(datacenter, out string? reason)
+        ? new(Reply.OfText(500, $"Remote DC has no server currently reachable ({reason})"))
         : PoolFor(datacenter).SendAsync(call, ServerPool.HoldDefault, cancellation);
 
     public async Task RunAsync(CancellationToken stopping)
@@ -57,7 +63,8 @@ internal sealed class Federation(ServerApi api, AgentSettings settings, AgentLin
             // Every server probes, so that each can refuse at once what cannot arrive.
             await Task.WhenAll(All.Skip(1).Select(async other =>
             {
-                Reply reply = api.Replica?.Term is null ? await PoolFor(other.Name).SendAsync(new Call("GET", "status/leader"), TimeSpan.Zero, stopping)
+                Reply reply = api.Replica?.Term is null
+                    ? await PoolFor(other.Name).SendAsync(new Call("GET", "status/leader"), TimeSpan.Zero, stopping)
                     : await GreetAsync(PoolFor(other.Name), stopping);
                 bool isLost = reply.Status == 500 && reply.Text.StartsWith("rpc error", StringComparison.Ordinal);
                 _ = isLost ? _lost.TryAdd(other.Name, reply.Text) : _lost.TryRemove(other.Name, out _);

@@ -6,7 +6,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Consul.Cluster;
 
-/// <summary>Finds the servers of the agent's data centre, and gets a server its place in the store: as a founder, or as a new member.</summary>
+/// <summary>
+/// Finds the servers of the agent's data centre, and gets a server its place in the store: as a founder, or as a new member.
+/// </summary>
 internal sealed class Greeter(AgentSettings settings, IdentityFile identity, AgentLink link, TimeProvider time, ILogger log)
 {
     private const int ServersMax = 64;
@@ -25,9 +27,12 @@ internal sealed class Greeter(AgentSettings settings, IdentityFile identity, Age
     /// <returns>The founders; empty if this server must wait.</returns>
     public static Member[] Founders(Hello own, IReadOnlyCollection<Hello> answers, IEnumerable<Member> known)
     {
-        Hello[] all = [own, .. answers.Where(a => a.Self.StorePort > 0 && a.Self.StoreMember != own.Self.StoreMember).DistinctBy(static a => a.Self.StoreMember)];
-        Member[] founders = [.. all.Where(a => a.Expect == own.Expect).Select(static a => a.Self).OrderBy(static m => m.StoreMember, StringComparer.Ordinal)];
-        bool mayFound = own.Expect > 0 && founders.Length >= own.Expect && founders[0] == own.Self && all.All(static a => a.StoreId.Length == 0)
+        Hello[] all = [own, .. answers.Where(a => a.Self.StorePort > 0 && a.Self.StoreMember != own.Self.StoreMember)
+            .DistinctBy(static a => a.Self.StoreMember)];
+        Member[] founders = [.. all.Where(a => a.Expect == own.Expect).Select(static a => a.Self).OrderBy(static m => m.StoreMember,
+            StringComparer.Ordinal)];
+        bool mayFound = own.Expect > 0 && founders.Length >= own.Expect && founders[0] == own.Self
+            && all.All(static a => a.StoreId.Length == 0)
             && known.All(m => all.Any(a => a.Self == m));
         return mayFound ? founders[..own.Expect] : [];
     }
@@ -47,7 +52,8 @@ internal sealed class Greeter(AgentSettings settings, IdentityFile identity, Age
     {
         try
         {
-            Hello hello = Messages.Read<Hello>((await link.SendAsync(endpoint, Messages.ToCall("hello", Own), Timeout, cancellation)).Checked().Body);
+            Hello hello = Messages.Read<Hello>(
+                (await link.SendAsync(endpoint, Messages.ToCall("hello", Own), Timeout, cancellation)).Checked().Body);
             Learn(hello, isServer: true);
             return hello;
         }
@@ -61,7 +67,8 @@ internal sealed class Greeter(AgentSettings settings, IdentityFile identity, Age
     public async Task<Hello[]> GreetAllAsync(CancellationToken cancellation)
     {
         List<string> faults = [];
-        Hello?[] answers = await Task.WhenAll(settings.RetryJoin.Union(identity.Current.Servers.Select(static s => s.Endpoint)).Select(async endpoint =>
+        Hello?[] answers = await Task.WhenAll(
+            settings.RetryJoin.Union(identity.Current.Servers.Select(static s => s.Endpoint)).Select(async endpoint =>
         {
             try
             {
@@ -116,7 +123,8 @@ internal sealed class Greeter(AgentSettings settings, IdentityFile identity, Age
         {
             try
             {
-                if (await link.SendAsync(server.Self.Endpoint, Messages.ToCall("join", Own), JoinTimeout, stopping) is { Status: not 421 } reply)
+                if (await link.SendAsync(server.Self.Endpoint, Messages.ToCall("join", Own), JoinTimeout,
+                    stopping) is { Status: not 421 } reply)
                 {
                     return Messages.Read<StorePlan>(reply.Checked().Body);
                 }
@@ -134,11 +142,14 @@ internal sealed class Greeter(AgentSettings settings, IdentityFile identity, Age
     {
         Hello own = Own;
         bool areServers = own.Self.StorePort > 0 && other.Self.StorePort > 0;
-        string? fault = other.Datacenter != own.Datacenter ? $"are in the data centres {own.Datacenter} and {other.Datacenter}; join them with -wan"
+        string? fault = other.Datacenter != own.Datacenter
+            ? $"are in the data centres {own.Datacenter} and {other.Datacenter}; join them with -wan"
             : areServers && !isServer ? $"cannot both be servers: the certificate of {other.Self.Name} is not a server's"
-            : areServers && own.StoreId.Length > 0 && other.StoreId.Length > 0 && own.StoreId != other.StoreId ? "have each founded a data centre"
+            : areServers && own.StoreId.Length > 0 && other.StoreId.Length > 0 && own.StoreId != other.StoreId
+            ? "have each founded a data centre"
             : areServers && own.AclPolicy != other.AclPolicy ? "differ in acl.enabled or acl.default_policy"
-            : other.Self.ID != own.Self.ID && other.Self.Name.Equals(own.Self.Name, StringComparison.OrdinalIgnoreCase) ? "have the same node name" : null;
+            : other.Self.ID != own.Self.ID && other.Self.Name.Equals(own.Self.Name, StringComparison.OrdinalIgnoreCase)
+            ? "have the same node name" : null;
         if (fault is not null)
         {
             throw new ConsulException($"the agents {own.Self.Name} and {other.Self.Name} {fault}", 409);
@@ -148,7 +159,8 @@ internal sealed class Greeter(AgentSettings settings, IdentityFile identity, Age
         Member[] itself = other.Self.StorePort > 0 ? [other.Self] : [];
         identity.Update(now => !isServer ? now : now with
         {
-            Servers = [.. itself.Concat(now.Servers).Concat(other.Servers).Prepend(own.Self).DistinctBy(static s => s.Name).DistinctBy(static s => s.Endpoint)
+            Servers = [.. itself.Concat(now.Servers).Concat(other.Servers).Prepend(own.Self).DistinctBy(static s => s.Name)
+                .DistinctBy(static s => s.Endpoint)
                 .Skip(1).OrderBy(static s => s.Name, StringComparer.Ordinal).Take(ServersMax)],
         });
     }

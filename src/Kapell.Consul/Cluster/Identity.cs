@@ -28,8 +28,10 @@ internal sealed class IdentityFile
         (_path, _settings) = (Path.Combine(folder, "agent.json"), settings);
         Identity? saved = Read(_path);
         string? fault = saved is null && File.Exists(Path.Combine(folder, "raft", "raft.db"))
-            ? "holds the data of a Consul server, which Kapell cannot read; use another folder, and move keys with consul kv export and import"
-            : saved is null && Directory.Exists(Path.Combine(folder, "store")) ? "has a store but no agent.json; restore that file, or use another folder"
+            ? "holds the data of a Consul server, which Kapell cannot read; use another folder, and move keys with consul kv export and "
+                + "import"
+            : saved is null && Directory.Exists(Path.Combine(folder, "store"))
+            ? "has a store but no agent.json; restore that file, or use another folder"
             : saved is null ? null : saved.Format != Format ? "was written by a newer Kapell; run that version"
             : saved.Datacenter != settings.Datacenter ? $"belongs to the data centre {saved.Datacenter}, not to {settings.Datacenter}"
             : saved.Plan is not null && !settings.IsServer ? "belongs to a server; start it with -server, or use another folder" : null;
@@ -43,8 +45,10 @@ internal sealed class IdentityFile
 
     public Identity Current => _current;
 
-    public Member Self => new(_settings.NodeId.Length > 0 ? _settings.NodeId : _current.NodeId, _settings.Node, _settings.Advertise.ToString(),
-        _settings.AdvertisedAgentPort, _settings.IsServer ? _settings.AdvertisedStorePort : 0, _settings.IsServer ? _current.StoreMember : "",
+    public Member Self => new(_settings.NodeId.Length > 0 ? _settings.NodeId : _current.NodeId, _settings.Node,
+        _settings.Advertise.ToString(),
+        _settings.AdvertisedAgentPort, _settings.IsServer ? _settings.AdvertisedStorePort : 0,
+        _settings.IsServer ? _current.StoreMember : "",
         MemberStatus.Alive);
 
     public Identity Update(Func<Identity, Identity> change)

@@ -20,12 +20,15 @@ internal sealed class MemberRoutes(ServerApi api, IdentityFile identity, Greeter
         api.Routes.Add("PUT kapell/join", (call, _, _) => JoinAsync(call));
         api.Routes.Add("PUT kapell/heartbeat", (call, _, _) => HeartbeatAsync(call));
         api.Routes.Add("PUT kapell/leave", (call, _, _) => RemoveAsync(Messages.Read<Member>(call.Body).Name, (member, _) =>
-            member.ID == Messages.Read<Member>(call.Body).ID && (member.StorePort == 0 || call.IsServerOf(api.Datacenter)) ? true : throw ConsulException.Denied()));
+            member.ID == Messages.Read<Member>(call.Body).ID && (member.StorePort == 0 || call.IsServerOf(api.Datacenter)) ? true
+                : throw ConsulException.Denied()));
         api.Routes.Add("PUT kapell/force-leave/", (call, name, _) => RemoveAsync(name, (member, state) =>
-            api.Tokens.Resolve(state, call.Token).CanWrite(Resource.Operator) ? member.Status != MemberStatus.Alive : throw ConsulException.Denied()));
+            api.Tokens.Resolve(state, call.Token).CanWrite(Resource.Operator) ? member.Status != MemberStatus.Alive
+                : throw ConsulException.Denied()));
         api.AddLookup("GET kapell/members", (_, _, view) =>
             Messages.ToReply<Member[]>([.. view.Store.Members().Where(m => view.Rights.CanRead(Resource.Node, m.Name))]));
-        api.Routes.Add("GET status/leader", (_, _) => api.Replica is { Status.IsLearner: true } ? Reply.Misdirected : Reply.Of(LeaderAddress()));
+        api.Routes.Add("GET status/leader",
+            (_, _) => api.Replica is { Status.IsLearner: true } ? Reply.Misdirected : Reply.Of(LeaderAddress()));
         api.Routes.Add("GET status/peers", async (_, _, _) => api.Replica is { Status.IsLearner: true } ? Reply.Misdirected
             : Reply.Of(Json.Array((await MembersOrNoneAsync()).Where(static m => !m.IsLearner).Select(AddressOf))));
         api.Routes.Add("GET operator/raft/configuration", (call, _, _) => ConfigurationAsync(call));
@@ -50,7 +53,8 @@ internal sealed class MemberRoutes(ServerApi api, IdentityFile identity, Greeter
         ? Encoding.UTF8.GetString(row.Content.Span) : "";
 
     private async Task<IReadOnlyList<StoreMember>> MembersOrNoneAsync() =>
-        api.Replica is { Status: not null } replica ? await CallStoreAsync(replica, static (_, members) => Task.FromResult(members), isCurrent: false) : [];
+        api.Replica is { Status: not null } replica
+            ? await CallStoreAsync(replica, static (_, members) => Task.FromResult(members), isCurrent: false) : [];
 
     private async ValueTask<Reply> ConfigurationAsync(Call call)
     {
@@ -104,10 +108,12 @@ internal sealed class MemberRoutes(ServerApi api, IdentityFile identity, Greeter
         return await CallStoreAsync(replica, async (store, members) =>
         {
             bool isAdded = members.Any(m => m.PeerURLs.Contains(url) && m is { IsLearner: true, ClientURLs.Count: 0 });
-            StoreMember[] lost = [.. members.Where(m => m.PeerURLs.Contains(url) ? !isAdded : m.Name.Length > 0 && m.Name == former?.StoreMember)];
+            StoreMember[] lost = [.. members.Where(
+                m => m.PeerURLs.Contains(url) ? !isAdded : m.Name.Length > 0 && m.Name == former?.StoreMember)];
             foreach (StoreMember member in lost)
             {
-                await store.RemoveAsync(member.ID != replica.Status?.Member ? member.ID : throw new ConsulException($"{url} is the leader's address", 409),
+                await store.RemoveAsync(
+                    member.ID != replica.Status?.Member ? member.ID : throw new ConsulException($"{url} is the leader's address", 409),
                     CancellationToken.None);
             }
 
@@ -116,8 +122,10 @@ internal sealed class MemberRoutes(ServerApi api, IdentityFile identity, Greeter
                 await store.AddLearnerAsync([url], 0, CancellationToken.None);
             }
 
-            IEnumerable<string> others = members.Except(lost).Where(m => !m.PeerURLs.Contains(url)).Select(static m => $"{m.ID:x}={m.PeerURLs[0]}");
-            return Messages.ToReply(plan with { Members = string.Join(',', others.Append($"{joiner.StoreMember}={url}")), IsFounder = false });
+            IEnumerable<string> others = members.Except(lost).Where(m => !m.PeerURLs.Contains(url))
+                .Select(static m => $"{m.ID:x}={m.PeerURLs[0]}");
+            return Messages.ToReply(
+                plan with { Members = string.Join(',', others.Append($"{joiner.StoreMember}={url}")), IsFounder = false });
         });
     }
 
@@ -174,7 +182,8 @@ internal sealed class MemberRoutes(ServerApi api, IdentityFile identity, Greeter
         Member? leaving = null;
         Reply reply = await api.WriteAsync(draft =>
         {
-            Member member = draft.State.Get<Member>(Keys.Member(name)) ?? throw new ConsulException($"agent: No node found with name '{name}'");
+            Member member = draft.State.Get<Member>(Keys.Member(name))
+                ?? throw new ConsulException($"agent: No node found with name '{name}'");
             if (isWanted(member, draft.State))
             {
                 draft.SetMember((leaving = member) with { Status = MemberStatus.Left }, api.Datacenter);
@@ -182,7 +191,8 @@ internal sealed class MemberRoutes(ServerApi api, IdentityFile identity, Greeter
 
             return Reply.Empty;
         });
-        return reply.Status != 200 || leaving is not { StorePort: > 0 } ? reply : await CallStoreAsync(api.Replica!, async (store, members) =>
+        return reply.Status != 200 || leaving is not { StorePort: > 0 } ? reply
+            : await CallStoreAsync(api.Replica!, async (store, members) =>
         {
             // The last voter stays a member, or its data would be nobody's.
             if (members.FirstOrDefault(m => m.Name == leaving.StoreMember) is { } member && members.Any(m => m != member && !m.IsLearner))

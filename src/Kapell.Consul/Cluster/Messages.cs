@@ -47,7 +47,8 @@ internal sealed partial class MessageJson : JsonSerializerContext;
 /// <summary>The calls below <c>/v1/kapell</c>, by which agents talk to each other.</summary>
 internal static class Messages
 {
-    public static Call ToCall<T>(string route, T message) => new("PUT", "kapell/" + route) { Body = JsonSerializer.SerializeToUtf8Bytes(message, TypeOf<T>()) };
+    public static Call ToCall<T>(string route, T message) =>
+        new("PUT", "kapell/" + route) { Body = JsonSerializer.SerializeToUtf8Bytes(message, TypeOf<T>()) };
 
     public static Reply ToReply<T>(T message) => new(200, Reply.JsonType, JsonSerializer.SerializeToUtf8Bytes(message, TypeOf<T>()));
 

@@ -9,11 +9,13 @@ namespace Kapell.Consul.Cluster;
 /// </summary>
 /// <param name="servers">Returns the endpoints of the other servers.</param>
 /// <param name="local">This agent's own routes, if it is a server of that data centre.</param>
-internal sealed class ServerPool(Func<string[]> servers, Func<Call, CancellationToken, ValueTask<Reply>>? local, AgentLink link, TimeProvider time)
+internal sealed class ServerPool(Func<string[]> servers, Func<Call, CancellationToken, ValueTask<Reply>>? local, AgentLink link,
+    TimeProvider time)
 {
     /// <summary>How long a call waits for an election.</summary>
     public static readonly TimeSpan HoldDefault = TimeSpan.FromSeconds(7);
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50), WriteTimeout = TimeSpan.FromSeconds(15), ReadTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50), WriteTimeout = TimeSpan.FromSeconds(15),
+        ReadTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan SnapshotTimeout = TimeSpan.FromMinutes(10), HeartbeatTimeout = TimeSpan.FromSeconds(3);
 
     // Cancelled when a server fails, so that the blocking queries that wait there move on.
@@ -77,7 +79,8 @@ internal sealed class ServerPool(Func<string[]> servers, Func<Call, Cancellation
         TimeSpan timeout = call.Path == "snapshot" ? SnapshotTimeout : call.Path == "kapell/heartbeat" ? HeartbeatTimeout
             : isBlocking ? (call.Wait * 1.1) + ReadTimeout : IsRepeatable(call) ? ReadTimeout : WriteTimeout;
         CancellationTokenSource health = _health.GetOrAdd(server, static _ => new CancellationTokenSource());
-        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, isBlocking ? health.Token : default);
+        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation,
+            isBlocking ? health.Token : default);
         try
         {
             return await link.SendAsync(server, call, timeout, either.Token);

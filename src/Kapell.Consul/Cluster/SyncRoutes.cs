@@ -10,7 +10,8 @@ internal static class SyncRoutes
 {
     public static void AddTo(ServerApi api)
     {
-        api.AddLookup("GET kapell/rights", static (_, _, view) => Messages.ToReply(new TokenRules(view.Rights.Policies, view.Rights.AllowsByDefault)));
+        api.AddLookup("GET kapell/rights",
+            static (_, _, view) => Messages.ToReply(new TokenRules(view.Rights.Policies, view.Rights.AllowsByDefault)));
         api.Routes.Add("PUT kapell/sync", (call, _, _) =>
         {
             Sync sync = Messages.Read<Sync>(call.Body);
@@ -42,15 +43,18 @@ internal static class SyncRoutes
 
         if (!(before.Get<Node>(Keys.Node(node))!.Meta ?? []).SequenceEqual(sync.Node.Meta ?? []))
         {
-            Try("the node's metadata", sync.Token, rights => draft.SetNode(rights.CanWrite(Resource.Node, node) ? sync.Node : throw ConsulException.Denied()));
+            Try("the node's metadata", sync.Token,
+                rights => draft.SetNode(rights.CanWrite(Resource.Node, node) ? sync.Node : throw ConsulException.Denied()));
         }
 
         // A removal needs the right to the node, or to the service. Either the agent's token or the one of the removal may have it.
         void Remove(string what, string id, Action<Rights> remove) => Try($"removing {what} {id}", sync.Token, rights =>
             remove(rights.CanWrite(Resource.Node, node) ? Rights.All
-                : sync.Removals.FirstOrDefault(r => r.ID == id && r.IsService == (what == "service")) is { } named ? tokens.Resolve(before, named.Token) : rights));
+                : sync.Removals.FirstOrDefault(r => r.ID == id && r.IsService == (what == "service")) is { } named
+                ? tokens.Resolve(before, named.Token) : rights));
         IEnumerable<string> Removed(bool isService) => sync.Removals.Where(r => r.IsService == isService).Select(static r => r.ID);
-        foreach (string id in (sync.IsWhole ? before.Listed(Keys.Service(node)).Except(sync.Services.Select(static s => s.Service.ID)) : Removed(true))
+        foreach (string id in (sync.IsWhole ? before.Listed(Keys.Service(node)).Except(sync.Services.Select(static s => s.Service.ID))
+            : Removed(true))
             .Except([MemberTable.ServerService]))
         {
             Remove("service", id, rights =>
@@ -60,7 +64,8 @@ internal static class SyncRoutes
             });
         }
 
-        foreach (string id in (sync.IsWhole ? draft.State.Listed(Keys.Check(node)).Except(sync.Checks.Select(static c => c.Check.CheckID)) : Removed(false))
+        foreach (string id in (sync.IsWhole ? draft.State.Listed(Keys.Check(node)).Except(sync.Checks.Select(static c => c.Check.CheckID))
+            : Removed(false))
             .Except([Check.Alive]))
         {
             Remove("check", id, rights =>

@@ -12,7 +12,8 @@ namespace Kapell.Consul.Discovery;
 
 /// <summary>Answers DNS queries for services and nodes from the catalog. While no server answers, it repeats what it last read.</summary>
 /// <param name="read">Reads a route of the API with the agent's default token, without waiting for an election.</param>
-internal sealed class ConsulZone(AgentSettings settings, Func<string, CancellationToken, ValueTask<Reply>> read, IForwarder recursors, Prng random, TimeProvider time)
+internal sealed class ConsulZone(AgentSettings settings, Func<string, CancellationToken, ValueTask<Reply>> read, IForwarder recursors,
+    Prng random, TimeProvider time)
     : IResolver
 {
     private const int NamesMax = 20_000, AliasesMax = 3;
@@ -20,7 +21,8 @@ internal sealed class ConsulZone(AgentSettings settings, Func<string, Cancellati
     private readonly ConcurrentDictionary<string, (byte[] Body, Instance[] Instances)> _known = [];
     private readonly string _suffix = "." + settings.Domain;
 
-    public Task<DnsAnswer> ResolveAsync(string name, DnsType type, CancellationToken cancellation) => ResolveAsync(name, type, AliasesMax, cancellation);
+    public Task<DnsAnswer> ResolveAsync(string name, DnsType type, CancellationToken cancellation) =>
+        ResolveAsync(name, type, AliasesMax, cancellation);
 
     private static bool Fits(IPAddress address, DnsType type) =>
         type is DnsType.Any or DnsType.Srv || type == (address.AddressFamily == AddressFamily.InterNetwork ? DnsType.A : DnsType.Aaaa);
@@ -34,7 +36,8 @@ internal sealed class ConsulZone(AgentSettings settings, Func<string, Cancellati
         if (answer.ValueKind != JsonValueKind.Array)
         {
             Node? node = answer.ValueKind == JsonValueKind.Null ? null : answer.GetProperty("Node").Deserialize(RecordJson.Default.Node);
-            return node is null ? [] : [new Instance(node, node.Address, IPAddress.TryParse(node.Address, out IPAddress? own) ? own : null, 0, 0)];
+            return node is null ? []
+                : [new Instance(node, node.Address, IPAddress.TryParse(node.Address, out IPAddress? own) ? own : null, 0, 0)];
         }
 
         return [..
@@ -74,20 +77,25 @@ internal sealed class ConsulZone(AgentSettings settings, Func<string, Cancellati
         string datacenter = at == labels.Length - 1 ? settings.Datacenter : labels[^1];
         if (labels[at] == "addr")
         {
-            return at == 1 && labels[0].Length is 8 or 32 && labels[0].All(char.IsAsciiHexDigit) && new IPAddress(Convert.FromHexString(labels[0])) is var address
-                ? Answer(Fits(address, type) ? [AddressRecord(name, address, (int)settings.NodeTtl.TotalSeconds)] : [], []) : Empty(DnsCode.NoSuchName);
+            return at == 1 && labels[0].Length is 8 or 32 && labels[0].All(char.IsAsciiHexDigit)
+                && new IPAddress(Convert.FromHexString(labels[0])) is var address
+                ? Answer(Fits(address, type) ? [AddressRecord(name, address, (int)settings.NodeTtl.TotalSeconds)] : [], [])
+                : Empty(DnsCode.NoSuchName);
         }
 
-        (string service, string tag) = at == 2 && labels is [['_', .. var first], ['_', .. var second], ..] ? (first, second == "tcp" ? "" : second)
+        (string service, string tag) = at == 2 && labels is [['_', .. var first], ['_', .. var second], ..]
+            ? (first, second == "tcp" ? "" : second)
             : (labels[at - 1], string.Join('.', labels[..(at - 1)]));
         string target = labels[at] == "node" ? "catalog/node/" + Uri.EscapeDataString(string.Join('.', labels[..at])) + "?stale"
             : $"health/service/{Uri.EscapeDataString(service)}?stale{(tag.Length > 0 ? "&tag=" + Uri.EscapeDataString(tag) : "")}";
-        Instance[]? instances = await FindAsync(datacenter == settings.Datacenter ? target : $"{target}&dc={Uri.EscapeDataString(datacenter)}", cancellation);
+        Instance[]? instances = await FindAsync(
+            datacenter == settings.Datacenter ? target : $"{target}&dc={Uri.EscapeDataString(datacenter)}", cancellation);
         return instances is null ? DnsAnswer.Failed(DnsCode.ServerFailure) : instances.Length == 0 ? Empty(DnsCode.NoSuchName)
             : labels[at] == "node" && type == DnsType.Txt ? Answer([.. (instances[0].Node.Meta ?? []).Select(pair =>
                 new DnsRecord(name, DnsType.Txt, (int)settings.NodeTtl.TotalSeconds, new TextData($"{pair.Key}={pair.Value}")))], [])
             : labels[at] == "service" && type == DnsType.Srv ? Services(name, Shuffled(instances), datacenter, TtlOf(service))
-            : await AddressesAsync(name, type, Shuffled(instances), labels[at] == "node" ? (int)settings.NodeTtl.TotalSeconds : TtlOf(service), aliasesLeft, cancellation);
+            : await AddressesAsync(name, type, Shuffled(instances),
+                labels[at] == "node" ? (int)settings.NodeTtl.TotalSeconds : TtlOf(service), aliasesLeft, cancellation);
     }
 
     /// <returns>Null if the servers do not answer, and never have for this target.</returns>
@@ -126,12 +134,15 @@ internal sealed class ConsulZone(AgentSettings settings, Func<string, Cancellati
         string TargetOf(Instance i) => i.Address is null ? i.Host.TrimEnd('.').ToLowerInvariant()
             : i.Host == i.Node.Address ? $"{i.Node.Name.ToLowerInvariant()}.node.{datacenter}{_suffix}"
             : $"{Convert.ToHexStringLower(i.Address.GetAddressBytes())}.addr.{datacenter}{_suffix}";
-        return Answer([.. instances.Select(i => new DnsRecord(name, DnsType.Srv, seconds, new ServiceData(1, i.Weight, i.Port, TargetOf(i)))).Distinct()],
-            [.. instances.Where(static i => i.Address is not null).Select(i => AddressRecord(TargetOf(i), i.Address!, seconds)).Distinct()]);
+        return Answer([.. instances.Select(
+            i => new DnsRecord(name, DnsType.Srv, seconds, new ServiceData(1, i.Weight, i.Port, TargetOf(i)))).Distinct()],
+            [.. instances.Where(static i => i.Address is not null).Select(i => AddressRecord(TargetOf(i), i.Address!, seconds))
+                .Distinct()]);
     }
 
     /// <summary>Returns the instances' addresses. If all have host names, the answer is an alias for one of them.</summary>
-    private async ValueTask<DnsAnswer> AddressesAsync(string name, DnsType type, Instance[] instances, int seconds, int aliasesLeft, CancellationToken cancellation)
+    private async ValueTask<DnsAnswer> AddressesAsync(string name, DnsType type, Instance[] instances, int seconds, int aliasesLeft,
+        CancellationToken cancellation)
     {
         if (Array.Exists(instances, static i => i.Address is not null))
         {
@@ -140,8 +151,10 @@ internal sealed class ConsulZone(AgentSettings settings, Func<string, Cancellati
         }
 
         string host = instances[0].Host.TrimEnd('.').ToLowerInvariant();
-        return Uri.CheckHostName(host) != UriHostNameType.Dns ? Empty(DnsCode.NoError) : Answer([new DnsRecord(name, DnsType.Cname, seconds, new NameData(host)),
-            .. aliasesLeft > 0 && type is DnsType.A or DnsType.Aaaa ? (await ResolveAsync(host, type, aliasesLeft - 1, cancellation)).Answers : []], []);
+        return Uri.CheckHostName(host) != UriHostNameType.Dns ? Empty(DnsCode.NoError)
+            : Answer([new DnsRecord(name, DnsType.Cname, seconds, new NameData(host)),
+            .. aliasesLeft > 0 && type is DnsType.A or DnsType.Aaaa
+                ? (await ResolveAsync(host, type, aliasesLeft - 1, cancellation)).Answers : []], []);
     }
 
     private Instance[] Shuffled(Instance[] instances)
@@ -159,17 +172,20 @@ internal sealed class ConsulZone(AgentSettings settings, Func<string, Cancellati
         return shuffled;
     }
 
-    private int TtlOf(string service) => settings.ServiceTtls.Count == 0 ? 0 : (int)(settings.ServiceTtls.TryGetValue(service, out TimeSpan own) ? own
+    private int TtlOf(string service) =>
+        settings.ServiceTtls.Count == 0 ? 0 : (int)(settings.ServiceTtls.TryGetValue(service, out TimeSpan own) ? own
         : settings.ServiceTtls.Where(p => p.Key.EndsWith('*') && service.StartsWith(p.Key[..^1], StringComparison.Ordinal))
             .OrderByDescending(static p => p.Key.Length).FirstOrDefault().Value).TotalSeconds;
 
     private DnsAnswer Answer(DnsRecord[] records, DnsRecord[] additional) =>
-        records.Length == 0 ? Empty(DnsCode.NoError) : new DnsAnswer(DnsCode.NoError, records) { Additional = additional, Authoritative = true };
+        records.Length == 0 ? Empty(DnsCode.NoError)
+            : new DnsAnswer(DnsCode.NoError, records) { Additional = additional, Authoritative = true };
 
     private DnsAnswer Empty(DnsCode code) => new(code, []) { Authority = Authority(), Authoritative = true };
 
     private DnsRecord[] Authority() =>
-        [new(settings.Domain, DnsType.Soa, 0, new ZoneData("ns" + _suffix, "hostmaster" + _suffix, (uint)time.GetUtcNow().ToUnixTimeSeconds(), 0))];
+        [new(settings.Domain, DnsType.Soa, 0,
+            new ZoneData("ns" + _suffix, "hostmaster" + _suffix, (uint)time.GetUtcNow().ToUnixTimeSeconds(), 0))];
 
     /// <param name="Address">Null if the host is a name.</param>
     private sealed record Instance(Node Node, string Host, IPAddress? Address, ushort Port, ushort Weight);

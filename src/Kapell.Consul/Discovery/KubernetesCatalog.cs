@@ -29,12 +29,14 @@ internal sealed class KubernetesCatalog
         _slices.AddIndex(ByService, static slice => NameOf(slice) is { } name ? [name] : []);
         _slices.AddHandler(new InformerHandler
         {
-            OnAdded = Update, OnDeleted = Update, OnUpdated = (old, now) => Array.ForEach<KubeObject>(NameOf(old) == NameOf(now) ? [now] : [old, now], Update),
+            OnAdded = Update, OnDeleted = Update,
+            OnUpdated = (old, now) => Array.ForEach<KubeObject>(NameOf(old) == NameOf(now) ? [now] : [old, now], Update),
         });
     }
 
     /// <exception cref="ConsulException">The cluster has not been listed yet, so an answer would lack its services.</exception>
-    public State Current => _slices.HasSynced ? _state : throw new ConsulException("the Kubernetes cluster of -kubeconfig has not answered yet");
+    public State Current => _slices.HasSynced ? _state
+        : throw new ConsulException("the Kubernetes cluster of -kubeconfig has not answered yet");
 
     private static string? NameOf(KubeObject slice) =>
         slice.Labels.TryGetValue("kubernetes.io/service-name", out string? name) ? $"{name}-{slice.Namespace}".ToLowerInvariant() : null;
@@ -49,8 +51,10 @@ internal sealed class KubernetesCatalog
             meta["port-" + port.Text("name")] = port.Long("port").ToString(CultureInfo.InvariantCulture);
         }
 
-        return ServiceEndpoint.Of(slice).Where(static e => e.Ready).SelectMany(static e => e.Addresses.Take(1)).Select(address => new Service(
-            $"{name}-{address}", name, ["k8s"], address, null, meta, ports.Length > 0 ? (int)ports[0].Long("port") : 0, Weights.Default, false));
+        return ServiceEndpoint.Of(slice).Where(static e => e.Ready).SelectMany(static e => e.Addresses.Take(1))
+            .Select(address => new Service(
+            $"{name}-{address}", name, ["k8s"], address, null, meta, ports.Length > 0 ? (int)ports[0].Long("port") : 0, Weights.Default,
+            false));
     }
 
     private void Update(KubeObject slice)
@@ -65,8 +69,10 @@ internal sealed class KubernetesCatalog
             // Indexes follow resource versions, so that the servers of a data centre give about the same ones.
             ulong version = ulong.TryParse(slice.ResourceVersion, CultureInfo.InvariantCulture, out ulong parsed) ? parsed : 0;
             Draft draft = new(_state with { Index = Math.Max(_state.Index, version) }, default);
-            Service[] wanted = [.. _slices.Store.ByIndex(ByService, name).SelectMany(s => InstancesOf(s, name)).DistinctBy(static s => s.ID)];
-            foreach (string id in _state.Instances(name).Select(static i => i.Service.As<Service>().ID).Except(wanted.Select(static s => s.ID)))
+            Service[] wanted = [.. _slices.Store.ByIndex(ByService, name).SelectMany(s => InstancesOf(s, name))
+                .DistinctBy(static s => s.ID)];
+            foreach (string id in _state.Instances(name).Select(static i => i.Service.As<Service>().ID)
+                .Except(wanted.Select(static s => s.ID)))
             {
                 draft.DeleteService(NodeName, id);
             }

@@ -43,14 +43,16 @@ internal sealed class Agent : IAsyncDisposable
         _link = new AgentLink(settings, _tls, $"http://{identity.Self.StoreEndpoint}", time);
         _greeter = new Greeter(settings, identity, _link, time, world.Log);
         _server = settings.IsServer ? new Server(settings, identity, _greeter, _link, waiters, world) : null;
-        ServerPool servers = new(() => Array.ConvertAll(identity.Current.Servers, static s => s.Endpoint), _server is null ? null : _server.HandleAsync, _link, time);
+        ServerPool servers = new(() => Array.ConvertAll(identity.Current.Servers, static s => s.Endpoint),
+            _server is null ? null : _server.HandleAsync, _link, time);
         _local = new LocalState(world.Folder, settings.Node, time);
         _local.Configure(settings.Registrations);
         _rights = new AgentRights(settings, identity, servers, time);
         _presence = new Presence(settings, identity, _greeter, _local, servers, _rights, time, world.Log);
         Router routes = new();
         new RegistrationRoutes(settings, _local, _rights, _presence, time).AddTo(routes);
-        new AgentRoutes(settings, identity, _greeter, servers, _rights, _presence, _server?.Api, waiters, time).AddTo(routes, Reload, Leave);
+        new AgentRoutes(settings, identity, _greeter, servers, _rights, _presence, _server?.Api, waiters, time).AddTo(routes, Reload,
+            Leave);
         _dispatcher = new Dispatcher(settings, routes, servers, _rights);
         _probes = new Probes(settings.Node, _dispatcher.HandleAsync, time);
     }
@@ -78,7 +80,8 @@ internal sealed class Agent : IAsyncDisposable
     public async Task RunAsync(Action ready, CancellationToken stopping)
     {
         int[] ports = _settings is { IsServer: true, WanPort: > 0 } ? [_settings.AgentPort, _settings.WanPort] : [_settings.AgentPort];
-        await OpenAsync(new AgentPortRules(_tls, _greeter, _server), [.. ports.Select(p => new IPEndPoint(_settings.Bind, p))], _tls.ForAgents, stopping);
+        await OpenAsync(new AgentPortRules(_tls, _greeter, _server), [.. ports.Select(p => new IPEndPoint(_settings.Bind, p))],
+            _tls.ForAgents, stopping);
 
         // The server outlives the other parts: leaving needs it.
         await Parts.RunAsync(
@@ -87,7 +90,8 @@ internal sealed class Agent : IAsyncDisposable
             async cancellation =>
             {
                 await Parts.RunAsync([_leaving.Task.WaitAsync, _presence.RunAsync, ending => ServeAsync(ready, ending),
-                    new CheckRunner(_local, _probes, _settings, () => _rights.DefaultToken, _world.Time, _world.Log).RunAsync], cancellation);
+                    new CheckRunner(_local, _probes, _settings, () => _rights.DefaultToken, _world.Time, _world.Log).RunAsync],
+                    cancellation);
                 _local.Save();
                 if (_leaving.Task.IsCompleted)
                 {
@@ -122,13 +126,17 @@ internal sealed class Agent : IAsyncDisposable
         // A server that founds a data centre alone opens its ports with a leader and its own services, as scripts expect of -dev.
         await _presence.Registered.WaitAsync(_settings.Expect == 1 ? FirstLeaderPatience : TimeSpan.Zero, _world.Time, stopping)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        foreach ((int port, bool isTls) in new[] { (_settings.HttpPort, false), (_settings.HttpsPort, true) }.Where(p => p.Item1 > 0 && _settings.Clients.Length > 0))
+        foreach ((int port, bool isTls) in new[] { (_settings.HttpPort, false), (_settings.HttpsPort, true) }.Where(
+            p => p.Item1 > 0 && _settings.Clients.Length > 0))
         {
-            await OpenAsync(_dispatcher, [.. _settings.Clients.Select(a => new IPEndPoint(a, port))], isTls ? _tls.ForClients : null, stopping);
+            await OpenAsync(_dispatcher, [.. _settings.Clients.Select(a => new IPEndPoint(a, port))], isTls ? _tls.ForClients : null,
+                stopping);
         }
 
-        ConsulZone zone = new(_settings, (target, cancellation) => _dispatcher.HandleAsync(new Call("GET", target), TimeSpan.Zero, cancellation),
-            _settings.Recursors.Length == 0 ? new NoForwarder() : new Forwarder(_settings.Recursors, _world.Time, _world.Random.Split()), _world.Random.Split(),
+        ConsulZone zone = new(_settings,
+            (target, cancellation) => _dispatcher.HandleAsync(new Call("GET", target), TimeSpan.Zero, cancellation),
+            _settings.Recursors.Length == 0 ? new NoForwarder() : new Forwarder(_settings.Recursors, _world.Time, _world.Random.Split()),
+            _world.Random.Split(),
             _world.Time);
         foreach (IPEndPoint address in _settings.DnsPort < 0 ? [] : _settings.Clients.Select(a => new IPEndPoint(a, _settings.DnsPort)))
         {
@@ -153,7 +161,8 @@ internal sealed class Agent : IAsyncDisposable
         {
             Task<WatchDefinition[]> next = _reloaded.Task;
             await Parts.RunAsync([next.WaitAsync, .. watches.Select(watch =>
-                (Func<CancellationToken, Task>)new WatchRunner(watch, _dispatcher.HandleAsync, _probes, _world.Time, _world.Log).RunAsync)], stopping);
+                (Func<CancellationToken, Task>)new WatchRunner(watch, _dispatcher.HandleAsync, _probes, _world.Time, _world.Log).RunAsync)],
+                stopping);
             watches = await next.WaitAsync(stopping);
         }
     }

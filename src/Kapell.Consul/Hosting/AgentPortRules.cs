@@ -5,7 +5,9 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Consul.Hosting;
 
-/// <summary>The rules of the port for other agents. A server answers what it can itself, and never passes a call on within its data centre.</summary>
+/// <summary>
+/// The rules of the port for other agents. A server answers what it can itself, and never passes a call on within its data centre.
+/// </summary>
 /// <param name="server">Null on a client, which only answers greetings.</param>
 internal sealed class AgentPortRules(AgentTls tls, Greeter greeter, Server? server) : IPortRules
 {
@@ -31,6 +33,7 @@ internal sealed class AgentPortRules(AgentTls tls, Greeter greeter, Server? serv
     public ValueTask<(int Bytes, string Setting)> LimitAsync(Call call, CancellationToken cancellation) =>
         new((call.Path == "snapshot" ? Snapshot.BytesMax : BodyBytesMax, ""));
 
-    public ValueTask<Reply> HandleAsync(Call call, CancellationToken cancellation) => call.Path == "kapell/hello" ? new(greeter.Answer(call))
+    public ValueTask<Reply> HandleAsync(Call call, CancellationToken cancellation) =>
+        call.Path == "kapell/hello" ? new(greeter.Answer(call))
         : server?.HandleAsync(call, cancellation) ?? new(Reply.Misdirected);
 }

@@ -18,7 +18,8 @@ public static class ConsulCommand
         RunAsync(args, time, seed, logs, (output, output), isProcess: false, stopping);
 
     /// <summary>Runs the command as the whole process: signals make the agent stop, leave or reload. Returns the exit code.</summary>
-    public static Task<int> RunAloneAsync(IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, TextWriter errors) =>
+    public static Task<int> RunAloneAsync(IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output,
+        TextWriter errors) =>
         RunAsync(args, time, seed, logs, (output, errors), isProcess: true, CancellationToken.None);
 
     private static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs,
@@ -33,23 +34,28 @@ public static class ConsulCommand
             }
 
             AgentFlags flags = args is ["agent", ..] ? new([.. args.Skip(1)]) : args is [] or ["-h" or "-help" or "--help"] ? new(["-h"])
-                : throw new FlagException($"there is only the command agent, not {GoQuote.Of(args[0])}: Consul's own program works with it as a client");
-            await (flags.Help is { } help ? console.Out.WriteLineAsync(help) : ServeAsync(flags, time, new Prng(seed), logs, console.Out, isProcess, stopping));
+                : throw new FlagException(
+                    $"there is only the command agent, not {GoQuote.Of(args[0])}: Consul's own program works with it as a client");
+            await (flags.Help is { } help ? console.Out.WriteLineAsync(help)
+                : ServeAsync(flags, time, new Prng(seed), logs, console.Out, isProcess, stopping));
             return 0;
         }
         catch (OperationCanceledException)
         {
             return 0; // The agent was stopped during its start.
         }
-        catch (Exception e) when (e is FlagException or IOException or UnauthorizedAccessException or InvalidDataException or ConsulException
+        catch (Exception e) when (e is FlagException or IOException or UnauthorizedAccessException or InvalidDataException
+            or ConsulException
             or CryptographicException)
         {
-            await console.Error.WriteLineAsync(VisibleText.Of($"consul: {e.Message}" + (e is FlagException ? "\n  next: kapell consul agent -help" : "")));
+            await console.Error.WriteLineAsync(
+                VisibleText.Of($"consul: {e.Message}" + (e is FlagException ? "\n  next: kapell consul agent -help" : "")));
             return 1;
         }
     }
 
-    private static async Task ServeAsync(AgentFlags flags, TimeProvider time, Prng random, ILoggerFactory logs, TextWriter output, bool isProcess,
+    private static async Task ServeAsync(AgentFlags flags, TimeProvider time, Prng random, ILoggerFactory logs, TextWriter output,
+        bool isProcess,
         CancellationToken stopping)
     {
         AgentSettings settings = flags.Load();
@@ -57,7 +63,8 @@ public static class ConsulCommand
         string folder = isScratch ? Directory.CreateTempSubdirectory("kapell-consul-").FullName : Path.GetFullPath(settings.DataDirectory);
         try
         {
-            _ = OperatingSystem.IsWindows() ? Directory.CreateDirectory(folder) : Directory.CreateDirectory(folder, DurableFile.Private | UnixFileMode.UserExecute);
+            _ = OperatingSystem.IsWindows() ? Directory.CreateDirectory(folder)
+                : Directory.CreateDirectory(folder, DurableFile.Private | UnixFileMode.UserExecute);
             using DirectoryLock owned = DirectoryLock.Acquire(folder);
             Surroundings world = new(folder, time, random, new LevelledLogs(logs, settings.LogLevel));
             ServiceManager? manager = isProcess ? ServiceManager.Take() : null;
@@ -66,12 +73,14 @@ public static class ConsulCommand
             PosixSignalRegistration[] signals = isProcess ? Listen(agent, settings, ending, world.Log) : [];
             try
             {
-                await agent.RunAsync(() => Announce(settings, logs.CreateLogger("consul"), isProcess ? output : TextWriter.Null, manager), ending.Token);
+                await agent.RunAsync(() => Announce(settings, logs.CreateLogger("consul"), isProcess ? output : TextWriter.Null, manager),
+                    ending.Token);
             }
             finally
             {
                 Array.ForEach(signals, static signal => signal.Dispose());
-                if (settings.PidFile.Length > 0 && File.Exists(settings.PidFile) && File.ReadAllText(settings.PidFile) == $"{Environment.ProcessId}")
+                if (settings.PidFile.Length > 0 && File.Exists(settings.PidFile)
+                    && File.ReadAllText(settings.PidFile) == $"{Environment.ProcessId}")
                 {
                     File.Delete(settings.PidFile);
                 }
@@ -93,7 +102,8 @@ public static class ConsulCommand
         {
             // A second signal ends the process at once.
             context.Cancel = Interlocked.Increment(ref stops) == 1;
-            ((context.Signal == PosixSignal.SIGINT ? settings.LeavesOnInterrupt : settings.LeavesOnTerminate) ? agent.Leave : (Action)ending.Cancel)();
+            ((context.Signal == PosixSignal.SIGINT ? settings.LeavesOnInterrupt : settings.LeavesOnTerminate) ? agent.Leave
+                : (Action)ending.Cancel)();
         }
 
         void Reload(PosixSignalContext context)
@@ -128,13 +138,17 @@ public static class ConsulCommand
             $"==> Consul agent running! {(settings.IsServer ? "Server" : "Client")} {settings.Node} in {settings.Datacenter}; {ports}"));
         SecuritySettings security = settings.Security;
         bool isOpen = !security.HasAcls || security.AllowsByDefault, isExposed = !IPAddress.IsLoopback(settings.Bind);
-        bool servesOthers = settings.Clients.Any(static a => !IPAddress.IsLoopback(a)) && (settings.HttpPort > 0 || (settings.HttpsPort > 0 && !security.VerifiesClients));
+        bool servesOthers = settings.Clients.Any(static a => !IPAddress.IsLoopback(a))
+            && (settings.HttpPort > 0 || (settings.HttpsPort > 0 && !security.VerifiesClients));
         string?[] warnings =
         [
-            isOpen && (servesOthers || (isExposed && settings.IsServer)) ? "this agent listens beyond loopback without ACLs: whoever reaches it can read and "
-                + "change every key and service" + (settings.RunsRemoteScripts ? ", and run programs here" : "") + ". Set acl { enabled = true, default_policy = \"deny\" }" : null,
+            isOpen && (servesOthers || (isExposed && settings.IsServer))
+                ? "this agent listens beyond loopback without ACLs: whoever reaches it can read and "
+                + "change every key and service" + (settings.RunsRemoteScripts ? ", and run programs here" : "")
+                + ". Set acl { enabled = true, default_policy = \"deny\" }" : null,
             isExposed && settings.IsServer && security.Key.Length == 0 && !security.VerifiesAgents
-                ? $"whoever reaches the ports {settings.StorePort} and {settings.AgentPort} can join as a server, and then has all data. Set encrypt, or verify_incoming" : null,
+                ? $"whoever reaches the ports {settings.StorePort} and {settings.AgentPort} can join as a server, and then has all data. "
+                    + $"Set encrypt, or verify_incoming" : null,
         ];
         Array.ForEach([.. warnings.OfType<string>()], warning => Log.Insecure(log, warning));
         if (manager?.Ready("agent running") is { } fault)

@@ -7,7 +7,9 @@ using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Consul.Hosting;
 
-/// <summary>The rules of the ports for clients: a call goes to this agent, to a server of its data centre, or to another data centre.</summary>
+/// <summary>
+/// The rules of the ports for clients: a call goes to this agent, to a server of its data centre, or to another data centre.
+/// </summary>
 internal sealed class Dispatcher(AgentSettings settings, Router agent, ServerPool servers, AgentRights rights) : IPortRules
 {
     private const int BodyBytesDefault = 1 << 20;
@@ -28,11 +30,13 @@ internal sealed class Dispatcher(AgentSettings settings, Router agent, ServerPoo
         return (Snapshot.BytesMax, "");
     }
 
-    public ValueTask<Reply> HandleAsync(Call call, CancellationToken cancellation) => HandleAsync(call, ServerPool.HoldDefault, cancellation);
+    public ValueTask<Reply> HandleAsync(Call call, CancellationToken cancellation) =>
+        HandleAsync(call, ServerPool.HoldDefault, cancellation);
 
     public ValueTask<Reply> HandleAsync(Call call, TimeSpan hold, CancellationToken cancellation) =>
         call.Path.StartsWith("agent/", StringComparison.Ordinal) ? agent.HandleAsync(Completed(call), cancellation)
         : servers.SendAsync(Completed(call), hold, cancellation);
 
-    private Call Completed(Call call) => call with { Token = call.Token.Length > 0 ? call.Token : rights.DefaultToken, Node = settings.Node };
+    private Call Completed(Call call) =>
+        call with { Token = call.Token.Length > 0 ? call.Token : rights.DefaultToken, Node = settings.Node };
 }

@@ -17,23 +17,28 @@ internal sealed class EmbeddedStore
 
     public EmbeddedStore(AgentSettings settings, string folder, StorePlan plan, string member, string peerUrl)
     {
-        (string authority, string certificate, string key) = StoreAuthority.Issue(plan.Authority, [settings.Advertise.ToString(), "127.0.0.1"]);
+        (string authority, string certificate,
+            string key) = StoreAuthority.Issue(plan.Authority, [settings.Advertise.ToString(), "127.0.0.1"]);
         (string caFile, string certFile, string keyFile) =
             (Path.Combine(folder, "store-ca.crt"), Path.Combine(folder, "store.crt"), Path.Combine(folder, "store.key"));
         Array.ForEach([(caFile, authority), (certFile, certificate), (keyFile, key)], static f => DurableFile.WriteText(f.Item1, f.Item2));
         string url = $"https://127.0.0.1:{FreePort()}";
-        Client = new EtcdClientOptions { Endpoints = [url], CaFile = caFile, CertFile = certFile, KeyFile = keyFile, CallTimeout = TimeSpan.FromSeconds(10) };
+        Client = new EtcdClientOptions { Endpoints = [url], CaFile = caFile, CertFile = certFile, KeyFile = keyFile,
+            CallTimeout = TimeSpan.FromSeconds(10) };
         string[] tls = [$"cert-file={certFile}", $"key-file={keyFile}", $"trusted-ca-file={caFile}", "client-cert-auth"];
 
         // The member's own entry has its current address, which may differ from the one that it joined with.
-        IEnumerable<string> members = plan.Members.Split(',').Select(m => m.StartsWith(member + "=", StringComparison.Ordinal) ? $"{member}={peerUrl}" : m);
+        IEnumerable<string> members = plan.Members.Split(',')
+            .Select(m => m.StartsWith(member + "=", StringComparison.Ordinal) ? $"{member}={peerUrl}" : m);
         _args =
         [
             $"--name={member}", $"--data-dir={DataDirectory(folder)}", $"--listen-client-urls={url}", $"--advertise-client-urls={url}",
-            $"--listen-peer-urls={new Uri(peerUrl).Scheme}://{new IPEndPoint(settings.Bind, settings.StorePort)}", $"--initial-advertise-peer-urls={peerUrl}",
+            $"--listen-peer-urls={new Uri(peerUrl).Scheme}://{new IPEndPoint(settings.Bind, settings.StorePort)}",
+            $"--initial-advertise-peer-urls={peerUrl}",
             $"--initial-cluster={string.Join(',', members)}", $"--initial-cluster-state={(plan.IsFounder ? "new" : "existing")}",
             $"--initial-cluster-token={plan.Id}", $"--keep-voters={Math.Max(VotersDefault, settings.Expect | 1)}", "--max-learners=16",
-            "--max-txn-ops=10000000", $"--max-request-bytes={64 << 20}", $"--quota-backend-bytes={8L << 30}", .. tls.Select(static flag => "--" + flag),
+            "--max-txn-ops=10000000", $"--max-request-bytes={64 << 20}", $"--quota-backend-bytes={8L << 30}",
+            .. tls.Select(static flag => "--" + flag),
             .. settings.Security.EncryptsAgents ? tls.Append("skip-client-san-verification").Select(static flag => "--peer-" + flag) : [],
             .. settings.IsDev && settings.DataDirectory.Length == 0 ? (string[])["--unsafe-no-fsync"] : [],
         ];
@@ -43,7 +48,9 @@ internal sealed class EmbeddedStore
 
     public static string DataDirectory(string folder) => Path.Combine(folder, "store");
 
-    /// <summary>Runs the member until it is stopped, or until it cannot be a member any more: it was removed, or its log is outdated.</summary>
+    /// <summary>
+    /// Runs the member until it is stopped, or until it cannot be a member any more: it was removed, or its log is outdated.
+    /// </summary>
     /// <exception cref="IOException">The member has failed.</exception>
     public async Task RunAsync(TimeProvider time, ulong seed, ILoggerFactory logs, CancellationToken stopping)
     {

@@ -31,7 +31,8 @@ internal sealed class Server : IDisposable
     {
         (_settings, _identity, _greeter, _waiters, _world) = (settings, identity, greeter, waiters, world);
         Api = new ServerApi(settings.Datacenter,
-            new TokenResolver(settings.Security.HasAcls, settings.Security.AllowsByDefault, settings.Datacenter, world.Time), waiters, world.Time);
+            new TokenResolver(settings.Security.HasAcls, settings.Security.AllowsByDefault, settings.Datacenter, world.Time), waiters,
+            world.Time);
         Federation = new Federation(Api, settings, link, world.Time, world.Log);
         KeyRoutes.AddTo(Api);
         TransactionRoute.AddTo(Api, settings.ValueBytesMax);
@@ -46,7 +47,8 @@ internal sealed class Server : IDisposable
         Federation.AddRoutes();
         if (settings.Kubeconfig.Length > 0)
         {
-            _kubernetes = new KubeClient(Kubeconfig.LoadRestConfig(settings.Kubeconfig).WithUserAgent("kapell-consul"), world.Time, world.Logs);
+            _kubernetes = new KubeClient(Kubeconfig.LoadRestConfig(settings.Kubeconfig).WithUserAgent("kapell-consul"), world.Time,
+                world.Logs);
             _informers = new InformerFactory(_kubernetes, world.Time, world.Random.Split(), world.Logs);
             KubernetesCatalog catalog = new(_informers, settings.Datacenter, waiters);
             Api.Kubernetes = () => catalog.Current;
@@ -65,7 +67,8 @@ internal sealed class Server : IDisposable
             ? Federation.ForwardAsync(call, other.ToLowerInvariant(), cancellation) : Api.Routes.HandleAsync(call, cancellation);
 
     public Task RunAsync(CancellationToken stopping) => Parts.RunAsync([KeepStoreAsync, Federation.RunAsync,
-        _informers is null ? cancellation => Task.Delay(Timeout.InfiniteTimeSpan, _world.Time, cancellation) : _informers.RunAsync], stopping);
+        _informers is null ? cancellation => Task.Delay(Timeout.InfiniteTimeSpan, _world.Time, cancellation) : _informers.RunAsync],
+        stopping);
 
     public void Dispose() => _kubernetes?.Dispose();
 
@@ -97,7 +100,8 @@ internal sealed class Server : IDisposable
             try
             {
                 await Parts.RunAsync([replica.RunAsync,
-                    cancellation => store.RunAsync(_world.Time, random.NextUInt64(), new LevelledLogs(_world.Logs, LogLevel.Warning), cancellation)], stopping);
+                    cancellation => store.RunAsync(_world.Time, random.NextUInt64(), new LevelledLogs(_world.Logs, LogLevel.Warning),
+                        cancellation)], stopping);
             }
             finally
             {
@@ -108,7 +112,8 @@ internal sealed class Server : IDisposable
             stopping.ThrowIfCancellationRequested();
             _identity.Update(static now => now with { Plan = null, StoreMember = Uuid.New() });
             await Task.Delay(IsLeaving ? Timeout.InfiniteTimeSpan : TimeSpan.Zero, _world.Time, stopping);
-            Log.Notice(_world.Log, $"this server is no member of the store any more, and joins again; its old data is kept beside {directory}");
+            Log.Notice(_world.Log, $"this server is no member of the store any more, and joins again; its old data is kept beside "
+                + $"{directory}");
         }
     }
 }

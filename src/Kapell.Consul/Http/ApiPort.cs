@@ -27,7 +27,8 @@ internal sealed class ApiPort(IPortRules rules, bool isIndented, TimeProvider ti
     /// <exception cref="IOException">An address is in use, or is not this machine's.</exception>
     public async Task OpenAsync(IReadOnlyList<IPEndPoint> addresses, HttpsConnectionAdapterOptions? tls, CancellationToken cancellation)
     {
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ContentRootPath = AppContext.BaseDirectory });
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
+            new WebApplicationOptions { ContentRootPath = AppContext.BaseDirectory });
         builder.Logging.ClearProviders();
         builder.Services.AddSingleton<IHostLifetime, CommandLifetime>();
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().UseSockets(static s => s.Backlog = Backlog).ConfigureKestrel(k =>
@@ -67,7 +68,8 @@ internal sealed class ApiPort(IPortRules rules, bool isIndented, TimeProvider ti
     /// <summary>Returns the token of a request: from the parameter, X-Consul-Token or a bearer header. Null if it has none.</summary>
     public static string? TokenOf(Call call, IHeaderDictionary headers) => call["token"] is { Length: > 0 } parameter ? parameter
         : headers["X-Consul-Token"] is [{ Length: > 0 } header, ..] ? header
-        : headers.Authorization is [{ } bearer, ..] && bearer.StartsWith("Bearer ", StringComparison.OrdinalIgnoreCase) ? bearer[7..].Trim() : null;
+        : headers.Authorization is [{ } bearer, ..] && bearer.StartsWith("Bearer ", StringComparison.OrdinalIgnoreCase) ? bearer[7..].Trim()
+        : null;
 
     private static async Task<byte[]> ReadBodyAsync(HttpRequest request, int bytesMax, string setting)
     {
@@ -108,7 +110,8 @@ internal sealed class ApiPort(IPortRules rules, bool isIndented, TimeProvider ti
     private async Task ServeAsync(HttpContext context)
     {
         string target = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
-        Call? call = target.StartsWith(Call.Root, StringComparison.Ordinal) ? new Call(context.Request.Method, target[Call.Root.Length..]) : null;
+        Call? call = target.StartsWith(Call.Root, StringComparison.Ordinal) ? new Call(context.Request.Method, target[Call.Root.Length..])
+            : null;
         Reply reply;
         try
         {

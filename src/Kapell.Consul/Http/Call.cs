@@ -45,7 +45,8 @@ internal sealed record Call
 
     /// <summary>The query's parameters without those that only say how long to wait. Equal for calls that get equal answers.</summary>
     public string Question => _parameters.Length == 0 ? ""
-        : string.Concat(_parameters.Where(static p => p.Name is not ("index" or "wait")).Select(static p => $"{p.Name.Length}.{p.Value.Length}.{p.Name}{p.Value}"));
+        : string.Concat(_parameters.Where(static p => p.Name is not ("index" or "wait"))
+            .Select(static p => $"{p.Name.Length}.{p.Value.Length}.{p.Name}{p.Value}"));
 
     /// <summary>The index that a blocking query waits to see exceeded; 0 for an immediate answer.</summary>
     public ulong MinIndex => this["index"] is not { Length: > 0 } text ? 0
@@ -104,7 +105,8 @@ internal sealed record Call
         if (_parameters.Length > 1 && names.Count(Has) > 1)
         {
             throw ConsulException.BadRequest("Conflicting flags: " + string.Join('&',
-                _parameters.OrderBy(static p => p.Name, StringComparer.Ordinal).Select(static p => $"{p.Name}={Uri.EscapeDataString(p.Value)}")));
+                _parameters.OrderBy(static p => p.Name, StringComparer.Ordinal)
+                    .Select(static p => $"{p.Name}={Uri.EscapeDataString(p.Value)}")));
         }
     }
 

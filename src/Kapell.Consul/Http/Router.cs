@@ -17,7 +17,8 @@ internal sealed class Router
         _routes[parts[1]].Add((parts[0], handler));
     }
 
-    public void Add(string route, Func<Call, string, Reply> answer) => Add(route, (call, name, _) => new ValueTask<Reply>(answer(call, name)));
+    public void Add(string route, Func<Call, string, Reply> answer) =>
+        Add(route, (call, name, _) => new ValueTask<Reply>(answer(call, name)));
 
     /// <summary>Runs the handler, and turns its refusal into a reply. A path without a route gets 404.</summary>
     public async ValueTask<Reply> HandleAsync(Call call, CancellationToken cancellation)

@@ -107,6 +107,7 @@ internal static class StoreLayout
         return operations;
     }
 
-    private static Head HeadOf(EtcdEntry entry) => JsonSerializer.Deserialize(entry.Value.Span, HeadJson.Default.Head) is { Format: Format } head
+    private static Head HeadOf(EtcdEntry entry) =>
+        JsonSerializer.Deserialize(entry.Value.Span, HeadJson.Default.Head) is { Format: Format } head
         ? head : throw new InvalidDataException("a newer Kapell wrote this data directory; run that version");
 }

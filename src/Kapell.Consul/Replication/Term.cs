@@ -36,7 +36,8 @@ internal sealed class Term(IEtcdClient store, MirrorHolder holder, ulong member,
             bool followsOther = _mirror.Head.Leader != 0 && _mirror.Head.Leader != member;
 
             // An interrupted restore may have left rows in the next generation.
-            if (!await CommitAsync(_mirror.State, _mirror.Head, [StoreLayout.DeleteGeneration(_mirror.Head.Generation + 1)], [], cancellation))
+            if (!await CommitAsync(_mirror.State, _mirror.Head, [StoreLayout.DeleteGeneration(_mirror.Head.Generation + 1)], [],
+                cancellation))
             {
                 return;
             }
@@ -98,7 +99,8 @@ internal sealed class Term(IEtcdClient store, MirrorHolder holder, ulong member,
         // An answer without a change, such as a failed compare-and-swap, is a read: it must not come from an outdated state.
         _uncompactedBytes += bytes;
         return changed.Count == 0 ? await holder.ConfirmAsync(trustsLease: true)
-            : await CommitAsync(state, _mirror.Head, StoreLayout.Operations(_mirror.Head.Generation, state, changed), changed, cancellation);
+            : await CommitAsync(state, _mirror.Head, StoreLayout.Operations(_mirror.Head.Generation, state, changed), changed,
+                cancellation);
     }
 
     private async Task<bool> ReplaceNextAsync(List<Write> batch, CancellationToken cancellation)
@@ -121,7 +123,8 @@ internal sealed class Term(IEtcdClient store, MirrorHolder holder, ulong member,
         }
 
         _expiry = new Expiry(state, datacenter, time.GetUtcNow());
-        return await CommitAsync(state, _mirror.Head with { Generation = next }, [.. operations, StoreLayout.DeleteGeneration(next - 1)], null,
+        return await CommitAsync(state, _mirror.Head with { Generation = next }, [.. operations, StoreLayout.DeleteGeneration(next - 1)],
+            null,
             cancellation);
     }
 
@@ -133,7 +136,8 @@ internal sealed class Term(IEtcdClient store, MirrorHolder holder, ulong member,
         operations.Add(StoreLayout.Put(head));
         long began = time.GetTimestamp();
         EtcdTxnResult result = await store.TxnAsync(
-            new EtcdTxn([new EtcdCompare(EtcdCompareTarget.ModRevision, StoreLayout.HeadKey, _mirror.Revision)], operations, []), cancellation);
+            new EtcdTxn([new EtcdCompare(EtcdCompareTarget.ModRevision, StoreLayout.HeadKey, _mirror.Revision)], operations, []),
+            cancellation);
         if (result.Succeeded)
         {
             holder.Publish(_mirror = new Mirror(state, head, result.Revision), changed);

@@ -1,6 +1,8 @@
 namespace Kapell.Consul.Replication;
 
-/// <summary>Wakes the blocking queries that wait for a row or a prefix of rows. A change costs nothing for the others. Thread-safe.</summary>
+/// <summary>
+/// Wakes the blocking queries that wait for a row or a prefix of rows. A change costs nothing for the others. Thread-safe.
+/// </summary>
 internal sealed class Waiters
 {
     public const int WaitersMax = 100_000;

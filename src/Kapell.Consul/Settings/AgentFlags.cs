@@ -47,7 +47,8 @@ internal sealed class AgentFlags
         ("kubeconfig", "kubeconfig", 's', "A Kubernetes cluster whose Services a server shows in the catalog. Not a flag of Consul."),
     ];
 
-    private readonly FlagSet _flags = new("kapell consul agent", "Runs an agent that Consul's clients can use: keys, sessions, services, health checks and DNS.",
+    private readonly FlagSet _flags = new("kapell consul agent",
+        "Runs an agent that Consul's clients can use: keys, sessions, services, health checks and DNS.",
         FlagWords.Go);
     private readonly List<(string Flag, string Setting, Func<JsonNode?> Value)> _settings = [];
     private readonly FlagValue<IReadOnlyList<string>> _files, _folders, _texts;
@@ -68,11 +69,14 @@ internal sealed class AgentFlags
                 'b' => isOn!.Value,
                 's' => text!.Value,
                 'l' => Json.Array(list!.Value),
-                _ => Json.Array(list!.Value.Select(static pair => pair.Split(':', 2)).Select(static p => Json.Object([(p[0], p.Length > 1 ? p[1] : "")]))),
+                _ => Json.Array(list!.Value.Select(static pair => pair.Split(':', 2))
+                    .Select(static p => Json.Object([(p[0], p.Length > 1 ? p[1] : "")]))),
             }));
         }
 
-        _flags.Examples.AddRange(["kapell consul agent -dev", "kapell consul agent -server -bootstrap-expect 3 -data-dir /var/lib/consul -retry-join 192.0.2.1"]);
+        _flags.Examples.AddRange(
+            ["kapell consul agent -dev",
+                "kapell consul agent -server -bootstrap-expect 3 -data-dir /var/lib/consul -retry-join 192.0.2.1"]);
         _flags.Parse(args);
         if (_flags.Arguments is [var extra, ..])
         {
@@ -94,7 +98,8 @@ internal sealed class AgentFlags
             foreach (string file in _files.Value.Concat(_folders.Value).SelectMany(FilesOf))
             {
                 source = file + ": ";
-                parts.Add(new FileInfo(file).Length <= FileBytesMax ? Hcl.Parse(File.ReadAllText(file)) : throw new FormatException("the file is too large"));
+                parts.Add(new FileInfo(file).Length <= FileBytesMax ? Hcl.Parse(File.ReadAllText(file))
+                    : throw new FormatException("the file is too large"));
             }
 
             source = "-hcl: ";

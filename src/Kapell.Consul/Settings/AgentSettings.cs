@@ -12,7 +12,8 @@ internal sealed class AgentSettings
 {
     private const int ValueBytesDefault = 512 << 10, ValueBytesLimit = 16 << 20, ServersMax = 7;
     private static readonly IPNetwork[] PrivateNetworks =
-        [.. new[] { "10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "192.0.2.0/24", "198.18.0.0/15" }.Select(IPNetwork.Parse)];
+        [.. new[] { "10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "192.0.2.0/24", "198.18.0.0/15" }.Select(
+            IPNetwork.Parse)];
 
     /// <exception cref="FormatException">A setting is unknown or invalid.</exception>
     public AgentSettings(Fields fields)
@@ -22,11 +23,14 @@ internal sealed class AgentSettings
         Expect = fields.Number("bootstrap_expect", fields.Switch("bootstrap", IsDev && IsServer) ? 1 : 0);
         (DataDirectory, PidFile, Kubeconfig) = (fields.Text("data_dir"), fields.Text("pid_file"), fields.Text("kubeconfig"));
         (Node, NodeId) = (fields.Text("node_name", Environment.MachineName), fields.Text("node_id").ToLowerInvariant());
-        (Datacenter, Domain) = (fields.Text("datacenter", "dc1").ToLowerInvariant(), fields.Text("domain", "consul").Trim('.').ToLowerInvariant());
+        (Datacenter, Domain) = (fields.Text("datacenter", "dc1").ToLowerInvariant(),
+            fields.Text("domain", "consul").Trim('.').ToLowerInvariant());
         Meta = CatalogInput.Meta(fields.Map("node_meta"), "node_meta invalid");
         Bind = AddressOf("bind_addr", fields.Text("bind_addr", IsDev ? "127.0.0.1" : "0.0.0.0"));
-        Advertise = fields.Text("advertise_addr") is { Length: > 0 } given ? AddressOf("advertise_addr", given) : IsAny(Bind) ? PrivateAddress() : Bind;
-        Clients = [.. fields.Text("client_addr", "127.0.0.1").Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(static a => AddressOf("client_addr", a))];
+        Advertise = fields.Text("advertise_addr") is { Length: > 0 } given ? AddressOf("advertise_addr", given) : IsAny(Bind)
+            ? PrivateAddress() : Bind;
+        Clients = [.. fields.Text("client_addr", "127.0.0.1").Split(' ', StringSplitOptions.RemoveEmptyEntries)
+            .Select(static a => AddressOf("client_addr", a))];
 
         Fields ports = fields.Block("ports"), advertised = fields.Block("advertise_ports");
         (HttpPort, HttpsPort, DnsPort) = (PortOf(ports, "http", 8500), PortOf(ports, "https", -1), PortOf(ports, "dns", 8600));
@@ -42,13 +46,15 @@ internal sealed class AgentSettings
         Security = new SecuritySettings(fields, Datacenter);
         RunsRemoteScripts = fields.Switch("enable_script_checks");
         RunsLocalScripts = fields.Switch("enable_local_script_checks") || RunsRemoteScripts;
-        (LeavesOnTerminate, LeavesOnInterrupt) = (fields.Switch("leave_on_terminate", !IsServer), !fields.Switch("skip_leave_on_interrupt", IsServer));
+        (LeavesOnTerminate, LeavesOnInterrupt) = (fields.Switch("leave_on_terminate", !IsServer),
+            !fields.Switch("skip_leave_on_interrupt", IsServer));
         SessionTtlMin = fields.Duration("session_ttl_min", TimeSpan.FromSeconds(10));
         Fields limits = fields.Block("limits"), dns = fields.Block("dns_config");
         ValueBytesMax = limits.Number("kv_max_value_size", ValueBytesDefault);
         TransactionBytesMax = limits.Number("txn_max_req_len", Math.Max(ValueBytesMax, ValueBytesDefault));
         (DnsNeedsPassing, NodeTtl) = (dns.Switch("only_passing"), dns.Duration("node_ttl"));
-        ServiceTtls = (dns.Map("service_ttl") ?? []).ToDictionary(static p => p.Key.ToLowerInvariant(), static p => Fields.ParseDuration(p.Value));
+        ServiceTtls = (dns.Map("service_ttl") ?? []).ToDictionary(static p => p.Key.ToLowerInvariant(),
+            static p => Fields.ParseDuration(p.Value));
         LogLevel = fields.Text("log_level", "info").ToLowerInvariant() switch
         {
             "trace" or "debug" or "info" => LogLevel.Information,
@@ -63,10 +69,12 @@ internal sealed class AgentSettings
         // These settings are accepted with the value that describes what Kapell does anyway.
         (bool IsAsked, string Lack)[] lacking =
         [
-            (!fields.Switch("disable_update_check", true) | !fields.Switch("disable_anonymous_signature", true), "Kapell never checks for updates"),
+            (!fields.Switch("disable_update_check", true) | !fields.Switch("disable_anonymous_signature", true),
+                "Kapell never checks for updates"),
             (!fields.Switch("disable_remote_exec", true), "consul exec is not supported"),
             (!fields.Switch("disable_host_node_id", true), "node IDs are random, or node_id"),
-            (!dns.Switch("allow_stale", true) | !dns.Switch("enable_truncate", true), "DNS always reads stale, and always flags truncation"),
+            (!dns.Switch("allow_stale", true) | !dns.Switch("enable_truncate", true),
+                "DNS always reads stale, and always flags truncation"),
             (fields.Switch("ui") | fields.Block("ui_config").Switch("enabled"), "there is no web UI"),
             (fields.Block("connect").Switch("enabled") | ports.Number("grpc", -1) > 0, "there is no service mesh"),
         ];
@@ -132,24 +140,31 @@ internal sealed class AgentSettings
         text = IPAddress.TryParse(text, out IPAddress? address) && address.AddressFamily == AddressFamily.InterNetworkV6 && text[0] != '['
             ? $"[{text}]" : text;
         bool hasPort = text.LastIndexOf(':') > text.LastIndexOf(']');
-        return Uri.TryCreate("tcp://" + text, UriKind.Absolute, out Uri? uri) && uri is { PathAndQuery: "/", UserInfo: "", Host.Length: > 0 }
-            ? $"{uri.Host}:{(hasPort ? uri.Port : port)}" : throw new FormatException($"\"{text}\" is no HOST or HOST:PORT; cloud auto-join is not supported");
+        return Uri.TryCreate("tcp://" + text, UriKind.Absolute, out Uri? uri)
+            && uri is { PathAndQuery: "/", UserInfo: "", Host.Length: > 0 }
+            ? $"{uri.Host}:{(hasPort ? uri.Port : port)}"
+            : throw new FormatException($"\"{text}\" is no HOST or HOST:PORT; cloud auto-join is not supported");
     }
 
     private static bool IsAny(IPAddress address) => address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any);
 
-    private static IPAddress AddressOf(string setting, string text) => text.Replace(" ", "", StringComparison.Ordinal) == "{{GetPrivateIP}}" ? PrivateAddress()
-        : IPAddress.TryParse(text, out IPAddress? address) ? address : throw new FormatException($"{setting} must be an IP address, not \"{text}\"");
+    private static IPAddress AddressOf(string setting, string text) =>
+        text.Replace(" ", "", StringComparison.Ordinal) == "{{GetPrivateIP}}" ? PrivateAddress()
+        : IPAddress.TryParse(text, out IPAddress? address) ? address
+        : throw new FormatException($"{setting} must be an IP address, not \"{text}\"");
 
-    private static int PortOf(Fields ports, string name, int otherwise) => ports.Number(name, otherwise) is var port && port <= ushort.MaxValue
+    private static int PortOf(Fields ports, string name, int otherwise) =>
+        ports.Number(name, otherwise) is var port && port <= ushort.MaxValue
         ? (port > 0 ? port : -1) : throw new FormatException($"{port} is no port for {name}");
 
     private static IPAddress PrivateAddress()
     {
         IPAddress[] found = [.. NetworkInterface.GetAllNetworkInterfaces().Where(static i => i.OperationalStatus != OperationalStatus.Down)
-            .SelectMany(static i => i.GetIPProperties().UnicastAddresses).Select(static a => a.Address).Where(static a => PrivateNetworks.Any(n => n.Contains(a)))];
+            .SelectMany(static i => i.GetIPProperties().UnicastAddresses).Select(static a => a.Address)
+            .Where(static a => PrivateNetworks.Any(n => n.Contains(a)))];
         return found is [var only] ? only
-            : throw new FormatException($"{(found.Length == 0 ? "No private IPv4 address" : "Multiple private IPv4 addresses")} found. Please configure one "
+            : throw new FormatException(
+                $"{(found.Length == 0 ? "No private IPv4 address" : "Multiple private IPv4 addresses")} found. Please configure one "
                 + "with 'bind' and/or 'advertise'.");
     }
 
@@ -159,9 +174,11 @@ internal sealed class AgentSettings
         : Datacenter.Length == 0 || !Datacenter.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_')
         ? $"datacenter cannot be \"{Datacenter}\". Please use only [a-z0-9-_]."
         : Expect is < 0 or > ServersMax ? $"bootstrap_expect must be between 0 and {ServersMax}"
-        : !IsServer && (Expect > 0 || JoinWan.Length > 0 || Kubeconfig.Length > 0) ? "bootstrap, joining the WAN and kubeconfig require 'server = true'"
+        : !IsServer && (Expect > 0 || JoinWan.Length > 0 || Kubeconfig.Length > 0)
+        ? "bootstrap, joining the WAN and kubeconfig require 'server = true'"
         : IsAny(Advertise) ? "advertise_addr cannot be 0.0.0.0 or ::"
-        : Math.Min(Math.Min(StorePort, AgentPort), Math.Min(AdvertisedStorePort, AdvertisedAgentPort)) < 0 ? "the ports server and serf_lan cannot be closed"
+        : Math.Min(Math.Min(StorePort, AgentPort), Math.Min(AdvertisedStorePort, AdvertisedAgentPort)) < 0
+        ? "the ports server and serf_lan cannot be closed"
         : RetryInterval <= TimeSpan.Zero ? "retry_interval must be positive"
         : Math.Min(ValueBytesMax, TransactionBytesMax) < 1 || Math.Max(ValueBytesMax, TransactionBytesMax) > ValueBytesLimit
         ? $"kv_max_value_size and txn_max_req_len must be between 1 and {ValueBytesLimit}"

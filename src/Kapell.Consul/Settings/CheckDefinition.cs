@@ -26,7 +26,8 @@ internal sealed record CheckDefinition(
         string[] args = [.. fields.Texts("Args"), .. fields.Texts("ScriptArgs")];
         (string aliasNode, string aliasService) = (fields.Text("AliasNode"), fields.Text("AliasService"));
         (TimeSpan interval, TimeSpan ttl) = (fields.Duration("Interval"), fields.Duration("TTL"));
-        (string Type, string Target)[] kinds = [.. new[] { ("http", fields.Text("HTTP")), ("tcp", fields.Text("TCP")), ("grpc", fields.Text("GRPC")),
+        (string Type, string Target)[] kinds =
+            [.. new[] { ("http", fields.Text("HTTP")), ("tcp", fields.Text("TCP")), ("grpc", fields.Text("GRPC")),
             ("script", string.Join(' ', args)), ("alias", aliasNode + aliasService) }.Where(static k => k.Item2.Length > 0)];
         (string type, string target) = kinds.FirstOrDefault(("ttl", ""));
         string status = fields.Text("Status") is { Length: > 0 } initial ? initial : Check.Critical;
@@ -35,16 +36,21 @@ internal sealed record CheckDefinition(
             : kinds.Length > 1 ? $"Invalid check: a check is of one type, not {kinds[0].Type} and {kinds[1].Type}"
             : type != "ttl" && ttl > TimeSpan.Zero ? "Invalid check: Interval and TTL cannot both be specified"
             : type == "ttl" && ttl <= TimeSpan.Zero ? "Invalid check: TTL must be > 0 for TTL checks"
-            : type is not ("ttl" or "alias") && interval <= TimeSpan.Zero ? "Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks"
+            : type is not ("ttl" or "alias") && interval <= TimeSpan.Zero
+            ? "Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks"
             : null;
         return fault is not null ? throw ConsulException.BadRequest(fault) : new CheckDefinition(
-            new[] { CatalogInput.Name(fields, "CheckID"), CatalogInput.Name(fields, "ID"), id, name }.First(static one => one.Length > 0), name,
+            new[] { CatalogInput.Name(fields, "CheckID"), CatalogInput.Name(fields, "ID"), id, name }.First(static one => one.Length > 0),
+            name,
             fields.Text("Notes"), fields.Text("ServiceID"), type, type == "alias" ? aliasService : target,
-            type == "ttl" ? ttl : interval < IntervalMin ? IntervalMin : interval, fields.Duration("Timeout"), status, fields.Text("Method"),
+            type == "ttl" ? ttl : interval < IntervalMin ? IntervalMin : interval, fields.Duration("Timeout"), status,
+            fields.Text("Method"),
             HeaderOf(fields), fields.Text("Body"), fields.Switch("TLSSkipVerify"), fields.Switch("GRPCUseTLS"), args, aliasNode,
-            fields.Duration("DeregisterCriticalServiceAfter"), fields.Number("SuccessBeforePassing"), fields.Number("FailuresBeforeCritical"));
+            fields.Duration("DeregisterCriticalServiceAfter"), fields.Number("SuccessBeforePassing"),
+            fields.Number("FailuresBeforeCritical"));
     }
 
     public static Dictionary<string, string[]> HeaderOf(Fields fields) => fields.Entries("Header").GroupBy(static e => e.Name)
-        .ToDictionary(static g => g.Key, static g => g.SelectMany(static e => Fields.Flat(e.Value)).Select(static v => v.ToString()).ToArray());
+        .ToDictionary(static g => g.Key,
+            static g => g.SelectMany(static e => Fields.Flat(e.Value)).Select(static v => v.ToString()).ToArray());
 }

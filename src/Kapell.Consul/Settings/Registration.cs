@@ -18,7 +18,8 @@ internal sealed record Registration(Service? Service, CheckDefinition[] Checks, 
         Service service = CatalogInput.ServiceOf(fields, "Name");
         if (service.Name.Length == 0 || service.ID == MemberTable.ServerService)
         {
-            throw ConsulException.BadRequest(service.Name.Length == 0 ? "Missing service name" : "The service ID \"consul\" is the servers' own");
+            throw ConsulException.BadRequest(
+                service.Name.Length == 0 ? "Missing service name" : "The service ID \"consul\" is the servers' own");
         }
 
         if (IPAddress.TryParse(service.Address, out IPAddress? address) && address.ToString() == service.Address)

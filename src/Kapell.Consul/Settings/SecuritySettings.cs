@@ -13,22 +13,26 @@ internal sealed class SecuritySettings
         string policy = acl.Text("default_policy", fields.Text("acl_default_policy", "allow"));
         (HasAcls, AllowsByDefault) = (acl.Switch("enabled", fields.Has("acl_datacenter")), policy == "allow");
         ManagementToken = tokens.Text("initial_management", tokens.Text("master", fields.Text("acl_master_token")));
-        (AgentToken, DefaultToken) = (tokens.Text("agent", fields.Text("acl_agent_token")), tokens.Text("default", fields.Text("acl_token")));
+        (AgentToken, DefaultToken) = (tokens.Text("agent", fields.Text("acl_agent_token")),
+            tokens.Text("default", fields.Text("acl_token")));
         (CaFile, CertFile, KeyFile) = (fields.Text("ca_file"), fields.Text("cert_file"), fields.Text("key_file"));
         bool verifiesAll = fields.Switch("verify_incoming");
-        (VerifiesAgents, VerifiesClients) = (fields.Switch("verify_incoming_rpc") || verifiesAll, fields.Switch("verify_incoming_https") || verifiesAll);
+        (VerifiesAgents, VerifiesClients) = (fields.Switch("verify_incoming_rpc") || verifiesAll,
+            fields.Switch("verify_incoming_https") || verifiesAll);
         VerifiesServerName = fields.Switch("verify_server_hostname");
         AgentsUseTls = fields.Switch("verify_outgoing") || VerifiesServerName || VerifiesAgents;
         string key = fields.Text("encrypt");
         Key = System.Buffers.Text.Base64.IsValid(key) ? Convert.FromBase64String(key) : [0];
         string? fault = policy is not ("allow" or "deny") ? "acl.default_policy must be allow or deny"
             : acl.Text("down_policy", "extend-cache") is not ("extend-cache" or "async-cache") ? "acl.down_policy is always extend-cache"
-            : !HasAcls && (policy == "deny" || ManagementToken.Length > 0) ? "a default policy and a management token need acl.enabled = true"
+            : !HasAcls && (policy == "deny" || ManagementToken.Length > 0)
+            ? "a default policy and a management token need acl.enabled = true"
             : HasAcls && !authority.Equals(datacenter, StringComparison.OrdinalIgnoreCase)
             ? "ACLs are not replicated: primary_datacenter must be the agent's own, and each data centre has its own tokens"
             : Key.Length is not (0 or 16 or 24 or 32) ? "encrypt must be 16, 24 or 32 bytes in base64, such as: openssl rand -base64 32"
             : (CertFile.Length == 0) != (KeyFile.Length == 0) ? "cert_file and key_file need each other"
-            : (AgentsUseTls || VerifiesClients) && (CaFile.Length == 0 || CertFile.Length == 0) ? "the settings verify_* need ca_file, cert_file and key_file"
+            : (AgentsUseTls || VerifiesClients) && (CaFile.Length == 0 || CertFile.Length == 0)
+            ? "the settings verify_* need ca_file, cert_file and key_file"
             : null;
         if (fault is not null)
         {

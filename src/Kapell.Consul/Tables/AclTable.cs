@@ -44,7 +44,8 @@ internal static class AclTable
         if (draft.State[Keys.Policies + ManagementPolicy] is null)
         {
             string rules = "acl = \"write\"\noperator = \"write\"\n" + string.Concat(
-                new[] { "agent", "event", "key", "node", "service", "session" }.Select(static r => $"{r}_prefix \"\" {{ policy = \"write\" }}\n"));
+                new[] { "agent", "event", "key", "node", "service", "session" }.Select(
+                    static r => $"{r}_prefix \"\" {{ policy = \"write\" }}\n"));
             draft.PutRecord(Keys.Policies + ManagementPolicy,
                 new Policy(ManagementPolicy, "global-management", "Builtin Policy that grants unlimited access", rules, null));
             draft.SetToken(new Token(AnonymousToken, AnonymousSecret, "Anonymous Token", [], Local: false, null, draft.Now.UtcDateTime));

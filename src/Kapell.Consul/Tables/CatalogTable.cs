@@ -13,7 +13,8 @@ internal static class CatalogTable
     /// <summary>Writes a node for a user, who must not give the name of a live agent to another node.</summary>
     public static void RegisterNode(this Draft draft, Node node)
     {
-        if (draft.State.Get<Member>(Keys.Member(node.Name)) is { Status: MemberStatus.Alive } owner && node.ID.Length > 0 && owner.ID != node.ID)
+        if (draft.State.Get<Member>(Keys.Member(node.Name)) is { Status: MemberStatus.Alive } owner && node.ID.Length > 0
+            && owner.ID != node.ID)
         {
             throw new ConsulException($"Error while renaming Node ID: {GoQuote.Of(node.ID)}: Node name {node.Name} is reserved by node "
                 + $"{owner.ID} with name {owner.Name} ({owner.Address})");

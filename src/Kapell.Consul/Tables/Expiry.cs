@@ -89,7 +89,8 @@ internal sealed class Expiry
         State state = draft.State;
         bool IsOrphan(Row mark) => mark.Key.Split('/', 3) is [_, var kind, var name]
             && (kind is "node" or "checks" ? state[Keys.Node(name)] is null : !state.Range(Keys.Instances(name)).Any());
-        foreach (Row row in state.Range(Keys.Tombstones).Concat(state.Range(Keys.Marks).Where(IsOrphan)).Where(r => r.ModifyIndex <= _reapable))
+        foreach (Row row in state.Range(Keys.Tombstones).Concat(state.Range(Keys.Marks).Where(IsOrphan))
+            .Where(r => r.ModifyIndex <= _reapable))
         {
             draft.Delete(row.Key);
             draft.Mark(Keys.Floor);

@@ -4,7 +4,9 @@ using System.Text.Json;
 
 namespace Kapell.Consul.Tables;
 
-/// <summary>The content of a key. Stored as Flags and LockIndex (8 bytes each, little-endian), the session's length, the session, the value.</summary>
+/// <summary>
+/// The content of a key. Stored as Flags and LockIndex (8 bytes each, little-endian), the session's length, the session, the value.
+/// </summary>
 /// <param name="Session">The ID of the session that holds the key; empty if none does.</param>
 internal readonly record struct KeyValue(ulong Flags, ulong LockIndex, string Session, ReadOnlyMemory<byte> Value)
 {

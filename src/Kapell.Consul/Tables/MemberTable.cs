@@ -1,6 +1,8 @@
 namespace Kapell.Consul.Tables;
 
-/// <summary>Keeps each agent's node, its check <c>serfHealth</c> and a server's service <c>consul</c> in step with its membership.</summary>
+/// <summary>
+/// Keeps each agent's node, its check <c>serfHealth</c> and a server's service <c>consul</c> in step with its membership.
+/// </summary>
 internal static class MemberTable
 {
     /// <summary>The version of Consul that agents report: the oldest one that Nomad schedules on.</summary>

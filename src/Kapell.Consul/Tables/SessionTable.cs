@@ -12,7 +12,8 @@ internal static class SessionTable
 
         foreach (string id in ChecksOf(session))
         {
-            Check check = draft.State.Get<Check>(Keys.Check(session.Node, id)) ?? throw new ConsulException($"Missing check '{id}' registration");
+            Check check = draft.State.Get<Check>(Keys.Check(session.Node, id))
+                ?? throw new ConsulException($"Missing check '{id}' registration");
             if (check.Status == Check.Critical)
             {
                 throw new ConsulException($"Check '{id}' is in critical state");

@@ -39,7 +39,8 @@ internal static class Snapshot
         using (TarWriter archive = new(packed, TarEntryFormat.Ustar))
         {
             foreach ((string name, byte[] bytes) in new[]
-                { ("meta.json", meta), ("state.bin", rows), ("SHA256SUMS", Encoding.ASCII.GetBytes(Sum(meta, "meta.json") + Sum(rows, "state.bin"))) })
+                { ("meta.json", meta), ("state.bin", rows),
+                    ("SHA256SUMS", Encoding.ASCII.GetBytes(Sum(meta, "meta.json") + Sum(rows, "state.bin"))) })
             {
                 archive.WriteEntry(new UstarTarEntry(TarEntryType.RegularFile, name) { DataStream = new MemoryStream(bytes) });
             }

@@ -7,7 +7,8 @@ internal sealed record State(ImmutableSortedSet<Row> Rows, ulong Index)
 {
     public static IComparer<string> KeyOrder { get; } = Comparer<string>.Create(Compare);
 
-    public static State Empty { get; } = new(ImmutableSortedSet.Create<Row>(Comparer<Row>.Create(static (a, b) => Compare(a.Key, b.Key))), 1);
+    public static State Empty { get; } = new(ImmutableSortedSet.Create<Row>(Comparer<Row>.Create(static (a, b) => Compare(a.Key, b.Key))),
+        1);
 
     public Row? this[string key] => Rows.TryGetValue(Probe(key), out Row? row) ? row : null;
 

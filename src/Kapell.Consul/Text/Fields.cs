@@ -114,7 +114,9 @@ internal sealed class Fields
     /// <summary>Accepts fields that only describe, such as the indexes in an object that a client read and sends back.</summary>
     public void Skip(params string[] names) => _read.UnionWith(names.Select(KeyOf));
 
-    /// <summary>Refuses a field that was not read. In a request an empty one passes, because newer clients send all that they know.</summary>
+    /// <summary>
+    /// Refuses a field that was not read. In a request an empty one passes, because newer clients send all that they know.
+    /// </summary>
     public void RefuseUnread()
     {
         foreach ((string name, string key, JsonElement value) in _all)
@@ -122,7 +124,8 @@ internal sealed class Fields
             if (!_read.Contains(key) && (_isConfiguration || !IsEmpty(value)))
             {
                 throw new FormatException(
-                    _isConfiguration ? $"the setting {_path}{name} is unknown or not supported" : $"json: unknown field {GoQuote.Of(name)}");
+                    _isConfiguration ? $"the setting {_path}{name} is unknown or not supported"
+                        : $"json: unknown field {GoQuote.Of(name)}");
             }
         }
 

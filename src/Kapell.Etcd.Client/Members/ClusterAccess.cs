@@ -31,7 +31,8 @@ internal sealed class ClusterAccess : IDisposable
     public Task<IReadOnlyList<Member>> MembersAsync(CancellationToken cancellation) => MembersAsync(isLinearizable: true, cancellation);
 
     public async Task<IReadOnlyList<Member>> MembersAsync(bool isLinearizable, CancellationToken cancellation) => (await AskAsync(
-        (channel, call) => new Cluster.ClusterClient(channel).MemberListAsync(new MemberListRequest { Linearizable = isLinearizable }, call),
+        (channel, call) => new Cluster.ClusterClient(channel).MemberListAsync(new MemberListRequest { Linearizable = isLinearizable },
+            call),
         cancellation).ConfigureAwait(false)).Members;
 
     public async Task<EtcdStatus> StatusAsync(CancellationToken cancellation) => EtcdStatus.Of(await AskAsync(

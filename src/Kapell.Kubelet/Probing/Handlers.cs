@@ -98,7 +98,8 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
         PortProbes.TcpAsync(tcp.Text("host") is { Length: > 0 } host ? host : podIp, Port(tcp.Get("port"), spec), cancellation);
 
     private static Task<HandlerResult> GrpcAsync(JsonElement grpc, string podIp, CancellationToken cancellation) => PortProbes.GrpcAsync(
-        new Uri($"http://{(podIp.Contains(':', StringComparison.Ordinal) ? $"[{podIp}]" : podIp)}:{grpc.Long("port")}"), grpc.Text("service"),
+        new Uri($"http://{(podIp.Contains(':', StringComparison.Ordinal) ? $"[{podIp}]" : podIp)}:{grpc.Long("port")}"),
+        grpc.Text("service"),
         new SocketsHttpHandler { UseProxy = false }, cancellation);
 
     private async Task<HandlerResult> SleepAsync(JsonElement sleep, CancellationToken cancellation)

@@ -24,10 +24,12 @@ internal static class PortProbes
     }
 
     /// <summary>Calls grpc.health.v1.Health/Check, and disposes the handler.</summary>
-    public static async Task<HandlerResult> GrpcAsync(Uri server, string service, HttpMessageHandler handler, CancellationToken cancellation)
+    public static async Task<HandlerResult> GrpcAsync(Uri server, string service, HttpMessageHandler handler,
+        CancellationToken cancellation)
     {
         // Encoded by hand: request field 1 is the service, response field 1 the status (1 = SERVING).
-        using GrpcChannel channel = GrpcChannel.ForAddress(server, new GrpcChannelOptions { HttpHandler = handler, DisposeHttpClient = true });
+        using GrpcChannel channel = GrpcChannel.ForAddress(server,
+            new GrpcChannelOptions { HttpHandler = handler, DisposeHttpClient = true });
         Marshaller<byte[]> bytes = Marshallers.Create(static b => b, static b => b);
         Method<byte[], byte[]> method = new(MethodType.Unary, "grpc.health.v1.Health", "Check", bytes, bytes);
         byte[] request = new Google.Protobuf.WellKnownTypes.StringValue { Value = service }.ToByteArray(); // also field 1

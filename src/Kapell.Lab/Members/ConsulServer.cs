@@ -19,19 +19,23 @@ internal static class ConsulServer
         $"-bootstrap-expect={(mayFound ? all.Count : 0)}", "-retry-interval=250ms",
         .. all.Where(m => m != member).Select(static m => $"-retry-join=127.0.0.1:{m.Consul!.Agent}"), "-hcl",
         $"ports {{ http = {member.ClientPort}, dns = {member.Consul!.Dns}, server = {member.ListenPort}, serf_wan = -1, "
-            + $"serf_lan = {member.Consul.AgentListen} }} advertise_ports {{ server = {member.PeerPort}, serf_lan = {member.Consul.Agent} }}",
+            + $"serf_lan = {member.Consul.AgentListen} }} advertise_ports {{ server = {member.PeerPort}, serf_lan = {member.Consul.Agent} "
+            + $"}}",
     ];
 
     /// <returns>Null if the server does not answer, or has no store yet.</returns>
-    public static async Task<EtcdStatus?> StatusAsync(StoreMember member, TimeSpan timeout, TimeProvider time, CancellationToken cancellation)
+    public static async Task<EtcdStatus?> StatusAsync(StoreMember member, TimeSpan timeout, TimeProvider time,
+        CancellationToken cancellation)
     {
         using CancellationTokenSource late = new(timeout, time);
         try
         {
-            JsonNode raft = JsonNode.Parse(await Http.GetStringAsync(member.ClientUrl + "/v1/agent/self", late.Token).WaitAsync(cancellation))!["Stats"]!["raft"]!;
+            JsonNode raft = JsonNode.Parse(
+                await Http.GetStringAsync(member.ClientUrl + "/v1/agent/self", late.Token).WaitAsync(cancellation))!["Stats"]!["raft"]!;
             ulong Number(string name) => ulong.Parse((string)raft[name]!, CultureInfo.InvariantCulture);
             return raft["id"] is null ? null
-                : new EtcdStatus(Number("id"), Number("leader_id"), Number("term"), Number("commit_index"), Number("applied_index"), (long)Number("revision"));
+                : new EtcdStatus(Number("id"), Number("leader_id"), Number("term"), Number("commit_index"), Number("applied_index"),
+                    (long)Number("revision"));
         }
         catch (Exception e) when (e is HttpRequestException || (e is OperationCanceledException && !cancellation.IsCancellationRequested))
         {

@@ -214,7 +214,8 @@ public sealed class StoreLab : ILab
         IEnumerable<StoreMember> wanted = name is null ? _members : [Find(name)];
         if (wanted.First() is { Consul: { } ports } server)
         {
-            return new LabShell([], new Dictionary<string, string> { ["CONSUL_HTTP_ADDR"] = server.ClientUrl, ["CONSUL_DNS_PORT"] = $"{ports.Dns}" });
+            return new LabShell([], new Dictionary<string, string> { ["CONSUL_HTTP_ADDR"] = server.ClientUrl,
+                ["CONSUL_DNS_PORT"] = $"{ports.Dns}" });
         }
 
         return new LabShell([], new Dictionary<string, string> { ["ETCDCTL_API"] = "3",

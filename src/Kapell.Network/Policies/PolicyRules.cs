@@ -47,7 +47,8 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
         {
             // The pods of an IPv4 cluster have link-local IPv6 addresses too.
             return text.Append(isV6 && isAnySelected && Bridge.Length > 0
-                ? $"table ip6 {table} {{\nchain forward {{ type filter hook forward priority filter; policy accept;\n{OnLink()}}}\n}}\n" : "").ToString();
+                ? $"table ip6 {table} {{\nchain forward {{ type filter hook forward priority filter; policy accept;\n{OnLink()}}}\n}}\n"
+                : "").ToString();
         }
 
         string type = isV6 ? "ipv6_addr" : "ipv4_addr";

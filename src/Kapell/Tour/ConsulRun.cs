@@ -4,7 +4,9 @@ using Kapell.Lab.Members;
 
 namespace Kapell.Cli.Tour;
 
-/// <summary>The chapter that sets Consul beside etcd. Its agent lives in the folder of the store's lab, and ends with the chapter.</summary>
+/// <summary>
+/// The chapter that sets Consul beside etcd. Its agent lives in the folder of the store's lab, and ends with the chapter.
+/// </summary>
 internal static class ConsulRun
 {
     private const string Curl = "curl -sf --noproxy '*'";
@@ -29,12 +31,14 @@ internal static class ConsulRun
             "the watch got an event and stays open; the blocking query waited, got the new value, and has ended",
             "Watch는 이벤트를 받고 계속 열려 있고, 블로킹 쿼리는 기다렸다가 새 값을 받고 끝났다");
 
-        await stage.InsistAsync($$$"""{{{Curl}}} -X PUT -d '{"Name":"web","Address":"192.0.2.7","Check":{"TTL":"1h"}}' {{{api}}}/agent/service/register""");
+        await stage.InsistAsync(
+            $$$"""{{{Curl}}} -X PUT -d '{"Name":"web","Address":"192.0.2.7","Check":{"TTL":"1h"}}' {{{api}}}/agent/service/register""");
         await stage.InsistAsync($"{Curl} -X PUT {api}/agent/check/pass/service:web");
         await stage.UntilAsync(dig, async () => (await stage.RunQuietlyAsync(dig)).Says("192.0.2.7"));
         await stage.RunAsync(dig);
         await stage.InsistAsync($"{Curl} -X PUT {api}/agent/check/fail/service:web");
         await stage.UntilAsync(dig, async () => await stage.RunQuietlyAsync(dig) is { IsGood: true, Output: "" });
-        stage.Check(!(await stage.RunAsync(dig)).Says("192.0.2.7"), "the instance whose check fails has left DNS", "헬스 체크에 실패한 인스턴스가 DNS에서 빠졌다");
+        stage.Check(!(await stage.RunAsync(dig)).Says("192.0.2.7"), "the instance whose check fails has left DNS",
+            "헬스 체크에 실패한 인스턴스가 DNS에서 빠졌다");
     }
 }

@@ -121,7 +121,8 @@ internal sealed class UpFlags
             ServiceCidr = IpFamilies.Canonical(_service.Value),
             TlsNames = names,
             ApplyFolder = _apply.Value,
-            Consul = _consul.Value && disabled.Contains("dns") ? throw new FlagException("--consul needs the DNS server, which --disable names") : _consul.Value,
+            Consul = _consul.Value && disabled.Contains("dns")
+                ? throw new FlagException("--consul needs the DNS server, which --disable names") : _consul.Value,
             Disabled = disabled.Contains("cni") ? [.. disabled.Union(["routes", "network-policies"])] : disabled,
             AdmissionPlugins = _plugins.Value,
             RuntimeConfig = _runtime.Value,

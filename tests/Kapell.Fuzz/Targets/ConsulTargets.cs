@@ -12,7 +12,8 @@ namespace Kapell.Fuzz.Targets;
 /// <summary>Fuzzes the filter expressions of Consul's API.</summary>
 internal sealed class FilterTarget() : FuzzTarget("consul filter")
 {
-    private static readonly JsonNode Item = JsonNode.Parse("""{"Node":{"Meta":{"a":"b"}},"Service":{"Tags":["t"],"Port":1},"Checks":[{"Status":"passing"}]}""")!;
+    private static readonly JsonNode Item =
+        JsonNode.Parse("""{"Node":{"Meta":{"a":"b"}},"Service":{"Tags":["t"],"Port":1},"Checks":[{"Status":"passing"}]}""")!;
 
     public override IReadOnlyList<byte[]> Corpus { get; } =
     [
@@ -40,7 +41,8 @@ internal sealed class HclTarget() : FuzzTarget("consul HCL")
     public override IReadOnlyList<byte[]> Corpus { get; } =
     [
         [.. "key_prefix \"a/\" { policy = \"read\" } # c\nacl = \"write\""u8],
-        [.. "dev = true\nports { http = 1 }\nretry_join = [\"[::1]:1\"]\nservices = [{ name = \"a\", check { ttl = \"1s\", notes = <<-E\n x\n E\n } }]"u8],
+        [.. "dev = true\nports { http = 1 }\nretry_join = [\"[::1]:1\"]\n"u8,
+            .. "services = [{ name = \"a\", check { ttl = \"1s\", notes = <<-E\n x\n E\n } }]"u8],
         [.. """{"dev": true, "watches": [{"type": "key", "key": "k", "args": ["a"]}], "node_meta": {"a": "b"}}"""u8],
     ];
 
@@ -49,7 +51,8 @@ internal sealed class HclTarget() : FuzzTarget("consul HCL")
         string text = Encoding.UTF8.GetString(input);
         try
         {
-            _ = text.Contains("dev", StringComparison.Ordinal) ? (object)new AgentSettings(new Fields([Hcl.Parse(text)], isConfiguration: true))
+            _ = text.Contains("dev", StringComparison.Ordinal)
+                ? (object)new AgentSettings(new Fields([Hcl.Parse(text)], isConfiguration: true))
                 : new Rights([text], allowsByDefault: false);
             return true;
         }
