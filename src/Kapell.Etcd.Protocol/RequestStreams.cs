@@ -21,8 +21,10 @@ public static class RequestStreams
                 await stream.CompleteAsync().ConfigureAwait(false);
             }
         }
-        catch (Exception e) when (e is not RpcException && !cancellation.IsCancellationRequested)
+        catch (Exception e) when (e is not RpcException)
         {
+            // A cancelled write disposes its call, and can then fail with an ObjectDisposedException.
+            cancellation.ThrowIfCancellationRequested();
             throw new RpcException(new Status(StatusCode.Unavailable, $"the call ended while its request was sent: {e.Message}", e));
         }
     }
