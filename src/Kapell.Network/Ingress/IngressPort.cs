@@ -90,9 +90,6 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
                     });
             });
         });
-
-        // A request stays on the pool thread that read it, and an idle connection keeps 4 KiB to save a read for each request.
-        builder.WebHost.UseSockets(static s => (s.UnsafePreferInlineScheduling, s.WaitForDataBeforeAllocatingBuffer) = (true, false));
         WebApplication application = builder.Build();
         application.Run(context =>
         {
