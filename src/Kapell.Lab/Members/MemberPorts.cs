@@ -4,7 +4,7 @@ using System.Net.Sockets;
 namespace Kapell.Lab.Members;
 
 /// <summary>Finds a range of free loopback ports for the members of one lab.</summary>
-internal static class MemberPorts
+public static class MemberPorts
 {
     // The range is below the ephemeral port ranges of Linux, macOS and Windows.
     private const int First = 20_000;
