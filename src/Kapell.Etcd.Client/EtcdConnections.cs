@@ -119,7 +119,7 @@ internal sealed class EtcdConnections : IDisposable
                     DisposeHttpClient = true,
                     // Range responses can be very large; only the caller's limit bounds them.
                     MaxReceiveMessageSize = null,
-                    MaxSendMessageSize = 16 << 20,
+                    MaxSendMessageSize = 64 << 20,
                     MaxRetryAttempts = null,
                     // gRPC's default back-off grows to two minutes, during which a recovered member would stay unused.
                     MaxReconnectBackoff = TimeSpan.FromSeconds(2),

@@ -1,5 +1,4 @@
 using Kapell.Consul.Settings;
-using Kapell.Consul.Tables;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Consul.Agents;

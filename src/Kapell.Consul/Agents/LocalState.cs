@@ -120,6 +120,20 @@ internal sealed class LocalState
         }
     }
 
+    /// <summary>Records what the owner of a TTL check says. A new status is saved, or a crash would bring the former one back.</summary>
+    public void Update(CheckDefinition definition, string status, string output)
+    {
+        lock (_lock)
+        {
+            bool isNew = Check(definition.ID)?.Status != status;
+            Report(definition, status, output);
+            if (isNew)
+            {
+                Save();
+            }
+        }
+    }
+
     /// <summary>Fails the TTL checks whose time is over.</summary>
     public void ExpireTtls()
     {
@@ -128,7 +142,7 @@ internal sealed class LocalState
             DateTimeOffset now = _time.GetUtcNow();
             foreach (LocalCheck check in _checks.Values.Where(
                 c => c.Definition.Type == "ttl" && (now - c.Since).Duration() > c.Definition.Interval
-                && !c.Output.StartsWith("TTL expired", StringComparison.Ordinal)).ToArray())
+                && !(c.Status == Tables.Check.Critical && c.Output.StartsWith("TTL expired", StringComparison.Ordinal))).ToArray())
             {
                 Report(check.Definition, Tables.Check.Critical,
                     "TTL expired" + (check.Output.Length > 0 ? $" (last output before timeout follows): {check.Output}" : ""));

@@ -24,7 +24,7 @@ internal sealed class Presence(
     /// <summary>Completes once the catalog has had the agent's node and registrations.</summary>
     public Task Registered => _registered.Task;
 
-    public Task RunAsync(CancellationToken stopping) => Task.WhenAll(BeatAsync(stopping), FollowChangesAsync(stopping));
+    public Task RunAsync(CancellationToken stopping) => Parts.RunAsync([BeatAsync, FollowChangesAsync], stopping);
 
     /// <summary>Gives the catalog a moment to take a change, so that its caller reads it back. The change is kept if that fails.</summary>
     public async Task<Reply> SettleAsync()
@@ -51,11 +51,13 @@ internal sealed class Presence(
             Member[] others = [.. answer.Servers.Where(s => s.Name != settings.Node)
                 .Select(static s => s with { Status = MemberStatus.Alive })];
 
-            // While the store is founded, the leader's list still lacks servers that this agent has greeted.
+            // While the store is founded, the leader's list still lacks servers that this agent has greeted. It is empty for a
+            // moment after a user has deregistered the only server's node.
             identity.Update(now => now with
             {
                 HasAcls = answer.HasAcls,
-                Servers = [.. others.Concat(_edition.Length == 0 ? now.Servers : []).DistinctBy(static s => s.Name)],
+                Servers = [.. others.Concat(_edition.Length == 0 || answer.Servers is [] ? now.Servers : [])
+                    .DistinctBy(static s => s.Name)],
             });
             _edition = answer.Edition;
             _beatFault.Report(null);

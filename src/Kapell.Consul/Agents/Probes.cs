@@ -2,10 +2,8 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Text;
 using System.Text.Json.Nodes;
-using Kapell.Consul.Cluster;
 using Kapell.Consul.Http;
 using Kapell.Consul.Settings;
-using Kapell.Consul.Tables;
 using Kapell.Kubelet.Probing;
 using Kapell.Storage;
 
@@ -79,7 +77,7 @@ internal sealed class Probes(string node, Func<Call, CancellationToken, ValueTas
         }
 
         using Process process = ChildProcess.Start(args[0], args[1..], environment);
-        await using CancellationTokenRegistration killer = cancellation.Register(() => process.Kill(entireProcessTree: true));
+        await using CancellationTokenRegistration killer = cancellation.Register(() => Kill(process));
         Task<string[]> output = Task.WhenAll(DrainAsync(process.StandardOutput, cancellation),
             DrainAsync(process.StandardError, cancellation));
         try
@@ -97,6 +95,18 @@ internal sealed class Probes(string node, Func<Call, CancellationToken, ValueTas
     }
 
     public void Dispose() => Array.ForEach([_verifying, _trusting], static http => http.Dispose());
+
+    private static void Kill(Process process)
+    {
+        try
+        {
+            process.Kill(entireProcessTree: true);
+        }
+        catch (AggregateException)
+        {
+            // A child that runs as another user, as under sudo, cannot be killed. The caller reports its timeout all the same.
+        }
+    }
 
     // Each probe opens its own connection, or a server that accepts no more would look healthy.
     private static SocketsHttpHandler Handler(bool skipsVerify) => new()

@@ -127,7 +127,7 @@ internal sealed class RegistrationRoutes(AgentSettings settings, LocalState loca
         CheckDefinition? check = Check.IsStatus(result.Status) ? local.Check(id)?.Definition
             : throw ConsulException.BadRequest($"Invalid check status: '{result.Status}'");
         DemandCheck(rights, check);
-        local.Report(check is { Type: "ttl" } ? check : throw new ConsulException($"CheckID {GoQuote.Of(id)} does not have associated TTL"),
+        local.Update(check is { Type: "ttl" } ? check : throw new ConsulException($"CheckID {GoQuote.Of(id)} does not have associated TTL"),
             result.Status, result.Output);
     }
 

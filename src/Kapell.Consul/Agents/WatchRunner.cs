@@ -23,7 +23,10 @@ internal sealed class WatchRunner(WatchDefinition watch, Func<Call, Cancellation
             try
             {
                 Reply reply = await agent(new Call("GET", $"{watch.Target}index={index}") { Token = watch.Token }, stopping);
-                byte[] body = Shape(reply.Status == 404 && reply.Index > 0 ? null : JsonNode.Parse(reply.Checked().Body), index);
+
+                // Events are stored, and those from before the watch began are not news.
+                byte[] body = Shape(reply.Status == 404 && reply.Index > 0 ? null : JsonNode.Parse(reply.Checked().Body),
+                    index == 0 ? ulong.MaxValue : index);
                 if (reply.Index != index && (last is null || !body.AsSpan().SequenceEqual(last)))
                 {
                     await HandleAsync(body, reply.Index.ToString(CultureInfo.InvariantCulture), stopping);

@@ -1,6 +1,8 @@
 using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
 using System.Text.Json;
+using System.Text.RegularExpressions;
 using Kapell.Consul.Access;
 using Kapell.Consul.Http;
 using Kapell.Consul.Tables;
@@ -14,6 +16,7 @@ namespace Kapell.Consul.Api;
 internal static class EventRoutes
 {
     private const int EventsKept = 256, EventBytesMax = 512;
+    private static readonly ConditionalWeakTable<string, Regex> Patterns = []; // each lives as long as its event
 
     public static void AddTo(ServerApi api)
     {
@@ -60,7 +63,8 @@ internal static class EventRoutes
 
     private static IEnumerable<UserEvent> Visible(Call call, View view)
     {
-        static bool Matches(string pattern, string text) => pattern.Length == 0 || Filter.Pattern(pattern, "Invalid filter").IsMatch(text);
+        static bool Matches(string pattern, string text) =>
+            pattern.Length == 0 || Patterns.GetValue(pattern, static p => Filter.Pattern(p, "Invalid filter")).IsMatch(text);
         return view.Store.Range(Keys.Events).Select(static row => row.As<UserEvent>()).Where(e =>
             (call["name"] is not { Length: > 0 } name || e.Name == name) && view.Rights.CanRead(Resource.Event, e.Name)
             && Matches(e.NodeFilter, call.Node) && (e.ServiceFilter.Length == 0 || view.Store.Range(Keys.Service(call.Node))

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
@@ -14,24 +15,28 @@ namespace Kapell.Consul.Api;
 internal static class TransactionRoute
 {
     public const int OperationsMax = 128;
+    private const int ResultBytesMax = 64 << 20;
 
-    public static void AddTo(ServerApi api, int valueBytesMax) => api.AddWrite("PUT txn", (call, _) =>
+    public static void AddTo(ServerApi api, int valueBytesMax) => api.Routes.Add("PUT txn", async (call, _, _) =>
     {
         Operation[] operations = Parse(call.Body, api.Datacenter, valueBytesMax);
-        return (draft, rights) => Run(operations, draft, rights);
+        return operations.Any(static o => o.Writes)
+            ? await api.WriteAsync(draft => Run(operations, draft, api.Tokens.Resolve(draft.State, call.Token)))
+            : await api.IsReadableAsync(call) && api.ViewFor(call) is { } view
+            ? Run(operations, new Draft(view.Store, default), view.Rights) : Reply.Misdirected;
     });
 
     private static Operation[] Parse(byte[] body, string datacenter, int valueBytesMax)
     {
         try
         {
-            JsonElement all = Fields.Parse(body);
+            (JsonElement all, StrongBox<long> shown) = (Fields.Parse(body), new());
             int count = all.ValueKind == JsonValueKind.Array ? all.GetArrayLength()
                 : throw new FormatException("expected a list of operations");
             return count > OperationsMax
                 ? throw new ConsulException($"Transaction contains too many operations ({count} > {OperationsMax})", 413)
                 : [.. all.EnumerateArray().Select(static e => new Fields([e], isConfiguration: false))
-                    .Select(f => f.Has("KV") ? OfKey(f.Block("KV"), valueBytesMax) : CatalogOperations.Of(f, datacenter))
+                    .Select(f => f.Has("KV") ? OfKey(f.Block("KV"), valueBytesMax, shown) : CatalogOperations.Of(f, datacenter))
                     .OfType<Operation>()];
         }
         catch (FormatException e)
@@ -80,7 +85,8 @@ internal static class TransactionRoute
         return Reply.Of(json, errors.Count > 0 ? 409 : 200) with { Headers = writes ? [] : ServerApi.WithLeader };
     }
 
-    private static Operation OfKey(Fields fields, int valueBytesMax)
+    /// <param name="shown">The bytes in the transaction's results so far.</param>
+    private static Operation OfKey(Fields fields, int valueBytesMax, StrongBox<long> shown)
     {
         (string verb, string key, ulong index) = (fields.Text("Verb"), fields.Text("Key"), fields.Unsigned("Index"));
         KeyValue content = new(fields.Unsigned("Flags"), 0, fields.Text("Session"), Convert.FromBase64String(fields.Text("Value")));
@@ -93,7 +99,9 @@ internal static class TransactionRoute
         bool writes = verb is "set" or "cas" or "lock" or "unlock" or "delete" or "delete-cas" or "delete-tree";
         return new Operation("KV", writes, (draft, rights) => RunOnKey(draft, verb, key, content, index)
             .Where(row => rights.CanRead(Resource.Key, KeyValue.NameOf(row)))
-            .Select(row => JsonNode.Parse(Json.Bytes(json => KeyValue.Write(json, row, verb is "get" or "get-tree")))))
+            .Select(row => Json.Bytes(json => KeyValue.Write(json, row, verb is "get" or "get-tree")))
+            .Select(json => (shown.Value += json.Length) <= ResultBytesMax ? JsonNode.Parse(json)
+                : throw new ConsulException($"the results are larger than {ResultBytesMax} bytes; read them with ?recurse")))
         {
             Admit = (draft, rights) =>
             {

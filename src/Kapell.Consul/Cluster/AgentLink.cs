@@ -17,6 +17,7 @@ internal sealed class LinkException(string message, bool wasSent) : Exception(me
 internal sealed class AgentLink(AgentSettings settings, AgentTls tls, string origin, TimeProvider time) : IDisposable
 {
     public const string NodeHeader = "X-Kapell-Node", ProofHeader = "X-Kapell-Proof", TokenHeader = "X-Kapell-Token";
+    public const string ForwardedHeader = "X-Kapell-Forwarded";
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(2);
     private static readonly UriCreationOptions Verbatim = new() { DangerousDisablePathAndQueryCanonicalization = true };
     private readonly HttpMessageInvoker _http = new(new SocketsHttpHandler
@@ -33,12 +34,14 @@ internal sealed class AgentLink(AgentSettings settings, AgentTls tls, string ori
     /// <exception cref="LinkException">No answer came in time.</exception>
     public async Task<Reply> SendAsync(string endpoint, Call call, TimeSpan timeout, CancellationToken cancellation)
     {
+        string url = $"{(settings.Security.EncryptsAgents ? "https" : "http")}://{endpoint}{Call.Root}{call.Target}";
         using HttpRequestMessage request = new(HttpMethod.Parse(call.Method),
-            new Uri($"{(settings.Security.EncryptsAgents ? "https" : "http")}://{endpoint}{Call.Root}{call.Target}", Verbatim));
+            Uri.TryCreate(url, Verbatim, out Uri? uri) ? uri : throw new LinkException($"{endpoint}: not an address", wasSent: false));
         request.Content = call.Method == "GET" ? null : new ByteArrayContent(call.Body);
         request.Headers.Add(TokenHeader, Uri.EscapeDataString(call.Token));
         request.Headers.Add(NodeHeader, Uri.EscapeDataString(call.Node));
         request.Headers.Add(ProofHeader, tls.Proof);
+        request.Headers.Add(ForwardedHeader, call.IsForwarded ? "1" : "0");
         request.Headers.Add("X-PeerURLs", origin);
         using CancellationTokenSource late = new(timeout, time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, late.Token);

@@ -41,13 +41,17 @@ internal sealed class Federation(ServerApi api, AgentSettings settings, AgentLin
             : api.Replica?.Term is null ? Reply.Misdirected : await GreetAsync(PoolOf(() => [endpoint]), cancellation));
     }
 
-    /// <summary>Sends a call to the data centre that it names.</summary>
+    /// <summary>
+    /// Sends a client's call to the data centre that it names, once. An agent's own call stays:
+    /// it would arrive with a server's certificate.
+    /// </summary>
     public ValueTask<Reply> ForwardAsync(Call call, string datacenter, CancellationToken cancellation) =>
         State.Index <= 1 ? new(Reply.Misdirected)
-        : State[Keys.Datacenters + datacenter] is null ? new(Reply.OfText(500, "No path to datacenter"))
+        : call.IsInternal || call.IsForwarded || State[Keys.Datacenters + datacenter] is null
+        ? new(Reply.OfText(500, "No path to datacenter"))
         : _lost.TryGetValue(datacenter, out string? reason)
         ? new(Reply.OfText(500, $"Remote DC has no server currently reachable ({reason})"))
-        : PoolFor(datacenter).SendAsync(call, ServerPool.HoldDefault, cancellation);
+        : PoolFor(datacenter).SendAsync(call with { IsForwarded = true }, ServerPool.HoldDefault, cancellation);
 
     public async Task RunAsync(CancellationToken stopping)
     {
@@ -98,6 +102,11 @@ internal sealed class Federation(ServerApi api, AgentSettings settings, AgentLin
     /// </summary>
     private async ValueTask<Reply> LearnAsync(Datacenter[] told)
     {
+        if (told.Any(static d => d is null || d.Servers.Any(static s => s is null)))
+        {
+            throw ConsulException.BadRequest("another data centre's list of servers has a gap");
+        }
+
         if (told is [] || told[0].Name == api.Datacenter)
         {
             throw new ConsulException($"the other server is in the data centre {api.Datacenter} too; join it without -wan", 409);

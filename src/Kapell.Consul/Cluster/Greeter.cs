@@ -74,7 +74,7 @@ internal sealed class Greeter(AgentSettings settings, IdentityFile identity, Age
             {
                 return await GreetAsync(endpoint, cancellation);
             }
-            catch (ConsulException e)
+            catch (Exception e) when (e is ConsulException or IOException)
             {
                 lock (faults)
                 {
@@ -109,8 +109,9 @@ internal sealed class Greeter(AgentSettings settings, IdentityFile identity, Age
             if (isFirst && identity.Current.Plan is null)
             {
                 Log.Notice(log, settings.Expect > 0 && identity.Current.MayFound
-                    ? $"this server waits until {settings.Expect} servers have joined each other, and all that it knows answer"
-                    : "this server waits to join a running data centre; a new one needs -bootstrap-expect");
+                    ? $"this server waits until {settings.Expect} servers have joined each other, and all that it knows answer; "
+                        + "to forget one, start it with an empty data folder"
+                    : "this server waits to join a running data centre; a new one needs -bootstrap-expect and an empty data folder");
             }
         }
 

@@ -9,9 +9,15 @@ namespace Kapell.Consul.Cluster;
 /// <summary>Format 1 of <c>agent.json</c>: who the agent is, and whom it knows.</summary>
 /// <param name="StoreMember">The name of the server's Raft member. It is random, so a server that lost its disk cannot vote twice.</param>
 /// <param name="MayFound">False once the server has had a store: it then only joins, and never starts an empty data centre.</param>
+/// <param name="HasStore">True once the member of the plan has run.</param>
 /// <param name="HasAcls">True if the servers last said that they enforce ACLs.</param>
 internal sealed record Identity(
-    int Format, string NodeId, string Datacenter, string StoreMember, StorePlan? Plan, bool MayFound, bool HasAcls, Member[] Servers);
+    int Format, string NodeId, string Datacenter, string StoreMember, StorePlan? Plan, bool MayFound, bool HasStore, bool HasAcls,
+    Member[] Servers)
+{
+    /// <summary>Returns the identity of a server that must join the store as a new member.</summary>
+    public Identity WithoutStore() => this with { Plan = null, HasStore = false, StoreMember = Uuid.New() };
+}
 
 /// <summary>Keeps an agent's <see cref="Identity"/> on disk. Thread-safe.</summary>
 internal sealed class IdentityFile
@@ -36,7 +42,8 @@ internal sealed class IdentityFile
             : saved.Datacenter != settings.Datacenter ? $"belongs to the data centre {saved.Datacenter}, not to {settings.Datacenter}"
             : saved.Plan is not null && !settings.IsServer ? "belongs to a server; start it with -server, or use another folder" : null;
         _current = fault is not null ? throw new InvalidDataException($"the data folder {folder} {fault}")
-            : saved ?? new Identity(Format, Uuid.New(), settings.Datacenter, Uuid.New(), null, MayFound: true, HasAcls: false, []);
+            : saved ?? new Identity(Format, Uuid.New(), settings.Datacenter, Uuid.New(), null, MayFound: true, HasStore: false,
+                HasAcls: false, []);
         if (saved is null)
         {
             DurableFile.Write(_path, Encode(_current));

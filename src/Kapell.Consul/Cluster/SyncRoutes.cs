@@ -1,6 +1,5 @@
 using Kapell.Consul.Access;
 using Kapell.Consul.Api;
-using Kapell.Consul.Http;
 using Kapell.Consul.Tables;
 
 namespace Kapell.Consul.Cluster;

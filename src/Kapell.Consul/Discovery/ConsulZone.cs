@@ -44,7 +44,7 @@ internal sealed class ConsulZone(AgentSettings settings, Func<string, Cancellati
             from entry in answer.EnumerateArray()
             let statuses = entry.GetProperty("Checks").EnumerateArray().Select(static c => c.GetProperty("Status").GetString()).ToArray()
             let warns = statuses.Contains(Check.Warning)
-            where !statuses.Contains(Check.Critical) && !(warns && needsPassing)
+            where statuses.All(static s => s is Check.Passing or Check.Warning) && !(warns && needsPassing)
             let node = entry.GetProperty("Node").Deserialize(RecordJson.Default.Node)
             let service = entry.GetProperty("Service").Deserialize(RecordJson.Default.Service)
             let host = service.Address.Length > 0 ? service.Address : node.Address
@@ -98,19 +98,18 @@ internal sealed class ConsulZone(AgentSettings settings, Func<string, Cancellati
                 labels[at] == "node" ? (int)settings.NodeTtl.TotalSeconds : TtlOf(service), aliasesLeft, cancellation);
     }
 
+    private async Task<Reply> BrieflyAsync(Task<Reply> slow, CancellationToken cancellation)
+    {
+        await ((Task)slow).WaitAsync(Patience, time, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return slow.IsCompleted ? await slow : Reply.OfText(500, "");
+    }
+
     /// <returns>Null if the servers do not answer, and never have for this target.</returns>
     private async ValueTask<Instance[]?> FindAsync(string target, CancellationToken cancellation)
     {
         bool isKnown = _known.TryGetValue(target, out (byte[] Body, Instance[] Instances) known);
         ValueTask<Reply> reading = read(target, cancellation);
-        if (isKnown && !reading.IsCompleted)
-        {
-            Task<Reply> slow = reading.AsTask();
-            await ((Task)slow).WaitAsync(Patience, time, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            reading = slow.IsCompleted ? new(slow) : new(Reply.OfText(500, ""));
-        }
-
-        Reply reply = await reading;
+        Reply reply = isKnown && !reading.IsCompleted ? await BrieflyAsync(reading.AsTask(), cancellation) : await reading;
         if (reply.Status != 200)
         {
             return reply.Status != 500 || reply.Text == "No path to datacenter" ? [] : known.Instances;

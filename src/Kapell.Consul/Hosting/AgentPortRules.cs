@@ -1,7 +1,9 @@
+using Kapell.Consul.Api;
 using Kapell.Consul.Cluster;
 using Kapell.Consul.Http;
 using Kapell.Consul.Tables;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Primitives;
 
 namespace Kapell.Consul.Hosting;
 
@@ -16,7 +18,7 @@ internal sealed class AgentPortRules(AgentTls tls, Greeter greeter, Server? serv
     public Call Admit(Call call, HttpContext context)
     {
         IHeaderDictionary headers = context.Request.Headers;
-        if (!headers.ContainsKey(AgentLink.NodeHeader) || !tls.HasProof(headers[AgentLink.ProofHeader].ToString()))
+        if (!headers.TryGetValue(AgentLink.NodeHeader, out StringValues node) || !tls.HasProof(headers[AgentLink.ProofHeader].ToString()))
         {
             throw new ConsulException("this port is for agents with the same key in encrypt", 403);
         }
@@ -25,13 +27,19 @@ internal sealed class AgentPortRules(AgentTls tls, Greeter greeter, Server? serv
         return call with
         {
             Token = Uri.UnescapeDataString(headers[AgentLink.TokenHeader].ToString()),
-            Node = Uri.UnescapeDataString(headers[AgentLink.NodeHeader].ToString()),
+            Node = Uri.UnescapeDataString(node.ToString()),
+            IsForwarded = headers[AgentLink.ForwardedHeader] == "1",
             IsServerOf = datacenter => tls.IsServer(certificate, datacenter),
         };
     }
 
-    public ValueTask<(int Bytes, string Setting)> LimitAsync(Call call, CancellationToken cancellation) =>
-        new((call.Path == "snapshot" ? Snapshot.BytesMax : BodyBytesMax, ""));
+    public ValueTask<(int Bytes, string Setting)> LimitAsync(Call call, CancellationToken cancellation)
+    {
+        // Only a caller who may restore can make the agent hold a snapshot.
+        View? view = call.Path == "snapshot" ? server?.Api.ViewFor(call) : null;
+        view?.Rights.DemandWrite(Access.Resource.Acl);
+        return new((view is null ? BodyBytesMax : Snapshot.BytesMax, ""));
+    }
 
     public ValueTask<Reply> HandleAsync(Call call, CancellationToken cancellation) =>
         call.Path == "kapell/hello" ? new(greeter.Answer(call))

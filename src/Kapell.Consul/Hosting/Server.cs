@@ -10,7 +10,6 @@ using Kapell.Consul.Http;
 using Kapell.Consul.Replication;
 using Kapell.Consul.Settings;
 using Kapell.Consul.Tables;
-using Kapell.Consul.Text;
 using Kapell.Storage;
 using Microsoft.Extensions.Logging;
 
@@ -85,6 +84,12 @@ internal sealed class Server : IDisposable
     private async Task KeepStoreAsync(CancellationToken stopping)
     {
         string directory = EmbeddedStore.DataDirectory(_world.Folder);
+        if (_identity.Current.HasStore && !(Directory.Exists(directory) && Directory.EnumerateFileSystemEntries(directory).Any()))
+        {
+            Log.Notice(_world.Log, $"the store in {directory} is gone; this server joins again as a new member");
+            _identity.Update(static now => now.WithoutStore());
+        }
+
         for (Prng random = _world.Random.Split(); ;)
         {
             // A store without a plan is that of a former membership. It may hold the only copy of something, so it is kept.
@@ -99,9 +104,15 @@ internal sealed class Server : IDisposable
             Api.Replica = replica;
             try
             {
-                await Parts.RunAsync([replica.RunAsync,
+                await Parts.RunAsync([replica.RunAsync, cancellation => RecordStoreAsync(replica, cancellation),
                     cancellation => store.RunAsync(_world.Time, random.NextUInt64(), new LevelledLogs(_world.Logs, LogLevel.Warning),
                         cancellation)], stopping);
+            }
+            catch (IOException) when (!plan.IsFounder && !_identity.Current.HasStore)
+            {
+                // The leader may have dropped a learner that never started. The next start asks again.
+                _identity.Update(static now => now.WithoutStore());
+                throw;
             }
             finally
             {
@@ -110,10 +121,17 @@ internal sealed class Server : IDisposable
             }
 
             stopping.ThrowIfCancellationRequested();
-            _identity.Update(static now => now with { Plan = null, StoreMember = Uuid.New() });
+            _identity.Update(static now => now.WithoutStore());
             await Task.Delay(IsLeaving ? Timeout.InfiniteTimeSpan : TimeSpan.Zero, _world.Time, stopping);
             Log.Notice(_world.Log, $"this server is no member of the store any more, and joins again; its old data is kept beside "
                 + $"{directory}");
         }
+    }
+
+    private async Task RecordStoreAsync(Replica replica, CancellationToken cancellation)
+    {
+        await replica.Answered.WaitAsync(cancellation);
+        _identity.Update(static now => now with { HasStore = true });
+        await Task.Delay(Timeout.InfiniteTimeSpan, _world.Time, cancellation);
     }
 }

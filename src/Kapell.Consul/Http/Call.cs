@@ -40,6 +40,9 @@ internal sealed record Call
     /// <summary>True if the caller has proved that it is a server of the data centre that is the argument.</summary>
     public Func<string, bool> IsServerOf { get; init; } = static _ => true;
 
+    /// <summary>True if the call comes from another data centre.</summary>
+    public bool IsForwarded { get; init; }
+
     /// <summary>True for the routes that agents call on each other, which no client may reach.</summary>
     public bool IsInternal => Path.StartsWith("kapell/", StringComparison.Ordinal);
 

@@ -23,6 +23,11 @@ internal sealed class MirrorHolder(IEtcdClient store, Waiters waiters, TimeProvi
     /// <summary>The ID of this server's member while it leads; else 0.</summary>
     public ulong Leading { get; set; }
 
+    /// <summary>
+    /// The leader's last commit; true if it is published. A follower may show it sooner, so a read under the lease waits for it.
+    /// </summary>
+    public Task<bool> Commit { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); } = Task.FromResult(false);
+
     /// <param name="changed">The changed keys; null if any may have changed.</param>
     public void Publish(Mirror? mirror, IEnumerable<string>? changed)
     {
@@ -48,7 +53,7 @@ internal sealed class MirrorHolder(IEtcdClient store, Waiters waiters, TimeProvi
     {
         if (trustsLease && _confirmed is { Leader: > 0 } known && known.Leader == Leading && time.GetElapsedTime(known.After) < Lease)
         {
-            return new(true);
+            return new(Commit);
         }
 
         // Callers share the next read. The one under way may have begun before their call.

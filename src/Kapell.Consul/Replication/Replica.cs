@@ -16,6 +16,7 @@ internal sealed class Replica : IDisposable
     private readonly Action<Draft> _prepare;
     private readonly TimeProvider _time;
     private readonly ILogger _log;
+    private readonly TaskCompletionSource _answered = new();
     private volatile Term? _term;
     private volatile EtcdStatus? _status;
     private long _leaderSeen;
@@ -34,6 +35,9 @@ internal sealed class Replica : IDisposable
 
     /// <summary>The local member's last status; null while it does not answer.</summary>
     public EtcdStatus? Status => _status;
+
+    /// <summary>Completes when the local member first answers.</summary>
+    public Task Answered => _answered.Task;
 
     /// <summary>Null unless this server leads.</summary>
     public Term? Term => _term;
@@ -181,6 +185,7 @@ internal sealed class Replica : IDisposable
         try
         {
             _status = await Members.StatusAsync(stopping);
+            _answered.TrySetResult();
         }
         catch (RpcException)
         {

@@ -33,7 +33,8 @@ internal sealed class Term(IEtcdClient store, MirrorHolder holder, ulong member,
         List<Write> batch = [];
         try
         {
-            bool followsOther = _mirror.Head.Leader != 0 && _mirror.Head.Leader != member;
+            // Even a head with this member's ID may be from a term that ended before the other leader's lease did.
+            bool followsOther = _mirror.Head.Leader != 0;
 
             // An interrupted restore may have left rows in the next generation.
             if (!await CommitAsync(_mirror.State, _mirror.Head, [StoreLayout.DeleteGeneration(_mirror.Head.Generation + 1)], [],
@@ -135,16 +136,26 @@ internal sealed class Term(IEtcdClient store, MirrorHolder holder, ulong member,
         head = head with { Index = state.Index, Leader = member };
         operations.Add(StoreLayout.Put(head));
         long began = time.GetTimestamp();
-        EtcdTxnResult result = await store.TxnAsync(
-            new EtcdTxn([new EtcdCompare(EtcdCompareTarget.ModRevision, StoreLayout.HeadKey, _mirror.Revision)], operations, []),
-            cancellation);
-        if (result.Succeeded)
+        TaskCompletionSource<bool> published = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        holder.Commit = published.Task;
+        try
         {
-            holder.Publish(_mirror = new Mirror(state, head, result.Revision), changed);
-            holder.Confirmed(member, began);
-        }
+            EtcdTxnResult result = await store.TxnAsync(
+                new EtcdTxn([new EtcdCompare(EtcdCompareTarget.ModRevision, StoreLayout.HeadKey, _mirror.Revision)], operations, []),
+                cancellation);
+            if (result.Succeeded)
+            {
+                holder.Publish(_mirror = new Mirror(state, head, result.Revision), changed);
+                holder.Confirmed(member, began);
+                published.SetResult(true);
+            }
 
-        return result.Succeeded;
+            return result.Succeeded;
+        }
+        finally
+        {
+            published.TrySetResult(false);
+        }
     }
 
     private async ValueTask CompactAsync(CancellationToken cancellation)

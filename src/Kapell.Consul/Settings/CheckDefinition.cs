@@ -1,5 +1,4 @@
 using Kapell.Consul.Api;
-using Kapell.Consul.Tables;
 using Kapell.Consul.Text;
 
 namespace Kapell.Consul.Settings;

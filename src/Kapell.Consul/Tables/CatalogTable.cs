@@ -28,7 +28,7 @@ internal static class CatalogTable
         Node? old = draft.State.Get<Node>(Keys.Node(node.Name));
         if (draft.PutRecord(Keys.Node(node.Name), node.ID.Length == 0 && old is not null ? node with { ID = old.ID } : node))
         {
-            draft.Mark(Keys.NodesMark, Keys.ServicesMark, Keys.ChecksMark, Keys.NodeMark(node.Name));
+            draft.Mark(Keys.NodesMark, Keys.ServicesMark, Keys.ChecksMark, Keys.NodeMark(node.Name), Keys.NodeChecksMark(node.Name));
             foreach (Row row in draft.State.Range(Keys.Service(node.Name)))
             {
                 draft.Mark(Keys.ServiceMark(row.As<Service>().Name), Keys.HealthMark(row.As<Service>().Name));

@@ -5,6 +5,8 @@ namespace Kapell.Consul.Tables;
 /// <summary>The changes of one write, which all get one index. Dropping the draft undoes them.</summary>
 internal sealed class Draft(State before, DateTimeOffset now)
 {
+    // Above the largest value, and below what the store takes in one transaction.
+    private const int BytesMax = 24 << 20;
     private State? _changed;
 
     /// <summary>The state with the changes so far.</summary>
@@ -15,6 +17,9 @@ internal sealed class Draft(State before, DateTimeOffset now)
     public DateTimeOffset Now => now;
 
     public List<string> Changed { get; } = [];
+
+    /// <summary>The size of the contents that were put.</summary>
+    public long Bytes { get; private set; }
 
     /// <summary>The rows whose time to live starts again.</summary>
     public List<string> Renewed { get; } = [];
@@ -28,6 +33,8 @@ internal sealed class Draft(State before, DateTimeOffset now)
             return false;
         }
 
+        Bytes += Bytes + content.Length <= BytesMax ? content.Length
+            : throw new ConsulException($"the write would change more than {BytesMax} bytes; split it", 413);
         Set(key, Row.Of(key, old?.CreateIndex ?? Index, Index, content));
         return true;
     }
@@ -60,7 +67,7 @@ internal sealed class Draft(State before, DateTimeOffset now)
 
     public void Undo()
     {
-        _changed = null;
+        (_changed, Bytes) = (null, 0);
         Changed.Clear();
     }
 

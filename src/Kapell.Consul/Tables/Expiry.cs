@@ -39,6 +39,11 @@ internal sealed class Expiry
     public void Step(Draft draft, TimeSpan elapsed)
     {
         _led += elapsed < StepMax ? elapsed : StepMax;
+        foreach (Row ended in draft.State.Range(Keys.Ending))
+        {
+            draft.ReleaseKeys(ended.As<Session>());
+        }
+
         foreach (string key in _deadlines.Where(d => d.Value <= _led).Select(static d => d.Key).ToArray())
         {
             draft.Renewed.Add(key);

@@ -25,21 +25,21 @@ internal readonly record struct KeyValue(ulong Flags, ulong LockIndex, string Se
     {
         KeyValue content = Of(row);
         json.WriteStartObject();
-        json.WriteNumber("LockIndex", content.LockIndex);
+        json.WriteNumber(nameof(LockIndex), content.LockIndex);
         json.WriteString("Key", row.Key.AsSpan(Keys.Values.Length));
-        json.WriteNumber("Flags", content.Flags);
+        json.WriteNumber(nameof(Flags), content.Flags);
         if (hasValue && !content.Value.IsEmpty)
         {
-            json.WriteBase64String("Value", content.Value.Span);
+            json.WriteBase64String(nameof(Value), content.Value.Span);
         }
         else
         {
-            json.WriteNull("Value");
+            json.WriteNull(nameof(Value));
         }
 
         if (content.Session.Length > 0)
         {
-            json.WriteString("Session", content.Session);
+            json.WriteString(nameof(Session), content.Session);
         }
 
         json.WriteNumber("CreateIndex", row.CreateIndex);

@@ -6,6 +6,9 @@ internal static class Keys
     public const string Values = "k/", Tombstones = "g/", Delays = "d/", Sessions = "s/", Nodes = "n/", Services = "v/", Checks = "c/";
     public const string Members = "m/", Datacenters = "w/", Events = "e/", Tokens = "t/", Policies = "p/", Marks = "i/";
 
+    /// <summary>Sessions that have ended with more keys than one write releases.</summary>
+    public const string Ending = "f/";
+
     /// <summary>Exists once ACLs have been bootstrapped.</summary>
     public const string Bootstrap = "b/";
 

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 
@@ -51,12 +52,22 @@ internal sealed record UserEvent(
 /// <param name="StorePort">The port of a server's Raft member; 0 for a client.</param>
 /// <param name="StoreMember">The name of a server's Raft member; empty for a client.</param>
 internal sealed record Member(string ID, string Name, string Address, int Port, int StorePort, string StoreMember, MemberStatus Status)
+    : IJsonOnDeserialized
 {
     [JsonIgnore]
     public string Endpoint => At(Port);
 
     [JsonIgnore]
     public string StoreEndpoint => At(StorePort);
+
+    void IJsonOnDeserialized.OnDeserialized()
+    {
+        if (Name.Length == 0 || Name.Any(char.IsControl) || !IPAddress.TryParse(Address, out _)
+            || (uint)(Port | StorePort) > ushort.MaxValue)
+        {
+            throw new JsonException("a member needs a name, an IP address and ports");
+        }
+    }
 
     private string At(int port) => Address.Contains(':', StringComparison.Ordinal) ? $"[{Address}]:{port}" : $"{Address}:{port}";
 }

@@ -39,7 +39,7 @@ internal sealed class Row(string key, byte[] encoded)
     public JsonObject ToJson()
     {
         JsonObject json = JsonNode.Parse(Content.Span)!.AsObject();
-        (json["CreateIndex"], json["ModifyIndex"]) = (CreateIndex, ModifyIndex);
+        (json[nameof(CreateIndex)], json[nameof(ModifyIndex)]) = (CreateIndex, ModifyIndex);
         return json;
     }
 }

@@ -3,6 +3,8 @@ namespace Kapell.Consul.Tables;
 /// <summary>Creates and ends sessions.</summary>
 internal static class SessionTable
 {
+    private const int ReleasedBytesMax = 4 << 20;
+
     public static void CreateSession(this Draft draft, Session session)
     {
         if (draft.State[Keys.Node(session.Node)] is null)
@@ -35,9 +37,22 @@ internal static class SessionTable
 
         draft.Delete(Keys.SessionsOf(session.Node) + id);
         draft.Mark(Keys.SessionsMark);
+        draft.ReleaseKeys(session);
+    }
+
+    /// <summary>Releases as many keys of an ended session as fit into the draft, and leaves a note if some remain.</summary>
+    public static void ReleaseKeys(this Draft draft, Session session)
+    {
         TimeSpan delay = TimeSpan.FromTicks(Math.Min(session.LockDelay / 100, KeyTable.LockDelayMax.Ticks));
-        foreach (string key in draft.State.Listed(Keys.Locks(id)))
+        draft.Delete(Keys.Ending + session.ID);
+        foreach (string key in draft.State.Listed(Keys.Locks(session.ID)))
         {
+            if (draft.Bytes > ReleasedBytesMax)
+            {
+                draft.PutRecord(Keys.Ending + session.ID, session);
+                return;
+            }
+
             if (session.Behavior == "delete")
             {
                 draft.DeleteKey(key);

@@ -1,0 +1,11 @@
+using Kapell.Base;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Consul.Hosting;
+
+/// <summary>What an agent gets from outside.</summary>
+/// <param name="Folder">The data folder, which the caller has locked.</param>
+internal sealed record Surroundings(string Folder, TimeProvider Time, Prng Random, ILoggerFactory Logs)
+{
+    public ILogger Log { get; } = Logs.CreateLogger("consul");
+}

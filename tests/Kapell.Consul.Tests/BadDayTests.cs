@@ -1,0 +1,79 @@
+namespace Kapell.Consul.Tests;
+
+/// <summary>Large writes, lost files and bad messages.</summary>
+public sealed class BadDayTests
+{
+    [Fact]
+    public async Task A_session_with_more_values_than_one_commit_takes_releases_them_all()
+    {
+        await using TestAgent agent = await TestAgent.DevAsync("limits { kv_max_value_size = 16777216 }");
+        string session = await agent.SessionAsync("""{"LockDelay":"1ms"}""");
+        foreach (int i in Enumerable.Range(0, 3))
+        {
+            await agent.PutAsync($"kv/big/{i}?acquire={session}", new string('x', 16 << 20));
+        }
+
+        await agent.PutAsync("session/destroy/" + session);
+        string next = await agent.SessionAsync();
+        await TestAgent.UntilAsync(async () => (await agent.SendAsync("PUT", $"kv/big/2?acquire={next}")).Text == "true", () => agent.Log);
+        string reads = string.Join(',', Enumerable.Repeat("""{"KV":{"Verb":"get-tree","Key":""}}""", 2));
+        Assert.Contains("results are larger", (await agent.SendAsync("PUT", "txn", $"[{reads}]")).Text);
+        Assert.DoesNotContain("no longer the leader", agent.Log);
+    }
+
+    [Fact]
+    public async Task A_registration_that_grows_too_large_is_refused_whole()
+    {
+        await using TestAgent agent = await TestAgent.DevAsync();
+        string checks = string.Join(',', Enumerable.Range(0, 70).Select(static i => $$"""{"Name":"c{{i}}","ServiceID":"s"}"""));
+        Answer answer = await agent.SendAsync("PUT", "catalog/register",
+            $$"""{"Node":"x","Address":"a","Service":{"Service":"s","Tags":["{{new string('t', 400_000)}}"]},"Checks":[{{checks}}]}""");
+        Assert.Equal((413, "null"), (answer.Status, (await agent.GetAsync("catalog/node/x")).Text));
+    }
+
+    [Theory]
+    [InlineData("""{"ID":"","Name":"n","Address":"a b","Port":1,"StorePort":1,"StoreMember":"","Status":1}""")]
+    [InlineData("""{"ID":"","Name":"n","Address":"127.0.0.1","Port":70000,"StorePort":1,"StoreMember":"","Status":1}""")]
+    [InlineData("{}")]
+    [InlineData("null")]
+    public async Task A_malformed_server_of_another_data_centre_is_not_stored(string server)
+    {
+        await using TestAgent agent = await TestAgent.DevAsync();
+        using HttpClient http = new(new SocketsHttpHandler { UseProxy = false });
+        http.DefaultRequestHeaders.Add("X-Kapell-Node", "n");
+        using HttpResponseMessage answer = await http.PutAsync($"http://127.0.0.1:{agent.AgentPort}/v1/kapell/wan",
+            new StringContent($$"""[{"Name":"far","Servers":[{{server}}]}]"""), TestContext.Current.CancellationToken);
+        Assert.Equal((400, """["dc1"]"""), ((int)answer.StatusCode, (await agent.GetAsync("catalog/datacenters")).Text));
+    }
+
+    [Fact]
+    public async Task A_founder_whose_store_is_gone_founds_no_second_data_centre()
+    {
+        await using TestAgent agent = await TestAgent.DevAsync();
+        await agent.StopAsync();
+        Directory.Delete(Path.Combine(agent.Data, "store"), recursive: true);
+        await agent.StartAsync();
+        Assert.Contains("waits to join", agent.Log);
+        Assert.Equal("\"\"", (await agent.GetAsync("status/leader")).Text);
+    }
+
+    [Fact]
+    public async Task A_failed_TTL_check_is_on_disk_at_once_and_a_new_watch_replays_no_event()
+    {
+        await using TestAgent agent = await TestAgent.DevAsync();
+        await agent.PutAsync("agent/check/register", """{"Name":"c","TTL":"1h","Status":"passing"}""");
+        await agent.PutAsync("agent/check/fail/c?note=broken");
+        Assert.Contains("broken", File.ReadAllText(Path.Combine(agent.Data, "registrations.json")));
+
+        await agent.PutAsync("event/fire/old");
+        string seen = Path.Combine(agent.Folder, "seen");
+        File.WriteAllText(seen, "");
+        File.AppendAllText(agent.ConfigFile, $$"""watches = [{ type = "event", args = ["sh", "-c", "cat >>{{seen}}"] }]""");
+        await agent.PutAsync("agent/reload");
+        await TestAgent.UntilAsync(() => Task.FromResult(File.ReadAllText(seen).Length > 0), () => agent.Log);
+        await agent.PutAsync("event/fire/new");
+        await TestAgent.UntilAsync(() => Task.FromResult(File.ReadAllText(seen).Contains("new", StringComparison.Ordinal)),
+            () => agent.Log);
+        Assert.DoesNotContain("old", File.ReadAllText(seen));
+    }
+}
