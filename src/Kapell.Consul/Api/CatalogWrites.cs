@@ -83,7 +83,7 @@ internal static class CatalogWrites
                 }
                 catch (ConsulException e)
                 {
-                    throw new ConsulException("failed inserting check: " + e.Message);
+                    throw new ConsulException("failed inserting check: " + e.Message, e.Status);
                 }
             }
 

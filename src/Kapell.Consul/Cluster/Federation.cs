@@ -102,7 +102,7 @@ internal sealed class Federation(ServerApi api, AgentSettings settings, AgentLin
     /// </summary>
     private async ValueTask<Reply> LearnAsync(Datacenter[] told)
     {
-        if (told.Any(static d => d is null || d.Servers.Any(static s => s is null)))
+        if (told.Any(static d => d is not { Name: not null, Servers: not null } || d.Servers.Any(static s => s is null)))
         {
             throw ConsulException.BadRequest("another data centre's list of servers has a gap");
         }

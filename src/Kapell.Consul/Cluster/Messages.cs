@@ -34,7 +34,7 @@ internal sealed record SyncedCheck(Check Check, string Token);
 
 internal sealed record TokenRules(string[] Policies, bool AllowsByDefault);
 
-[JsonSourceGenerationOptions(RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]
+[JsonSourceGenerationOptions(RespectNullableAnnotations = true)]
 [JsonSerializable(typeof(Hello))]
 [JsonSerializable(typeof(StorePlan))]
 [JsonSerializable(typeof(HeartbeatAnswer))]

@@ -62,8 +62,8 @@ internal sealed record Member(string ID, string Name, string Address, int Port, 
 
     void IJsonOnDeserialized.OnDeserialized()
     {
-        if (Name.Length == 0 || Name.Any(char.IsControl) || !IPAddress.TryParse(Address, out _)
-            || (uint)(Port | StorePort) > ushort.MaxValue)
+        if (ID is null || StoreMember is null || string.IsNullOrEmpty(Name) || Name.Any(char.IsControl)
+            || !IPAddress.TryParse(Address, out _) || (uint)(Port | StorePort) > ushort.MaxValue)
         {
             throw new JsonException("a member needs a name, an IP address and ports");
         }
