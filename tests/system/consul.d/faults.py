@@ -12,7 +12,7 @@ acknowledged, holders, lost_sessions, failures = [], {}, [], []
 
 
 def lab(*words):
-    return subprocess.run([program, "lab", *words], check=True, capture_output=True, text=True).stdout
+    return subprocess.run([program, "lab", *words], check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
 def facts():
