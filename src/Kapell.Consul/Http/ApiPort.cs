@@ -31,7 +31,10 @@ internal sealed class ApiPort(IPortRules rules, bool isIndented, TimeProvider ti
             new WebApplicationOptions { ContentRootPath = AppContext.BaseDirectory });
         builder.Logging.ClearProviders();
         builder.Services.AddSingleton<IHostLifetime, CommandLifetime>();
-        builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().UseSockets(static s => s.Backlog = Backlog).ConfigureKestrel(k =>
+
+        // A request stays on the pool thread that read it, which saves two hops.
+        builder.WebHost.UseSockets(static s => (s.Backlog, s.UnsafePreferInlineScheduling) = (Backlog, true));
+        builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().ConfigureKestrel(k =>
         {
             (k.AddServerHeader, k.Limits.MaxRequestBodySize, k.Limits.MaxRequestLineSize) = (false, null, LineBytesMax);
             foreach (IPEndPoint address in addresses)

@@ -7,6 +7,13 @@ internal delegate ValueTask<Reply> Handler(Call call, string name, CancellationT
 internal sealed class Router
 {
     private const int SegmentsMax = 4;
+
+    // The beginnings of Consul's routes that we lack. Clients take a 404 for success without a result, so these get 501.
+    private static readonly string[] Missing =
+    [
+        "acl/", "agent/connect/", "agent/host", "agent/monitor", "catalog/connect/", "catalog/gateway-services/", "config", "connect/",
+        "coordinate/", "discovery-chain/", "health/connect/", "health/ingress/", "operator/", "peering", "query",
+    ];
     private readonly Dictionary<string, List<(string Method, Handler Handler)>> _routes = [];
 
     /// <param name="route">A method and a path, such as <c>GET kv/</c>.</param>
@@ -25,7 +32,9 @@ internal sealed class Router
     {
         if (Find(call.Path, out int length) is not { } methods)
         {
-            return Reply.NotFound;
+            return Missing.Any(start => call.Path.StartsWith(start, StringComparison.Ordinal))
+                ? Reply.OfText(501, "Kapell does not have this part of Consul's API; docs/consul.md lists what is missing")
+                : Reply.NotFound;
         }
 
         foreach ((string method, Handler handler) in methods)
