@@ -219,7 +219,12 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
 
     public IReadOnlyList<string> Ingress() =>
         [$"--kubeconfig={Kubeconfig("ingress")}", $"--node-ip={nodeAddress}", $"--bind-address={Bound}",
-            "--beside-other-servers"];
+            "--beside-other-servers", $"--beside-load-balancer={(options.Runs("loadbalancer") ? "true" : "false")}",
+            $"--reserved-ports={string.Join(',', OwnPorts.Where(static p => p > 0))}"];
+
+    /// <summary>This server's configured ports. A balancer that starts later prefers the port after the API server's.</summary>
+    private int[] OwnPorts => [.. options.Ports.Select(static p => p.Port), BalancerPort > 0 ? BalancerPort : options.SecurePort + 1,
+        .. options.Consul ? (int[])[8300, 8301, 8302, 8500, 8600] : []];
 
     public IReadOnlyList<string> LoadBalancer() =>
         [$"--kubeconfig={Kubeconfig("loadbalancer")}", $"--node-ip={nodeAddress}", "--beside-other-servers"];

@@ -19,6 +19,9 @@ internal sealed class SharedAddresses(string own, Informer? servers)
     private static readonly ObjectKey Slice = new("default", "kubernetes");
     private readonly string[] _own = own.Split(',');
 
+    /// <summary>True if no other server is alive.</summary>
+    public bool IsAlone => servers?.Get(Slice)?.Root.Items("endpoints").Skip(1).Any() != true;
+
     /// <summary>Parses the value of <c>--node-ip</c>. Returns null unless it is one address, or one of each IP family.</summary>
     public static IPAddress[]? Parse(string text) =>
         text.Split(',') is var items && items.All(static a => IPAddress.TryParse(a, out _))

@@ -18,7 +18,8 @@ internal sealed record Fault(string Reason, string Message)
 }
 
 /// <summary>A status condition without its generation and time.</summary>
-internal sealed record Condition(string Type, bool IsTrue, string Reason, string Message = "")
+/// <param name="IsTrue">Null for Unknown.</param>
+internal sealed record Condition(string Type, bool? IsTrue, string Reason, string Message = "")
 {
     private static readonly string[] OwnTypes = ["Accepted", "Programmed", "ResolvedRefs", "Conflicted", "PartiallyInvalid"];
 
@@ -31,7 +32,7 @@ internal sealed record Condition(string Type, bool IsTrue, string Reason, string
         JsonElement[] shown = [.. holder.Items("conditions")];
         JsonNode Write(Condition c)
         {
-            string status = c.IsTrue ? "True" : "False";
+            string status = c.IsTrue switch { true => "True", false => "False", null => "Unknown" };
             string since = shown.FirstOrDefault(s => s.Text("type") == c.Type && s.Text("status") == status).Text("lastTransitionTime");
             return new JsonObject
             {

@@ -46,10 +46,19 @@ internal sealed class GatewayPlan
         }
 
         // The sort is stable: within one second Ingresses come first, then Gateways, then routes.
-        claims.InsertRange(0, Gateways.Count == 0 ? [] : ingresses.Select(i => (GatewayInput.Created(i), (Action)(() => Claim(i)))));
+        (KubeObject Ingress, string Host)[] hosts = Gateways.Count == 0 ? [] : [.. ingresses.SelectMany(HostsOf, static (i, h) => (i, h))];
+        claims.InsertRange(0, hosts.Select(h => (GatewayInput.Created(h.Ingress), (Action)(() => Claim(h.Ingress, h.Host)))));
         foreach ((_, Action claim) in claims.OrderBy(static c => c.Created, StringComparer.Ordinal))
         {
             claim();
+        }
+
+        foreach ((KubeObject ingress, string host) in hosts)
+        {
+            if (Refusing(ingress.Namespace, Hostnames.Covering(host)) is { } claim)
+            {
+                RefusedHosts[(ingress, host)] = claim.Conflict(host).Message;
+            }
         }
     }
 
@@ -82,10 +91,10 @@ internal sealed class GatewayPlan
             return null;
         }
 
-        HashSet<string>? owners = _owners.Of(names, port)?.Namespaces;
+        HostOwners.Claim? claim = _owners.Of(names, port);
         foreach (string name in names)
         {
-            if (_listeners.GetValueOrDefault((port, name))?.FindAll(l => owners?.Contains(l.Gateway.Namespace) != false) is [_, ..] found)
+            if (_listeners.GetValueOrDefault((port, name))?.FindAll(l => claim?.IsOwner(l.Gateway.Namespace) != false) is [_, ..] found)
             {
                 return found;
             }
@@ -93,6 +102,17 @@ internal sealed class GatewayPlan
 
         return null;
     }
+
+    /// <summary>True if Ingresses of a namespace may serve a host. Each listener that serves the host must allow the namespace.</summary>
+    /// <param name="names">The result of <see cref="Hostnames.Covering"/>.</param>
+    public bool Admits(string space, List<string> names) => Gateways.Count == 0 || Refusing(space, names) is null;
+
+    /// <summary>True if routes of a namespace may serve a host that they match only by a wider hostname.</summary>
+    public bool AllowsRoutes(string space, List<string> names, int port) => _owners.Of(names, port)?.AllowsRoutes(space) != false;
+
+    private static IEnumerable<string> HostsOf(KubeObject ingress) => ingress.Spec.Items("rules").Select(static r => r.Text("host"))
+        .Concat(ingress.Spec.Items("tls").SelectMany(static t => t.Items("hosts")).Select(static h => h.ToString()))
+        .Concat(ingress.Spec.Has("defaultBackend") ? [""] : []);
 
     private static Fault? ParametersFault(JsonElement holder) =>
         holder.Has("parametersRef") ? new("InvalidParameters", "this controller takes no parameters: remove parametersRef") : null;
@@ -104,24 +124,37 @@ internal sealed class GatewayPlan
             : gateway.Get("allowedListeners", "namespaces").Text("from") is not ("" or "None") ? Fault.Unsupported("allowedListeners")
             : Fault.OfFields(gateway, "gatewayClassName", "listeners", "addresses", "infrastructure", "tls", "allowedListeners"));
 
-    private void Claim(KubeObject ingress)
+    private void Claim(KubeObject ingress, string host)
     {
-        foreach (string host in ingress.Spec.Items("rules").Select(static r => r.Text("host"))
-            .Concat(ingress.Spec.Items("tls").SelectMany(static t => t.Items("hosts")).Select(static h => h.ToString()))
-            .Concat(ingress.Spec.Has("defaultBackend") ? [""] : []))
+        // An Ingress that is refused on one port must not hold the other.
+        if (host.Length > 0 || Admits(ingress.Namespace, [""]))
         {
-            if ((_owners.Take(host, Ports.Http, ingress, null) ?? _owners.Take(host, Ports.Https, ingress, null)) is { } fault)
+            _owners.Take(host, Ports.Http, ingress, null);
+            _owners.Take(host, Ports.Https, ingress, null);
+        }
+    }
+
+    /// <summary>Returns the claim that keeps a namespace's Ingresses from a host; else null. Ingresses share with each other.</summary>
+    private HostOwners.Claim? Refusing(string space, List<string> names)
+    {
+        foreach (int port in _isTls.Keys)
+        {
+            if (_owners.Of(names, port) is { } claim && !claim.IsOwner(space) && (!claim.IsOfPort || Ports.IsOfIngresses(port))
+                && claim.Listeners.Concat(ListenersFor(port, names) ?? [])
+                    .Any(l => (l.Hostname.Length > 0 || claim.HasGateway) && !l.Allows(space)))
             {
-                RefusedHosts[(ingress, host)] = fault.Message;
+                return claim;
             }
         }
+
+        return null;
     }
 
     private void Open(Listener listener)
     {
         (int port, string hostname) = (listener.Port, listener.Hostname);
         List<Listener> peers = _listeners.GetValueOrDefault((port, hostname)) ?? [];
-        Fault? conflict = Ports.IsReserved(port) ? new("PortUnavailable", $"port {port} is reserved for the cluster: use another one")
+        Fault? conflict = Ports.WhyUnavailable(port, listener.Gateway) is { } why ? new("PortUnavailable", why + ": use another one")
             : _isTls.GetValueOrDefault(port, listener.IsTls) != listener.IsTls
                 || peers.Any(p => p.Protocol != listener.Protocol
                     && (hostname.Length > 0 || p.Gateway.Namespace == listener.Gateway.Namespace))
@@ -143,7 +176,7 @@ internal sealed class GatewayPlan
             && parent.Long("port", l.Port) == l.Port)];
         Listener[] allowing = [.. named.Where(l => l.Kinds.Contains(o.Kind) && l.Allows(o.Namespace))];
         Fault? conflict = null;
-        bool isAttached = false;
+        List<Listener> attached = [];
         foreach (Listener listener in allowing)
         {
             List<string> hostnames = [];
@@ -156,7 +189,7 @@ internal sealed class GatewayPlan
             }
 
             // A route's references to one Gateway are attached one after the other, so a repetition is the last entry.
-            isAttached |= hostnames.Count > 0;
+            attached.AddRange(hostnames.Count > 0 ? [listener] : []);
             if (hostnames.Count > 0 && listener.Routes.LastOrDefault().Route != route)
             {
                 listener.Routes.Add((route, hostnames));
@@ -168,8 +201,11 @@ internal sealed class GatewayPlan
             .FirstOrDefault(static f => f is not null);
         Fault? refusal = named.Length == 0 ? new("NoMatchingParent", "the Gateway has no listener with this sectionName and port")
             : allowing.Length == 0 ? new("NotAllowedByListeners", $"no listener allows {o.Kind}s of namespace {o.Namespace}")
-            : !isAttached ? conflict ?? new("NoMatchingListenerHostname", "no listener's hostname matches one of the route's")
+            : attached.All(static l => l.Refusal is not null) ? conflict
+                ?? attached.Select(static l => l.Refusal! with { Message = $"listener {l.Name}: {l.Refusal.Message}" }).FirstOrDefault()
+                ?? new("NoMatchingListenerHostname", "no listener's hostname matches one of the route's")
             : route.Rules.All(static r => r.Rule.Fault is not null) ? unsupported : null;
+        attached.ForEach(l => l.Accepted.UnionWith(refusal is null ? [route] : []));
         Condition[] conditions = [Condition.Of("Accepted", refusal), Condition.Of("ResolvedRefs", route.Unresolved)];
         route.Parents.Add((parent, refusal is null && (unsupported ?? conflict) is { } part
             ? [.. conditions, new("PartiallyInvalid", true, part.Reason, part.Message)] : conditions));

@@ -13,6 +13,9 @@ namespace Kapell.Network.Gateways;
 internal sealed class GatewayStatus(GatewayPlan plan, IReadOnlySet<int> closed, SharedAddresses addresses, TimeProvider time)
 {
     private const int AncestorsMax = 16;
+
+    // A Gateway's status has no field for its writer, so the message of Programmed names it.
+    private const string Signature = GatewayPlan.Controller + ": ";
     private static readonly string[] Features =
     [
         "BackendTLSPolicy", "BackendTLSPolicySANValidation", "GRPCRoute", "GRPCRouteNamedRouteRule", "GRPCRouteRequestHeaderModifier",
@@ -46,6 +49,11 @@ internal sealed class GatewayStatus(GatewayPlan plan, IReadOnlySet<int> closed, 
                 return isCurrent || JsonNode.DeepEquals(status, shown) ? null : status;
             case "Gateway" when plan.Gateways.TryGetValue(o.Key, out var gateway):
                 Describe(o, status, gateway.Fault, gateway.Listeners);
+                break;
+            case "Gateway" when o.Status.Items("conditions")
+                .Any(static c => c.Text("message").StartsWith(Signature, StringComparison.Ordinal)):
+                Condition pending = new("Accepted", null, "Pending", "the GatewayClass does not exist, or has another controller");
+                status = new JsonObject { ["conditions"] = Merge(o, o.Status, pending, pending with { Type = "Programmed" }) };
                 break;
             case "HTTPRoute" or "GRPCRoute" or "TLSRoute":
                 SetEntries(o, status, "parents", "parentRef", int.MaxValue,
@@ -87,12 +95,14 @@ internal sealed class GatewayStatus(GatewayPlan plan, IReadOnlySet<int> closed, 
         Condition accepted = fault is null && listeners.FirstOrDefault(static l => l.Refusal is not null) is { } refused
             ? new("Accepted", listeners.Any(static l => l.Refusal is null), "ListenersNotValid", Invalid(refused))
             : Condition.Of("Accepted", fault);
-        status["conditions"] = Merge(o, o.Status, accepted, Condition.Of("Programmed",
-            serving.Length > 0 ? unbound : new("Invalid", fault?.Message ?? listeners.Select(Invalid).FirstOrDefault("no listener"))));
+        Fault? idle = serving.Length > 0 ? unbound
+            : new("Invalid", fault?.Message ?? listeners.Select(Invalid).FirstOrDefault("no listener"));
+        status["conditions"] = Merge(o, o.Status, accepted,
+            Condition.Of("Programmed", idle) with { Message = Signature + (idle?.Message ?? "the Gateway is served") });
         status["addresses"] = new JsonArray([.. served.Select(static a => new JsonObject { ["type"] = "IPAddress", ["value"] = a })]);
         status["listeners"] = new JsonArray([.. listeners.Select(l => new JsonObject
         {
-            ["name"] = l.Name, ["attachedRoutes"] = l.Routes.Count,
+            ["name"] = l.Name, ["attachedRoutes"] = l.Accepted.Count,
             ["supportedKinds"] = new JsonArray(
                 [.. l.Kinds.Select(static k => new JsonObject { ["group"] = GatewayInput.Group, ["kind"] = k })]),
             ["conditions"] = Merge(o, o.Status.Items("listeners").FirstOrDefault(s => s.Text("name") == l.Name),

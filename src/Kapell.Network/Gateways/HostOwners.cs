@@ -4,7 +4,7 @@ namespace Kapell.Network.Gateways;
 
 /// <summary>
 /// Gives each hostname to the namespace that asks for it first, because all Gateways and Ingresses share the servers' addresses. A wildcard
-/// includes the hosts below it. The empty hostname includes no other, and has an owner for each port.
+/// includes the hosts below it, unless their claims are older. The empty hostname includes no other, and has an owner for each port.
 /// </summary>
 internal sealed class HostOwners
 {
@@ -27,30 +27,65 @@ internal sealed class HostOwners
     /// <summary>Claims a hostname. Call it in the order of the objects' age.</summary>
     /// <param name="holder">An Ingress, a Gateway or a route.</param>
     /// <param name="listener">The Gateway's listener, or the one that the route attaches to. Null for an Ingress.</param>
-    /// <returns>Null if the holder may serve the hostname.</returns>
+    /// <returns>Null if the holder may serve the hostname, and for each Ingress: see <see cref="GatewayPlan.Admits"/>.</returns>
     public Fault? Take(string name, int port, KubeObject holder, Listener? listener)
     {
-        string[] asking = [holder.Namespace, listener?.Gateway.Namespace ?? holder.Namespace];
         Claim? older = Of(name.Length == 0 ? [""] : Hostnames.Covering(name)[..^1], port);
-        bool isOwner = older?.Namespaces.Overlaps(asking) != false;
-
-        // Ingresses share hosts with each other, and with a Gateway that would accept routes from their namespace.
-        if (!isOwner && (listener is not null || older!.Listener?.Allows(holder.Namespace) == false))
+        if (listener is not null && older is not null && !older.IsOwner(holder.Namespace)
+            && !(older.IsOwner(listener.Gateway.Namespace) && older.AllowsRoutes(holder.Namespace)))
         {
-            return new("HostnameConflict", $"{(name.Length == 0 ? $"port {port} without a hostname" : "the host " + name)} belongs to "
-                + $"the older {older!.Holder.Kind} {older.Holder.Key}: use another hostname");
+            return older.Conflict(name);
         }
 
-        if (!_claims.TryAdd(Key(name, port), new Claim(holder, listener, [.. asking])) && listener is not null)
+        Claim claim = _claims[Key(name, port)] = _claims.GetValueOrDefault(Key(name, port))
+            ?? new Claim(older?.Holder ?? holder, older, Key(name, port).Port);
+        if (listener is not null)
         {
-            _claims[Key(name, port)].Namespaces.Add(listener.Gateway.Namespace);
+            // Only the claim's first route adds its listeners: a later one on an open listener must not open the hostname to everybody.
+            claim.Add(listener, decides: holder == listener.Gateway || holder == claim.Holder);
         }
 
         return null;
     }
 
-    private static (string, int) Key(string name, int port) => (name, name.Length == 0 ? port : 0);
+    private static (string, int Port) Key(string name, int port) => (name, name.Length == 0 ? port : 0);
 
-    /// <param name="Namespaces">The namespaces whose Gateways may serve the hostname.</param>
-    internal sealed record Claim(KubeObject Holder, Listener? Listener, HashSet<string> Namespaces);
+    /// <param name="holder">The oldest object that names the hostname, or a wildcard above it.</param>
+    /// <param name="wider">The older claim on a wildcard above the hostname, from which this one inherits.</param>
+    /// <param name="port">The port of a claim on the empty hostname; else 0.</param>
+    internal sealed class Claim(KubeObject holder, Claim? wider, int port)
+    {
+        private readonly HashSet<string> _gatewayNamespaces = [];
+        private readonly HashSet<Listener> _listeners = [];
+
+        public KubeObject Holder => holder;
+
+        public bool IsOfPort => port > 0;
+
+        /// <summary>False while only Ingresses name the hostname.</summary>
+        public bool HasGateway => _gatewayNamespaces.Count > 0 || wider?.HasGateway == true;
+
+        /// <summary>The listeners that claimed the hostname, else those that claimed the nearest wildcard.</summary>
+        public IEnumerable<Listener> Listeners => _listeners.Count > 0 || wider is null ? _listeners : wider.Listeners;
+
+        /// <summary>True if Gateways of the namespace may serve the hostname.</summary>
+        public bool IsOwner(string space) =>
+            space == holder.Namespace || _gatewayNamespaces.Contains(space) || wider?.IsOwner(space) == true;
+
+        /// <summary>True if routes of the namespace may serve the hostname through an owner's Gateway.</summary>
+        public bool AllowsRoutes(string space) => IsOfPort || IsOwner(space) || Listeners.Any(l => l.Allows(space));
+
+        public void Add(Listener listener, bool decides)
+        {
+            _gatewayNamespaces.Add(listener.Gateway.Namespace);
+            if (decides)
+            {
+                _listeners.Add(listener);
+            }
+        }
+
+        public Fault Conflict(string name) => new("HostnameConflict",
+            $"{(IsOfPort ? $"port {port} without a hostname" : "the host " + name)} belongs to the older {holder.Kind} {holder.Key}: "
+            + "use another hostname");
+    }
 }

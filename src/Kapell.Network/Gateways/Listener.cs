@@ -1,5 +1,5 @@
+using System.Net.Security;
 using System.Runtime.CompilerServices;
-using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
 using Kapell.Machinery;
 
@@ -9,7 +9,7 @@ namespace Kapell.Network.Gateways;
 internal sealed class Listener
 {
     private const string InvalidCertificate = "InvalidCertificateRef";
-    private static readonly ConditionalWeakTable<KubeObject, X509Certificate2?> Parsed = [];
+    private static readonly ConditionalWeakTable<KubeObject, SslStreamCertificateContext?> Parsed = [];
     private readonly JsonElement _namespaces;
     private readonly GatewayInput _input;
     private readonly Fault? _certificateFault;
@@ -54,7 +54,7 @@ internal sealed class Listener
     /// <summary>The kinds of routes that may attach.</summary>
     public IReadOnlyList<string> Kinds { get; }
 
-    public List<X509Certificate2> Certificates { get; } = [];
+    public List<SslStreamCertificateContext> Certificates { get; } = [];
 
     /// <summary>The reason why the listener is not accepted; null if it is.</summary>
     public Fault? Refusal { get; set; }
@@ -66,6 +66,9 @@ internal sealed class Listener
 
     /// <summary>The attached routes, oldest first, each with the hostnames that it serves here.</summary>
     public List<(Route Route, List<string> Hostnames)> Routes { get; } = [];
+
+    /// <summary>The attached routes that are accepted. The API counts only these in <c>attachedRoutes</c>.</summary>
+    public HashSet<Route> Accepted { get; } = [];
 
     /// <summary>True if routes of the namespace may attach.</summary>
     public bool Allows(string space) => GatewayInput.Text(_namespaces, "from", "Same") switch

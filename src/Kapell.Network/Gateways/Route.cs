@@ -31,9 +31,9 @@ internal sealed class Route
             .Select(rule => (rule, Targets(rule)))];
     }
 
-    /// <summary>Returns why a Service's annotations cannot be enforced, or null.</summary>
+    /// <summary>Returns why the restrictions on a Service cannot be enforced for a route, or null.</summary>
     /// <param name="seesRequests">False for TLS passthrough and for mirrors.</param>
-    public delegate string? GuardCheck(KubeObject service, bool seesRequests);
+    public delegate string? GuardCheck(KubeObject route, KubeObject service, bool seesRequests);
 
     public KubeObject Object { get; }
 
@@ -69,7 +69,7 @@ internal sealed class Route
         // An ExternalName could name a Service of another namespace, without a ReferenceGrant.
         fault ??= service!.Spec.Text("type") == "ExternalName" ? new("InvalidKind", $"the Service {service.Key} is an ExternalName")
             : !port.Has("port") ? new("BackendNotFound", $"the Service {service.Key} has no TCP port {number}")
-            : _guards(service, seesRequests) is { } why ? new("RefNotPermitted", why) : null;
+            : _guards(Object, service, seesRequests) is { } why ? new("RefNotPermitted", why) : null;
         Unresolved ??= fault;
         BackendPolicy? policy = fault is null && Object.Kind != "TLSRoute" ? _policies.For(service!, port.Text("name"), this) : null;
         return new(fault is null ? service : null, number, filters, fault ?? policy?.Refusal) { Policy = policy };

@@ -1,3 +1,4 @@
+using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
@@ -6,15 +7,20 @@ using Kapell.Machinery;
 
 namespace Kapell.Network.Gateways;
 
-/// <summary>Reads the certificate and key of a TLS Secret.</summary>
+/// <summary>Reads the certificate, its intermediates and the key of a TLS Secret.</summary>
 internal static class SecretCertificate
 {
-    /// <returns>Null if the Secret is invalid.</returns>
-    public static X509Certificate2? Parse(KubeObject secret)
+    /// <returns>Null if the Secret is invalid. Keep the result: TLS sessions resume only with the same context.</returns>
+    public static SslStreamCertificateContext? Parse(KubeObject secret)
     {
         try
         {
-            return TlsCertificate.FromPem(Text(secret, "tls.crt"), Text(secret, "tls.key"));
+            string pem = Text(secret, "tls.crt");
+            X509Certificate2Collection chain = [];
+            chain.ImportFromPem(pem);
+
+            // Offline, because a tenant's certificate could name any URL for its issuer or for OCSP.
+            return SslStreamCertificateContext.Create(TlsCertificate.FromPem(pem, Text(secret, "tls.key")), chain, offline: true);
         }
         catch (Exception e) when (e is CryptographicException or ArgumentException or FormatException)
         {

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
@@ -13,16 +14,17 @@ namespace Kapell.Network.Ingress;
 /// </summary>
 internal sealed class IngressCertificates(TimeProvider time) : IDisposable
 {
-    private readonly ConcurrentDictionary<string, X509Certificate2?> _read = new(StringComparer.Ordinal); // key: Secret uid and version
-    private readonly Lazy<X509Certificate2> _other = new(() => Make(time.GetUtcNow()));
-    private volatile Dictionary<string, X509Certificate2> _hosts = new(StringComparer.OrdinalIgnoreCase);
+    private readonly ConcurrentDictionary<string, SslStreamCertificateContext?> _read = []; // key: Secret uid and version
+    private readonly Lazy<SslStreamCertificateContext> _other = new(() => Make(time.GetUtcNow()));
+    private volatile Dictionary<string, (SslStreamCertificateContext Certificate, KubeObject Ingress)> _hosts = [];
 
     /// <param name="ingresses">The Ingresses, oldest first. If several name a host, the oldest one's certificate is served.</param>
+    /// <param name="plan">Says which hosts of the Ingresses are refused.</param>
     /// <returns>Ingresses whose certificate for a host is not served, with the reason.</returns>
-    public IReadOnlyList<(KubeObject Ingress, string Message)> Take(IEnumerable<KubeObject> ingresses, Func<ObjectKey, KubeObject?> secrets)
+    public IReadOnlyList<(KubeObject Ingress, string Message)> Take(
+        IEnumerable<KubeObject> ingresses, Func<ObjectKey, KubeObject?> secrets, GatewayPlan? plan = null)
     {
-        Dictionary<string, X509Certificate2> hosts = new(StringComparer.OrdinalIgnoreCase);
-        Dictionary<string, KubeObject> owners = new(StringComparer.OrdinalIgnoreCase);
+        Dictionary<string, (SslStreamCertificateContext Certificate, KubeObject Ingress)> hosts = new(StringComparer.OrdinalIgnoreCase);
         List<(KubeObject, string)> refused = [];
         HashSet<string> named = new(StringComparer.Ordinal);
         foreach (KubeObject ingress in ingresses)
@@ -32,15 +34,12 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
                 if (secrets(new ObjectKey(ingress.Namespace, tls.Text("secretName"))) is { } secret
                     && Read(secret, named) is { } certificate)
                 {
-                    foreach (string host in tls.Items("hosts").Select(static h => h.GetString() ?? ""))
+                    foreach (string host in tls.Items("hosts").Select(static h => h.ToString())
+                        .Where(h => plan?.RefusedHosts.ContainsKey((ingress, h)) != true))
                     {
-                        if (hosts.TryAdd(host, certificate))
+                        if (!hosts.TryAdd(host, (certificate, ingress)) && hosts[host].Certificate != certificate)
                         {
-                            owners.Add(host, ingress);
-                        }
-                        else if (!ReferenceEquals(hosts[host], certificate))
-                        {
-                            refused.Add((ingress, $"the certificate for {host} comes from the older ingress {owners[host].Key}"));
+                            refused.Add((ingress, $"the certificate for {host} comes from the older ingress {hosts[host].Ingress.Key}"));
                         }
                     }
                 }
@@ -58,38 +57,39 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
     }
 
     /// <param name="otherwise">Replaces the default certificate.</param>
-    public X509Certificate2 For(string? host, X509Certificate2? otherwise = null)
+    /// <param name="plan">Keeps a wildcard's certificate from the hosts of other tenants' Gateways.</param>
+    public SslStreamCertificateContext For(string host, SslStreamCertificateContext? otherwise = null, GatewayPlan? plan = null)
     {
-        Dictionary<string, X509Certificate2> hosts = _hosts;
-        int dot = host?.IndexOf('.', StringComparison.Ordinal) ?? -1;
-        return host is not null && (hosts.TryGetValue(host, out X509Certificate2? found)
-            || (dot > 0 && hosts.TryGetValue("*" + host[dot..], out found))) ? found : otherwise ?? _other.Value;
+        var hosts = _hosts;
+        int dot = host.IndexOf('.', StringComparison.Ordinal);
+        return hosts.TryGetValue(host, out var found) || (dot > 0 && hosts.TryGetValue("*" + host[dot..], out found)
+            && plan?.Admits(found.Ingress.Namespace, Hostnames.Covering(host)) != false) ? found.Certificate : otherwise ?? _other.Value;
     }
 
     public void Dispose()
     {
-        foreach (X509Certificate2? certificate in _read.Values)
+        foreach (SslStreamCertificateContext? certificate in _read.Values)
         {
-            certificate?.Dispose();
+            certificate?.TargetCertificate.Dispose();
         }
 
         if (_other.IsValueCreated)
         {
-            _other.Value.Dispose();
+            _other.Value.TargetCertificate.Dispose();
         }
     }
 
-    private X509Certificate2? Read(KubeObject secret, HashSet<string> named)
+    private SslStreamCertificateContext? Read(KubeObject secret, HashSet<string> named)
     {
         string key = secret.Uid + " " + secret.ResourceVersion;
         named.Add(key);
         return _read.GetOrAdd(key, _ => SecretCertificate.Parse(secret));
     }
 
-    private static X509Certificate2 Make(DateTimeOffset now)
+    private static SslStreamCertificateContext Make(DateTimeOffset now)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         CertificateRequest request = new("CN=Kapell Ingress Default Certificate", key, HashAlgorithmName.SHA256);
-        return request.CreateSelfSigned(now.AddDays(-1), now.AddYears(10));
+        return SslStreamCertificateContext.Create(request.CreateSelfSigned(now.AddDays(-1), now.AddYears(10)), null, offline: true);
     }
 }

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Net;
 using Kapell.Base;
 using Kapell.Client;
@@ -27,6 +28,11 @@ public static class IngressCommand
         FlagValue<int> https = flags.Int("https-port", 443, "Port for HTTPS; 0 for none.");
         FlagValue<bool> shared = flags.Bool("beside-other-servers", false,
             "This command runs on every API server's machine, and ingresses show the addresses of all live servers.");
+        FlagValue<IReadOnlyList<string>> reserved = flags.List("reserved-ports", [],
+            "Ports of this machine that Gateways must not use, beside the cluster's default ones.",
+            static p => ushort.TryParse(p, CultureInfo.InvariantCulture, out _) ? null : $"{p} is not a port");
+        FlagValue<bool> balancer = flags.Bool("beside-load-balancer", true,
+            "Services of type LoadBalancer get the same address, so a Gateway cannot use the port of an older one.");
         flags.Examples.Add("kapell ingress --kubeconfig=/etc/kubernetes/ingress.conf --node-ip=192.0.2.10");
         return await ComponentCommand.RunAsync(flags, args, output, async () =>
         {
@@ -49,7 +55,11 @@ public static class IngressCommand
             TlsRouter router = new(() => controller!.Table, certificates, time);
             controller = new(client, informers, events, certificates, node.Value, shared.Value, time, log)
             {
-                Ports = new GatewayPorts(http.Value, https.Value, client.Config.Server.Port),
+                Ports = new GatewayPorts(http.Value, https.Value, client.Config.Server.Port)
+                {
+                    Reserved = [.. reserved.Value.Select(static p => int.Parse(p, CultureInfo.InvariantCulture))],
+                },
+                HasLoadBalancer = balancer.Value,
                 NewPort = (number, isTls) =>
                     new(new IPEndPoint(address, number), isTls ? certificates : null, PlainClient.Before(forwarder.HandleAsync), time)
                     {

@@ -7,6 +7,7 @@ using Kapell.Client.Queues;
 using Kapell.Machinery;
 using Kapell.Network.ApiServers;
 using Kapell.Network.Gateways;
+using Kapell.Network.LoadBalancer;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Ingress;
@@ -69,6 +70,9 @@ internal sealed class IngressController : IReconciler<string>
 
     public required GatewayPorts Ports { get; init; }
 
+    /// <summary>True if LoadBalancer Services get the same addresses as Gateways.</summary>
+    public required bool HasLoadBalancer { get; init; }
+
     /// <summary>Creates a port from its number, and true for TLS.</summary>
     public required Func<int, bool, IngressPort> NewPort { get; init; }
 
@@ -109,9 +113,10 @@ internal sealed class IngressController : IReconciler<string>
             _ingresses.List().Where(
                 i => classes.Contains(i.Spec.Text("ingressClassName") is { Length: > 0 } name ? name
                     : i.Annotations.GetValueOrDefault(OldClass, ""))));
-        IReadOnlyList<(KubeObject, string)> refused = _certificates.Take(ours, _secrets.Get);
         _gatewayObjects = _gateways.List() ?? _gatewayObjects;
-        GatewayPlan plan = new(new GatewayInput(_gatewayObjects, Find), ours, Ports, Unenforced);
+        GatewayPlan plan = new(new GatewayInput(_gatewayObjects, Find), ours, PortsNow(ours.Length > 0),
+            new RouteGuards(ours, _secrets.Get).Unenforced);
+        IReadOnlyList<(KubeObject, string)> refused = _certificates.Take(ours, _secrets.Get, plan);
         _table = new IngressTable(ours, BackendOf, _services.Get, _secrets.Get, plan) { Edition = (ulong)_time.GetTimestamp() };
         _rebuildTime = _time.GetElapsedTime(began);
         (int Number, bool IsTls)[] shared = ours.Length == 0 ? []
@@ -156,9 +161,10 @@ internal sealed class IngressController : IReconciler<string>
         foreach ((int number, bool isTls) in wanted.Where(p => !_open.ContainsKey(p.Number)))
         {
             IngressPort port = NewPort(number, isTls);
-            if (await port.OpenAsync(cancellation) is { } fault)
+            if ((Ports.Reserved.Contains(number) ? "the port is reserved for the cluster; use another one"
+                : await port.OpenAsync(cancellation) is { } error ? error + "; stop the program that has this port" : null) is { } fault)
             {
-                faults[number] = $"the ingress cannot listen on {port.Address}: {fault}; stop the program that has this port";
+                faults[number] = $"the ingress cannot listen on {port.Address}: {fault}";
                 if (!_told.Keys.Any(t => t.Message == faults[number]))
                 {
                     Log.IngressWaits(_log, faults[number]);
@@ -177,9 +183,15 @@ internal sealed class IngressController : IReconciler<string>
     private KubeObject? Find(string kind, ObjectKey key) =>
         (kind switch { "Service" => _services, "Secret" => _secrets, _ => _gateways.Of(kind) })?.Get(key);
 
-    private string? Unenforced(KubeObject service, bool seesRequests) => IngressGuard.Of(service, _secrets.Get) is not { } guard ? null
-        : guard.Faults is [var fault, ..] ? fault : seesRequests ? null
-        : $"annotations of the Service {service.Key} restrict access, which a mirror or a TLSRoute cannot enforce";
+    /// <summary>Adds the ports of LoadBalancer Services. Ingresses hold theirs against any Service, so listeners may share them.</summary>
+    private GatewayPorts PortsNow(bool hasIngresses) => Ports with
+    {
+        // Each server has its own reserved ports, but all must write the same status: with several, such a port only stays closed.
+        Reserved = _addresses.IsAlone ? Ports.Reserved : [],
+        Balanced = !HasLoadBalancer || _gatewayObjects.Count == 0 ? null
+            : NodeBalancer.TcpPorts(_services.List()).Where(p => !hasIngresses || !Ports.IsOfIngresses(p.Port))
+                .ToLookup(static p => p.Port, static p => p.Service),
+    };
 
     /// <summary>
     /// Records a warning event for each new fault. Events expire, so a lasting fault is repeated, but not at every endpoint change.

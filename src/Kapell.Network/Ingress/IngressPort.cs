@@ -13,6 +13,7 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
+using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Ingress;
@@ -82,12 +83,8 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
             {
                 l.Protocols = HttpProtocols.Http1AndHttp2;
                 _ = certificates is null ? (IConnectionBuilder)l.Use(next => connection => DetectHttp2Async(connection, next))
-                    : Routed(l).UseHttps(h =>
-                    {
-                        h.HandshakeTimeout = ServerTlsRules.HandshakeMax;
-                        h.ServerCertificateSelector = (_, host) => Router?.CertificateFor(address.Port, host) ?? certificates.For(host);
-                        h.OnAuthenticate = static (_, handshake) => ServerTlsRules.Usual.ApplyTo(handshake);
-                    });
+                    : Routed(l).UseHttps(
+                        new TlsHandshakeCallbackOptions { HandshakeTimeout = ServerTlsRules.HandshakeMax, OnConnection = Greet });
             });
         });
         WebApplication application = builder.Build();
@@ -97,6 +94,17 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
             return handle(context);
         });
         return application;
+    }
+
+    private ValueTask<SslServerAuthenticationOptions> Greet(TlsHandshakeCallbackContext hello)
+    {
+        string host = hello.ClientHelloInfo.ServerName ?? "";
+        SslServerAuthenticationOptions handshake = new()
+        {
+            ServerCertificateContext = Router?.CertificateFor(address.Port, host) ?? certificates!.For(host),
+        };
+        ServerTlsRules.Usual.ApplyTo(handshake);
+        return ValueTask.FromResult(handshake);
     }
 
     private ListenOptions Routed(ListenOptions port)

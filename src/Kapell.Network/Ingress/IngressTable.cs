@@ -22,7 +22,7 @@ internal sealed class IngressTable
     private readonly HashSet<(KubeObject Ingress, string Message)> _closed = [];
     private readonly HashSet<(KubeObject Ingress, string Message)> _ignored = [];
     private readonly Dictionary<ObjectKey, List<GuardedRoute>> _guarded = []; // by backend service
-    private readonly PathRule? _default;
+    private readonly List<PathRule> _defaults = [];
 
     /// <param name="ingresses">The Ingresses, oldest first. The oldest wins a conflict.</param>
     /// <param name="backend">Resolves a namespace and a service reference (port by number or name) to its endpoints.</param>
@@ -72,21 +72,25 @@ internal sealed class IngressTable
                 return new PathRule(pattern is null ? path.TrimEnd('/') : null, (path.Length, isExact ? 1 : 0),
                     GatewayInput.Created(ingress),
                     (asked, _) => pattern?.IsMatch(asked) ?? Matches(path, isExact, asked),
-                    [Backend(ingress, reference, backend) with { Tuning = tuning, Pattern = pattern, Service = target, Scope = route }]);
+                    [Backend(ingress, reference, backend) with { Tuning = tuning, Pattern = pattern, Service = target, Scope = route }])
+                { Namespace = ingress.Namespace };
             }
 
+            // The rules of a refused host are built too, because their guards also apply to routes.
+            IEnumerable<PathRule> Served(string host, PathRule rule) =>
+                plan?.RefusedHosts.ContainsKey((ingress, host)) == true ? [] : [rule];
             if (ingress.Spec.Get("defaultBackend") is { ValueKind: JsonValueKind.Object } rest)
             {
-                _default ??= RuleOf("", "/", "Prefix", rest);
+                _defaults.AddRange(Served("", RuleOf("", "/", "Prefix", rest)));
             }
 
             foreach (JsonElement rule in ingress.Spec.Items("rules"))
             {
                 string host = rule.Text("host");
-                foreach (JsonElement path in plan?.RefusedHosts.ContainsKey((ingress, host)) == true ? [] : rule.Get("http").Items("paths"))
+                foreach (JsonElement path in rule.Get("http").Items("paths"))
                 {
                     string text = path.Text("path") is { Length: > 0 } given ? given : "/";
-                    rules.Add((host, RuleOf(host, text, path.Text("pathType"), path.Get("backend"))));
+                    rules.AddRange(Served(host, RuleOf(host, text, path.Text("pathType"), path.Get("backend"))).Select(r => (host, r)));
                 }
             }
         }
@@ -138,7 +142,7 @@ internal sealed class IngressTable
         }
 
         string path = request.Path.Value ?? "/";
-        bool hasIngresses = Routes?.Plan.Ports is not { } ports || port == ports.Http || port == ports.Https;
+        bool hasIngresses = Routes?.Plan.Ports.IsOfIngresses(port) != false;
         IngressBackend? backend = Match(names, path, hasIngresses, listeners, request);
         return backend is null ? null
             : Guarded(backend, names, path, sent.Path, backend.Filters?.ChangesPath == true ? backend.TargetOf(request, sent).Path : null);
@@ -153,11 +157,8 @@ internal sealed class IngressTable
             return null;
         }
 
-        // The guards of an Ingress for this host and Service cannot be enforced on a connection that stays encrypted.
         IngressBackend? backend = Match(names, "/", hasIngresses: false, listeners, null);
-        return backend is null && port == Routes.Plan.Ports.Https && names.Any(_hosts.ContainsKey) ? null
-            : backend is null || backend.Scope!.Guards.Count > 0
-                || _guarded.GetValueOrDefault(backend.Service)?.Any(r => names.Contains(r.Host)) == true ? new("", []) : backend;
+        return backend is null && port == Routes.Plan.Ports.Https && names.Any(_hosts.ContainsKey) ? null : backend ?? new("", []);
     }
 
     /// <summary>Matches prefixes by whole path segments: <c>/foo</c> does not match <c>/foobar</c>.</summary>
@@ -167,19 +168,22 @@ internal sealed class IngressTable
 
     private IngressBackend? Match(List<string> names, string path, bool hasIngresses, List<Listener>? listeners, HttpRequest? request)
     {
+        bool Admits(string space) => Routes?.Plan.Admits(space, names) != false;
+        bool AllowsRoutes(string space) => Routes!.Plan.AllowsRoutes(space, names, listeners![0].Port);
         for (int i = 0; i < names.Count; i++)
         {
-            // The wildcard of an Ingress stands for one label only.
+            // The wildcard of an Ingress stands for one label only. The plan has checked a rule's own hostname, but not those below it.
             PathRule? rule = PathRule.Better(
-                hasIngresses && (i < 2 || i == names.Count - 1) ? _hosts.GetValueOrDefault(names[i])?.Find(path, request) : null,
-                listeners is null ? null : Routes!.Find(listeners, names[i], path, request));
+                hasIngresses && (i < 2 || i == names.Count - 1)
+                    ? _hosts.GetValueOrDefault(names[i])?.Find(path, request, i == 0 ? null : Admits) : null,
+                listeners is null ? null : Routes!.Find(listeners, names[i], path, request, i == 0 ? null : AllowsRoutes));
             if (rule is not null)
             {
                 return rule.Next(Edition);
             }
         }
 
-        return hasIngresses ? _default?.Backends[0] : null;
+        return hasIngresses ? _defaults.Find(d => Admits(d.Namespace))?.Backends[0] : null;
     }
 
     /// <summary>Adds the guards of the rule, and of the same Service's other rules that cover the request.</summary>

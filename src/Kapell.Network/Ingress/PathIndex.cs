@@ -15,6 +15,9 @@ internal sealed record PathRule(
     private readonly ulong _weights = (ulong)Backends.Sum(static b => (long)b.Weight);
     private ulong _turn;
 
+    /// <summary>The namespace of the Ingress or route.</summary>
+    public required string Namespace { get; init; }
+
     public static PathRule? Better(PathRule? a, PathRule? b) => a is null || b is null ? a ?? b
         : (a.Rank.CompareTo(b.Rank) is not 0 and var order ? order > 0 : string.CompareOrdinal(a.Created, b.Created) <= 0) ? a : b;
 
@@ -51,23 +54,24 @@ internal sealed class PathIndex
         _longest = sorted.Max(static r => r.Prefix?.Length) ?? 0;
     }
 
-    public PathRule? Find(string path, HttpRequest? request)
+    /// <param name="admits">Tests a rule's namespace; null admits all.</param>
+    public PathRule? Find(string path, HttpRequest? request, Predicate<string>? admits)
     {
         PathRule? found = null;
         for (int end = path.Length; found is null && end >= 0; end = end == 0 ? -1 : Math.Max(0, path.LastIndexOf('/', end - 1)))
         {
-            found = end <= _longest && _byPrefix.TryGetValue(path.AsSpan(0, end), out PathRule[]? rules) ? First(rules, path, request)
-                : null;
+            found = end <= _longest && _byPrefix.TryGetValue(path.AsSpan(0, end), out PathRule[]? rules)
+                ? First(rules, path, request, admits) : null;
         }
 
-        return PathRule.Better(found, First(_patterns, path, request));
+        return PathRule.Better(found, First(_patterns, path, request, admits));
     }
 
-    private static PathRule? First(PathRule[] rules, string path, HttpRequest? request)
+    private static PathRule? First(PathRule[] rules, string path, HttpRequest? request, Predicate<string>? admits)
     {
         foreach (PathRule rule in rules)
         {
-            if (rule.Matches(path, request))
+            if (rule.Matches(path, request) && admits?.Invoke(rule.Namespace) != false)
             {
                 return rule;
             }

@@ -35,7 +35,8 @@ internal sealed class RouteTable
                             Rule = rule.Rule, Match = match,
                             Scope = new GuardedRoute(host.Key, match.Pattern is null ? match.Path : "", match.IsExact ? "Exact" : "Prefix",
                                 t.Service is null ? [] : guards(host.Key, t.Service)),
-                        })]));
+                        })])
+                    { Namespace = route.Object.Namespace });
             }
         }
     }
@@ -46,14 +47,15 @@ internal sealed class RouteTable
 
     /// <summary>Returns the best rule that the routes of the listeners have for one hostname.</summary>
     /// <param name="request">Null for TLS passthrough.</param>
-    public PathRule? Find(List<Listener> listeners, string hostname, string path, HttpRequest? request)
+    /// <param name="admits">Tests a route's namespace; null admits all.</param>
+    public PathRule? Find(List<Listener> listeners, string hostname, string path, HttpRequest? request, Predicate<string>? admits)
     {
         PathRule? best = null;
         foreach (Listener listener in listeners)
         {
             if (listener.IsPassthrough == request is null)
             {
-                best = PathRule.Better(best, _indexes.GetValueOrDefault((listener, hostname))?.Find(path, request));
+                best = PathRule.Better(best, _indexes.GetValueOrDefault((listener, hostname))?.Find(path, request, admits));
             }
         }
 

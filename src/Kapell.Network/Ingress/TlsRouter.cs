@@ -1,7 +1,7 @@
 using System.IO.Pipelines;
 using System.Net;
+using System.Net.Security;
 using System.Net.Sockets;
-using System.Security.Cryptography.X509Certificates;
 using Kapell.Client.Certificates;
 using Kapell.Network.Gateways;
 using Microsoft.AspNetCore.Connections;
@@ -15,12 +15,14 @@ internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates ce
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5), HalfClosedTimeout = TimeSpan.FromSeconds(30);
     private uint _turn;
 
-    public X509Certificate2 CertificateFor(int port, string? host)
+    public SslStreamCertificateContext CertificateFor(int port, string host)
     {
-        X509Certificate2[] offered = [.. (table().Routes?.Plan.ListenersFor(port, Hostnames.Covering(host ?? "")) ?? [])
+        GatewayPlan? plan = table().Routes?.Plan;
+        SslStreamCertificateContext[] offered = [.. (plan?.ListenersFor(port, Hostnames.Covering(host)) ?? [])
             .Where(static l => l.Broken is null).SelectMany(static l => l.Certificates)];
         bool isName = offered.Length > 0 && Uri.CheckHostName(host) == UriHostNameType.Dns;
-        return offered.FirstOrDefault(c => isName && c.MatchesHostname(host!)) ?? certificates.For(host, offered.FirstOrDefault());
+        return offered.FirstOrDefault(c => isName && c.TargetCertificate.MatchesHostname(host))
+            ?? certificates.For(host, offered.FirstOrDefault(), plan);
     }
 
     /// <summary>Relays the connection, or passes it to <paramref name="terminate"/> with all its bytes.</summary>

@@ -104,5 +104,12 @@ internal sealed class NodeBalancer : IReconciler<string>
         return decided;
     }
 
+    /// <summary>Lists the TCP ports that Services get if no host process listens on them.</summary>
+    internal static IEnumerable<(int Port, KubeObject Service)> TcpPorts(IEnumerable<KubeObject> services) =>
+        from decided in Decide(services, new HashSet<(string, int)>())
+        from port in decided.Service.Spec.Items("ports")
+        where decided.Taken.Length == 0 && ProtocolOf(port) == "TCP"
+        select ((int)port.Long("port"), decided.Service);
+
     private static string ProtocolOf(JsonElement port) => port.Text("protocol") is { Length: > 0 } protocol ? protocol : "TCP";
 }

@@ -76,6 +76,7 @@ internal sealed partial class GatewayCase(GatewayLab lab, int number, string tex
         ", HTTPS" => $", protocol: HTTPS, port: {_port + 1}",
         ", TLS" => $", protocol: TLS, port: {_port + 1}, tls: {{mode: Passthrough}}",
         ['@', .. var name] => $"backendRefs: [{{name: {name}, port: 80}}]",
+        ['^', .. var name] => "http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: " + name + ", port: {number: 80}}}}]}",
         ['~', .. var path] => $"matches: [{{path: {{type: PathPrefix, value: {path}}}}}]",
         "+URLRewrite" => "type: URLRewrite, urlRewrite",
         "+CORS" => "type: CORS, cors",
@@ -107,6 +108,7 @@ internal sealed partial class GatewayCase(GatewayLab lab, int number, string tex
         await lab.ApplyAsync(kind, key, kind switch
         {
             "Secret" when body.Split(' ') is ["for", var host] => "type: kubernetes.io/tls, " + EchoBackends.Certificate(host).Data,
+            "Secret" when body.Split(' ') is ["issued", "for", var host] => "type: kubernetes.io/tls, " + TestAuthority.Issue(host),
             "Secret" or "ConfigMap" or "EndpointSlice" => parts[0],
             "Gateway" when !body.Contains("gatewayClassName", StringComparison.Ordinal) => $"spec: {{gatewayClassName: test, {body}}}",
             "HTTPRoute" or "GRPCRoute" or "TLSRoute" when !body.Contains("parentRefs", StringComparison.Ordinal) =>
@@ -154,6 +156,6 @@ internal sealed partial class GatewayCase(GatewayLab lab, int number, string tex
             : $"{step}\n  got: {string.Join(' ', lab.Backends.Hits.Where(h => h.Key.Body == body))}";
     }
 
-    [GeneratedRegex(@"\$[A-Z]|, (HTTPS?|TLS)\b|@[a-z]+|~/[\w/.-]*|\+[A-Z]\w+")]
+    [GeneratedRegex(@"\$[A-Z]|, (HTTPS?|TLS)\b|[@^][a-z]+|~/[\w/.-]*|\+[A-Z]\w+")]
     private static partial Regex Shorthand();
 }

@@ -124,7 +124,7 @@ internal sealed class GatewayLab : IAsyncDisposable
     /// <param name="address">The address that the server publishes. All servers try to listen on 127.0.0.1.</param>
     public void StartIngress(string address) => _ingresses.Add(IngressCommand.RunAsync(
         [$"--kubeconfig={_cluster!.KubeconfigPath}.ingress", "--bind-address=127.0.0.1", $"--http-port={IngressPorts.Http}",
-            $"--https-port={IngressPorts.Https}", $"--node-ip={address}", "--beside-other-servers"],
+            $"--https-port={IngressPorts.Https}", $"--node-ip={address}", "--beside-other-servers", "--reserved-ports=3379"],
         TimeProvider.System, 1, NullLoggerFactory.Instance, Console.Out, _stop.Token));
 
     /// <summary>Installs the definitions, and the GatewayClass <c>test</c>.</summary>

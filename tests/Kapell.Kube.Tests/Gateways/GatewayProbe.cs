@@ -81,7 +81,12 @@ internal static class GatewayProbe
         {
             TargetHost = host,
             ApplicationProtocols = [isHttp2 ? SslApplicationProtocol.Http2 : SslApplicationProtocol.Http11],
-            RemoteCertificateValidationCallback = static (_, shown, _, _) => shown is X509Certificate2,
+            CertificateChainPolicy = TestAuthority.TrustRoot(),
+            RemoteCertificateValidationCallback = (_, shown, _, errors) =>
+            {
+                seen.AddRange(errors == SslPolicyErrors.None ? ["trusted"] : []);
+                return shown is X509Certificate2;
+            },
         }, cancel);
         seen.Add("cert=" + stream.RemoteCertificate!.Subject[3..]);
         return stream;

@@ -1,3 +1,4 @@
+using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
@@ -17,8 +18,8 @@ public sealed class IngressCertificatesTests
         KubeObject older = Ingress("shop", "2026-01-01", "a.example"), newer = Ingress("a-thief", "2026-01-02", "a.example, b.example");
         (KubeObject ingress, string message) = Assert.Single(certificates.Take(GatewayInput.OldestFirst([newer, older]), Secret));
         Assert.Equal(("a-thief", "the certificate for a.example comes from the older ingress shop/i"), (ingress.Namespace, message));
-        Assert.Equal("CN=shop", certificates.For("a.example").Subject);
-        Assert.Equal("CN=a-thief", certificates.For("b.example").Subject);
+        Assert.Equal("CN=shop", certificates.For("a.example").TargetCertificate.Subject);
+        Assert.Equal("CN=a-thief", certificates.For("b.example").TargetCertificate.Subject);
     }
 
     [Fact]
@@ -27,7 +28,7 @@ public sealed class IngressCertificatesTests
         using IngressCertificates certificates = new(TimeProvider.System);
         KubeObject[] ingresses = [Ingress("shop", "2026-01-01", "a.example")];
         certificates.Take(ingresses, Secret);
-        X509Certificate2 first = certificates.For("a.example");
+        SslStreamCertificateContext first = certificates.For("a.example");
         certificates.Take(ingresses, Secret);
         Assert.Same(first, certificates.For("a.example"));
         certificates.Take([], Secret);
