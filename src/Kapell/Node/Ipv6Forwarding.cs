@@ -48,7 +48,6 @@ internal sealed class Ipv6Forwarding(string root)
         Write(bridge, "accept_ra", "0");
         Write(bridge, "accept_dad", "0"); // the bridge finds no pod while its link-local address is tentative
         Write("all", "forwarding", "1");
-        UnsyncedFile.WriteText(Path.Combine(root, "bridge/bridge-nf-call-ip6tables"), "1");
     }
 
     private string Read(string device, string name) => File.ReadAllText(Path.Combine(Devices, device, name)).Trim();

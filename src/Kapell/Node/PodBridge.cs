@@ -19,7 +19,7 @@ internal static class PodBridge
     /// </summary>
     private const string SimulatedPods = "240.0.0.0/4";
 
-    private const string BridgeFilter = "/proc/sys/net/bridge/bridge-nf-call-iptables";
+    private const string Sysctls = "/proc/sys/net/bridge", BridgeFilter = Sysctls + "/bridge-nf-call-iptables";
 
     /// <summary>Loads <c>br_netfilter</c> if necessary. Without it, replies between pods on one bridge skip the reverse NAT.</summary>
     /// <returns>False if the kernel lacks it.</returns>
@@ -52,6 +52,7 @@ internal static class PodBridge
         }
 
         ipv6?.Enable(name);
+        EnableFilters(Sysctls);
         await IpAsync(["link", "set", name, "up"], stopping);
 
         // Clusters on one machine may share a service CIDR, so each route gets its own metric. It is deleted with its bridge.
@@ -69,8 +70,17 @@ internal static class PodBridge
             if (!isIpv6)
             {
                 UnsyncedFile.WriteText("/proc/sys/net/ipv4/ip_forward", "1");
-                UnsyncedFile.WriteText(BridgeFilter, "1");
             }
+        }
+    }
+
+    /// <summary>Passes bridged packets of both IP families to netfilter: pods of an IPv4 cluster have link-local addresses too.</summary>
+    /// <param name="sysctls">The folder of the bridge's sysctls. A kernel without IPv6 lacks that family's file.</param>
+    public static void EnableFilters(string sysctls)
+    {
+        foreach (string file in Directory.GetFiles(sysctls, "bridge-nf-call-ip*tables"))
+        {
+            UnsyncedFile.WriteText(file, "1");
         }
     }
 

@@ -118,7 +118,6 @@ public sealed class IpFamiliesTests : IDisposable
         (string Device, string Before, string After)[] devices =
             [("eth0", "1", "2"), ("wlan0", "0", "0"), ("docker0", "1", "1"), ("default", "1", "1"), ("all", "1", "1"), ("kap1", "1", "0")];
         string PathOf(string device, string name) => Path.Combine(_layout.DataDir, "ipv6/conf", device, name);
-        Directory.CreateDirectory(Path.Combine(_layout.DataDir, "bridge"));
         foreach ((string device, string before, _) in devices)
         {
             Directory.CreateDirectory(PathOf(device, ""));
@@ -129,6 +128,25 @@ public sealed class IpFamiliesTests : IDisposable
         new Ipv6Forwarding(_layout.DataDir).Enable("kap1");
         Assert.Equal(devices.Select(static d => d.After), devices.Select(d => File.ReadAllText(PathOf(d.Device, "accept_ra")).Trim()));
         Assert.Equal("1", File.ReadAllText(PathOf("all", "forwarding")));
+    }
+
+    [Theory]
+    [InlineData("iptables")]
+    [InlineData("ip6tables", "iptables")]
+    public void Bridged_packets_of_each_family_that_the_kernel_has_are_filtered(params string[] families)
+    {
+        string sysctls = Directory.CreateDirectory(Path.Combine(_layout.DataDir, "bridge")).FullName;
+        Array.ForEach(families, family => File.WriteAllText(Path.Combine(sysctls, "bridge-nf-call-" + family), "0"));
+        PodBridge.EnableFilters(sysctls);
+        Assert.Equal(families.Select(static _ => "1"), Directory.GetFiles(sysctls).Select(File.ReadAllText));
+    }
+
+    [Fact]
+    public void The_ingress_is_told_the_configured_ports()
+    {
+        ClusterOptions options = Read("--etcd-port=3379 --etcd-peer-port=3380 --kubelet-port=11250 --mirror-port=5000 --consul");
+        Assert.Contains("--reserved-ports=3379,3380,6443,11250,5000,7000,8300,8301,8302,8500,8600",
+            new ComponentPlan(options, _layout, "192.0.2.1", "", "").With(balancerPort: 7000).Ingress());
     }
 
     [Theory]
