@@ -28,7 +28,7 @@ public sealed class GatewayLifeTests : IAsyncLifetime
         await HoldsAsync(() => _lab.Requests.Any(static r => r.Contains("customresourcedefinitions", StringComparison.Ordinal)));
         Assert.DoesNotContain(_lab.Requests, static r => r.Contains("gateway", StringComparison.Ordinal));
         await OpenAsync();
-        await ApplyAsync(Route, "/", "one");
+        await ApplyAsync(Route, ["/"], "one");
         await AnswersAsync("/", "one");
 
         // This controller's entry is restored beside the other one, and a second server, whose port is taken, changes nothing.
@@ -41,7 +41,7 @@ public sealed class GatewayLifeTests : IAsyncLifetime
         _lab.StartIngress("127.0.0.2");
         await HoldsAsync(() => _lab.Requests.Any(
             static r => r.StartsWith("POST", StringComparison.Ordinal) && r.Contains("events", StringComparison.Ordinal)));
-        await ApplyAsync(new("default", "later"), "/later", "two");
+        await ApplyAsync(new("default", "later"), ["/later"], "two");
         await AnswersAsync("/later", "two");
         Assert.Equal(route.ResourceVersion,
             (await _lab.Client.GetAsync(GatewayLab.ResourceOf("HTTPRoute"), Route, Cancel)).ResourceVersion);
@@ -59,41 +59,36 @@ public sealed class GatewayLifeTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Changing_a_thousand_routes_under_load_drops_no_request()
+    public async Task Changing_a_thousand_rules_of_routes_under_load_drops_no_request()
     {
-        const int Routes = 1000;
-        Task ApplyAllAsync(string backend) => Parallel.ForAsync(0, Routes, new ParallelOptions { MaxDegreeOfParallelism = 8 },
-            async (i, _) => await ApplyAsync(new("default", $"r{i}"), $"/{i}", backend));
-        async Task AllAnswerAsync(string backend)
-        {
-            await ApplyAsync(Route, "/last", backend);
-            await AnswersAsync("/last", backend);
-        }
-
-        await OpenAsync();
-        await ApplyAllAsync("one");
-        await AllAnswerAsync("one");
+        // Writes to the API server cost far more than the table, so each route has as many rules as the API allows.
+        const int Routes = 64, Rules = 16, RequestsPerChange = 8;
+        Task ApplyRulesAsync(int route, string backend) => ApplyAsync(new("default", $"r{route}"),
+            Enumerable.Range(route * Rules, Rules).Select(static i => $"/{i}"), backend);
         using HttpClient client = new(new SocketsHttpHandler { UseProxy = false });
         async Task<string> GetAsync(int i)
         {
-            using HttpResponseMessage response = await client.GetAsync(new Uri($"http://127.0.0.1:{_lab.FirstPort}/{i % Routes}"), Cancel);
+            using HttpResponseMessage response = await client.GetAsync(new Uri($"http://127.0.0.1:{_lab.FirstPort}/{i}"), Cancel);
             Assert.Equal(HttpStatusCode.OK, response.StatusCode);
             return response.Headers.GetValues("Got").Single()[..3];
         }
 
-        Task change = ApplyAllAsync("two");
-        int sent = 0;
-        await Task.WhenAll(Enumerable.Range(0, 2).Select(async _ =>
+        await OpenAsync();
+        for (int route = 0; route < Routes; route++)
         {
-            while (!change.IsCompleted)
-            {
-                await GetAsync(Interlocked.Increment(ref sent) * 7);
-            }
-        }));
-        await change;
-        await AllAnswerAsync("two");
-        Assert.InRange(sent, 100, int.MaxValue);
-        await Parallel.ForAsync(0, Routes, Cancel, async (i, _) => Assert.Equal("two", await GetAsync(i)));
+            await ApplyRulesAsync(route, "one");
+        }
+
+        await AnswersAsync($"/{(Routes * Rules) - 1}", "one");
+        for (int route = 0; route < Routes; route++)
+        {
+            // The requests go to the changing route and to those before it, whose changes the table is just taking in.
+            await Task.WhenAll(Enumerable.Range(0, RequestsPerChange).Select(i => GetAsync(Math.Max(0, route - i) * Rules))
+                .Prepend(ApplyRulesAsync(route, "two")));
+        }
+
+        Assert.Null(await GatewayLab.UntilAsync(async () => await GetAsync((Routes * Rules) - 1) == "two" ? null : "the old backend"));
+        await Parallel.ForAsync(0, Routes * Rules, Cancel, async (i, _) => Assert.Equal("two", await GetAsync(i)));
     }
 
     private static async Task HoldsAsync(Func<bool> holds) =>
@@ -106,9 +101,9 @@ public sealed class GatewayLifeTests : IAsyncLifetime
             $"spec: {{gatewayClassName: test, listeners: [{{name: a, protocol: HTTP, port: {_lab.FirstPort}}}]}}");
     }
 
-    private Task<KubeObject> ApplyAsync(ObjectKey route, string path, string backend) => _lab.ApplyAsync("HTTPRoute", route,
-        $"spec: {{parentRefs: [{{name: g}}], rules: [{{matches: [{{path: {{value: {path}}}}}], backendRefs: [{{name: {backend}, port: "
-            + $"80}}]}}]}}");
+    private Task<KubeObject> ApplyAsync(ObjectKey route, IEnumerable<string> paths, string backend) => _lab.ApplyAsync("HTTPRoute", route,
+        "spec: {parentRefs: [{name: g}], rules: [" + string.Join(", ", paths.Select(
+            path => $"{{matches: [{{path: {{value: {path}}}}}], backendRefs: [{{name: {backend}, port: 80}}]}}")) + "]}");
 
     private async Task<KubeObject> ProgrammedAsync()
     {
