@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
@@ -80,6 +81,9 @@ internal static class JobResource
         PodDefaults.Template(spec);
     }
 
+    /// <summary>The labels of jobs that are copies of their template's.</summary>
+    private static ConditionalWeakTable<JsonNode, object?> Borrowed { get; } = [];
+
     private static void Default(JsonObject o)
     {
         JsonObject spec = o.ObjectOrNew("spec");
@@ -87,7 +91,7 @@ internal static class JobResource
         if (spec.Object("template", "metadata", "labels") is { Count: > 0 } labels
             && o.Object("metadata").Object("labels") is not { Count: > 0 })
         {
-            o.ObjectOrNew("metadata")["labels"] = labels.DeepClone();
+            Borrowed.Add(o.ObjectOrNew("metadata")["labels"] = labels.DeepClone(), null);
         }
 
         o.ObjectOrNew("status");
@@ -112,7 +116,12 @@ internal static class JobResource
 
             spec.ObjectOrNew("selector").ObjectOrNew("matchLabels").Default(Uid, metadata.Text("uid"));
 
-            // Default again, so that a job without labels gets its template's. Upstream does this when it decodes the stored job.
+            // A job without labels of its own also gets the generated ones: upstream's default shares the template's map.
+            if (metadata["labels"] is { } own && Borrowed.Remove(own))
+            {
+                metadata.Remove("labels");
+            }
+
             Default(o);
         }
     }
