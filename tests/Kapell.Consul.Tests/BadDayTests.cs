@@ -76,4 +76,26 @@ public sealed class BadDayTests
             () => agent.Log);
         Assert.DoesNotContain("old", File.ReadAllText(seen));
     }
+
+    [Fact]
+    public async Task The_only_voter_of_two_servers_hands_its_vote_over_when_it_leaves()
+    {
+        await using TestAgent a = await TestAgent.DevAsync(), b = new("b", "server = true\n" + a.Join);
+        await b.StartAsync();
+        await a.UntilAsync("catalog/service/consul", static answer => answer.Json.AsArray().Count == 2);
+        await a.PutAsync("kv/k", "v");
+        await a.PutAsync("agent/leave");
+        await b.UntilAsync("kv/k?raw", static answer => answer.Text == "v");
+        await b.PutAsync("kv/k", "w");
+    }
+
+    [Fact]
+    public async Task A_reload_names_a_setting_that_needs_a_restart_and_a_misspelt_field_of_a_check()
+    {
+        await using TestAgent agent = await TestAgent.DevAsync();
+        File.AppendAllText(agent.ConfigFile, "acl { enabled = true }\n");
+        Assert.Contains("the change of acl needs a restart", (await agent.SendAsync("PUT", "agent/reload")).Text);
+        File.AppendAllText(agent.ConfigFile, """check { name = "c", tcp = "127.0.0.1:1", intervall = "1s" }""");
+        Assert.Contains("intervall", (await agent.SendAsync("PUT", "agent/reload")).Text);
+    }
 }

@@ -55,7 +55,8 @@ internal static class ConsulBench
                 $"-data-dir={folder}/data", $"-hcl=disable_update_check = true {settings} ports {{ http = {ports[0]}, dns = {ports[1]}, "
                 + $"server = {ports[2]}, serf_lan = {ports[3]}, serf_wan = -1 }}"], $"{folder}/log");
             using HttpClient http = new(
-                new SocketsHttpHandler { UseProxy = false }) { BaseAddress = new Uri($"http://127.0.0.1:{ports[0]}/v1/") };
+                new SocketsHttpHandler { UseProxy = false })
+            { BaseAddress = new Uri($"http://127.0.0.1:{ports[0]}/v1/") };
             async Task PutAsync(string path, string body) =>
                 (await http.PutAsync(path, new StringContent(body), stopping)).EnsureSuccessStatusCode().Dispose();
             for (Task first = Task.FromCanceled(new(true)); !first.IsCompletedSuccessfully; server.ThrowIfEnded())

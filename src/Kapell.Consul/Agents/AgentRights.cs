@@ -8,7 +8,7 @@ namespace Kapell.Consul.Agents;
 
 /// <summary>
 /// The agent's own tokens, and the rights of its callers' tokens for the routes that it answers itself. While no server answers, a known
-/// token keeps its last rights and an unknown one has none.
+/// token keeps its last rights and on a client an unknown one has none.
 /// </summary>
 internal sealed class AgentRights(AgentSettings settings, IdentityFile identity, ServerPool servers, TimeProvider time)
 {
@@ -40,6 +40,10 @@ internal sealed class AgentRights(AgentSettings settings, IdentityFile identity,
             return known.Rights;
         }
 
+        // A server without a majority has the tokens as they last were.
+        reply = reply.Status >= 500 && settings.IsServer
+            ? await servers.SendAsync(new Call("GET", "kapell/rights?stale") { Token = call.Token }, TimeSpan.Zero, CancellationToken.None)
+            : reply;
         _known.TryRemove(call.Token, out _);
         TokenRules rules = Messages.Read<TokenRules>(reply.Checked().Body);
         if (_known.Count > TokensMax)

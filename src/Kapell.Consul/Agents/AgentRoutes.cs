@@ -18,7 +18,7 @@ internal sealed class AgentRoutes(
     ServerApi? api,
     Waiters waiters, TimeProvider time)
 {
-    public void AddTo(Router routes, Action reload, Action leave)
+    public void AddTo(Router routes, Action reload, Func<Task<Reply>> leave)
     {
         void Add(string route, Func<Call, string, Task<Reply>> answer) => routes.Add(route, async (call, name, _) =>
         {
@@ -36,11 +36,7 @@ internal sealed class AgentRoutes(
             reload();
             return presence.SettleAsync();
         });
-        Add("PUT agent/leave", (_, _) =>
-        {
-            leave();
-            return Task.FromResult(Reply.Empty);
-        });
+        Add("PUT agent/leave", (_, _) => leave());
         routes.Add("GET agent/members", (call, _, _) => MembersAsync(call));
         routes.Add("PUT agent/force-leave/", (call, name, _) => AskAsync(call, "PUT", "force-leave/" + Uri.EscapeDataString(name)));
     }
@@ -51,30 +47,48 @@ internal sealed class AgentRoutes(
 
     private JsonObject Show(Member member, string datacenter, string suffix = "") => new()
     {
-        ["Name"] = member.Name + suffix, ["Addr"] = member.Address, ["Port"] = member.Port,
+        ["Name"] = member.Name + suffix,
+        ["Addr"] = member.Address,
+        ["Port"] = member.Port,
         ["Tags"] = Json.Object([("acls", tokens.HasAcls ? "1" : "0"), ("build", MemberTable.Version + ":kapell"), ("dc", datacenter),
             ("id", member.ID),
             ("role", member.StorePort > 0 ? "consul" : "node"), ("segment", ""), ("vsn", "2"), ("vsn_max", "3"), ("vsn_min", "2"),
             .. member.StorePort > 0 ? ((string, JsonNode?)[])[("port", member.StorePort.ToString(CultureInfo.InvariantCulture)),
                 ("raft_vsn", "3")] : []]),
         ["Status"] = (int)member.Status,
-        ["ProtocolMin"] = 1, ["ProtocolMax"] = 5, ["ProtocolCur"] = 2, ["DelegateMin"] = 2, ["DelegateMax"] = 5, ["DelegateCur"] = 4,
+        ["ProtocolMin"] = 1,
+        ["ProtocolMax"] = 5,
+        ["ProtocolCur"] = 2,
+        ["DelegateMin"] = 2,
+        ["DelegateMax"] = 5,
+        ["DelegateCur"] = 4,
     };
 
     private JsonObject Self() => new()
     {
         ["Config"] = new JsonObject
         {
-            ["Datacenter"] = settings.Datacenter, ["NodeName"] = settings.Node, ["NodeID"] = identity.Self.ID, ["Revision"] = "kapell",
-            ["Server"] = settings.IsServer, ["Version"] = MemberTable.Version,
+            ["Datacenter"] = settings.Datacenter,
+            ["NodeName"] = settings.Node,
+            ["NodeID"] = identity.Self.ID,
+            ["Revision"] = "kapell",
+            ["Server"] = settings.IsServer,
+            ["Version"] = MemberTable.Version,
         },
         ["DebugConfig"] = new JsonObject
         {
-            ["Datacenter"] = settings.Datacenter, ["NodeName"] = settings.Node, ["ServerMode"] = settings.IsServer,
+            ["Datacenter"] = settings.Datacenter,
+            ["NodeName"] = settings.Node,
+            ["ServerMode"] = settings.IsServer,
             ["DevMode"] = settings.IsDev,
-            ["AdvertiseAddrLAN"] = identity.Self.Address, ["HTTPPort"] = settings.HttpPort, ["HTTPSPort"] = settings.HttpsPort,
+            ["AdvertiseAddrLAN"] = identity.Self.Address,
+            ["HTTPPort"] = settings.HttpPort,
+            ["HTTPSPort"] = settings.HttpsPort,
             ["DNSPort"] = settings.DnsPort,
-            ["DNSDomain"] = settings.Domain + ".", ["ACLsEnabled"] = tokens.HasAcls, ["ConnectEnabled"] = false, ["GRPCPort"] = -1,
+            ["DNSDomain"] = settings.Domain + ".",
+            ["ACLsEnabled"] = tokens.HasAcls,
+            ["ConnectEnabled"] = false,
+            ["GRPCPort"] = -1,
             ["DNSAddrs"] = Json.Array(
                 settings.DnsPort < 0 ? [] : settings.Clients.Select(a => $"udp://{new System.Net.IPEndPoint(a, settings.DnsPort)}")),
         },
@@ -102,7 +116,9 @@ internal sealed class AgentRoutes(
             ("consul.raft.applied_index", api?.Replica?.Status?.AppliedIndex ?? 0),
             ("consul.server.isLeader", api?.Replica?.Term is null ? 0 : 1),
         }.Select(static g => new JsonObject { ["Name"] = g.Name, ["Value"] = g.Value, ["Labels"] = new JsonObject() })),
-        ["Points"] = new JsonArray(), ["Counters"] = new JsonArray(), ["Samples"] = new JsonArray(),
+        ["Points"] = new JsonArray(),
+        ["Counters"] = new JsonArray(),
+        ["Samples"] = new JsonArray(),
     };
 
     private async ValueTask<Reply> MembersAsync(Call call)
@@ -138,8 +154,11 @@ internal sealed class AgentRoutes(
         if (call.Has("wan"))
         {
             return settings.IsServer
-                ? (await AskAsync(call, "PUT", "join-wan/" + Uri.EscapeDataString(endpoint))).Checked() with { ContentType = null,
-                    Body = [] }
+                ? (await AskAsync(call, "PUT", "join-wan/" + Uri.EscapeDataString(endpoint))).Checked() with
+                {
+                    ContentType = null,
+                    Body = []
+                }
                 : throw new ConsulException("Must be a server to join WAN cluster");
         }
 

@@ -108,9 +108,11 @@ internal sealed class LocalState
                 DateTimeOffset now = _time.GetUtcNow();
                 _checks[definition.ID] = old with
                 {
-                    Status = status, Output = output.Length <= OutputMax ? output
+                    Status = status,
+                    Output = output.Length <= OutputMax ? output
                         : output[..(char.IsHighSurrogate(output[OutputMax - 1]) ? OutputMax - 1 : OutputMax)],
-                    Since = now, CriticalSince = status == Tables.Check.Critical ? old.CriticalSince ?? now : null,
+                    Since = now,
+                    CriticalSince = status == Tables.Check.Critical ? old.CriticalSince ?? now : null,
                 };
                 if (status != old.Status)
                 {

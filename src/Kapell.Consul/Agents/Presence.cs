@@ -75,13 +75,18 @@ internal sealed class Presence(
     /// <summary>
     /// Takes the agent's node out of the catalog, and a server out of the store. Call it after <see cref="RunAsync"/> has ended.
     /// </summary>
-    public async Task LeaveAsync()
+    public async Task<Reply> LeaveAsync()
     {
-        if (_edition.Length > 0 && await servers.SendAsync(Messages.ToCall("leave", identity.Self), Beat,
-            CancellationToken.None) is { Status: not 200 } reply)
+        Reply reply = _edition.Length == 0 ? Reply.Empty
+            : await servers.SendAsync(Messages.ToCall("leave", identity.Self), Beat, CancellationToken.None);
+        if (reply.Status == 200)
         {
-            Log.Failed(log, "leaving the data centre", reply.Text);
+            return Reply.Empty;
         }
+
+        string fault = $"{reply.Text}; the agent has stopped, but may still be a member: keep its data folder, and start it again";
+        Log.Failed(log, "leaving the data centre", fault);
+        return Reply.OfText(500, fault);
     }
 
     private async Task BeatAsync(CancellationToken stopping)
@@ -140,6 +145,7 @@ internal sealed class Presence(
             {
                 (_syncedEdition, _syncedAt) = (edition, isWhole ? time.GetTimestamp() : _syncedAt);
                 _syncFault.Report(Messages.Read<string[]>(reply.Body) is { Length: > 0 } refused ? string.Join("; ", refused.Take(5))
+                    + (rights.HasAcls ? ". A registration needs a token with its rights: its own, or acl.tokens.default" : "")
                     : null);
                 _registered.TrySetResult();
             }

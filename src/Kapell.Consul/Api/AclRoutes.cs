@@ -102,7 +102,9 @@ internal static class AclRoutes
     private static Func<Draft, Reply> Clone(string id, string description) => draft => draft.State.Get<Token>(Keys.Tokens + id) is { } token
         ? Stored(draft, token with
         {
-            AccessorID = Uuid.New(), SecretID = Uuid.New(), CreateTime = draft.Now.UtcDateTime,
+            AccessorID = Uuid.New(),
+            SecretID = Uuid.New(),
+            CreateTime = draft.Now.UtcDateTime,
             Description = description.Length > 0 ? description : token.Description,
         })
         : throw ConsulException.UnknownToken();

@@ -19,8 +19,11 @@ internal static class CatalogReads
             (state, rights) => Instances(call, state, rights, name)
                 .Select(static i => (i.Node, CatalogJson.OfInstance(i.Node, i.Service)))));
         api.AddRead("GET catalog/node/", static (call, node) => OfNode(call, node, static (json, services) => json is null ? null
-            : new JsonObject { ["Node"] = json,
-                ["Services"] = Json.Object(services.Select(static s => ((string)s["ID"]!, (JsonNode?)s))) }));
+            : new JsonObject
+            {
+                ["Node"] = json,
+                ["Services"] = Json.Object(services.Select(static s => ((string)s["ID"]!, (JsonNode?)s)))
+            }));
         api.AddRead("GET catalog/node-services/", static (call, node) => OfNode(call, node,
             static (json, services) => new JsonObject { ["Node"] = json, ["Services"] = json is null ? null : Json.Array(services) }));
         api.AddRead("GET health/service/", Health);

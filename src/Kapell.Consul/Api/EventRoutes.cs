@@ -25,7 +25,8 @@ internal static class EventRoutes
             view => Reply.Of(Json.Array(
                 Visible(call, view).Select(static e => JsonSerializer.SerializeToNode(e, RecordJson.Default.UserEvent)))))
         {
-            IsPrefix = true, Caching = Caching.Never,
+            IsPrefix = true,
+            Caching = Caching.Never,
         });
     }
 

@@ -13,8 +13,11 @@ internal static class SnapshotRoutes
         api.AddLookup("GET snapshot", static (_, _, view) =>
         {
             view.Rights.DemandWrite(Resource.Acl);
-            return new Reply(200, "application/x-gzip", Snapshot.Write(view.Store)) { Index = view.Store.Index,
-                Headers = ServerApi.WithLeader };
+            return new Reply(200, "application/x-gzip", Snapshot.Write(view.Store))
+            {
+                Index = view.Store.Index,
+                Headers = ServerApi.WithLeader
+            };
         });
         api.Routes.Add("PUT snapshot", async (call, _, _) =>
         {
@@ -35,7 +38,8 @@ internal static class SnapshotRoutes
             {
                 prepare(draft);
                 return Reply.Empty;
-            }) with { Status = 200 } : Reply.Misdirected;
+            }) with
+            { Status = 200 } : Reply.Misdirected;
         });
     }
 }

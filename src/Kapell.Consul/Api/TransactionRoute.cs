@@ -74,8 +74,11 @@ internal static class TransactionRoute
             draft.Undo();
         }
 
-        JsonObject json = new() { ["Results"] = errors.Count > 0 ? null : Json.Array(results),
-            ["Errors"] = errors.Count > 0 ? Json.Array(errors) : null };
+        JsonObject json = new()
+        {
+            ["Results"] = errors.Count > 0 ? null : Json.Array(results),
+            ["Errors"] = errors.Count > 0 ? Json.Array(errors) : null
+        };
         bool writes = operations.Any(static o => o.Writes);
         if (!writes)
         {

@@ -67,8 +67,10 @@ internal sealed class AgentLink(AgentSettings settings, AgentTls tls, string ori
                 ? failed.HttpRequestError is not (HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError
                     or HttpRequestError.SecureConnectionError)
                 : e is not OperationCanceledException || late.IsCancellationRequested;
-            throw new LinkException($"{endpoint}: {(e is OperationCanceledException ? "no answer in time" : e.GetBaseException().Message)}",
-                wasSent);
+            string why = e is OperationCanceledException ? "no answer in time"
+                : e is HttpRequestException { HttpRequestError: HttpRequestError.ResponseEnded } && !settings.Security.EncryptsAgents
+                ? "the connection was closed; does that agent have encrypt or TLS?" : e.GetBaseException().Message;
+            throw new LinkException($"{endpoint}: {why}", wasSent);
         }
     }
 

@@ -91,7 +91,10 @@ internal sealed class AgentTls
         ClientCertificateValidation = (certificate, chain, _) =>
             _anchors!.Verify(certificate, chain?.ChainPolicy.ExtraStore, TrustAnchors.ClientUsage) == X509ChainStatusFlags.NoError,
         OnAuthenticate = static (_, handshake) =>
-            handshake.CertificateChainPolicy = new X509ChainPolicy { DisableCertificateDownloads = true,
-                RevocationMode = X509RevocationMode.NoCheck },
+            handshake.CertificateChainPolicy = new X509ChainPolicy
+            {
+                DisableCertificateDownloads = true,
+                RevocationMode = X509RevocationMode.NoCheck
+            },
     };
 }

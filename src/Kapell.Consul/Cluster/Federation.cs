@@ -74,7 +74,10 @@ internal sealed class Federation(ServerApi api, AgentSettings settings, AgentLin
                 _ = isLost ? _lost.TryAdd(other.Name, reply.Text) : _lost.TryRemove(other.Name, out _);
             }));
             faults.AddRange(_lost.Select(static lost => $"{lost.Key}: {lost.Value}").Order(StringComparer.Ordinal));
-            _fault.Report(faults.Count == 0 ? null : string.Join("; ", faults));
+            if (faults.Count > 0 || _joined.Count == settings.JoinWan.Length)
+            {
+                _fault.Report(faults.Count == 0 ? null : string.Join("; ", faults));
+            }
         }
     }
 

@@ -111,6 +111,7 @@ internal sealed class Greeter(AgentSettings settings, IdentityFile identity, Age
                 Log.Notice(log, settings.Expect > 0 && identity.Current.MayFound
                     ? $"this server waits until {settings.Expect} servers have joined each other, and all that it knows answer; "
                         + "to forget one, start it with an empty data folder"
+                    : identity.Current.Servers.Length > 0 ? "this server waits to join the servers that it knows"
                     : "this server waits to join a running data centre; a new one needs -bootstrap-expect and an empty data folder");
             }
         }

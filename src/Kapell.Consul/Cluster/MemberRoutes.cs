@@ -71,8 +71,12 @@ internal sealed class MemberRoutes(ServerApi api, IdentityFile identity, Greeter
                 let agent = view.Store.Members().FirstOrDefault(m => m.StoreMember.Length > 0 && m.StoreMember == member.Name)
                 select new JsonObject
                 {
-                    ["ID"] = agent?.ID ?? member.Name, ["Node"] = agent?.Name ?? "(unknown)", ["Address"] = AddressOf(member),
-                    ["Leader"] = member.ID == api.Replica?.Status?.Leader, ["ProtocolVersion"] = "3", ["Voter"] = !member.IsLearner,
+                    ["ID"] = agent?.ID ?? member.Name,
+                    ["Node"] = agent?.Name ?? "(unknown)",
+                    ["Address"] = AddressOf(member),
+                    ["Leader"] = member.ID == api.Replica?.Status?.Leader,
+                    ["ProtocolVersion"] = "3",
+                    ["Voter"] = !member.IsLearner,
                 }),
             ["Index"] = 0,
         });
@@ -194,9 +198,18 @@ internal sealed class MemberRoutes(ServerApi api, IdentityFile identity, Greeter
         return reply.Status != 200 || leaving is not { StorePort: > 0 } ? reply
             : await CallStoreAsync(api.Replica!, async (store, members) =>
         {
-            // The last voter stays a member, or its data would be nobody's.
-            if (members.FirstOrDefault(m => m.Name == leaving.StoreMember) is { } member && members.Any(m => m != member && !m.IsLearner))
+            // The last server stays a member, or its data would be nobody's.
+            if (members.FirstOrDefault(m => m.Name == leaving.StoreMember) is { } member
+                && members.Where(m => m != member && m.Name.Length > 0).ToArray() is [_, ..] others)
             {
+                // Of two servers only one votes, and it hands its vote over.
+                if (others.All(static m => m.IsLearner))
+                {
+                    IReadOnlySet<ulong> alive = await store.AliveAsync(others, CancellationToken.None);
+                    await store.PromoteAsync(Array.Find(others, m => alive.Contains(m.ID))?.ID
+                        ?? throw new ConsulException($"{name} is the only voter, and no other server answers"), CancellationToken.None);
+                }
+
                 await store.RemoveAsync(member.ID, CancellationToken.None);
             }
 

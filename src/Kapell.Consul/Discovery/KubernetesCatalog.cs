@@ -29,7 +29,8 @@ internal sealed class KubernetesCatalog
         _slices.AddIndex(ByService, static slice => NameOf(slice) is { } name ? [name] : []);
         _slices.AddHandler(new InformerHandler
         {
-            OnAdded = Update, OnDeleted = Update,
+            OnAdded = Update,
+            OnDeleted = Update,
             OnUpdated = (old, now) => Array.ForEach<KubeObject>(NameOf(old) == NameOf(now) ? [now] : [old, now], Update),
         });
     }

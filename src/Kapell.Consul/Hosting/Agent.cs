@@ -31,6 +31,7 @@ internal sealed class Agent : IAsyncDisposable
     private readonly List<ApiPort> _ports = [];
     private readonly List<DnsServer> _dns = [];
     private readonly TaskCompletionSource _leaving = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<Reply> _left = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile TaskCompletionSource<WatchDefinition[]> _reloaded = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <param name="load">Reads the configuration again.</param>
@@ -52,7 +53,11 @@ internal sealed class Agent : IAsyncDisposable
         Router routes = new();
         new RegistrationRoutes(settings, _local, _rights, _presence, time).AddTo(routes);
         new AgentRoutes(settings, identity, _greeter, servers, _rights, _presence, _server?.Api, waiters, time).AddTo(routes, Reload,
-            Leave);
+            () =>
+            {
+                Leave();
+                return _left.Task;
+            });
         _dispatcher = new Dispatcher(settings, routes, servers, _rights);
         _probes = new Probes(settings.Node, _dispatcher.HandleAsync, time);
     }
@@ -61,7 +66,7 @@ internal sealed class Agent : IAsyncDisposable
     public void Leave() => _leaving.TrySetResult();
 
     /// <summary>Reads the services, checks and watches of the configuration again. Other settings need a restart.</summary>
-    /// <exception cref="ConsulException">The configuration is invalid; the former one stays in force.</exception>
+    /// <exception cref="ConsulException">The configuration is invalid, or a setting has changed that needs a restart.</exception>
     public void Reload()
     {
         try
@@ -69,6 +74,12 @@ internal sealed class Agent : IAsyncDisposable
             AgentSettings next = _load();
             _local.Configure(next.Registrations);
             Interlocked.Exchange(ref _reloaded, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult(next.Watches);
+            if (next.Fixed.Except(_settings.Fixed).Union(_settings.Fixed.Except(next.Fixed)).Select(static s => s.Name).Distinct()
+                .ToArray() is [_, ..] changed)
+            {
+                throw new ConsulException(
+                    $"services, checks and watches are reloaded, but the change of {string.Join(", ", changed)} needs a restart");
+            }
         }
         catch (FlagException e)
         {
@@ -96,7 +107,7 @@ internal sealed class Agent : IAsyncDisposable
                 if (_leaving.Task.IsCompleted)
                 {
                     _server?.IsLeaving = true;
-                    await _presence.LeaveAsync();
+                    _left.SetResult(await _presence.LeaveAsync());
                 }
             },
         ], stopping);

@@ -23,8 +23,14 @@ internal sealed class EmbeddedStore
             (Path.Combine(folder, "store-ca.crt"), Path.Combine(folder, "store.crt"), Path.Combine(folder, "store.key"));
         Array.ForEach([(caFile, authority), (certFile, certificate), (keyFile, key)], static f => DurableFile.WriteText(f.Item1, f.Item2));
         string url = $"https://127.0.0.1:{FreePort()}";
-        Client = new EtcdClientOptions { Endpoints = [url], CaFile = caFile, CertFile = certFile, KeyFile = keyFile,
-            CallTimeout = TimeSpan.FromSeconds(10) };
+        Client = new EtcdClientOptions
+        {
+            Endpoints = [url],
+            CaFile = caFile,
+            CertFile = certFile,
+            KeyFile = keyFile,
+            CallTimeout = TimeSpan.FromSeconds(10)
+        };
         string[] tls = [$"cert-file={certFile}", $"key-file={keyFile}", $"trusted-ca-file={caFile}", "client-cert-auth"];
 
         // The member's own entry has its current address, which may differ from the one that it joined with.

@@ -123,7 +123,8 @@ internal sealed class Server : IDisposable
             stopping.ThrowIfCancellationRequested();
             _identity.Update(static now => now.WithoutStore());
             await Task.Delay(IsLeaving ? Timeout.InfiniteTimeSpan : TimeSpan.Zero, _world.Time, stopping);
-            Log.Notice(_world.Log, $"this server is no member of the store any more, and joins again; its old data is kept beside "
+            Log.Notice(_world.Log, $"this server is no member of the store any more, and joins again by itself; its old data is kept "
+                + $"beside "
                 + $"{directory}");
         }
     }

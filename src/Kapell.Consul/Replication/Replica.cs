@@ -62,7 +62,7 @@ internal sealed class Replica : IDisposable
             }
             catch (EtcdException e)
             {
-                Log.Failed(_log, "a call to the store", e.Message);
+                Log.Failed(_log, "a call to the store", e.Kind == EtcdErrorKind.NoSpace ? Term.NoSpace : e.Message);
                 if (e.Kind == EtcdErrorKind.Compacted)
                 {
                     Holder.Publish(null, null);

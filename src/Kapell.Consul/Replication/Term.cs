@@ -10,6 +10,7 @@ namespace Kapell.Consul.Replication;
 /// </summary>
 internal sealed class Term(IEtcdClient store, MirrorHolder holder, ulong member, string datacenter, TimeProvider time)
 {
+    public const string NoSpace = "the disk of the leader's data folder is full, or its store has reached 8 GiB; free some space";
     private const int BatchBytes = 1 << 20, BatchWrites = 1024, QueueMax = 50_000;
     private const int CompactAfterRevisions = 5000, CompactAfterBytes = 32 << 20, RevisionsKept = 50;
     private readonly Channel<Write> _queue = Channel.CreateBounded<Write>(new BoundedChannelOptions(QueueMax) { SingleReader = true });
@@ -55,8 +56,9 @@ internal sealed class Term(IEtcdClient store, MirrorHolder holder, ulong member,
         }
         catch (Exception e)
         {
-            batch.ForEach(write => write.TrySetException(
-                new ConsulException($"leadership lost while committing log: the write may or may not have happened ({e.Message})")));
+            batch.ForEach(write => write.TrySetException(e is EtcdException { Kind: EtcdErrorKind.NoSpace }
+                ? new ConsulException($"the write was not made: {NoSpace}", 507)
+                : new ConsulException($"leadership lost while committing log: the write may or may not have happened ({e.Message})")));
             throw;
         }
         finally

@@ -115,6 +115,7 @@ internal sealed class AgentFlags
         }
     }
 
-    private static IEnumerable<string> FilesOf(string path) => !Directory.Exists(path) ? [path]
+    private static IEnumerable<string> FilesOf(string path) => File.Exists(path) ? [path]
+        : !Directory.Exists(path) ? throw new FormatException($"there is no file or folder {path}")
         : Directory.GetFiles(path).Where(static f => Path.GetExtension(f) is ".hcl" or ".json").Order(StringComparer.Ordinal);
 }

@@ -64,6 +64,7 @@ internal sealed class AgentSettings
         };
         Registrations = [.. fields.Blocks("service").Concat(fields.Blocks("services")).Select(Registration.OfService),
             .. fields.Blocks("check").Concat(fields.Blocks("checks")).Select(Registration.OfCheck)];
+        Fixed = fields.Except("service", "services", "check", "checks", "watches");
         Watches = [.. fields.Blocks("watches").Select(WatchDefinition.Of)];
 
         // These settings are accepted with the value that describes what Kapell does anyway.
@@ -85,6 +86,9 @@ internal sealed class AgentSettings
             throw new FormatException(fault);
         }
     }
+
+    /// <summary>The settings that only a restart changes, as they are written.</summary>
+    public (string Name, string Text)[] Fixed { get; }
 
     public bool IsDev { get; }
     public bool IsServer { get; }

@@ -38,15 +38,23 @@ internal sealed record CheckDefinition(
             : type is not ("ttl" or "alias") && interval <= TimeSpan.Zero
             ? "Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks"
             : null;
-        return fault is not null ? throw ConsulException.BadRequest(fault) : new CheckDefinition(
-            new[] { CatalogInput.Name(fields, "CheckID"), CatalogInput.Name(fields, "ID"), id, name }.First(static one => one.Length > 0),
-            name,
+        CheckDefinition definition = new(
+            new[] { CatalogInput.Name(fields, "CheckID"), CatalogInput.Name(fields, "ID"), id, name }
+                .FirstOrDefault(static one => one.Length > 0, ""), name,
             fields.Text("Notes"), fields.Text("ServiceID"), type, type == "alias" ? aliasService : target,
             type == "ttl" ? ttl : interval < IntervalMin ? IntervalMin : interval, fields.Duration("Timeout"), status,
             fields.Text("Method"),
             HeaderOf(fields), fields.Text("Body"), fields.Switch("TLSSkipVerify"), fields.Switch("GRPCUseTLS"), args, aliasNode,
             fields.Duration("DeregisterCriticalServiceAfter"), fields.Number("SuccessBeforePassing"),
             fields.Number("FailuresBeforeCritical"));
+        if (fault is not null)
+        {
+            // A misspelt field is the likelier cause.
+            fields.Skip("Token");
+            fields.RefuseUnread();
+        }
+
+        return fault is null ? definition : throw ConsulException.BadRequest(fault);
     }
 
     public static Dictionary<string, string[]> HeaderOf(Fields fields) => fields.Entries("Header").GroupBy(static e => e.Name)

@@ -33,8 +33,14 @@ internal static class Snapshot
             }
         }
 
-        byte[] meta = Json.Bytes(new JsonObject { ["Version"] = 1, ["ID"] = $"1-{state.Index}", ["Index"] = state.Index, ["Term"] = 1,
-            ["Size"] = content.Length }), rows = content.ToArray();
+        byte[] meta = Json.Bytes(new JsonObject
+        {
+            ["Version"] = 1,
+            ["ID"] = $"1-{state.Index}",
+            ["Index"] = state.Index,
+            ["Term"] = 1,
+            ["Size"] = content.Length
+        }), rows = content.ToArray();
         using (GZipStream packed = new(file, CompressionLevel.Fastest, leaveOpen: true))
         using (TarWriter archive = new(packed, TarEntryFormat.Ustar))
         {

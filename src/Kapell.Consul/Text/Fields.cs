@@ -50,6 +50,10 @@ internal sealed class Fields
         }
     }
 
+    /// <summary>Returns the text of each field but the named ones.</summary>
+    public (string Name, string Text)[] Except(params string[] names) =>
+        [.. _all.Where(f => !names.Contains(f.Key)).Select(static f => (f.Name, f.Value.GetRawText()))];
+
     public bool Has(string name) => Values(name).Any();
 
     /// <summary>True if no field has a value, as in a block that a client sends only because its type has it.</summary>

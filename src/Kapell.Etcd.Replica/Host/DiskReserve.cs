@@ -14,10 +14,14 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
 
     /// <summary>With less free space than this the disk is treated as full, before any write fails.</summary>
     private const long FreeBytesMin = 64L << 20;
+
+    /// <summary>A disk that had no room for a reserve takes new keys again with this much free space.</summary>
+    private const long SmallDiskFreeBytes = 8L << 20;
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(1);
-    private readonly Lock _lock = new(); // Guards the reserve file and _held.
+    private readonly Lock _lock = new(); // Guards the reserve file, _held and _hadNone.
     private readonly string _file = Path.Combine(directory, FileName);
     private long _held = HeldBefore(disk, directory);
+    private bool _hadNone; // true if the disk filled up without a reserve
     // An empty reserve file means that the disk was full before the last stop.
     private volatile bool _isFull = disk.List(directory).Contains(FileName) && HeldBefore(disk, directory) == 0;
 
@@ -33,6 +37,7 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
     {
         lock (_lock)
         {
+            _hadNone |= !_isFull && _held == 0;
             _isFull = true;
             if (_held == 0)
             {
@@ -85,6 +90,12 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
         lock (_lock)
         {
             long free = disk.FreeBytes(directory);
+            if (_hadNone && free >= SmallDiskFreeBytes)
+            {
+                ReplicaLog.ReserveBack(logger, directory);
+                (_hadNone, _isFull) = (false, false);
+            }
+
             if (free < FreeBytesMin)
             {
                 // A disk too small to have held a reserve is used until it is really full.

@@ -56,10 +56,18 @@ public sealed class DiskReserveTests
     }
 
     [Fact]
-    public void A_disk_too_small_for_a_reserve_is_used_to_its_end()
+    public void A_disk_too_small_for_a_reserve_is_used_to_its_end_and_again_once_space_is_free()
     {
         MemoryDisk disk = new(new Prng(1)) { CapacityBytes = 48 * MiB };
         DiskReserve reserve = new(disk, Directory, TimeProvider.System, NullLogger.Instance);
+        reserve.Look(live: MiB);
+        Assert.False(reserve.IsFull);
+        using IDiskFile other = disk.Open("/other", DiskOpen.Create);
+        other.SetLength(48 * MiB);
+        reserve.GiveUp();
+        reserve.Look(live: MiB);
+        Assert.True(reserve.IsFull);
+        other.SetLength(0);
         reserve.Look(live: MiB);
         Assert.False(reserve.IsFull);
     }
