@@ -15,7 +15,7 @@ internal static class RequestBodies
     /// <summary>The size limit of a request body: 3 MiB, as upstream's MaxRequestBodyBytes.</summary>
     public const int BytesMax = 3 * 1024 * 1024;
 
-    /// <exception cref="StatusException">413: the body exceeds <see cref="BytesMax"/>.</exception>
+    /// <exception cref="StatusException">413: the body exceeds <see cref="BytesMax"/>. 400: the client broke it off.</exception>
     public static async Task<byte[]> ReadAsync(HttpRequest request, CancellationToken cancellation)
     {
         if (request.ContentLength > BytesMax)
@@ -27,7 +27,17 @@ internal static class RequestBodies
         PipeReader reader = request.BodyReader;
         while (true)
         {
-            ReadResult read = await reader.ReadAsync(cancellation);
+            ReadResult read;
+            try
+            {
+                read = await reader.ReadAsync(cancellation);
+            }
+            catch (IOException e) when (e is not BadHttpRequestException)
+            {
+                // Kestrel fails the read of a reset stream before it cancels RequestAborted. The fault is the client's, not the server's.
+                throw new StatusException(Status.BadRequest("the body of the request could not be read: " + e.Message));
+            }
+
             foreach (ReadOnlyMemory<byte> segment in read.Buffer)
             {
                 all.Write(segment.Span);

@@ -1,9 +1,12 @@
 using System.Globalization;
+using System.IO.Pipelines;
 using System.Net;
 using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Subresources;
 using Kapell.Kinds.Resources.AdmissionRegistration;
+using Kapell.Machinery;
+using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 
@@ -30,6 +33,17 @@ public sealed class SmallPartTests
         time.Advance(TimeSpan.FromSeconds(seconds));
         cache.Set("new", 1, TimeSpan.FromSeconds(1));
         Assert.Equal((stays, true), (cache.TryGet("lasting", out _), cache.TryGet("new", out _)));
+    }
+
+    [Fact]
+    public async Task A_body_that_the_client_broke_off_is_no_fault_of_the_server()
+    {
+        Pipe body = new();
+        await body.Writer.CompleteAsync(new IOException("The client reset the request stream."));
+        DefaultHttpContext context = new() { Request = { Body = body.Reader.AsStream() } };
+        StatusException refusal = await Assert.ThrowsAsync<StatusException>(
+            () => RequestBodies.ReadAsync(context.Request, TestContext.Current.CancellationToken));
+        Assert.Equal(400, refusal.Status.Code);
     }
 
     [Theory]
