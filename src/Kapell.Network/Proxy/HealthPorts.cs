@@ -8,7 +8,7 @@ namespace Kapell.Network.Proxy;
 
 /// <summary>
 /// Serves the <c>healthCheckNodePort</c> of services with <c>externalTrafficPolicy: Local</c> for external load balancers: 200 if this node
-/// has endpoints, otherwise 503. Not safe for concurrent use.
+/// has ready endpoints, otherwise 503. Not safe for concurrent use.
 /// </summary>
 /// <remarks>Kubernetes: pkg/proxy/healthcheck/service_health.go</remarks>
 internal sealed class HealthPorts(IPAddress address, ILogger log) : IAsyncDisposable

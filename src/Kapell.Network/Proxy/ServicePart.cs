@@ -8,5 +8,6 @@ internal sealed record ServicePart(IReadOnlyList<Element> Elements, IReadOnlyLis
     /// <summary>The service's <c>healthCheckNodePort</c>, or 0 for none.</summary>
     public int HealthCheckPort { get; init; }
 
+    /// <summary>The number of ready endpoints on this node.</summary>
     public int LocalEndpoints { get; init; }
 }

@@ -23,7 +23,8 @@ internal sealed class ServiceRules
     private ServiceRules(KubeObject service, IReadOnlyList<KubeObject> slices, NodeFacts node, bool masqueradeAll)
     {
         _service = service;
-        _slices = slices;
+        // A slice with this label is for DNS only. Kubernetes: the EndpointSlice informer in cmd/kube-proxy/app/server.go
+        _slices = [.. slices.Where(static s => !s.Labels.ContainsKey("service.kubernetes.io/headless"))];
         _node = node;
         _masqueradeAll = masqueradeAll;
     }
@@ -87,10 +88,12 @@ internal sealed class ServiceRules
         public void Add(string[] clusterIps)
         {
             IReadOnlyList<(Backend, ServiceEndpoint)> all = EndpointSelector.OfPort(of._slices, family, port.Text("name"), _protocol);
-            Backend[] local = Backends(EndpointSelector.ForNode(all, of._node));
+            IReadOnlyList<(Backend Backend, ServiceEndpoint Endpoint)> onNode = EndpointSelector.ForNode(all, of._node);
+            Backend[] local = Backends(onNode);
             Backend[] cluster = of._service.Spec.Text("internalTrafficPolicy") == "Local" ? local
                 : Backends(EndpointSelector.ForCluster(all, of._node));
-            LocalEndpoints = local.Length;
+            // Terminating endpoints still get traffic, but the health check must fail, so that the load balancer drains this node.
+            LocalEndpoints = onNode.Count(static e => e.Endpoint.Ready);
             foreach (string ip in clusterIps.Where(Ours))
             {
                 Lead(Lookup.Ips, Lookup.Key(ip, _protocol, _number), cluster, masquerade: of._masqueradeAll);

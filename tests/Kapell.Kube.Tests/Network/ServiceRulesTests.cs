@@ -34,12 +34,32 @@ public sealed class ServiceRulesTests
         Assert.Equal("goto refuse", Value(ServiceRules.Of(Service(), [], Node), "closed_ips", "10.96.0.10 . tcp . 80"));
 
     [Fact]
+    public void A_slice_with_the_headless_label_gets_no_traffic()
+    {
+        KubeObject slice = YamlObject.Of($$$"""
+            {metadata: {name: s, labels: {service.kubernetes.io/headless: ""}}, addressType: IPv4,
+             ports: [{name: "", port: 8080, protocol: TCP}], endpoints: [{{{Endpoint("10.244.0.2")}}}]}
+            """);
+        Assert.Equal("goto refuse", Value(ServiceRules.Of(Service(), [slice], Node), "closed_ips", "10.96.0.10 . tcp . 80"));
+    }
+
+    [Fact]
     public void A_terminating_endpoint_serves_only_while_there_is_no_other()
     {
         string terminating = Endpoint("10.244.0.2", "{ready: false, serving: true, terminating: true}");
         Assert.Equal("10.244.0.2 . 8080", Value(ServiceRules.Of(Service(), [Slice(terminating)], Node), "ips_0", "10.96.0.10 . tcp . 80"));
         Assert.Equal("10.244.0.3 . 8080",
             Value(ServiceRules.Of(Service(), [Slice(terminating, Endpoint("10.244.0.3"))], Node), "ips_0", "10.96.0.10 . tcp . 80"));
+    }
+
+    [Fact]
+    public void A_terminating_endpoint_serves_but_does_not_count_for_the_health_check()
+    {
+        KubeObject service = Service("type: LoadBalancer, externalTrafficPolicy: Local, healthCheckNodePort: 30099");
+        string terminating = Endpoint("10.244.0.2", "{ready: false, serving: true, terminating: true}");
+        ServicePart draining = ServiceRules.Of(service, [Slice(terminating, Endpoint("10.244.1.2", node: "n2"))], Node);
+        Assert.Equal((0, "10.244.0.2 . 8080"), (draining.LocalEndpoints, Value(draining, "ports_0", "tcp . 30080")));
+        Assert.Equal(1, ServiceRules.Of(service, [Slice(terminating, Endpoint("10.244.0.3"))], Node).LocalEndpoints);
     }
 
     [Fact]
