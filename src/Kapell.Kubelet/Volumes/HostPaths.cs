@@ -16,6 +16,9 @@ internal static class HostPaths
 
     private const UnixFileMode FileMode = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
 
+    /// <summary>S_IFREG. <see cref="File.Exists"/> is also true for sockets and devices.</summary>
+    private const int RegularFile = 0x8000;
+
     public static string Check(JsonElement source)
     {
         string path = source.Text("path");
@@ -40,10 +43,10 @@ internal static class HostPaths
                     File.SetUnixFileMode(path, FileMode);
                 }
 
-                Require(File.Exists(path), path, "a file");
+                Require(Native.FileType(path) == RegularFile, path, "a file");
                 break;
             case "File":
-                Require(File.Exists(path), path, "a file");
+                Require(Native.FileType(path) == RegularFile, path, "a file");
                 break;
             case "Socket" or "CharDevice" or "BlockDevice":
                 int wanted = type switch { "Socket" => 0xC000, "CharDevice" => 0x2000, _ => 0x6000 };
