@@ -18,8 +18,13 @@ internal sealed class HttpCalls : IDisposable
 
     public HttpCalls()
     {
-        SocketsHttpHandler handler = new() { AllowAutoRedirect = false, PooledConnectionLifetime = TimeSpan.Zero, UseProxy = false,
-            UseCookies = false };
+        SocketsHttpHandler handler = new()
+        {
+            AllowAutoRedirect = false,
+            PooledConnectionLifetime = TimeSpan.Zero,
+            UseProxy = false,
+            UseCookies = false
+        };
 #pragma warning disable CA5359 // As upstream, probes do not verify certificates: they check the container's health, not its identity.
         handler.SslOptions.RemoteCertificateValidationCallback = static (_, _, _, _) => true;
 #pragma warning restore CA5359
@@ -64,7 +69,7 @@ internal sealed class HttpCalls : IDisposable
                 Uri? next = answer.Headers.Location is { } location ? new Uri(uri, location) : null;
                 if (next is null || next.Host != uri.Host || next.Scheme is not ("http" or "https"))
                 {
-                    return new HandlerResult(true, body, Warning: true);
+                    return new HandlerResult(true, "Probe terminated redirects, Response body: " + body, Warning: true);
                 }
 
                 if (redirects + 1 >= RedirectsMax)
