@@ -54,7 +54,7 @@ internal sealed class ScriptedNode : NodeHost, ICgroups, IHostFiles
 
     /// <summary>
     /// Merge patches for responses, by method, or by <c>SOCKET:METHOD</c> for a driver. A patch with <c>code</c> and <c>error</c> makes the
-    /// call fail.
+    /// call fail; a call to the runtime fails only once if the patch also has <c>once</c>.
     /// </summary>
     public ConcurrentDictionary<string, JsonObject> Answers { get; } = [];
 
@@ -77,8 +77,14 @@ internal sealed class ScriptedNode : NodeHost, ICgroups, IHostFiles
         }
     }
 
-    public void Ensure(string path, PodLimits limits) =>
+    public void Ensure(string path, PodLimits limits)
+    {
         Detail("cgroups", $"{path} shares={limits.CpuShares} quota={limits.CpuQuota} memory={limits.MemoryBytes} pids={limits.Pids}");
+        if (Answers.GetValueOrDefault("cgroups") is { } answer && answer.Has("error"))
+        {
+            throw new IOException(answer.Text("error"));
+        }
+    }
 
     public bool Remove(string path)
     {
@@ -176,6 +182,11 @@ internal sealed class ScriptedNode : NodeHost, ICgroups, IHostFiles
             JsonObject? patch = node.Answers.GetValueOrDefault(method.Name);
             if (patch.Has("error"))
             {
+                if (patch.Has("once"))
+                {
+                    node.Answers.TryRemove(method.Name, out _);
+                }
+
                 throw new RpcException(new Grpc.Core.Status(Enum.Parse<StatusCode>(patch.Text("code")), patch.Text("error")));
             }
 
