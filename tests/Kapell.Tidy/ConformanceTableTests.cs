@@ -8,7 +8,7 @@ namespace Kapell.Tidy;
 public sealed partial class ConformanceTableTests
 {
     private const int SpecCount = 462;
-    private const string Suite = "1.23";
+    private const string Suite = "1.32";
     private const string FakeRuntime = "fake runtime";
 
     /// <summary>Each spec has five fields: SIG, upstream's file, release, name and evidence.</summary>

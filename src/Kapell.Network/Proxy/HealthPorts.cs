@@ -74,7 +74,8 @@ internal sealed class HealthPorts(IPAddress address, ILogger log) : IAsyncDispos
             int endpoints = Endpoints;
             JsonObject body = new()
             {
-                ["service"] = new JsonObject { ["namespace"] = service.Namespace, ["name"] = service.Name }, ["localEndpoints"] = endpoints,
+                ["service"] = new JsonObject { ["namespace"] = service.Namespace, ["name"] = service.Name },
+                ["localEndpoints"] = endpoints,
                 ["serviceProxyHealthy"] = true,
             };
             return (endpoints > 0 ? 200 : 503, "application/json", body.ToJsonString());

@@ -53,7 +53,8 @@ internal sealed class ServiceRules
 
         return new ServicePart(_elements, _chains)
         {
-            HealthCheckPort = IsExternalLocal ? (int)_service.Spec.Long("healthCheckNodePort") : 0, LocalEndpoints = local,
+            HealthCheckPort = IsExternalLocal ? (int)_service.Spec.Long("healthCheckNodePort") : 0,
+            LocalEndpoints = local,
         };
     }
 

@@ -12,9 +12,11 @@ public sealed class ServiceRulesTests
     private static readonly NodeFacts Node = new("n1", "zone-a");
     private static readonly ProxyOptions Options = new()
     {
-        NodeName = "n1", ServiceRanges = [IPNetwork.Parse("10.96.0.0/12"), IPNetwork.Parse("fd00:1::/112")],
+        NodeName = "n1",
+        ServiceRanges = [IPNetwork.Parse("10.96.0.0/12"), IPNetwork.Parse("fd00:1::/112")],
         ClusterRanges = [IPNetwork.Parse("10.244.0.0/16")],
-        PodInterface = "kap1", PodInterfacePrefix = "kap",
+        PodInterface = "kap1",
+        PodInterfacePrefix = "kap",
     };
 
     [Fact]
