@@ -8,13 +8,13 @@ using Kapell.Storage;
 
 namespace Kapell.Consul.Agents;
 
-internal sealed record LocalService(Service Service, string Token, bool IsConfigured);
+internal sealed record LocalService(Service Service, string Token, bool IsConfigured) : Confidential;
 
 /// <param name="Since">When the check was last updated by its owner (a TTL check), or last changed its status (any other).</param>
 /// <param name="CriticalSince">When the check turned critical; null while it is not.</param>
 internal sealed record LocalCheck(
     CheckDefinition Definition, string Token, bool IsConfigured, string Status, string Output, DateTimeOffset Since,
-    DateTimeOffset? CriticalSince);
+    DateTimeOffset? CriticalSince) : Confidential;
 
 /// <summary>Format 1 of <c>registrations.json</c>.</summary>
 internal sealed record SavedRegistrations(int Format, LocalService[] Services, LocalCheck[] Checks);

@@ -14,7 +14,7 @@ internal sealed record Hello(Member Self, string Datacenter, int Expect, string 
 /// <summary>All that a server needs to start its member of the store.</summary>
 /// <param name="Authority">The certificate and key of the store's CA, as PEM. Only servers get it.</param>
 /// <param name="Members">The store's <c>--initial-cluster</c>.</param>
-internal sealed record StorePlan(string Id, string Authority, string Members, bool IsFounder);
+internal sealed record StorePlan(string Id, string Authority, string Members, bool IsFounder) : Confidential;
 
 /// <param name="Edition">Changes when the catalog may have lost the agent's registrations.</param>
 internal sealed record HeartbeatAnswer(Member[] Servers, bool HasAcls, string Edition);
@@ -23,14 +23,14 @@ internal sealed record HeartbeatAnswer(Member[] Servers, bool HasAcls, string Ed
 /// <param name="Token">The agent's token, for its node.</param>
 /// <param name="IsWhole">True if the catalog is to drop all that the message does not list.</param>
 internal sealed record Sync(
-    Node Node, string Token, bool IsWhole, SyncedService[] Services, SyncedCheck[] Checks, Removal[] Removals);
+    Node Node, string Token, bool IsWhole, SyncedService[] Services, SyncedCheck[] Checks, Removal[] Removals) : Confidential;
 
 /// <param name="Token">The token with which the service or check was registered.</param>
-internal sealed record Removal(bool IsService, string ID, string Token);
+internal sealed record Removal(bool IsService, string ID, string Token) : Confidential;
 
-internal sealed record SyncedService(Service Service, string Token);
+internal sealed record SyncedService(Service Service, string Token) : Confidential;
 
-internal sealed record SyncedCheck(Check Check, string Token);
+internal sealed record SyncedCheck(Check Check, string Token) : Confidential;
 
 internal sealed record TokenRules(string[] Policies, bool AllowsByDefault);
 

@@ -5,7 +5,7 @@ using Kapell.Consul.Text;
 namespace Kapell.Consul.Http;
 
 /// <summary>A request to the API, from a port or from the agent itself.</summary>
-internal sealed record Call
+internal sealed record Call : Confidential
 {
     public const string Root = "/v1/";
     private static readonly TimeSpan WaitDefault = TimeSpan.FromMinutes(5), WaitMax = TimeSpan.FromMinutes(10);

@@ -8,7 +8,7 @@ namespace Kapell.Consul.Settings;
 
 /// <summary>A service with its checks, or one check, for an agent to keep.</summary>
 /// <param name="Token">The ACL token with which the agent writes it to the catalog.</param>
-internal sealed record Registration(Service? Service, CheckDefinition[] Checks, string Token)
+internal sealed record Registration(Service? Service, CheckDefinition[] Checks, string Token) : Confidential
 {
     public static Registration OfCheck(Fields fields) => new(null, [CheckDefinition.Of(fields)], fields.Text("Token"));
 

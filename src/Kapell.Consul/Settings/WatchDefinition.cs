@@ -8,7 +8,7 @@ namespace Kapell.Consul.Settings;
 internal sealed record WatchDefinition(
     string Type, string Target, string Token, string[] Args, string Url, string Method, Dictionary<string, string[]> Header,
     TimeSpan Timeout,
-    bool SkipsVerify)
+    bool SkipsVerify) : Confidential
 {
     public static WatchDefinition Of(Fields fields)
     {

@@ -85,7 +85,7 @@ internal sealed record Datacenter(string Name, Member[] Servers);
 
 internal sealed record Token(
     string AccessorID, string SecretID, string Description, string[] Policies, bool Local,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] DateTime? ExpirationTime, DateTime CreateTime);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] DateTime? ExpirationTime, DateTime CreateTime) : Confidential;
 
 internal sealed record Policy(
     string ID, string Name, string Description, string Rules,
