@@ -13,8 +13,11 @@ using StoreMember = Kapell.Etcd.Protocol.Member;
 namespace Kapell.Consul.Cluster;
 
 /// <summary>A server's routes for membership: agents join, report that they live, and leave. The store itself keeps its voters.</summary>
-internal sealed class MemberRoutes(ServerApi api, IdentityFile identity, Greeter greeter)
+internal sealed class MemberRoutes(ServerApi api, IdentityFile identity, Greeter greeter, TimeProvider time)
 {
+    private const int RemovalAttempts = 10;
+    private static readonly TimeSpan RemovalPause = TimeSpan.FromSeconds(1);
+
     public void Add()
     {
         api.Routes.Add("PUT kapell/join", (call, _, _) => JoinAsync(call));
@@ -47,6 +50,26 @@ internal sealed class MemberRoutes(ServerApi api, IdentityFile identity, Greeter
         {
             throw new ConsulException($"the store's membership cannot be read or changed: {e.Status.Detail}");
         }
+    }
+
+    private static async Task<Reply> RemoveServerAsync(ClusterAccess store, IReadOnlyList<StoreMember> members, Member leaving)
+    {
+        // The last server stays a member, or its data would be nobody's.
+        if (members.FirstOrDefault(m => m.Name == leaving.StoreMember) is { } member
+            && members.Where(m => m != member && m.Name.Length > 0).ToArray() is [_, ..] others)
+        {
+            // Of two servers only one votes, and it hands its vote over.
+            if (others.All(static m => m.IsLearner))
+            {
+                IReadOnlySet<ulong> alive = await store.AliveAsync(others, CancellationToken.None);
+                await store.PromoteAsync(Array.Find(others, m => alive.Contains(m.ID))?.ID
+                    ?? throw new ConsulException($"{leaving.Name} is the only voter, and no other server answers"), CancellationToken.None);
+            }
+
+            await store.RemoveAsync(member.ID, CancellationToken.None);
+        }
+
+        return Reply.Empty;
     }
 
     private string LeaderAddress() => api.Replica is { KnowsLeader: true } replica && replica.Holder.Current?.State[Keys.Leader] is { } row
@@ -195,25 +218,19 @@ internal sealed class MemberRoutes(ServerApi api, IdentityFile identity, Greeter
 
             return Reply.Empty;
         });
-        return reply.Status != 200 || leaving is not { StorePort: > 0 } ? reply
-            : await CallStoreAsync(api.Replica!, async (store, members) =>
+        for (int attempt = 1; reply.Status == 200 && leaving is { StorePort: > 0 } && api.Replica is { } replica; attempt++)
         {
-            // The last server stays a member, or its data would be nobody's.
-            if (members.FirstOrDefault(m => m.Name == leaving.StoreMember) is { } member
-                && members.Where(m => m != member && m.Name.Length > 0).ToArray() is [_, ..] others)
+            try
             {
-                // Of two servers only one votes, and it hands its vote over.
-                if (others.All(static m => m.IsLearner))
-                {
-                    IReadOnlySet<ulong> alive = await store.AliveAsync(others, CancellationToken.None);
-                    await store.PromoteAsync(Array.Find(others, m => alive.Contains(m.ID))?.ID
-                        ?? throw new ConsulException($"{name} is the only voter, and no other server answers"), CancellationToken.None);
-                }
-
-                await store.RemoveAsync(member.ID, CancellationToken.None);
+                return await CallStoreAsync(replica, (store, members) => RemoveServerAsync(store, members, leaving));
             }
+            catch (ConsulException) when (attempt < RemovalAttempts)
+            {
+                // The store refuses a removal until the other members have been connected for five seconds.
+                await Task.Delay(RemovalPause, time);
+            }
+        }
 
-            return reply;
-        });
+        return reply;
     }
 }

@@ -42,7 +42,7 @@ internal sealed class Server : IDisposable
         AclRoutes.AddTo(Api, world.Time);
         SnapshotRoutes.AddTo(Api, Prepare);
         SyncRoutes.AddTo(Api);
-        new MemberRoutes(Api, identity, greeter).Add();
+        new MemberRoutes(Api, identity, greeter, world.Time).Add();
         Federation.AddRoutes();
         if (settings.Kubeconfig.Length > 0)
         {
