@@ -22,7 +22,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
     /// <summary>Commands that only use local files, and servers, which wait for their peers instead of failing.</summary>
     private static readonly string[] AskNobody =
     [
-        "version", "completion", "help",
+        "version", "completion", "help", "consul",
         "up", "down", "images", "envtest-assets", "etcdutl", "etcd", "apiserver", "controller-manager", "scheduler", "kubelet", "proxy",
         "routes", "dns", "cluster-autoscaler", "lab", "logs", "apiserver-balancer", "story", "restore", "console", "virtual-ip", "tour",
         "config",
