@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using System.Text.Json.Nodes;
 using Kapell.Base;
 
 namespace Kapell.Consul.Tests;
@@ -17,6 +18,10 @@ public sealed class ClusterTests
         TestAgent[] servers = [a, b, c];
         await Task.WhenAll(servers.Append(client).Select(static agent => agent.StartAsync()));
         await client.UntilAsync("health/state/passing", static answer => answer.Json.AsArray().Count == 4);
+
+        // A client learns of servers with its next report.
+        await TestAgent.UntilAsync(() => Task.FromResult(
+            JsonNode.Parse(File.ReadAllText(Path.Combine(client.Data, "agent.json")))!["Servers"]!.AsArray().Count == 3), () => client.Log);
         string session = await client.SessionAsync("""{"TTL":"1h"}""");
         await client.PutAsync($"kv/lock?acquire={session}", "1");
         TestAgent leader = await LeaderAsync(servers), follower = servers.First(s => s != leader);
