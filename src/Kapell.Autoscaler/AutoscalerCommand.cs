@@ -19,14 +19,19 @@ public static class AutoscalerCommand
 {
     /// <summary>Runs the autoscaler until <paramref name="stopping"/> is cancelled.</summary>
     /// <returns>The exit code: 0 after a normal stop, 1 if the leader lease was lost, 2 if it could not start.</returns>
-    public static async Task<int> RunAsync(
+    public static Task<int> RunAsync(
+        IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping) =>
+        RunAsync(null, args, time, seed, logs, output, stopping);
+
+    /// <param name="own">A provider in this process; null for that of <c>--cloud-config</c>.</param>
+    internal static async Task<int> RunAsync(INodeProvider? own,
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
         AutoscalerFlags flags = new();
         try
         {
-            AutoscalerSettings settings = flags.Parse(args);
-            if (settings.Provider is null)
+            AutoscalerSettings settings = flags.Parse(args, hasProvider: own is not null);
+            if (settings.Provider is null && own is null)
             {
                 await output.WriteAsync(flags.Help());
                 return 0;
@@ -42,8 +47,8 @@ public static class AutoscalerCommand
                 "/metrics" => (200, MetricsText.ContentType, metrics.Write()),
                 _ => null,
             }, stopping);
-            using ExternalProvider provider = new(settings.Provider);
-            return await RunAsync(client, provider, settings, flags, new Prng(seed), time, logs, output, stopping);
+            using ExternalProvider? provider = settings.Provider is null ? null : new(settings.Provider);
+            return await RunAsync(client, own ?? provider!, settings, flags, new Prng(seed), time, logs, output, stopping);
         }
         catch (Exception e) when (e is FlagException or KubeconfigException or IOException or SocketException)
         {

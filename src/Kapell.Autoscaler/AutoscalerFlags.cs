@@ -66,7 +66,7 @@ internal sealed class AutoscalerFlags
     public string Help() => _flags.Help();
 
     /// <exception cref="FlagException">The command line or the --cloud-config file is invalid.</exception>
-    public AutoscalerSettings Parse(IReadOnlyList<string> args)
+    public AutoscalerSettings Parse(IReadOnlyList<string> args, bool hasProvider = false)
     {
         _flags.Parse(args);
         if (_flags.Arguments.Count > 0)
@@ -74,7 +74,7 @@ internal sealed class AutoscalerFlags
             throw new FlagException($"unknown argument \"{_flags.Arguments[0]}\"");
         }
 
-        if (!_flags.HelpWanted && _config.Value.Length == 0)
+        if (!_flags.HelpWanted && !hasProvider && _config.Value.Length == 0)
         {
             throw new FlagException("--cloud-config is needed: the file that says where the machines come from");
         }
@@ -85,8 +85,8 @@ internal sealed class AutoscalerFlags
             Namespace = options.Namespace, Name = LeaseName.Value, Identity = "", LeaseDuration = _lease.Value,
             RenewDeadline = _renew.Value, RetryPeriod = _retry.Value,
         };
-        return new AutoscalerSettings(options, _rules(), _watch(), _flags.HelpWanted ? null : ProviderSettings.Read(_config.Value),
-            Address(), election);
+        return new AutoscalerSettings(options, _rules(), _watch(),
+            _flags.HelpWanted || hasProvider ? null : ProviderSettings.Read(_config.Value), Address(), election);
     }
 
     private IPEndPoint? Address()
@@ -167,7 +167,7 @@ internal sealed class AutoscalerFlags
 }
 
 /// <summary>The parsed command line.</summary>
-/// <param name="Provider">Null if --help was given.</param>
+/// <param name="Provider">Null if --help was given, or the caller has a provider.</param>
 /// <param name="Address">Where metrics and the health check are served; null to disable them.</param>
 internal sealed record AutoscalerSettings(
     AutoscalerOptions Options, DrainRules Rules, NodeGroupBackoff Watch, ProviderSettings? Provider, IPEndPoint? Address,

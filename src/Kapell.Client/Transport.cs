@@ -23,10 +23,7 @@ internal static class Transport
             : Connect(config);
     }
 
-    /// <summary>
-    /// Creates a handler that uses HTTP/2 if ALPN offers it, opens more connections at the stream limit, and pings the server.
-    /// </summary>
-    private static SocketsHttpHandler Connect(RestConfig config)
+    private static SslClientAuthenticationOptions Handshake(RestConfig config)
     {
         SslClientAuthenticationOptions tls = new() { ApplicationProtocols = [SslApplicationProtocol.Http2, SslApplicationProtocol.Http11] };
         if (config.InsecureSkipTlsVerify)
@@ -52,13 +49,42 @@ internal static class Transport
             tls.LocalCertificateSelectionCallback = (_, _, _, _, _) => own;
         }
 
+        return tls;
+    }
+
+    /// <summary>Sends the configured server name as SNI. The handler's own handshake would send the URL's host.</summary>
+    private static async ValueTask<Stream> OpenNamedAsync(RestConfig config, SocketsHttpConnectionContext context, CancellationToken cancel)
+    {
+        SslClientAuthenticationOptions tls = Handshake(config);
+        tls.TargetHost = config.TlsServerName;
+        tls.ApplicationProtocols = context.InitialRequestMessage.Version.Major < 2 ? null : tls.ApplicationProtocols;
+        SslStream stream = new(await ServerConnection.OpenAsync(context, cancel).OffContext());
+        try
+        {
+            await stream.AuthenticateAsClientAsync(tls, cancel).OffContext();
+            return stream;
+        }
+        catch
+        {
+            await stream.DisposeAsync().OffContext();
+            throw;
+        }
+    }
+
+    /// <summary>
+    /// Creates a handler that uses HTTP/2 if ALPN offers it, opens more connections at the stream limit, and pings the server.
+    /// </summary>
+    private static SocketsHttpHandler Connect(RestConfig config)
+    {
+        bool isNamed = config is { TlsServerName.Length: > 0, Proxy: null, Server.Scheme: "https" };
         return new SocketsHttpHandler
         {
-            SslOptions = tls, EnableMultipleHttp2Connections = true, AllowAutoRedirect = false, UseCookies = false,
+            SslOptions = Handshake(config), EnableMultipleHttp2Connections = true, AllowAutoRedirect = false, UseCookies = false,
             UseProxy = config.Proxy is not null, Proxy = config.Proxy is null ? null : ProxyAt(config.Proxy),
             AutomaticDecompression = DecompressionMethods.None, KeepAlivePingDelay = TimeSpan.FromSeconds(30),
             KeepAlivePingTimeout = TimeSpan.FromSeconds(15), KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
-            ConnectTimeout = TimeSpan.FromSeconds(30), ConnectCallback = ServerConnection.OpenAsync,
+            ConnectTimeout = TimeSpan.FromSeconds(30),
+            ConnectCallback = isNamed ? (context, cancel) => OpenNamedAsync(config, context, cancel) : ServerConnection.OpenAsync,
             InitialHttp2StreamWindowSize = WatchWindow, PooledConnectionIdleTimeout = TimeSpan.FromSeconds(90),
             RequestHeaderEncodingSelector = ImpersonationConfig.SelectHeaderEncoding,
         };

@@ -1,5 +1,7 @@
 using System.Text;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Hosting;
+using Kapell.Cluster.Manifests;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 
@@ -8,7 +10,7 @@ namespace Kapell.Cluster;
 /// <summary>Starts a server's add-ons (network, storage, simulated nodes), each after its RBAC rules and objects exist.</summary>
 /// <param name="plan">Returns the components' current flags.</param>
 internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout, ComponentSupervisor parts, ApiServerWait server,
-    Func<ComponentPlan> plan)
+    Func<ComponentPlan> plan, TimeProvider time)
 {
     public async Task<string> StartNetworkAsync(string gateway, CancellationToken stopping)
     {
@@ -62,6 +64,27 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
         }
 
         return $"DNS on {ClusterDns.Address(options.ServiceCidr)}";
+    }
+
+    /// <summary>Creates the objects that workers need, on a server that runs no network or storage itself.</summary>
+    public async Task<string> PrepareWorkersAsync(CancellationToken stopping)
+    {
+        // Each worker answers the DNS service itself, so its endpoint is a reserved address.
+        string nowhere = (options with { Disabled = ["cni"] }).GatewayOf(plan().PodRange);
+        await server.UntilAsync(async c => (options.Runs("dns") ? await ClusterDns.EnsureAsync(c, options.ServiceCidr, nowhere, stopping) : null)
+            ?? (options.Runs("local-path") ? await ClusterStorage.EnsureAsync(c, stopping) : null)
+            ?? await JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
+        return "kapell invite adds one";
+    }
+
+    public async Task<string> StartHostingAsync(CancellationToken stopping)
+    {
+        await server.AsAdministratorAsync(client => new Applier(client, "kapell-up", time)
+            .ApplyAsync(ManifestFiles.Parse(Encoding.UTF8.GetBytes(HostingManifest.Definitions), "hosting"), "", stopping), stopping);
+        await server.UntilAsync(c => AccessBindings.EnsureAsync(c, HostingManifest.Role, HostingManifest.Role, "User", ClusterUsers.Hosting,
+            stopping), stopping);
+        parts.Start("hosting", Components.Hosting, () => plan().Hosting(), startsAgain: true);
+        return $"at {plan().HostingAddress}, from {options.HostingImage}";
     }
 
     public async Task<string> StartStorageAsync(IReadOnlyList<LocalNode> seats, CancellationToken stopping)

@@ -33,6 +33,11 @@ internal sealed class ClusterCertificates(ClusterOptions options, ClusterLayout 
         Write(layout.ConfFile("story.kubeconfig"), ClusterUsers.Story, "story");
         Write(layout.ConfFile("simulated-nodes.kubeconfig"), ClusterUsers.SimulatedNodes, "simulated-nodes");
         Write(layout.ConfFile("cluster-autoscaler.kubeconfig"), ClusterUsers.Autoscaler, "cluster-autoscaler");
+        if (options.HostingImage.Length > 0)
+        {
+            PrivateFile.Write(layout.ConfFile("hosting.kubeconfig"), Encoding.UTF8.GetBytes(KubeconfigOf(ClusterUsers.Hosting, [])));
+        }
+
         return made;
     }
 

@@ -38,6 +38,20 @@ internal sealed record ClusterOptions
     /// <summary>True runs a Consul server whose catalog has the cluster's Services.</summary>
     public bool Consul { get; init; }
 
+    /// <summary>True if this server has no node. Its workers then run the whole network, and offer it tunnels.</summary>
+    public bool HasNoNode { get; init; }
+
+    /// <summary>The image of hosted clusters; empty if this server hosts none.</summary>
+    public string HostingImage { get; init; } = "";
+
+    public int HostingPort { get; init; } = Hosting.HostingManifest.Port;
+
+    /// <summary>True if this worker offers the API servers a tunnel, because they cannot dial it.</summary>
+    public bool Tunnel { get; init; }
+
+    /// <summary>On a worker of a hosted cluster: the cluster's name at the router.</summary>
+    public string ServerName { get; init; } = "";
+
     /// <summary>A folder of manifests to apply; empty for none.</summary>
     public string ApplyFolder { get; init; } = "";
 
@@ -132,7 +146,8 @@ internal sealed record ClusterOptions
 
     /// <summary>The ports that a server needs, each with its flag, in the order in which they are checked.</summary>
     public IEnumerable<(string Flag, int Port)> Ports =>
-        [("--etcd-port", EtcdPort), ("--etcd-peer-port", EtcdPeerPort), ("--secure-port", SecurePort), .. NodePorts];
+        [("--etcd-port", EtcdPort), ("--etcd-peer-port", EtcdPeerPort), ("--secure-port", SecurePort),
+            ("--hosting-port", HostingImage.Length > 0 ? HostingPort : 0), .. HasNoNode ? [] : NodePorts];
 
     /// <summary>The ports that a worker node needs, each with its flag.</summary>
     public IEnumerable<(string Flag, int Port)> NodePorts => [("--kubelet-port", KubeletPort), ("--mirror-port", MirrorPort)];

@@ -169,7 +169,12 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--servers-file={layout.ApiServersFile}", $"--certificate-authority={Pki("ca.crt")}",
         $"--listen={string.Join(',', BalancerAddresses(isServer).Where(static a => a.Length > 0))}",
         .. isServer ? (string[])[$"--prefer=127.0.0.1:{options.SecurePort}"] : [],
+        .. options.ServerName.Length > 0 ? (string[])[$"--server-name={options.ServerName}"] : [],
     ];
+
+    /// <summary>Each API server needs a tunnel of its own. A hosted cluster has one server, which only the balancer finds.</summary>
+    public IReadOnlyList<string> Tunnel() =>
+        [$"--kubeconfig={Kubeconfig("kubelet")}", $"--servers-file={(options.ServerName.Length > 0 ? "" : layout.ApiServersFile)}"];
 
     public IReadOnlyList<string> Proxy() => WithOwn("proxy",
     [
@@ -235,12 +240,18 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     public IReadOnlyList<string> LocalPath(LocalNode node) =>
         [$"--kubeconfig={Kubeconfig("local-path")}", $"--hostname-override={node.Name}", $"--volumes-dir={layout.Volumes}"];
 
-    public IReadOnlyList<string> SimulatedNodes() =>
+    public string HostingAddress => DualStack.WithPort(DualStack.Primary(nodeAddress), options.HostingPort);
+
+    public IReadOnlyList<string> Hosting() =>
+        [$"--kubeconfig={Kubeconfig("hosting")}", $"--address={HostingAddress}", $"--port={options.HostingPort}", Identity,
+            $"--image={options.HostingImage}", $"--node-images={options.Images}", $"--offline={(options.Offline ? "true" : "false")}"];
+
+    public IReadOnlyList<string> SimulatedNodes() => WithOwn("simulated-nodes",
     [
         $"--kubeconfig={Kubeconfig("simulated-nodes")}", $"--nodes={options.SimulatedNodes}",
         .. options.SimulatedNodesMax > 0
             ? (string[])[$"--max-nodes={options.SimulatedNodesMax}", $"--provider-address={MachinesAddress}"] : [],
-    ];
+    ]);
 
     /// <summary>The autoscaler's flags. Simulated nodes are free, so scale-down takes one minute instead of upstream's ten.</summary>
     public IReadOnlyList<string> Autoscaler() =>

@@ -19,6 +19,8 @@ internal static class Components
 
     public static ComponentMain ApiServerBalancer { get; } = Kapell.Network.ApiServers.BalancerCommand.RunAsync;
 
+    public static ComponentMain Tunnel { get; } = Kapell.Network.ApiServers.TunnelCommand.RunAsync;
+
     public static ComponentMain Routes { get; } = Kapell.Network.Routes.RoutesCommand.RunAsync;
 
     public static ComponentMain Dns { get; } = Kapell.Network.Dns.DnsCommand.RunAsync;
@@ -35,6 +37,8 @@ internal static class Components
 
     public static ComponentMain Story { get; } = Kapell.Story.StoryCommand.RunAsync;
 
+    public static ComponentMain Hosting { get; } = Cluster.Hosting.HostingCommand.RunAsync;
+
     public static ComponentMain Consul { get; } = Kapell.Consul.Hosting.ConsulCommand.RunAsync;
 
     /// <summary>Finds a component by its subcommand or its upstream program name; null for other names.</summary>
@@ -48,6 +52,7 @@ internal static class Components
         "kubelet" => Kubelet,
         "proxy" or "kube-proxy" => Proxy,
         "apiserver-balancer" => ApiServerBalancer,
+        "tunnel" => Tunnel,
         "routes" => Routes,
         "dns" or "coredns" => Dns,
         "loadbalancer" => LoadBalancer,
@@ -55,6 +60,7 @@ internal static class Components
         "ingress" => Ingress,
         "local-path" => LocalPath,
         "simulated-nodes" => SimulatedNodes,
+        "hosting" => Hosting,
         "story" => Story,
         _ => null,
     };

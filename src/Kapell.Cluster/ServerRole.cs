@@ -28,6 +28,9 @@ internal sealed class ServerRole : MachineRole
             : new ManifestFolder(options.ApplyFolder, () => new KubeClient(Kubeconfig.LoadRestConfig(Layout.Kubeconfig), time), time);
     }
 
+    /// <summary>A duty that replaces those for backups; null for the usual ones.</summary>
+    public Duty? Backups { get; init; }
+
     public ClusterCertificates Certificates =>
         new(Options, Layout, Plan.NodeAddress, [.. _nodes.LocalNodes.Skip(1).Select(static s => s.Name)], Time);
 
@@ -62,7 +65,11 @@ internal sealed class ServerRole : MachineRole
                 yield return new("labels", "NodeNotLabelled", Period, MarkNodeAsync); // for a Node that was deleted and came back
             }
 
-            if (Options.Durable)
+            if (Backups is not null)
+            {
+                yield return Backups;
+            }
+            else if (Options.Durable)
             {
                 BackupKeeper backups = new(Layout, Options.NodeName, Options.EtcdPort, Parts.Say, Time)
                 {
@@ -150,6 +157,7 @@ internal sealed class ServerRole : MachineRole
         (facts["etcdPort"], facts["securePort"], facts["serviceCidr"]) = (Options.EtcdPort, Options.SecurePort, Options.ServiceCidr);
         (facts["disabled"], facts["seccompDefault"]) = (new JsonArray([.. Options.Disabled.Select(static d => (JsonNode)d)]),
             Options.SeccompDefault);
+        facts["noNode"] = Options.HasNoNode;
     }
 
     public override KubeClient Connect() => ClusterRequests.AsAdministrator(Layout, Options.SecurePort, Time);
@@ -256,7 +264,7 @@ internal sealed class ServerRole : MachineRole
 
     private async Task StartNodesAsync(CancellationToken stopping)
     {
-        ClusterAddOns addOns = new(Options, Layout, Parts, Server, () => Plan);
+        ClusterAddOns addOns = new(Options, Layout, Parts, Server, () => Plan, Time);
         if (_nodes.Gateway(Plan.PodRange) is { } gateway)
         {
             await Parts.StepAsync("services and their names", () => addOns.StartNetworkAsync(gateway, stopping));
@@ -288,6 +296,16 @@ internal sealed class ServerRole : MachineRole
         {
             await Parts.StepAsync($"node {node.Name}{(Options.Runs("cni") || !isReal ? " Ready" : "")}",
                 () => Server.NodeReadyAsync(node.Name, readiness, stopping));
+        }
+
+        if (Options.HasNoNode)
+        {
+            await Parts.StepAsync("no node", () => addOns.PrepareWorkersAsync(stopping));
+        }
+
+        if (Options.HostingImage.Length > 0)
+        {
+            await Parts.StepAsync("hosted clusters", () => addOns.StartHostingAsync(stopping));
         }
 
         if (Options.SimulatedNodes + Options.SimulatedNodesMax > 0)

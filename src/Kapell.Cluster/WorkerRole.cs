@@ -55,7 +55,7 @@ internal sealed class WorkerRole(
             : flags.Where(static f => !f.Key.EndsWith("-arg", StringComparison.Ordinal) && f.Key is not ("node-label" or "node-taint"))
                 .ToDictionary();
         await Parts.StepAsync("cluster", () => FindClusterAsync(stopping));
-        StartBalancer(new Uri(_cluster!.Server)); // set by FindClusterAsync
+        await StartBalancerAsync(new Uri(_cluster!.Server), stopping); // set by FindClusterAsync
         await SeekServersAsync(stopping);
         NodeSettings shared = _cluster.Settings;
         ClusterOptions node = Options with
@@ -64,6 +64,8 @@ internal sealed class WorkerRole(
             ServiceCidr = shared.ServiceCidr,
             Disabled = shared.Disabled,
             SeccompDefault = shared.SeccompDefault,
+            Tunnel = Options.Tunnel || shared.Tunnel,
+            ServerName = _cluster.ServerName,
         };
         Nodes = machine(node);
         string address = Address(), podRange = "";
@@ -135,7 +137,8 @@ internal sealed class WorkerRole(
     {
         ClusterFacts? before = new JoinedFile(Layout).Read();
         _cluster = before is not null && _certificates.IsGood(NodeCertificates.Client, before.AuthorityPem) ? before : null;
-        if (_cluster is not null && (invitation is null || invitation.Server.Authority == new Uri(_cluster.Server).Authority))
+        if (_cluster is not null && (invitation is null
+            || (invitation.Server.Authority, invitation.ServerName) == (new Uri(_cluster.Server).Authority, _cluster.ServerName)))
         {
             return _cluster.Server;
         }
@@ -154,7 +157,8 @@ internal sealed class WorkerRole(
 
         try
         {
-            _cluster = await ClusterFinder.FindAsync(invitation.Server, invitation.Token, invitation.AuthorityHash, Time, stopping);
+            _cluster = await ClusterFinder.FindAsync(invitation.Server, invitation.Token, invitation.AuthorityHash, Time, stopping,
+                invitation.ServerName);
             return _cluster.Server;
         }
         catch (UpException e) when (_cluster is not null)
@@ -187,6 +191,7 @@ internal sealed class WorkerRole(
                     Server = new Uri(_cluster.Server),
                     Authorities = JoinedFile.Authorities(_cluster.AuthorityPem),
                     BearerToken = invitation!.Token,
+                    TlsServerName = _cluster.ServerName,
                 }, Time);
                 await _certificates.RequestAsync(guest, NodeCertificates.Client, [], stopping);
                 needsNew = isKept = false;
@@ -267,18 +272,32 @@ internal sealed class WorkerRole(
     /// <summary>
     /// Starts the loopback balancer through which this node's components reach the API servers and fail over between them.
     /// </summary>
-    private void StartBalancer(Uri server)
+    private async Task StartBalancerAsync(Uri server, CancellationToken stopping)
     {
-        new ApiServers(Layout).Write([server.Authority]);
-        Plan = Plan.With(MachineCheck.FreePort(server.Port));
+        await (server.HostNameType == UriHostNameType.Dns && new ApiServers(Layout).Known.Count > 0 ? Task.CompletedTask
+            : UntilAsync($"{server.Host} has no address", "check the name, and this machine's name servers", async () =>
+            {
+                await LookUpAsync(server, stopping);
+                return null;
+            }, stopping));
+        Plan = new ComponentPlan(Options with { ServerName = _cluster!.ServerName }, Layout, "", "", "")
+            .With(MachineCheck.FreePort(server.Port));
         Directory.CreateDirectory(Layout.Pki);
-        PrivateFile.WritePublic(Layout.PkiFile("ca.crt"), Encoding.ASCII.GetBytes(_cluster!.AuthorityPem));
+        PrivateFile.WritePublic(Layout.PkiFile("ca.crt"), Encoding.ASCII.GetBytes(_cluster.AuthorityPem));
         Parts.Start("apiserver-balancer", Components.ApiServerBalancer, () => Plan.ApiServerBalancer(isServer: false), startsAgain: true);
     }
+
+    private async Task LookUpAsync(Uri server, CancellationToken stopping) => new ApiServers(Layout).Write(
+        [.. (await System.Net.Dns.GetHostAddressesAsync(server.IdnHost, stopping)).Select(a => DualStack.WithPort($"{a}", server.Port))]);
 
     /// <summary>Saves the addresses of the cluster's current API servers, for failover.</summary>
     private async Task LearnServersAsync(KubeClient own, CancellationToken stopping)
     {
+        if (_cluster!.ServerName.Length > 0)
+        {
+            return; // a hosted cluster's endpoints are not the router's
+        }
+
         if (!Plan.Options.Runs("proxy") && !Plan.Options.Runs("dns"))
         {
             return; // nodes may not read EndpointSlices then
@@ -300,9 +319,14 @@ internal sealed class WorkerRole(
 
         _soughtAt = Time.GetTimestamp();
         ClusterFacts cluster = _cluster!; // set by StartAsync
+        if (new Uri(cluster.Server) is { HostNameType: UriHostNameType.Dns } named)
+        {
+            await LookUpAsync(named, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // the known addresses stay
+        }
+
         ApiServers servers = new(Layout);
         ServerSearch search = new(new Uri(cluster.Server).Port, HostFacts.BroadcastAddresses, Time);
-        if (await search.AnyAcceptsAsync(servers.Known, stopping)
+        if (cluster.ServerName.Length > 0 || await search.AnyAcceptsAsync(servers.Known, stopping)
             || await search.AskAsync(JoinedFile.Authorities(cluster.AuthorityPem), stopping) is not [var first, ..] found)
         {
             return;
@@ -326,6 +350,11 @@ internal sealed class WorkerRole(
         foreach (var part in network.Where(p => nodes.Gateway(Plan.PodRange) is not null && Plan.Options.Runs(p.Name)))
         {
             Parts.Start(part.Name, part.Main, part.Flags, startsAgain: true);
+        }
+
+        if (Plan.Options.Tunnel)
+        {
+            Parts.Start("tunnel", Components.Tunnel, () => Plan.Tunnel(), startsAgain: true);
         }
 
         Parts.Start("kubelet", node.Kubelet, () => Plan.Kubelet(node));

@@ -145,7 +145,8 @@ public static class EtcdCommand
         ILogger logger = logs.CreateLogger("etcd");
         IDisk bare = options.UnsafeNoFsync ? new UnsyncedDisk(new FileDisk()) : new FileDisk();
         bare.CreateDirectory(options.DataDirectory);
-        DiskReserve? reserve = options.UnsafeNoFsync ? null : new DiskReserve(bare, options.DataDirectory, time, logger);
+        DiskReserve? reserve = options.UnsafeNoFsync ? null
+            : new DiskReserve(bare, options.DataDirectory, time, logger) { StepBytes = 2L * options.SegmentBytes };
         IDisk disk = reserve is null ? bare : new ReservingDisk(bare, reserve.GiveUp);
         using DirectoryLock directoryLock = DirectoryLock.Acquire(options.DataDirectory);
         Announce(options, logger);
@@ -154,6 +155,7 @@ public static class EtcdCommand
         {
             DataDirectory = options.DataDirectory,
             DedicatedWalDirectory = options.WalDirectory,
+            SegmentBytes = options.SegmentBytes,
             PreVote = options.PreVote,
             TickMilliseconds = options.HeartbeatMilliseconds,
             ElectionTicks = options.ElectionMilliseconds / options.HeartbeatMilliseconds,

@@ -67,6 +67,9 @@ internal static partial class Log
     [LoggerMessage(20, LogLevel.Information, "API server {Former} is not ready: connections go to {Now}")]
     public static partial void ApiServerChanged(ILogger log, System.Net.IPEndPoint former, System.Net.IPEndPoint now);
 
+    [LoggerMessage(172, LogLevel.Warning, "the tunnel to API server {Server} is down, and is retried every second: {Reason}")]
+    public static partial void TunnelLost(ILogger log, string server, string reason);
+
     [LoggerMessage(21, LogLevel.Error, "the virtual address {Address} is in no subnet of this machine, so this machine cannot hold it")]
     public static partial void VirtualIpHasNoNetwork(ILogger log, string address);
 

@@ -61,6 +61,7 @@ internal static partial class Completion
             ["tour", .. var rest] => rest.Contains("--exercises") ? Exercise.All(new Wording(false)).Select(static e => e.Name)
                 : TourCommand.Chapters(new Wording(false)).Select(static c => c.Name),
             ["completion"] => Scripts.Keys,
+            ["cluster"] => Hosted.ClusterCommand.Verbs,
             ["backup"] => Up.BackupCommand.Verbs,
             ["images"] when Platform.IsLinux => Images.ImagesCommand.Verbs,
             _ => [],

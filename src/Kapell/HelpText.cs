@@ -34,6 +34,9 @@ internal static class HelpText
           at TIME get ...     kubectl get, from the past: at "10 minutes ago" get pods
           images              build, import or list the images that the local registry serves
 
+        Clusters on request, as pods of one that runs up --hosting:
+          cluster             create, list, fork, put to sleep, delete and restore them
+
         Several machines on this one, to learn and to test:
           lab                 a store of five members, or a cluster; cut, delay, kill and heal its machines
           tour                see what a cluster does when something breaks, chapter by chapter
@@ -47,6 +50,8 @@ internal static class HelpText
           kubelet
           proxy               kube-proxy              routes service addresses to pods
           apiserver-balancer                          a load balancer on each node for the API servers
+          tunnel                                      lets the API servers reach a node behind NAT
+          hosting                                     the controller and the router of hosted clusters
           virtual-ip                                  a floating IP address for external clients, held by one server
           routes                                      the pod network between nodes
           dns                                         cluster DNS for services and pods

@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Browser;
+using Kapell.Cli.Hosted;
 using Kapell.Cli.Images;
 using Kapell.Cli.Lab;
 using Kapell.Cli.Node;
@@ -125,6 +126,8 @@ internal static class Program
             case "images":
                 return Platform.IsLinux ? await ImagesCommand.RunAsync(args, output, CancellationToken.None)
                     : throw new UpException("images are for containers, and those need Linux", "kapell up, for simulated nodes");
+            case "cluster":
+                return await ClusterCommand.RunAsync(args, MachineClock.Current, output);
             case "why":
                 return await WhyCommand.RunAsync(args, MachineClock.Current, output, CancellationToken.None);
             case "console":

@@ -10,7 +10,12 @@ internal sealed class ServiceEndpoints(Func<string, IEnumerable<KubeObject>> sli
 
     /// <param name="port">A port of the service.</param>
     /// <exception cref="StatusException">503 when no endpoint is ready for it.</exception>
-    public (string Address, int Port) Next(KubeObject service, int port)
+    public (string Address, int Port) Next(KubeObject service, int port) => TryNext(service, port)
+        ?? throw new StatusException(Status.ServiceUnavailable(
+            $"no endpoints available for port {port} of service \"{service.Name}\" in \"{service.Namespace}\"; check its pods"));
+
+    /// <returns>Null if no endpoint is ready for the port.</returns>
+    public (string Address, int Port)? TryNext(KubeObject service, int port)
     {
         string? name = service.Spec.Items("ports").Where(p => p.Long("port") == port).Select(static p => p.Text("name")).FirstOrDefault();
         (string, int)[] ready =
@@ -24,8 +29,6 @@ internal sealed class ServiceEndpoints(Func<string, IEnumerable<KubeObject>> sli
                from address in endpoint.Items("addresses").Take(1)
                select (address.ToString(), (int)target.Long("port")),
         ];
-        return ready.Length > 0 ? ready[Interlocked.Increment(ref _turn) % ready.Length]
-            : throw new StatusException(Status.ServiceUnavailable(
-                $"no endpoints available for port {port} of service \"{service.Name}\" in \"{service.Namespace}\"; check its pods"));
+        return ready.Length > 0 ? ready[Interlocked.Increment(ref _turn) % ready.Length] : null;
     }
 }

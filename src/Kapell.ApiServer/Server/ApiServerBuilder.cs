@@ -14,6 +14,7 @@ using Kapell.ApiServer.Storage;
 using Kapell.ApiServer.Storage.Encryption;
 using Kapell.ApiServer.Subresources;
 using Kapell.ApiServer.Tracing;
+using Kapell.ApiServer.Tunnels;
 using Kapell.ApiServer.UsageMetrics;
 using Kapell.ApiServer.Verbs;
 using Kapell.Base;
@@ -67,6 +68,14 @@ internal static class ApiServerBuilder
         Compactor compactor = new(etcd, options.EtcdCompactionInterval, time, log);
         Prng random = new(seed);
         CatalogueSource? catalogue = null;
+        IEnumerable<KubeObject> Cached(string plural, string space = "") => ResourceCache
+            .Range(mirror.For(resources.All.First(r => r.Plural == plural))
+                .Snapshot(0).Items, space, "").Select(static item => item.ToKubeObject());
+        ServiceEndpoints endpoints = new(space => Cached("endpointslices", space));
+        NodeTunnels tunnels = new(time);
+        parts.Paths.Add(tunnels);
+        network = new TunnelNetwork(tunnels, options.UsesOnlyTunnels ? null : network, () => Cached("nodes"), () => Cached("services"),
+            endpoints);
         ServerContext context = new()
         {
             Served = () => catalogue?.Current.Resources ?? resources,
@@ -89,13 +98,11 @@ internal static class ApiServerBuilder
         parts.Paths.AddRange(OpenApiEndpoint.All(() => catalogue.Current.OpenApi, time));
         parts.Paths.AddRange(options.Pages is { } pages ? pages.Paths.Select(path => new PageEndpoint(path, pages)) : []);
         CrdController definitions = AddDefinitions(parts, context, catalogue, storage, mirror, log);
-        ResourceDefinition slices = resources.All.First(static r => r.Plural == "endpointslices");
         KubeletTransport others = new(options, network);
         AggregationProxy proxy = new(others, key => mirror.For(services).Get(key.ToString())?.ToKubeObject(), time)
         {
             RejectsRedirects = options.RejectsAggregatedRedirects,
-            Endpoints = !options.AggregatorRouting ? null : new ServiceEndpoints(space => ResourceCache
-                .Range(mirror.For(slices).Snapshot(0).Items, space, "").Select(static slice => slice.ToKubeObject())),
+            Endpoints = options.AggregatorRouting ? endpoints : null,
         };
         ApiServiceController aggregation = new(context.Store, catalogue, proxy, new AvailabilityMetrics(meter), time);
         parts.Background.Add(("apiservice-keeper", async stopping =>

@@ -141,6 +141,8 @@ internal sealed class ApiServerFlags
             "Answer 502 instead of passing on a redirect from an aggregated API server.");
         FlagValue<string> programs = set.String("programs-dir", "",
             "Folder of programs that machines of the cluster fetch by their SHA-256, at /kapell/programs/. Not a flag of kube-apiserver.");
+        FlagValue<bool> onlyTunnels = set.Bool("only-tunnels", false,
+            "Connect to nothing but the store, and to nodes, pods and Services through the nodes' tunnels. Not a flag of kube-apiserver.");
         Common = new CommonFlags(set, isControlPlane: true);
         UnusedServerFlags.Add(set);
         _read = () => browsers(stores(access.AddTo(new ServerOptions
@@ -149,7 +151,7 @@ internal sealed class ApiServerFlags
             ExtendsProjectedTokens = extend.Value, ServiceAccountJwksUri = jwks.Value, RequestHeaderUidHeaders = rhUids.Value,
             AllowsPrivileged = privileged.Value, DefaultTolerations = (notReady.Value, unreachable.Value), AuditLogForm = auditForm(),
             KubeletTimeout = kubeletTimeout.Value, AggregatorRouting = routing.Value, RejectsAggregatedRedirects = redirects.Value,
-            ProgramsDir = programs.Value,
+            ProgramsDir = programs.Value, UsesOnlyTunnels = onlyTunnels.Value,
             EtcdServers = servers.Value, EtcdFollowMembers = followStore.Value, EtcdCaFile = etcdCa.Value, EtcdCertFile = etcdCert.Value,
             EtcdKeyFile = etcdKey.Value,
             EtcdPrefix = prefix.Value, EtcdCompactionInterval = compaction.Value, EventTtl = eventTtl.Value,

@@ -1,6 +1,7 @@
 using Kapell.ApiServer.Aggregation;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
+using Kapell.Core.Nodes;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Server;
@@ -24,7 +25,10 @@ internal abstract record Route(RequestInfo Info)
     public sealed record Aggregated(RequestInfo Info, AggregatedApi Api) : Route(Info);
 
     /// <summary>Serves a non-resource URL: health, discovery, OpenAPI or an <see cref="IPathEndpoint"/>.</summary>
-    public sealed record Page(RequestInfo Info) : Route(Info);
+    public sealed record Page(RequestInfo Info) : Route(Info)
+    {
+        public override bool IsLongRunning => base.IsLongRunning || Info.Path == TunnelProtocol.Path;
+    }
 
     /// <summary>A request that no handler serves. It is authorized first, so that the refusal tells a stranger nothing.</summary>
     /// <param name="Status">The response; null for the plain 404 page of an unknown group version.</param>

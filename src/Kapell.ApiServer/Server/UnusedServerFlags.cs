@@ -32,7 +32,7 @@ internal static class UnusedServerFlags
         set.Refused("kubernetes-service-node-port", 0, "the service kubernetes has no node port; make a service of your own for one");
         set.Refused("max-connection-bytes-per-sec", 0, "streams are not throttled; limit them in a load balancer");
         set.Refused("egress-selector-config-file", "",
-            "the server connects to nodes, webhooks and the store directly, not through Konnectivity; give it routes to them");
+            "the server does not use Konnectivity; give it routes to the nodes, or run kapell tunnel on them");
     }
 
     private static void AddStore(FlagSet set)

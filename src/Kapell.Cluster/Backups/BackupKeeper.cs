@@ -12,7 +12,6 @@ namespace Kapell.Cluster.Backups;
 internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcdPort, Action<string> say, TimeProvider time)
 {
     public static readonly TimeSpan RoundEvery = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan Every = TimeSpan.FromHours(6);
 
     /// <summary>The delay before a new cluster's first backup, after a failed backup, and between two uploads of the log.</summary>
     private static readonly TimeSpan LongPause = TimeSpan.FromMinutes(10);
@@ -24,6 +23,9 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     private Attempt _copy = new("", time.GetTimestamp(), TimeSpan.Zero, null);
     private volatile Attempt? _ended; // of the backup whose log cannot be extended
     private BackupLogWriter? _log;
+
+    /// <summary>The period of the backups.</summary>
+    public TimeSpan Every { get; init; } = TimeSpan.FromHours(6);
 
     /// <summary>See <see cref="BackupCopies"/>.</summary>
     public BucketOpener? OpenBucket { get; init; }
@@ -85,6 +87,18 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         }
 
         _ended?.ThrowIfFailed();
+    }
+
+    /// <summary>Makes the backups hold the store's present content: by the log, or else by a new backup. No other round may run.</summary>
+    public async Task CatchUpAsync(CancellationToken stopping)
+    {
+        Task extending = ExtendLogAsync(stopping);
+        await extending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // a new backup mends a fault of the log, or throws itself
+        if (!extending.IsCompletedSuccessfully || Newest() is not { } newest || _ended?.Backup == newest.FullName)
+        {
+            await SaveAsync(stopping);
+            (_ended, _log) = (null, null); // a backup of the same second has the same name
+        }
     }
 
     /// <summary>Makes a backup if one is due and deletes expired ones, also what a killed restore has left unencrypted.</summary>

@@ -13,10 +13,12 @@ internal static class BackupReplay
     /// <param name="snapshot">The snapshot file, which is replaced by one that includes the changes.</param>
     /// <param name="changes">See <see cref="BackupLogRecord.Changes"/>.</param>
     /// <param name="volumes">Null leaves the paths of volumes as they are.</param>
+    /// <param name="dropped">The prefixes of keys to delete.</param>
     /// <exception cref="InvalidDataException">The snapshot is damaged.</exception>
-    public static void Run(string snapshot, IReadOnlyDictionary<string, byte[]?> changes, VolumeRelocation? volumes = null)
+    public static void Run(string snapshot, IReadOnlyDictionary<string, byte[]?> changes, VolumeRelocation? volumes = null,
+        IReadOnlyList<string>? dropped = null)
     {
-        if (changes.Count == 0 && volumes is not { MayMoveAny: true })
+        if (changes.Count == 0 && volumes is not { MayMoveAny: true } && dropped is null or [])
         {
             return;
         }
@@ -33,6 +35,11 @@ internal static class BackupReplay
             {
                 store.Set(key, moved);
             }
+        }
+
+        foreach (byte[] prefix in (dropped ?? []).Select(Encoding.Latin1.GetBytes))
+        {
+            Array.ForEach([.. store.Range(prefix, EtcdRange.EndOfPrefix(prefix))], entry => store.Set(entry.Key, null));
         }
 
         store.Save();

@@ -23,9 +23,10 @@ internal static class ClusterFinder
     /// <param name="server">The API server, <c>https://HOST:PORT</c>.</param>
     /// <param name="token">The bootstrap token, <c>ID.SECRET</c>.</param>
     /// <param name="authorityHash"><c>sha256:HEX</c> of the CA's public key. Empty: any CA that the token signs is trusted.</param>
+    /// <param name="serverName">See <see cref="JoinRequest.ServerName"/>.</param>
     /// <exception cref="UpException">The cluster cannot be reached, does not know the token, or is another one.</exception>
     public static async Task<ClusterFacts> FindAsync(Uri server, string token, string authorityHash, TimeProvider time,
-        CancellationToken stopping)
+        CancellationToken stopping, string serverName = "")
     {
         if (!server.IsAbsoluteUri || server.Scheme != Uri.UriSchemeHttps)
         {
@@ -40,7 +41,7 @@ internal static class ClusterFinder
         }
 
         string place = server.GetLeftPart(UriPartial.Authority);
-        RestConfig config = new() { Server = new Uri(place), Timeout = AnswerMax };
+        RestConfig config = new() { Server = new Uri(place), Timeout = AnswerMax, TlsServerName = serverName };
         KubeObject said = await ReadAsync(config with { InsecureSkipTlsVerify = true }, time, stopping);
         X509Certificate2Collection authorities = Authorities(Checked(said, word, place), place);
         if (authorityHash.Length > 0)
@@ -57,7 +58,7 @@ internal static class ClusterFinder
         KubeObject info = await ReadAsync(config with { Authorities = authorities, BearerToken = token }, time, stopping);
         NodeSettings settings = NodeSettings.Read(info.Root.Get("data").Text(NodeSettings.FileName))
             ?? throw new UpException($"the cluster at {place} publishes no pod and service CIDRs in cluster-info", InviteAgain);
-        return new ClusterFacts(place, Authorities(info, place).ExportCertificatePems() + "\n", settings);
+        return new ClusterFacts(place, Authorities(info, place).ExportCertificatePems() + "\n", settings) { ServerName = serverName };
     }
 
     /// <summary>Returns cluster-info if the token's signature on it is valid, and throws otherwise.</summary>

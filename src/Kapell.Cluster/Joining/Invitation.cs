@@ -46,16 +46,27 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
 
         string authorities = await File.ReadAllTextAsync(layout.PkiFile("ca.crt"), stopping);
         string hash = AuthorityHash.Of(SignerOf(own, authorities));
-        Demand(await JoinRights.EnsureAsync(client, settings.Disabled, stopping));
-        Demand(await EnsureInfoAsync(client, Description(known, authorities), stopping));
-        BootstrapToken token = new(RandomNumberGenerator.GetString(TokenLetters, BootstrapToken.IdLength),
-            RandomNumberGenerator.GetString(TokenLetters, BootstrapToken.SecretLength));
+        await PrepareAsync(client, known, stopping);
+        BootstrapToken token = NewToken();
         DateTimeOffset expires = time.GetUtcNow() + life;
-        Demand(await CreateAsync(client, token, expires, stopping));
+        (bool made, string text) = await client.TryCreateAsync($"/api/v1/namespaces/{BootstrapToken.Namespace}/secrets",
+            SecretOf(token, expires, IsForServer), stopping);
+        Demand(made ? null : text);
         await UntilGoodAsync(token, hash, stopping);
         return new JoinCommandLine($"https://{server.Host}:{server.Port}", $"{token.Id}.{token.Secret}", hash,
             BootstrapToken.NamePrefix + token.Id, expires) { IsForServer = IsForServer };
     }
+
+    /// <summary>Creates what every invitation needs, so that a token is enough from then on.</summary>
+    /// <param name="server">The API server's URL in cluster-info.</param>
+    public async Task PrepareAsync(ClusterClient client, Uri server, CancellationToken stopping)
+    {
+        Demand(await JoinRights.EnsureAsync(client, settings.Disabled, stopping));
+        Demand(await EnsureInfoAsync(client, Description(server, await File.ReadAllTextAsync(layout.PkiFile("ca.crt"), stopping)), stopping));
+    }
+
+    public static BootstrapToken NewToken() => new(RandomNumberGenerator.GetString(TokenLetters, BootstrapToken.IdLength),
+        RandomNumberGenerator.GetString(TokenLetters, BootstrapToken.SecretLength));
 
     private static void Demand(string? refusal)
     {
@@ -155,27 +166,26 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
         return good ? null : text;
     }
 
-    private async Task<string?> CreateAsync(ClusterClient client, BootstrapToken token, DateTimeOffset expires, CancellationToken stopping)
+    public static JsonObject SecretOf(BootstrapToken token, DateTimeOffset expires, bool isForServer)
     {
         JsonObject data = new()
         {
             ["description"] = "Made by kapell invite.", ["token-id"] = token.Id, ["token-secret"] = token.Secret,
             ["expiration"] = expires.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss'Z'", CultureInfo.InvariantCulture),
             ["usage-bootstrap-authentication"] = "true", ["usage-bootstrap-signing"] = "true",
-            ["auth-extra-groups"] = IsForServer ? JoinRights.NewServers : JoinRights.Newcomers,
+            ["auth-extra-groups"] = isForServer ? JoinRights.NewServers : JoinRights.Newcomers,
         };
-        if (IsForServer)
+        if (isForServer)
         {
             data[ServerInvitation.Mark] = "true";
         }
 
-        (bool made, string text) = await client.TryCreateAsync($"/api/v1/namespaces/{BootstrapToken.Namespace}/secrets", new JsonObject
+        return new JsonObject
         {
             ["apiVersion"] = "v1", ["kind"] = "Secret", ["metadata"] = new JsonObject { ["name"] = BootstrapToken.NamePrefix + token.Id },
             ["type"] = BootstrapToken.SecretType,
             ["stringData"] = data,
-        }, stopping);
-        return made ? null : text;
+        };
     }
 
     /// <summary>Retries token discovery, as the joining machine will run it, until it succeeds.</summary>

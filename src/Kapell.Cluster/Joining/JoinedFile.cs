@@ -35,7 +35,8 @@ internal sealed class JoinedFile(ClusterLayout layout)
             using JsonDocument file = Open();
             string pem = File.ReadAllText(layout.PkiFile("ca.crt"));
             return Authorities(pem).Count > 0 && NodeSettings.Read(file.RootElement.Get("settings").ToString()) is { } settings
-                ? new ClusterFacts(file.RootElement.Text("server"), pem, settings) : null;
+                ? new ClusterFacts(file.RootElement.Text("server"), pem, settings) { ServerName = file.RootElement.Text("serverName") }
+                : null;
         }
         catch (Exception e) when (e is JsonException or CryptographicException)
         {
@@ -80,7 +81,7 @@ internal sealed class JoinedFile(ClusterLayout layout)
         PrivateFile.WritePublic(layout.PkiFile("ca.crt"), Encoding.ASCII.GetBytes(cluster.AuthorityPem));
         PrivateFile.WritePublic(Path, Encoding.UTF8.GetBytes(new JsonObject
         {
-            ["server"] = cluster.Server, ["settings"] = JsonNode.Parse(cluster.Settings.ToJson()),
+            ["server"] = cluster.Server, ["serverName"] = cluster.ServerName, ["settings"] = JsonNode.Parse(cluster.Settings.ToJson()),
             ["flags"] = new JsonObject(flags.Select(static f => KeyValuePair.Create(f.Key, (JsonNode?)f.Value))),
         }.ToJsonString()));
     }

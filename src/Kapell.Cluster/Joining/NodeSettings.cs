@@ -19,10 +19,14 @@ internal sealed record NodeSettings
 
     public required bool SeccompDefault { get; init; }
 
+    /// <summary>True if the servers have no node, and so no route to pods: every node must offer them a tunnel.</summary>
+    public bool Tunnel { get; init; }
+
     public string ToJson() => new JsonObject
     {
         ["clusterCidr"] = ClusterCidr, ["serviceCidr"] = ServiceCidr,
         ["disabled"] = new JsonArray([.. Disabled.Select(static d => (JsonNode)d)]), ["seccompDefault"] = SeccompDefault,
+        ["tunnel"] = Tunnel,
     }.ToJsonString();
 
     /// <returns>Null if the text is not a JSON object or lacks a CIDR.</returns>
@@ -36,7 +40,7 @@ internal sealed record NodeSettings
             return cluster.Length == 0 || service.Length == 0 ? null : new NodeSettings
             {
                 ClusterCidr = cluster, ServiceCidr = service, Disabled = [.. root.Items("disabled").Select(static d => d.ToString())],
-                SeccompDefault = root.Bool("seccompDefault"),
+                SeccompDefault = root.Bool("seccompDefault"), Tunnel = root.Bool("tunnel"),
             };
         }
         catch (JsonException)

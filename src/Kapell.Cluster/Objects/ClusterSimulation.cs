@@ -25,11 +25,14 @@ internal static class ClusterSimulation
     ];
 
     /// <returns>The error text, or null on success.</returns>
+    public static async Task<string?> EnsureRightsAsync(ClusterClient client, CancellationToken stopping) =>
+        await ComponentRights.EnsureAsync(client, ClusterUsers.SimulatedNodes, Rules, stopping)
+        ?? await ComponentRights.EnsureAsync(client, ClusterUsers.Autoscaler, AutoscalerRules, stopping);
+
+    /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, CancellationToken stopping)
     {
-        string? problem = await ComponentRights.EnsureAsync(client, ClusterUsers.SimulatedNodes, Rules, stopping)
-            ?? await ComponentRights.EnsureAsync(client, ClusterUsers.Autoscaler, AutoscalerRules, stopping);
-        if (problem is { } refusal)
+        if (await EnsureRightsAsync(client, stopping) is { } refusal)
         {
             return refusal;
         }

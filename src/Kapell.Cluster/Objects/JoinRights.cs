@@ -43,6 +43,7 @@ internal static class JoinRights
     [
         "read core nodes", // for routes to the other nodes' pod CIDRs
         "get /kapell/programs/*", // for the downloads of kapell upgrade
+        "get /kapell/tunnel",
         .. disabled.Contains("proxy") && disabled.Contains("dns") ? (string[])[] : ["read discovery.k8s.io endpointslices"],
         .. disabled.Contains("proxy") || disabled.Contains("network-policies") ? (string[])[]
             : ["read networking.k8s.io networkpolicies", "read core pods,namespaces"],

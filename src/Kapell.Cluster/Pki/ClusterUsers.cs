@@ -13,6 +13,7 @@ internal static class ClusterUsers
 
     public const string Autoscaler = "system:kapell-cluster-autoscaler";
     public const string Dns = "system:kapell-dns";
+    public const string Hosting = "system:kapell-hosting";
     public const string Ingress = "system:kapell-ingress";
     public const string LoadBalancer = "system:kapell-loadbalancer";
     public const string LocalPath = "system:kapell-local-path";

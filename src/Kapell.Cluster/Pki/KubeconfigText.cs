@@ -12,13 +12,13 @@ internal static class KubeconfigText
 
     /// <param name="servers">A context for each, with its name; the first one is the current context.</param>
     public static string Of(string user, IReadOnlyList<(string Name, string Url)> servers, string authorityPem, string certificatePem,
-        string keyPem)
+        string keyPem, string serverName = "")
     {
         static string Data(string text) => Convert.ToBase64String(Encoding.ASCII.GetBytes(text));
         string clusters = string.Concat(servers.Select(s => $"""
             - name: {s.Name}
               cluster:
-                server: {s.Url}
+                server: {s.Url}{(serverName.Length > 0 ? "\n    tls-server-name: " + serverName : "")}
                 certificate-authority-data: {Data(authorityPem)}
 
             """));

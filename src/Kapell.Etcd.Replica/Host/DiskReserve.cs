@@ -9,9 +9,6 @@ namespace Kapell.Etcd.Replica.Host;
 /// </summary>
 public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time, ILogger logger)
 {
-    /// <summary>Space for two log segments: the current one and the next.</summary>
-    private const long LogBytes = 128L << 20;
-
     /// <summary>With less free space than this the disk is treated as full, before any write fails.</summary>
     private const long FreeBytesMin = 64L << 20;
 
@@ -27,6 +24,9 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
 
     /// <summary>The name of the reserve file in the data directory.</summary>
     public const string FileName = "reserve";
+
+    /// <summary>The reserve is a multiple of this size: two steps for the log, and room for a checkpoint.</summary>
+    public long StepBytes { get; init; } = 64L << 20;
 
     /// <summary>True while the disk is treated as full and new keys are refused.</summary>
     public bool IsFull => _isFull;
@@ -86,7 +86,7 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
     /// <param name="live">The size of the store in bytes; a checkpoint needs as much.</param>
     public void Look(long live)
     {
-        long wanted = (LogBytes + live + FreeBytesMin - 1) / FreeBytesMin * FreeBytesMin;
+        long wanted = ((3 * StepBytes) + live - 1) / StepBytes * StepBytes;
         lock (_lock)
         {
             long free = disk.FreeBytes(directory);

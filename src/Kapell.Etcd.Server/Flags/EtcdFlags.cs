@@ -33,6 +33,7 @@ internal sealed class EtcdFlags
     private readonly FlagValue<string> _name;
     private readonly FlagValue<string> _dataDir;
     private readonly FlagValue<string> _walDir;
+    private readonly FlagValue<int> _segment;
     private readonly FlagValue<ulong> _snapshotCount;
     private readonly FlagValue<ulong> _catchUp;
     private readonly FlagValue<ulong> _heartbeat;
@@ -95,6 +96,7 @@ internal sealed class EtcdFlags
         _name = _flags.String("name", "default", "Human-readable name for this member.");
         _dataDir = _flags.String("data-dir", "", "Path to the data directory (default ${name}.etcd).");
         _walDir = _flags.String("wal-dir", "", "Path to the dedicated wal directory.");
+        _segment = _flags.Int("wal-segment-mib", 32, "The size of a preallocated log file; the disk reserve is four. Not a flag of etcd.");
         _snapshotCount = _flags.Unsigned(
             "snapshot-count", SnapshotCountDefault,
             "Number of committed transactions to trigger a checkpoint to disk, once 64 MiB or a sixteenth of the store (of a small one "
@@ -334,6 +336,8 @@ internal sealed class EtcdFlags
             PeerAutoTls = _tls.MakesPeerCertificate,
             SelfSignedYears = _tls.SelfSignedYears(_fromFile),
             WalDirectory = _walDir.Value.Length > 0 ? _walDir.Value : null,
+            SegmentBytes = _segment.Value is >= 1 and <= 1024 ? _segment.Value << 20
+                : throw new FlagException($"--wal-segment-mib must be from 1 to 1024 (set to {_segment.Value})"),
             ConcurrentStreamsMax = (int)Math.Clamp(_streams.Value, 1u, int.MaxValue),
             KeepAlive = _keepAlive.Policy,
             UnsafeNoFsync = _noFsync.Value,

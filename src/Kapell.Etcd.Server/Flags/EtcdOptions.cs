@@ -74,6 +74,9 @@ internal sealed record EtcdOptions
     /// <summary>The WAL directory; null to keep the log in the data directory.</summary>
     public string? WalDirectory { get; init; }
 
+    /// <summary>The size of a log file.</summary>
+    public int SegmentBytes { get; init; } = 32 << 20;
+
     /// <summary>The maximum number of concurrent streams per HTTP/2 connection.</summary>
     public int ConcurrentStreamsMax { get; init; } = int.MaxValue;
 

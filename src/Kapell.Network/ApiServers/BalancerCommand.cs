@@ -22,6 +22,7 @@ public static class BalancerCommand
         FlagValue<string> authority = flags.String("certificate-authority", "", "Authority that signed the API servers' certificates.");
         FlagValue<string> prefer = flags.String("prefer", "",
             "An API server, ADDRESS:PORT, to use whenever it is ready: the one on this machine.");
+        FlagValue<string> name = flags.String("server-name", "", "The cluster's name at the router of hosted clusters; empty without one.");
         flags.Examples.Add("kapell apiserver-balancer --servers-file=servers --certificate-authority=/etc/kubernetes/pki/ca.crt");
         return await ComponentCommand.RunAsync(flags, args, output, async () =>
         {
@@ -34,12 +35,12 @@ public static class BalancerCommand
             ILogger log = logs.CreateLogger("Kapell.Network.ApiServers");
             ServerList list = new(servers.Value);
             _ = list.Read();
-            using ServerProbe probe = new(authority.Value, ApiServerSelector.ProbePatience, time);
+            using ServerProbe probe = new(authority.Value, ApiServerSelector.ProbePatience, time) { ServerName = name.Value };
             IPEndPoint? preferred = prefer.Value.Length == 0 ? null : WrongWith(prefer.Value) is { } wrong
                 ? throw new FlagException("--prefer: " + wrong) : IPEndPoint.Parse(prefer.Value);
             ApiServerSelector choice = new(list.Read, probe, preferred, time, new Prng(seed));
             choice.Left += (former, now) => Log.ApiServerChanged(log, former, now);
-            ConnectionRelay relay = new(choice, time);
+            ConnectionRelay relay = new(choice, time) { ServerName = name.Value };
             List<Socket> listeners = [];
             try
             {

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
+using System.Text;
 
 namespace Kapell.Network.ApiServers;
 
@@ -22,6 +23,9 @@ internal sealed class ConnectionRelay
         (_choice, _time) = (choice, time);
         choice.Left += (former, _) => End(former);
     }
+
+    /// <summary>A line that precedes each connection, for the router of hosted clusters: clients of an address send no SNI.</summary>
+    public string ServerName { get; init; } = "";
 
     /// <exception cref="SocketException">The port is in use.</exception>
     public static Socket Listen(IPEndPoint address)
@@ -98,6 +102,11 @@ internal sealed class ConnectionRelay
             {
                 _open[ending] = target;
                 await server.ConnectAsync(target, both.Token);
+                if (ServerName.Length > 0)
+                {
+                    await server.SendAsync(Encoding.ASCII.GetBytes(ServerName + "\n"), both.Token);
+                }
+
                 return server;
             }
             catch (Exception e) when (e is SocketException || (e is OperationCanceledException && !ending.IsCancellationRequested))

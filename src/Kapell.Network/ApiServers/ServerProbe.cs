@@ -17,6 +17,9 @@ internal sealed class ServerProbe(string authorityFile, TimeSpan patience, TimeP
 {
     private readonly Dictionary<IPEndPoint, HttpClient> _clients = [];
 
+    /// <summary>The TLS server name; empty uses the address.</summary>
+    public string ServerName { get; init; } = "";
+
     public async Task<bool> IsReadyAsync(IPEndPoint server, CancellationToken cancellation)
     {
         HttpClient client;
@@ -64,6 +67,10 @@ internal sealed class ServerProbe(string authorityFile, TimeSpan patience, TimeP
     {
         SocketsHttpHandler handler = new() { UseProxy = false };
         TrustAnchors.FromPemFile(authorityFile).Configure(handler.SslOptions);
-        return new HttpClient(handler) { BaseAddress = new Uri($"https://{server}"), Timeout = Timeout.InfiniteTimeSpan };
+        return new HttpClient(handler)
+        {
+            BaseAddress = new Uri($"https://{server}"), Timeout = Timeout.InfiniteTimeSpan,
+            DefaultRequestHeaders = { Host = ServerName.Length > 0 ? ServerName : null },
+        };
     }
 }

@@ -4,11 +4,13 @@ using System.Text;
 namespace Kapell.Network.Ingress;
 
 /// <summary>Reads the server name (SNI) from the first bytes of a TLS connection. RFC 8446, 4.1.2, and RFC 6066, 3.</summary>
-internal static class ClientHello
+[EditorBrowsable(EditorBrowsableState.Never)]
+public static class ClientHello
 {
     private const int BytesMax = 32 << 10;
     private const byte Handshake = 22;
 
+    /// <summary>Finds the server name in the bytes that have arrived.</summary>
     /// <returns>Null if more bytes are needed; empty if the bytes have no server name.</returns>
     public static string? ServerName(ReadOnlySequence<byte> received)
     {

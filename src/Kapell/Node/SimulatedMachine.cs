@@ -32,7 +32,7 @@ internal sealed class SimulatedMachine : IClusterNodes
         sockets = _temporary?.FullName ?? sockets;
         Options = options with { HistorySocket = Path.Combine(sockets, "history.sock"),
             MachinesSocket = Path.Combine(sockets, "machines.sock") };
-        LocalNodes = [new(options.NodeName, options.KubeletPort, Platform.IsLinux ? WholeKubelet(time) : StandIn, [])];
+        LocalNodes = options.HasNoNode ? [] : [new(options.NodeName, options.KubeletPort, Platform.IsLinux ? WholeKubelet(time) : StandIn, [])];
     }
 
     /// <summary>The cluster's options, with sockets that need no root.</summary>
@@ -67,7 +67,8 @@ internal sealed class SimulatedMachine : IClusterNodes
 
     public string? Gateway(string podRange) => null;
 
-    public Task<string> StartAsync(string podRange, CancellationToken stopping) => Task.FromResult("none: pods only seem to run");
+    public Task<string> StartAsync(string podRange, CancellationToken stopping) =>
+        Task.FromResult(Options.HasNoNode ? "none" : "none: pods only seem to run");
 
     public ValueTask DisposeAsync()
     {

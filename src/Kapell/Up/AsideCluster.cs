@@ -91,23 +91,4 @@ internal sealed class AsideCluster : IAsyncDisposable
         await _host.DisposeAsync();
         FolderTree.Delete(_layout.DataDir);
     }
-
-    internal sealed class NoNodes : IClusterNodes
-    {
-        public IReadOnlyList<LocalNode> LocalNodes => [];
-
-        public int MirrorPort => 0;
-
-        public Task<string>? PreparingImages => null;
-
-        public Task<string> ChoosePodNetworkAsync(string wanted, CancellationToken stopping) => Task.FromResult("10.244.0.0/16");
-
-        public string Address(string podRange) => "127.0.0.1";
-
-        public string? Gateway(string podRange) => null;
-
-        public Task<string> StartAsync(string podRange, CancellationToken stopping) => Task.FromResult("none");
-
-        public ValueTask DisposeAsync() => ValueTask.CompletedTask;
-    }
 }

@@ -63,7 +63,13 @@ internal static class InviteCommand
         try
         {
             JsonNode facts = await RunningAsync(layout, stopping);
-            if (NodeChoice.HasSimulatedNode(layout))
+            bool hasNoNode = (bool?)facts["noNode"] == true;
+            if (hasNoNode && isForServer.Value)
+            {
+                throw new UpException("a cluster that began with --no-node has one server", "leave out --control-plane, for worker nodes");
+            }
+
+            if (NodeChoice.HasSimulatedNode(layout) && !hasNoNode)
             {
                 throw new UpException("this cluster's node is simulated, and has no network for other machines' pods",
                     "invite from a cluster with a real node; or add simulated ones with kapell up --simulated-nodes");
@@ -118,13 +124,14 @@ internal static class InviteCommand
     }
 
     private static NodeSettings Settings(ClusterLayout layout, JsonNode facts) =>
-        facts["serviceCidr"] is { } services && PodCidrFiles.Kept(layout) is { Length: > 0 } pods
+        facts["serviceCidr"] is { } services && ((bool?)facts["noNode"] == true
+            ? File.ReadAllText(SimulatedMachine.RangeFile(layout)).Trim() : PodCidrFiles.Kept(layout)) is { Length: > 0 } pods
         ? new NodeSettings
         {
             // The list of disabled components has no null entries.
             ClusterCidr = pods, ServiceCidr = services.ToString(),
             Disabled = [.. (facts["disabled"]?.AsArray() ?? []).Select(static d => d!.ToString())],
-            SeccompDefault = (bool?)facts["seccompDefault"] ?? false,
+            SeccompDefault = (bool?)facts["seccompDefault"] ?? false, Tunnel = (bool?)facts["noNode"] ?? false,
         }
         : throw new UpException("an older kapell started this cluster, and it cannot invite",
             "stop it with kapell down, and start it again with kapell up");

@@ -1,4 +1,5 @@
 using System.Runtime.Versioning;
+using Kapell.Base;
 using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
@@ -70,6 +71,11 @@ internal static class JoinCommand
     private static async Task<int> RunServerAsync(ClusterLayout layout, JoinOptions options, bool isServer, TimeProvider time,
         TextWriter output)
     {
+        if (options.Cluster.Tunnel)
+        {
+            throw new FlagException("--tunnel is for worker nodes; servers must be able to dial each other");
+        }
+
         bool hasStore = Directory.Exists(layout.Etcd);
         if (File.Exists(layout.JoinedFile) || (hasStore && !isServer))
         {

@@ -4,6 +4,7 @@ using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
+using Kapell.Machinery;
 
 namespace Kapell.Cli.Up;
 
@@ -15,7 +16,7 @@ internal sealed record JoinOptions(ClusterOptions Cluster, RuntimeSettings Runti
     bool Install, bool IsServer)
 {
     private const string NodeName = "node-name";
-    private static readonly string[] OfInvitation = ["token", "ca-hash", "control-plane"];
+    private static readonly string[] OfInvitation = ["token", "ca-hash", "server-name", "control-plane"];
 
     /// <summary>Flags that apply to one start only, and are not saved.</summary>
     private static readonly string[] Passing = [.. OfInvitation, "detach", "data-dir", "install", "ready-timeout"];
@@ -41,6 +42,10 @@ internal sealed record JoinOptions(ClusterOptions Cluster, RuntimeSettings Runti
         }
 
         JoinRequest? request = RequestOf(flags.Arguments, TokenArgument.Take(flags.ValueOf("token")), flags.ValueOf("ca-hash"));
+        request = request is null ? null : request with { ServerName = flags.ValueOf("server-name") };
+        NodeFlags.CheckEach("server-name", [flags.ValueOf("server-name")], name => name.Length == 0 ? null
+            : request is null || flags.ValueOf("control-plane") == "true" ? "needs the invitation of a worker node"
+            : Names.IsDns1123Subdomain(name).Count > 0 ? "must be a DNS name" : null);
 
         // A new invitation resets the saved flags, except the node's name: the volumes belong to that node, even if the host name has
         // changed.
@@ -53,7 +58,7 @@ internal sealed record JoinOptions(ClusterOptions Cluster, RuntimeSettings Runti
         try
         {
             NodeFlags.CheckInterface(settings);
-            ClusterOptions options = node.Read();
+            ClusterOptions options = node.Read() with { Tunnel = all.Set.ValueOf("tunnel") == "true" };
             settings = settings.Keeping(NodeName, options.NodeName, "the host name");
             return new JoinOptions(options with { InForce = settings.Values }, node.ReadRuntime(), settings, request, node.Detach.Value,
                 node.Install.Value, flags.ValueOf("control-plane") == "true");
@@ -72,6 +77,8 @@ internal sealed record JoinOptions(ClusterOptions Cluster, RuntimeSettings Runti
                 + "containers.");
         SettingFlags all = new(flags);
         NodeFlags node = new(all, "The node's data folder; the process id is in DIR/kapell.pid.");
+        flags.Bool("tunnel", false,
+            "For a worker that the servers cannot dial, as behind NAT: logs, exec and webhooks use connections that this node opens.");
         node.AddComponents(["kubelet", "proxy"]);
         flags.Group("Ports");
         node.AddPorts(flags);
@@ -80,6 +87,7 @@ internal sealed record JoinOptions(ClusterOptions Cluster, RuntimeSettings Runti
             $"The bootstrap token, ID.SECRET. The program hides it in the process list, but sudo shows its own copy while it waits: use "
                 + $"--detach, or the variable {TokenArgument.Variable}.");
         flags.String("ca-hash", "", "The hash of the public key that the cluster's CA must have, sha256:HEX.");
+        flags.String("server-name", "", "The name of a hosted cluster at its router, from kapell cluster invite.");
         flags.Bool("control-plane", false,
             "Become one more server, with a copy of the store. Needs an invitation from kapell invite --control-plane. From then on kapell "
                 + "up starts this machine.");

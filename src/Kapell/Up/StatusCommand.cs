@@ -148,7 +148,8 @@ internal static class StatusCommand
         bool answers = Show(output, "API", $"https://127.0.0.1:{securePort}", await ready);
         well &= answers;
         bool isSimulated = !Platform.IsLinux || NodeChoice.HasSimulatedNode(layout);
-        Write(output, "runtime", isSimulated ? ["simulated: pods only seem to run"] : []);
+        Write(output, "runtime", (bool?)facts["noNode"] == true ? ["none: this server has no node"]
+            : isSimulated ? ["simulated: pods only seem to run"] : []);
         well &= isSimulated || await ShowContainersAsync(output, layout, facts);
         if (!answers)
         {

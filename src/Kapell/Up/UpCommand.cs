@@ -36,9 +36,20 @@ internal static class UpCommand
         // Root's cluster is another one, in root's own folder, unless this folder has a real node already.
         string withSudo = CalledAs.Again("sudo", "up", options.Node == NodeChoice.Real || NodeChoice.HasRealNode(layout) ? args
             : options.Settings.File.Length > 0 ? ["--config", options.Settings.File] : []);
-        (string Why, string Next)? simulated = await NodeChoice.ChooseAsync(options.Node, layout, options.Install, withSudo, output);
-        if (simulated is (string why, string next))
+        if (options.Cluster.HasNoNode && Platform.IsLinux && NodeChoice.HasRealNode(layout))
         {
+            throw new UpException($"{layout.DataDir} has a real node, whose pods --no-node would abandon", "choose another folder with --data-dir");
+        }
+
+        (string Why, string Next)? simulated = await NodeChoice.ChooseAsync(options.Cluster.HasNoNode ? NodeChoice.Simulated : options.Node,
+            layout, options.Install, withSudo, output);
+        if (simulated is (string why, string next) && !options.Cluster.HasNoNode)
+        {
+            if (options.Cluster.HostingImage.Length > 0)
+            {
+                throw new UpException($"hosted clusters need a real node, and this one would be simulated, because {why}", next);
+            }
+
             if (DualStack.HasIpv6(pods))
             {
                 throw new UpException($"IPv6 needs a real node, and this one would be simulated, because {why}", next);
@@ -48,7 +59,7 @@ internal static class UpCommand
                 + $"  for real containers: {next.Replace("run: ", "", StringComparison.Ordinal)}");
         }
 
-        if (Platform.IsLinux && DualStack.HasIpv6(pods))
+        if (Platform.IsLinux && DualStack.HasIpv6(pods) && !options.Cluster.HasNoNode)
         {
             // Check the kernel before the store is founded, which fixes the cluster's families.
             await NodePackages.EnsureAsync(options.Install, withKubectl: true, output, CancellationToken.None);

@@ -4,6 +4,7 @@ using Kapell.Base;
 using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
+using Kapell.Cluster.Hosting;
 using Kapell.Cluster.Settings;
 using Kapell.Machinery;
 
@@ -13,9 +14,9 @@ namespace Kapell.Cli.Up;
 internal sealed class UpFlags
 {
     private const int SimulatedNodesMax = 20_000;
-    private readonly FlagValue<bool> _consul;
-    private readonly FlagValue<string> _cluster, _service, _disable, _virtualIp, _simulated, _apply;
-    private readonly FlagValue<int> _voters, _etcd, _peer, _secure;
+    private readonly FlagValue<bool> _consul, _noNode, _hosting;
+    private readonly FlagValue<string> _cluster, _service, _disable, _virtualIp, _simulated, _apply, _hostingImage;
+    private readonly FlagValue<int> _voters, _etcd, _peer, _secure, _hostingPort;
     private readonly FlagValue<bool> _backupVolumes, _seccomp;
     private readonly FlagValue<IReadOnlyList<string>> _plugins, _runtime, _names;
 
@@ -29,6 +30,7 @@ internal sealed class UpFlags
         All = new SettingFlags(flags);
         Kind = flags.Choice("node", NodeChoice.Auto, [NodeChoice.Auto, NodeChoice.Real, NodeChoice.Simulated],
             "real, simulated, or auto: simulated where containers cannot run, unless the data folder has had a real node.");
+        _noNode = flags.Bool("no-node", false, "Run only the control plane, which needs no root. Machines that join get a tunnel to it.");
         Node = new NodeFlags(All, "The cluster's data folder; the kubeconfig is DIR/kubeconfig, the process id DIR/kapell.pid.");
         flags.Group("Cluster");
         _cluster = flags.String("cluster-cidr", "",
@@ -41,6 +43,8 @@ internal sealed class UpFlags
         _names = flags.List("tls-san", [], "More DNS names and addresses for the API server's certificate.");
         _consul = flags.Bool("consul", false,
             "Run a Consul server on 127.0.0.1:8500 whose catalog has the cluster's Services; this machine's pods resolve *.consul.");
+        _hosting = flags.Bool("hosting", false, "Run the clusters that kapell cluster create asks for, as pods. Give it to one server.");
+        _hostingImage = flags.String("hosting-image", Images.NodeImage.Reference, "With --hosting: the image of kapell images build --node.");
         _apply = flags.String("apply", "", "A folder of manifests, applied at the start and whenever a file changes. Nothing is deleted.");
         _disable = flags.String("disable", "",
             "Components to disable, such as to run your own, separated by commas: " + string.Join(", ", ClusterOptions.Parts)
@@ -68,6 +72,7 @@ internal sealed class UpFlags
         _etcd = flags.Int("etcd-port", 2379, "The store's client port.");
         _peer = flags.Int("etcd-peer-port", 2380, "The store's peer port.");
         _secure = flags.Int("secure-port", 6443, "The API server's port.");
+        _hostingPort = flags.Int("hosting-port", HostingManifest.Port, "With --hosting: the one port of all hosted clusters.");
         Node.AddPorts(flags);
         Node.AddLogs(flags);
         flags.Examples.Add("kapell up                         # then: export KUBECONFIG=/var/lib/kapell/kubeconfig; kubectl get nodes");
@@ -108,8 +113,23 @@ internal sealed class UpFlags
         NodeFlags.CheckEach("cluster-cidr", [_cluster.Value], IpFamilies.FaultOfPodRanges);
         NodeFlags.CheckEach("service-cidr", [_service.Value], IpFamilies.FaultOfServiceRanges);
         (int nodes, int nodesMax) = Range(_simulated.Value);
-        return Node.Read() with
+        ClusterOptions node = Node.Read();
+        if (_noNode.Value && ((string[])["node", "node-label", "node-taint", "kubelet-arg", "proxy-arg", "consul", "virtual-ip", "hosting"])
+            .FirstOrDefault(name => !All.Set.HasDefault(name)) is { } ofNode)
         {
+            throw new FlagException($"--{ofNode} needs a node, which --no-node leaves out");
+        }
+
+        if (_hosting.Value)
+        {
+            _ = HostingCommand.Read($"localhost:{_hostingPort.Value}", _hostingImage.Value);
+        }
+
+        return node with
+        {
+            HasNoNode = _noNode.Value,
+            HostingImage = _hosting.Value ? _hostingImage.Value : "",
+            HostingPort = _hostingPort.Value,
             VirtualIp = ip?.ToString() ?? "",
             BackupVolumes = _backupVolumes.Value,
             OpenBucket = BackupSource.OpenBucket,

@@ -260,7 +260,7 @@ public sealed class HistoryRightsTests(HistoryRightsTests.Running cluster) : ICl
                 KubeletPort = _ports.Numbers[3], Disabled = [.. ClusterOptions.Parts.Except(["history"])],
                 HistorySocket = Path.Combine(_folder.FullName, "socket"),
             };
-            _host = new ClusterHost(options, new AsideCluster.NoNodes(), TimeProvider.System, TextWriter.Null);
+            _host = new ClusterHost(options, new NoNodes(), TimeProvider.System, TextWriter.Null);
             await _host.StartAsync(Token);
             Client = new KubeClient(Kubeconfig.LoadRestConfig(Layout.Kubeconfig), TimeProvider.System);
             await UntilAsync(() => Task.FromResult(HistoryFile.All(Layout.History) is [{ Complete: not null }]));

@@ -42,7 +42,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
             EtcdPeerPort = _ports.Numbers[2],
             KubeletPort = _ports.Numbers[3],
         };
-        _host = new ClusterHost(_options, new AsideCluster.NoNodes(), TimeProvider.System, TextWriter.Null);
+        _host = new ClusterHost(_options, new NoNodes(), TimeProvider.System, TextWriter.Null);
     }
 
     private string Backup => BackupKeeper.List(_layout)[0].FullName;

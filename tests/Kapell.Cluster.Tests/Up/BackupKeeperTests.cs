@@ -35,7 +35,7 @@ public sealed class BackupKeeperTests : IAsyncLifetime
             Durable = false, SecurePort = _ports.Numbers[0], EtcdPort = _ports.Numbers[1], EtcdPeerPort = _ports.Numbers[2],
             KubeletPort = _ports.Numbers[3],
         };
-        _host = new ClusterHost(_options, new AsideCluster.NoNodes(), TimeProvider.System, TextWriter.Null);
+        _host = new ClusterHost(_options, new NoNodes(), TimeProvider.System, TextWriter.Null);
     }
 
     public async ValueTask InitializeAsync()

@@ -149,7 +149,8 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
     {
         try
         {
-            await client.CreateAsync(Resources.Nodes, "", Describe(number), cancellation);
+            await (options.Copies is null ? client.CreateAsync(Resources.Nodes, "", Describe(number), cancellation)
+                : SendStatusAsync(number, cancellation));
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
@@ -186,11 +187,16 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
     private async Task SendStatusAsync(int number, CancellationToken cancellation)
     {
         (KubeletOptions kubelet, MachineInfo machine) = About(number);
-        JsonObject patch = new() { ["status"] = Status(kubelet, machine) };
+        JsonObject status = Status(kubelet, machine);
+        JsonObject patch = new() { ["status"] = options.Copies is null ? status : new JsonObject { ["conditions"] = status["conditions"]?.DeepClone() } };
         try
         {
             await client.PatchAsync(Resources.Nodes, new ObjectKey("", kubelet.NodeName), PatchKind.Strategic, patch,
                 RequestOptions.For("status"), cancellation);
+        }
+        catch (StatusException e) when (e.IsNotFound && options.Copies is not null)
+        {
+            Members.Remove(number);
         }
         catch (StatusException e) when (e.IsNotFound && Members.Has(number))
         {
@@ -201,9 +207,9 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
     /// <summary>Adopts the nodes of an earlier run and deletes the surplus. With an autoscaler, nodes up to its limit are kept.</summary>
     private async Task TakeOverAsync(CancellationToken cancellation)
     {
-        if (options.Alone.Length > 0)
+        if (options.Alone.Length > 0 || options.Copies is not null)
         {
-            Members.Add(options.First);
+            Array.ForEach(options.Copies ?? [options.Alone], name => Members.Add(options.NumberOf(name)));
             return;
         }
 
@@ -242,12 +248,13 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
     private (KubeletOptions Kubelet, MachineInfo Machine) About(int number)
     {
         string name = options.NameOf(number);
+        Dictionary<string, string> group = options.Group.Length > 0 ? new() { ["kapell.io/node-group"] = options.Group } : [];
         KubeletOptions kubelet = new()
         {
             NodeName = name, NodeIps = [FleetOptions.AddressOf(number)], RootDir = "", PodLogsDir = "", RuntimeEndpoint = "",
             MaxPods = options.PodsPerNode,
-            Taints = options.Alone.Length > 0 ? [] : [(FleetOptions.Label, "true", "NoSchedule")],
-            NodeLabels = options.Alone.Length > 0 ? new Dictionary<string, string>() : new Dictionary<string, string>
+            Taints = options.Alone.Length + options.Group.Length > 0 ? [] : [(FleetOptions.Label, "true", "NoSchedule")],
+            NodeLabels = options.Alone.Length > 0 ? group : new Dictionary<string, string>(group)
             {
                 [FleetOptions.Label] = "true", ["topology.kubernetes.io/region"] = "simulated",
                 ["topology.kubernetes.io/zone"] = $"simulated-{(char)('a' + (number % options.Zones))}",

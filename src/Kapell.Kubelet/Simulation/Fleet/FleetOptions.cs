@@ -11,6 +11,9 @@ internal sealed record FleetOptions
     /// </summary>
     public const string Label = "kapell.io/simulated";
 
+    /// <summary>The label of a Node that was copied from another cluster, and is simulated as it is.</summary>
+    public const string CopyLabel = "kapell.io/copy";
+
     /// <summary>The maximum number of nodes; each has a /24 of pod addresses.</summary>
     public const int NodesMax = 65_536;
 
@@ -28,8 +31,14 @@ internal sealed record FleetOptions
     /// </summary>
     public string Alone { get; init; } = "";
 
+    /// <summary>The nodes' group; empty for none. A group's nodes have no taint, because their cluster has asked for them.</summary>
+    public string Group { get; init; } = "";
+
+    /// <summary>The sorted names of existing nodes to simulate instead of new ones; null for none.</summary>
+    public string[]? Copies { get; init; }
+
     /// <summary>The number of the first node.</summary>
-    public int First => Alone.Length > 0 ? AloneFirst + (int)(NameHash(Alone) % (AloneFirst - 2)) : 0;
+    public int First => Alone.Length > 0 ? AloneFirst + (int)(NameHash(Alone) % (AloneFirst - 2)) : Copies is null ? 0 : AloneFirst;
 
     public decimal Cpus { get; init; } = 32;
 
@@ -39,11 +48,12 @@ internal sealed record FleetOptions
 
     public int Zones { get; init; } = 3;
 
-    public string NameOf(int number) => Alone.Length > 0 ? Alone : Prefix + number.ToString(CultureInfo.InvariantCulture);
+    public string NameOf(int number) => Alone.Length > 0 ? Alone : Copies?[number - First] ?? Prefix + number.ToString(CultureInfo.InvariantCulture);
 
     /// <returns>The node's number, or -1 if the name is not that of a simulated node.</returns>
     public int NumberOf(string name) =>
         Alone.Length > 0 ? (name == Alone ? First : -1) :
+        Copies is not null ? (Array.BinarySearch(Copies, name, StringComparer.Ordinal) is >= 0 and int at ? First + at : -1) :
         name.StartsWith(Prefix, StringComparison.Ordinal)
             && int.TryParse(name.AsSpan(Prefix.Length), NumberStyles.None, CultureInfo.InvariantCulture, out int number)
         && number < NodesMax ? number : -1;

@@ -34,6 +34,10 @@ public static class SimulatedNodesCommand
                 + "for nowhere.");
         FlagValue<string> rules = flags.String("rules", "",
             "File with a line for each image: its name, a space, and what its containers do.");
+        FlagValue<string> group = flags.String("node-group", "",
+            "The value of the nodes' label kapell.io/node-group. With it they have no taint, and take the pods of any namespace.");
+        FlagValue<bool> copies = flags.Bool("copies", false,
+            $"Register no nodes; simulate the existing ones with the label {FleetOptions.CopyLabel}, as a fork of a cluster has them.");
         flags.Examples.Add("kapell simulated-nodes --kubeconfig=/etc/kubernetes/admin.conf --nodes=100");
         return await ComponentCommand.RunAsync(flags, args, output, async () =>
         {
@@ -50,10 +54,20 @@ public static class SimulatedNodesCommand
                 PodsPerNode = InRange("node-pods", pods.Value, 250), Cpus = Amount("node-cpu", cpu.Value),
                 // The nodes of an autoscaler's node group must be identical, so they share one zone.
                 MemoryBytes = Amount("node-memory", memory.Value), Zones = provider.Value.Length > 0 ? 1 : ZonesUsual,
+                Group = Names.IsLabelValue(group.Value).Count == 0 ? group.Value : throw new FlagException("--node-group is no label's value"),
             };
-            await RunAsync(options, provider.Value, ReadRules(rules.Value), Kubeconfig.LoadRestConfig(kubeconfig.Value), time, seed, logs,
-                stopping);
+            RestConfig config = Kubeconfig.LoadRestConfig(kubeconfig.Value);
+            options = !copies.Value ? options : provider.Value.Length > 0 ? throw new FlagException("--copies cannot have a provider")
+                : options with { Copies = await ListCopiesAsync(config, time, stopping) };
+            await RunAsync(options, provider.Value, ReadRules(rules.Value), config, time, seed, logs, stopping);
         });
+    }
+
+    private static async Task<string[]> ListCopiesAsync(RestConfig config, TimeProvider time, CancellationToken stopping)
+    {
+        using KubeClient client = new(config, time);
+        KubeList all = await client.ListAsync(Resources.Nodes, "", new ListOptions { LabelSelector = FleetOptions.CopyLabel }, stopping);
+        return [.. all.Items.Select(static n => n.Name).Order(StringComparer.Ordinal).Take(FleetOptions.NodesMax / 2)];
     }
 
     /// <param name="providerAddress">The address of the externalgrpc server; empty to serve no autoscaler.</param>

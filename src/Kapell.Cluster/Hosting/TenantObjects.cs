@@ -1,0 +1,154 @@
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.Json.Nodes;
+using Kapell.Client.Operators;
+using Kapell.Machinery;
+using static Kapell.Cluster.Hosting.HostingManifest;
+
+namespace Kapell.Cluster.Hosting;
+
+/// <summary>Builds the objects of one hosted cluster in the managing cluster.</summary>
+internal sealed class TenantObjects(HostedCluster cluster, HostingSettings settings)
+{
+    /// <summary>The variable with the control plane's settings: parts of the spec, and <c>serverName</c>.</summary>
+    public const string SettingsVariable = "KAPELL_CLUSTER";
+
+    public const string DataFolder = "/data", SourceFolder = "/source";
+
+    /// <summary>The label of a control plane's pod, with its volume.</summary>
+    public const string VolumeLabel = "kapell.io/volume";
+
+    /// <summary>The label of a node's pod and of its Node, with the node's name.</summary>
+    public const string NodeLabel = "kapell.io/node-pod";
+
+    public const string GroupLabel = "kapell.io/node-group";
+    public const string VersionAnnotation = "kapell.io/version", SettingsAnnotation = "kapell.io/settings";
+
+    private static readonly string[] OfPod = ["cpu", "memory", "storage", "backupEveryHours", "nodeGroups", "from"];
+
+    /// <summary>Changes whenever the pod must be replaced for another reason than its version.</summary>
+    public string SettingsHash => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(Settings)))[..16];
+
+    public string JoinSecret => cluster.Volume + "-join";
+
+    private string Settings => new JsonObject(OfPod.Where(name => cluster.Object.Spec.Has(name))
+        .Select(name => KeyValuePair.Create(name, JsonNode.Parse(cluster.Object.Spec.Get(name).GetRawText()))))
+    { ["serverName"] = cluster.ServerName }.ToJsonString();
+
+    /// <summary>The claim has no owner, so that it outlives the Cluster.</summary>
+    public JsonObject Claim() => New("v1", "PersistentVolumeClaim", cluster.Volume, $$"""
+        {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": {{Text(cluster.Object.Spec.Text("storage"))}} } } }
+        """);
+
+    public JsonObject Secret(string name, JsonObject data)
+    {
+        JsonObject secret = New("v1", "Secret", name, null);
+        secret["stringData"] = data;
+        return secret;
+    }
+
+    /// <summary>The control plane opens no connection at all. Both of its ports ask for credentials.</summary>
+    public JsonObject Policy() => New("networking.k8s.io/v1", "NetworkPolicy", cluster.Volume, $$"""
+        {
+          "podSelector": {"matchLabels": {"{{VolumeLabel}}": {{Text(cluster.Volume)}} } }, "policyTypes": ["Ingress", "Egress"],
+          "ingress": [{"ports": [{"port": {{TenantState.ApiPort}} }, {"port": {{TenantState.Port}} }]}]
+        }
+        """).OwnedBy(cluster.Object);
+
+    /// <summary>The control plane's pod, which meets the Pod Security Standard restricted.</summary>
+    /// <param name="hasData">True if the volume must hold a cluster already.</param>
+    public JsonObject Pod(string version, long user, bool hasData)
+    {
+        bool copies = !hasData && cluster.Source.Length > 0;
+        string Container(string verb, string variables, string mounts) => $$"""
+            {
+              "name": "{{verb}}", "image": {{Text($"{settings.Repository}:{version}")}}, "imagePullPolicy": "IfNotPresent",
+              "command": ["kapell", "cluster", "{{verb}}", "--has-data={{(hasData || copies ? "true" : "false")}}"],
+              "envFrom": [{"secretRef": {"name": {{Text(cluster.Volume)}} } }],
+              "env": [{"name": "{{SettingsVariable}}", "value": {{Text(Settings)}} }, {"name": "HOME", "value": "/tmp"}{{variables}}],
+              "resources": {
+                "requests": {"cpu": "1m", "memory": "64Mi"},
+                "limits": {"cpu": {{Text($"{cluster.Object.Spec.Get("cpu")}")}}, "memory": {{Text(cluster.Object.Spec.Text("memory"))}} }
+              },
+              "securityContext": {"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]} },
+              "volumeMounts": [{"name": "data", "mountPath": "{{DataFolder}}"}, {"name": "tmp", "mountPath": "/tmp"}{{mounts}}],
+              "terminationMessagePolicy": "FallbackToLogsOnError"
+            }
+            """;
+        string seed = !copies ? "" : Container("seed", $$"""
+            , {"name": "{{TenantKeys.SourcePhraseName}}",
+               "valueFrom": {"secretKeyRef": {"name": {{Text(cluster.Source)}}, "key": "{{TenantKeys.PhraseName}}"} } }
+            """, $$""", {"name": "source", "mountPath": "{{SourceFolder}}", "readOnly": true}""");
+        string source = !copies ? ""
+            : $$""", {"name": "source", "persistentVolumeClaim": {"claimName": {{Text(cluster.Source)}}, "readOnly": true} }""";
+        JsonObject pod = New("v1", "Pod", cluster.Volume, $$"""
+            {
+              "automountServiceAccountToken": false, "enableServiceLinks": false,
+              "securityContext": {
+                "runAsNonRoot": true, "runAsUser": {{user}}, "runAsGroup": {{user}}, "fsGroup": {{user}},
+                "fsGroupChangePolicy": "OnRootMismatch", "seccompProfile": {"type": "RuntimeDefault"}
+              },
+              "initContainers": [{{seed}}], "containers": [{{Container("run", "", "")}}],
+              "volumes": [
+                {"name": "data", "persistentVolumeClaim": {"claimName": {{Text(cluster.Volume)}} } }, {"name": "tmp", "emptyDir": {} }{{source}}
+              ]
+            }
+            """).OwnedBy(cluster.Object);
+        pod["metadata"]!["labels"]![VolumeLabel] = cluster.Volume;
+        pod["metadata"]!["annotations"] = new JsonObject { [VersionAnnotation] = version, [SettingsAnnotation] = SettingsHash };
+        return pod;
+    }
+
+    public string PodOfNode(string node) => $"{cluster.Volume}-{node}";
+
+    /// <param name="authorityHash">The hash of the cluster's CA.</param>
+    public JsonObject NodePod(NodeGroupSpec group, string node, string version, string authorityHash)
+    {
+        bool hasImages = settings.NodeImages.Length > 0;
+        string[] words = ["join", settings.Endpoint, "--server-name=" + cluster.ServerName, "--ca-hash=" + authorityHash,
+            "--node-name=" + node, $"--node-label={GroupLabel}={group.Name},{NodeLabel}={node}",
+            .. settings.Offline ? (string[])["--offline"] : [], .. hasImages ? (string[])["--images=/images"] : []];
+        JsonObject pod = New("v1", "Pod", PodOfNode(node), $$"""
+            {
+              "automountServiceAccountToken": false, "enableServiceLinks": false,
+              "containers": [{
+                "name": "node", "image": {{Text($"{settings.Repository}:{version}")}}, "imagePullPolicy": "IfNotPresent",
+                "args": [{{string.Join(',', words.Select(Text))}}], "envFrom": [{"secretRef": {"name": {{Text(JoinSecret)}} } }],
+                "resources": {
+                  "requests": {"cpu": "1m", "memory": {{Text(group.Memory)}} },
+                  "limits": {"cpu": {{Text(group.Cpu)}}, "memory": {{Text(group.Memory)}} }
+                },
+                "securityContext": {"privileged": true}, "terminationMessagePolicy": "FallbackToLogsOnError",
+                "volumeMounts": [
+                  {"name": "data", "mountPath": "/var/lib/kapell"}
+                  {{(hasImages ? """, {"name": "images", "mountPath": "/images", "readOnly": true}""" : "")}}
+                ]
+              }],
+              "volumes": [
+                {"name": "data", "emptyDir": {} }
+                {{(hasImages ? $$""", {"name": "images", "hostPath": {"path": {{Text(settings.NodeImages)}} } }""" : "")}}
+              ]
+            }
+            """).OwnedBy(cluster.Object);
+        pod["metadata"]!["labels"]![NodeLabel] = node;
+        return pod;
+    }
+
+    private JsonObject New(string version, string kind, string name, string? spec)
+    {
+        JsonObject made = new()
+        {
+            ["apiVersion"] = version, ["kind"] = kind,
+            ["metadata"] = new JsonObject
+            {
+                ["name"] = name, ["namespace"] = cluster.Object.Namespace, ["labels"] = new JsonObject { [HostedCluster.Label] = cluster.Name },
+            },
+        };
+        if (spec is not null)
+        {
+            made["spec"] = JsonNode.Parse(spec);
+        }
+
+        return made;
+    }
+}

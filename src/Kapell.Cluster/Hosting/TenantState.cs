@@ -1,0 +1,37 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Hosting;
+
+/// <summary>
+/// The report of a hosted control plane to its manager, at <see cref="StatePath"/> of <see cref="Port"/>. The port opens once the cluster
+/// is ready, and needs the token in the cluster's keys.
+/// </summary>
+/// <param name="NotReady">The reason why the API server does not serve; empty if it does.</param>
+/// <param name="Faults">The failing background duties; empty for none.</param>
+/// <param name="WakeAt">The next run of a CronJob; empty for none.</param>
+/// <param name="Nodes">The names of the nodes that the autoscaler wants as pods, each <c>GROUP-SUFFIX</c>.</param>
+internal sealed record TenantState(string NotReady, string Faults, string LastBackup, string WakeAt, IReadOnlyList<string> Nodes)
+{
+    public const int ApiPort = 6443, Port = 6444;
+
+    public const string StatePath = "/state";
+
+    /// <summary>Makes the backups hold every acknowledged write.</summary>
+    public const string BackupPath = "/backup";
+
+    /// <summary>Returns the <c>token</c> and the CA's <c>hash</c> for joining nodes.</summary>
+    public const string InvitePath = "/invite";
+
+    public static TenantState Read(JsonElement json) => new(json.Text("notReady"), json.Text("faults"), TimeOf(json.Text("lastBackup")),
+        TimeOf(json.Text("wakeAt")), [.. json.Items("nodes").Select(static n => n.ToString())]);
+
+    public JsonObject ToJson() => new()
+    {
+        ["notReady"] = NotReady, ["faults"] = Faults, ["lastBackup"] = LastBackup, ["wakeAt"] = WakeAt,
+        ["nodes"] = new JsonArray([.. Nodes.Select(static n => (JsonNode)n)]),
+    };
+
+    private static string TimeOf(string text) => KubeTime.TryParse(text, out DateTimeOffset at) ? KubeTime.Format(at) : "";
+}

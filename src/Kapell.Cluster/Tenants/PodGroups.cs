@@ -1,0 +1,121 @@
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.Json.Nodes;
+using Kapell.Autoscaler.Groups;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Hosting;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Tenants;
+
+/// <summary>
+/// The autoscaler's provider for nodes that are pods of the managing cluster. It only keeps a list of the wanted nodes' names, which the
+/// manager reads: the control plane has no rights there.
+/// </summary>
+internal sealed class PodGroups(IReadOnlyList<NodeGroupSpec> groups, ClusterLayout layout, Func<KubeClient> connect) : INodeProvider
+{
+    private volatile string[] _nodes = []; // changed only by the autoscaler's loop
+    private HashSet<string> _registered = [];
+
+    public bool HasAny => groups.Count > 0;
+
+    public IReadOnlyList<string> Nodes => _nodes;
+
+    private string File => layout.ConfFile("node-pods");
+
+    /// <summary>Reads the list, and fits it to the groups' limits.</summary>
+    public void Load()
+    {
+        string[] saved = System.IO.File.Exists(File) ? System.IO.File.ReadAllLines(File) : [];
+        string[] kept = [.. NodePods.Wanted(groups, saved).Select(static w => w.Node)];
+        string[] all = [.. kept, .. groups.SelectMany(g => NewNames(g, g.Min - kept.Count(n => NodePods.GroupOf(n) == g.Name)))];
+        _nodes = saved;
+        Save(all);
+    }
+
+    /// <summary>Also deletes the Nodes that have left the list. That cannot be done once: a node registers again until its pod stops.</summary>
+    public async Task<IReadOnlyList<INodeGroup>> GroupsAsync(CancellationToken cancellation)
+    {
+        using KubeClient client = connect();
+        try
+        {
+            KubeList nodes = await client.ListAsync(Resources.Nodes, "", new ListOptions { LabelSelector = TenantObjects.NodeLabel }, cancellation);
+            _registered = [.. nodes.Items.Select(static n => n.Name)];
+            foreach (KubeObject gone in nodes.Items.Where(n => n.Labels[TenantObjects.NodeLabel] == n.Name && !_nodes.Contains(n.Name)
+                && !n.Labels.ContainsKey(TenantSeed.CopyLabel)))
+            {
+                await client.DeleteAsync(Resources.Nodes, gone.Key, new DeleteOptions { PreconditionUid = gone.Uid }, cancellation);
+            }
+        }
+        catch (Exception e) when (Polling.IsTransient(e, cancellation))
+        {
+            throw new ProviderException("former nodes cannot be deleted: " + Polling.Reason(e));
+        }
+
+        return [.. groups.Select(g => new Group(this, g))];
+    }
+
+    public Task<string> GroupOfAsync(KubeObject node, CancellationToken cancellation) =>
+        Task.FromResult(_nodes.Contains(node.Name) ? NodePods.GroupOf(node.Name) : "");
+
+    private static IEnumerable<string> NewNames(NodeGroupSpec group, int count) =>
+        Enumerable.Range(0, Math.Max(0, count)).Select(_ => $"{group.Name}-{RandomNumberGenerator.GetHexString(6, lowercase: true)}");
+
+    private void Save(string[] nodes)
+    {
+        if (!nodes.SequenceEqual(_nodes))
+        {
+            PrivateFile.Write(File, Encoding.ASCII.GetBytes(string.Concat(nodes.Select(static n => n + "\n"))));
+            _nodes = nodes;
+        }
+    }
+
+    private sealed class Group(PodGroups all, NodeGroupSpec spec) : INodeGroup
+    {
+        public string Id => spec.Name;
+
+        public int MinSize => spec.Min;
+
+        public int MaxSize => spec.Max;
+
+        private IEnumerable<string> Own => all._nodes.Where(n => NodePods.GroupOf(n) == spec.Name);
+
+        public Task<int> TargetSizeAsync(CancellationToken cancellation) => Task.FromResult(Own.Count());
+
+        public Task IncreaseAsync(int by, CancellationToken cancellation) => SaveAsync([.. all._nodes, .. NewNames(spec, by)]);
+
+        public Task GiveUpAsync(int count, CancellationToken cancellation) =>
+            SaveAsync([.. all._nodes.Except(Own.Except(all._registered).Take(count))]);
+
+        public Task DeleteAsync(KubeObject node, CancellationToken cancellation) => SaveAsync([.. all._nodes.Except([node.Name])]);
+
+        public Task<KubeObject?> TemplateAsync(CancellationToken cancellation)
+        {
+            JsonObject Room() => new() { ["cpu"] = spec.Cpu, ["memory"] = spec.Memory, ["pods"] = "110", ["ephemeral-storage"] = "10Gi" };
+            return Task.FromResult<KubeObject?>(KubeObject.From(new JsonObject
+            {
+                ["metadata"] = new JsonObject
+                {
+                    ["name"] = spec.Name, ["labels"] = new JsonObject { [TenantObjects.GroupLabel] = spec.Name, ["kubernetes.io/os"] = "linux" },
+                },
+                ["status"] = new JsonObject { ["capacity"] = Room(), ["allocatable"] = Room() },
+            }));
+        }
+
+        public Task<ScaleDownSettings> SettingsAsync(ScaleDownSettings usual, CancellationToken cancellation) => Task.FromResult(usual);
+
+        private Task SaveAsync(string[] nodes)
+        {
+            try
+            {
+                all.Save(nodes);
+                return Task.CompletedTask;
+            }
+            catch (IOException e)
+            {
+                throw new ProviderException($"{all.File} cannot be written: {e.Message}");
+            }
+        }
+    }
+}

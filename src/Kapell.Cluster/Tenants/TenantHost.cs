@@ -1,0 +1,164 @@
+using System.Net;
+using System.Text.Json.Nodes;
+using Kapell.Autoscaler;
+using Kapell.Client;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Hosting;
+using Kapell.Cluster.Joining;
+using Kapell.Cluster.Objects;
+using Kapell.Core.Schedules;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Tenants;
+
+/// <summary>A hosted control plane: a server without a node, with its node groups, and the port that its manager asks.</summary>
+internal sealed class TenantHost : IDisposable
+{
+    private static readonly TimeSpan LastBackupMax = TimeSpan.FromSeconds(15), InvitationLife = TimeSpan.FromHours(1);
+    private readonly SemaphoreSlim _backingUp = new(1);
+    private readonly TenantSettings _settings;
+    private readonly TimeProvider _time;
+    private readonly ServerRole _role;
+    private readonly BackupKeeper _backups;
+    private readonly PodGroups _groups;
+    private readonly Invitation _invitation;
+
+    public TenantHost(TenantSettings settings, TimeProvider time, TextWriter output)
+    {
+        (_settings, _time) = (settings, time);
+        _role = new ServerRole(settings.Serving, new NoNodes(), time, output)
+        {
+            Backups = new Duty("backup", "BackupFailed", BackupKeeper.RoundEvery, stopping => BackUpAsync(isRound: true, stopping)),
+        };
+        _backups = new BackupKeeper(Layout, _role.Options.NodeName, settings.Ports.Store, _role.Parts.Say, time)
+        {
+            Every = TimeSpan.FromHours(settings.Spec.Long("backupEveryHours")), LogBytesMax = Quantity.Parse(settings.Spec.Text("storage")).Value / 8,
+        };
+        _groups = new PodGroups([.. HostedCluster.GroupsOf(settings.Spec).Where(static g => !g.IsSimulated)], Layout, _role.Connect);
+        _invitation = new Invitation(Layout, settings.Ports.Api, new NodeSettings
+        {
+            ClusterCidr = TenantSettings.PodRange, ServiceCidr = TenantSettings.ServiceRange, Disabled = [], SeccompDefault = false, Tunnel = true,
+        }, time);
+    }
+
+    private ClusterLayout Layout => _settings.Layout;
+
+    /// <summary>The earliest next run of these CronJobs; null without any.</summary>
+    public static DateTimeOffset? NextRun(IEnumerable<KubeObject> cronJobs, DateTimeOffset now) => cronJobs
+        .Where(static job => !job.Spec.Bool("suspend") && CronSchedule.FaultOf(job.Spec.Text("schedule")) is null)
+        .Min(job =>
+        {
+            // An interval counts from the last run.
+            CronSchedule schedule = CronSchedule.Parse(job.Spec.Text("schedule"));
+            Zone zone = (job.Spec.Has("timeZone") ? Zone.Find(job.Spec.Text("timeZone")) : null) ?? Zone.Utc;
+            string last = job.Status.Has("lastScheduleTime") ? job.Status.Text("lastScheduleTime") : job.Metadata.Text("creationTimestamp");
+            return KubeTime.TryParse(last, out DateTimeOffset at) && schedule.Next(at, zone) is { } due && due > now ? due : schedule.Next(now, zone);
+        });
+
+    /// <param name="hasData">True refuses a volume without a cluster, instead of founding an empty one.</param>
+    public async Task RunAsync(bool hasData, CancellationToken stopping)
+    {
+        if (hasData && !Directory.Exists(Layout.Etcd))
+        {
+            throw new UpException("the claim has lost the cluster's data", "mend the volume, or delete the Cluster");
+        }
+
+        _settings.WriteKeys(Layout);
+        await using (ClusterHost host = new(_role))
+        {
+            await host.StartAsync(stopping);
+            await StartPartsAsync(stopping);
+            await using (await TenantPort.StartAsync(
+                new IPEndPoint(IPAddress.Parse(_settings.BindAddress), _settings.Ports.State), _settings.Keys.Token, AnswerAsync))
+            {
+                await host.WaitAsync(stopping);
+            }
+
+            // A fork or a restore of a deleted Cluster reads only the backups.
+            using CancellationTokenSource late = new(LastBackupMax, _time);
+            await BackUpAsync(isRound: false, late.Token);
+        }
+
+        // A sleeping cluster needs no reserve, unless its disk is so full that the next start would be refused without one.
+        if (new FileInfo(Layout.StoreReserve) is { Exists: true, Length: > 0 } reserve && new DriveInfo(Layout.DataDir).AvailableFreeSpace > 1L << 30)
+        {
+            reserve.Delete();
+        }
+    }
+
+    public void Dispose() => _backingUp.Dispose();
+
+    private async Task StartPartsAsync(CancellationToken stopping)
+    {
+        bool isFork = File.Exists(TenantSettings.ForkFile(Layout));
+        _groups.Load();
+        await new ApiServerWait(_role.Options, Layout, _role.Parts.ThrowIfEnded, _time).UntilAsync(async client =>
+        {
+            await _invitation.PrepareAsync(client, new Uri($"https://{_role.Options.TlsNames[0]}"), stopping);
+            return isFork || _groups.HasAny ? await ClusterSimulation.EnsureRightsAsync(client, stopping) : null;
+        }, stopping);
+        string KubeconfigOf(string user) => $"--kubeconfig={Layout.ConfFile(user + ".kubeconfig")}";
+        if (isFork)
+        {
+            _role.Parts.Start("copied-nodes", Components.SimulatedNodes, () => [KubeconfigOf("simulated-nodes"), "--copies"], startsAgain: true);
+        }
+
+        if (_groups.HasAny)
+        {
+            _role.Parts.Start("cluster-autoscaler",
+                (args, time, seed, logs, output, ending) => AutoscalerCommand.RunAsync(_groups, args, time, seed, logs, output, ending),
+                () => [.. _role.Plan.Autoscaler().Where(static f => !f.StartsWith("--cloud-config", StringComparison.Ordinal))], startsAgain: true);
+        }
+    }
+
+    private async Task BackUpAsync(bool isRound, CancellationToken stopping)
+    {
+        await _backingUp.WaitAsync(stopping);
+        try
+        {
+            await _backups.CatchUpAsync(stopping);
+            await (isRound ? _backups.SaveIfDueAsync(stopping) : Task.CompletedTask);
+        }
+        finally
+        {
+            _backingUp.Release();
+        }
+    }
+
+    private async Task<JsonObject?> AnswerAsync(string path, CancellationToken cancellation)
+    {
+        switch (path)
+        {
+            case TenantState.StatePath:
+                return (await ReadStateAsync(cancellation)).ToJson();
+            case TenantState.BackupPath:
+                await BackUpAsync(isRound: false, cancellation);
+                return [];
+            case TenantState.InvitePath:
+                JoinCommandLine join = await _invitation.MakeAsync(null, InvitationLife, cancellation);
+                return new JsonObject { ["token"] = join.Token, ["hash"] = join.AuthorityHash };
+            default:
+                return null;
+        }
+    }
+
+    private async Task<TenantState> ReadStateAsync(CancellationToken cancellation)
+    {
+        (string notReady, DateTimeOffset? wake) = ("", null);
+        using KubeClient client = _role.Connect();
+        try
+        {
+            // A consistent list shows that both the API server and the store serve.
+            wake = NextRun((await client.ListAsync(Resources.CronJobs, "", cancellation)).Items, _time.GetUtcNow());
+        }
+        catch (Exception e) when (e is StatusException || Polling.IsTransient(e, cancellation))
+        {
+            notReady = "the API server does not serve: " + Polling.Reason(e);
+        }
+
+        DateTimeOffset? backup = BackupKeeper.List(Layout).Max(static f => ClusterBackup.TimeOf(f.Name));
+        return new TenantState(notReady, string.Join('\n', Duties.FaultsOf(Layout).Select(static f => $"{f.Key}: {f.Value}")),
+            backup is { } saved ? KubeTime.Format(saved) : "", wake is { } at ? KubeTime.Format(at) : "", _groups.Nodes);
+    }
+}

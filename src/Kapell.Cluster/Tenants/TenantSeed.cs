@@ -1,0 +1,110 @@
+using System.Text.Json.Nodes;
+using Kapell.Client;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Cluster.Pki;
+using Kapell.Cluster.Servers;
+using Kapell.Core.Tokens;
+using Kapell.Etcd.Client;
+using Kapell.Machinery;
+using Kapell.Storage;
+
+namespace Kapell.Cluster.Tenants;
+
+/// <summary>Fills a hosted cluster's volume from the backups of another, before its first start. The data folder appears whole or not at all.</summary>
+internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, TextWriter output)
+{
+    public const string CopyLabel = "kapell.io/copy";
+
+    /// <summary>The objects that make an API server call other servers, which a fork cannot reach.</summary>
+    private static readonly string[] Webhooks = ["/registry/validatingwebhookconfigurations/", "/registry/mutatingwebhookconfigurations/"];
+    private static readonly GroupVersionResource ApiServices = new("apiregistration.k8s.io", "v1", "apiservices");
+
+    /// <param name="source">The folder at which the other cluster's claim is mounted.</param>
+    public async Task RunAsync(string source, string sourcePhrase, CancellationToken stopping)
+    {
+        if (Directory.Exists(settings.Layout.DataDir))
+        {
+            return;
+        }
+
+        ClusterLayout draft = new(Path.Combine(settings.Volume, "draft"));
+        FolderTree.Delete(draft.DataDir); // left by an interrupted start
+        MachineCheck.Prepare(draft);
+        ClusterOptions options = settings.Closed with { DataDir = draft.DataDir, ApiServerOnly = true, HasNoNode = false, KubeletPort = 0 };
+        string phrase = BackupPhrase.Parse(sourcePhrase) ?? throw new UpException("the source's keys have no recovery phrase", "mend its Secret");
+        DateTimeOffset at = KubeTime.TryParse(settings.Spec.Get("from").Text("at"), out DateTimeOffset past) ? past
+            : time.GetUtcNow().AddHours(1); // the source's clock may be ahead
+        bool isFork = !settings.Spec.Get("from").Bool("keepKeys");
+        try
+        {
+            string backup = ClusterBackup.Choose(TenantSettings.LayoutIn(source).Backups, phrase, at);
+            BackupFacts facts = await new ClusterBackup(draft, time).RestoreAsync(backup, phrase, at, new Dictionary<string, string>(),
+                (snapshot, changes) =>
+                {
+                    BackupReplay.Run(snapshot, changes, dropped: isFork ? Webhooks : []);
+                    return StoreRestore.RunAsync(snapshot, draft.Etcd, options.NodeName, $"https://127.0.0.1:{options.EtcdPeerPort}");
+                });
+            output.WriteLine($"copied the objects as of {KubeTime.Format(facts.Time)}");
+        }
+        catch (InvalidDataException e)
+        {
+            throw new UpException($"the source's backups cannot be used: {e.Message}", "delete this Cluster, and choose another moment");
+        }
+
+        if (isFork)
+        {
+            // Only the key of the stored Secrets stays. It opens nothing but a disk.
+            byte[] encryption = await File.ReadAllBytesAsync(draft.PkiFile(ClusterPki.EncryptionFile), stopping);
+            FolderTree.Delete(draft.Pki);
+            settings.WriteKeys(draft);
+            PrivateFile.Write(draft.PkiFile(ClusterPki.EncryptionFile), encryption);
+            await using ClusterHost host = new(options, new NoNodes(), time, TextWriter.Null);
+            await host.StartAsync(stopping);
+            await DetachAsync(draft, stopping);
+        }
+
+        if (isFork || File.Exists(TenantSettings.ForkFile(TenantSettings.LayoutIn(source))))
+        {
+            PrivateFile.Write(TenantSettings.ForkFile(draft), []);
+        }
+
+        Directory.Move(draft.DataDir, settings.Layout.DataDir);
+        new FileDisk().SyncDirectory(settings.Volume);
+    }
+
+    /// <summary>Deletes the tokens that the original accepts and its aggregated APIs, and marks its nodes as copies.</summary>
+    private async Task DetachAsync(ClusterLayout draft, CancellationToken stopping)
+    {
+        using KubeClient client = ClusterRequests.AsAdministrator(draft, settings.Ports.Api, time);
+        async Task DeleteAsync(GroupVersionResource resource, ListOptions which, Func<KubeObject, bool> isWanted)
+        {
+            foreach (KubeObject item in (await client.ListAsync(resource, "", which, stopping)).Items.Where(isWanted))
+            {
+                await (!item.Metadata.Has("finalizers") ? Task.CompletedTask
+                    : client.MergeAsync(resource, item.Key, new JsonObject { ["metadata"] = new JsonObject { ["finalizers"] = null } }, stopping));
+                await (item.IsDeleting ? Task.CompletedTask : client.DeleteAsync(resource, item.Key, DeleteOptions.None, stopping));
+            }
+        }
+
+        await DeleteAsync(ApiServices, ListOptions.None, static api => api.Spec.Has("service"));
+        foreach (string type in (string[])[BootstrapToken.SecretType, "kubernetes.io/service-account-token"])
+        {
+            await DeleteAsync(Resources.Secrets, new ListOptions { FieldSelector = "type=" + type }, static _ => true);
+        }
+
+        // A simulated group of the fork takes the original's simulated nodes over.
+        ListOptions copied = new() { LabelSelector = settings.Simulated is null ? "" : "!kapell.io/simulated" };
+        foreach (KubeObject node in (await client.ListAsync(Resources.Nodes, "", copied, stopping)).Items)
+        {
+            JsonObject labels = new() { [CopyLabel] = "true", ["kapell.io/simulated"] = null };
+            await client.MergeAsync(Resources.Nodes, node.Key, new JsonObject { ["metadata"] = new JsonObject { ["labels"] = labels } }, stopping);
+        }
+
+        // A watch from an earlier revision would still show the deleted tokens.
+        StoreMembers members = new(draft, settings.Ports.Store, time);
+        await using EtcdClient store = new(members.Options([members.LocalUrl]), time);
+        await store.CompactAsync(await store.PutAsync("/kapell/fork", KubeTime.Format(time.GetUtcNow()), stopping), stopping);
+    }
+}

@@ -1,0 +1,74 @@
+using System.Text;
+using System.Text.Json;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Hosting;
+using Kapell.Cluster.Settings;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Tenants;
+
+/// <summary>What a hosted control plane's pod gets from its manager.</summary>
+/// <param name="Volume">The folder at which the claim is mounted.</param>
+/// <param name="Spec">See <see cref="TenantObjects.SettingsVariable"/>.</param>
+internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKeys Keys)
+{
+    /// <summary>The ranges differ from those of <c>kapell up</c>, because a node may be a pod of such a cluster.</summary>
+    public const string PodRange = "172.28.0.0/16", ServiceRange = "172.29.0.0/16";
+
+    /// <summary>The ports of the store, and of <see cref="HostingSettings.Ports"/>.</summary>
+    public (int Store, int Peer, int Api, int State) Ports { get; init; } = (2379, 2380, TenantState.ApiPort, TenantState.Port);
+
+    /// <summary>The address of the two ports that the manager uses.</summary>
+    public string BindAddress { get; init; } = System.Net.Sockets.Socket.OSSupportsIPv6 ? "::" : "0.0.0.0";
+
+    public ClusterLayout Layout => LayoutIn(Volume);
+
+    public NodeGroupSpec? Simulated => HostedCluster.GroupsOf(Spec).FirstOrDefault(static g => g.IsSimulated);
+
+    /// <summary>The options of a control plane on the loopback, which connects to nothing outside.</summary>
+    public ClusterOptions Closed => new()
+    {
+        DataDir = Layout.DataDir, NodeName = "hosted", NodeIp = "127.0.0.1", BindAddress = "127.0.0.1", Offline = true, HasNoNode = true,
+        EtcdPort = Ports.Store, EtcdPeerPort = Ports.Peer, SecurePort = Ports.Api, ClusterCidr = PodRange, ServiceCidr = ServiceRange,
+        LeaderElection = false, Disabled = ["history"], TlsNames = [Spec.Text("serverName")],
+        MachinesSocket = Path.Combine(Volume, "machines.sock"),
+        ComponentFlags =
+        [
+            new("apiserver", "only-tunnels", "true"), new("apiserver", "audit-log-maxsize", "10"), new("apiserver", "audit-log-maxbackup", "1"),
+
+            // The API server's caches and the controllers hold each object again, and backups need room beside the store.
+            new("etcd", "quota-backend-bytes", $"{Math.Min(Bytes("memory"), Bytes("storage")) / 8}"), new("etcd", "wal-segment-mib", "1"),
+        ],
+    };
+
+    public ClusterOptions Serving => Closed with
+    {
+        SimulatedNodes = Simulated?.Min ?? 0, SimulatedNodesMax = Simulated is { } group && group.Max > group.Min ? group.Max : 0,
+        ComponentFlags =
+        [
+            .. Closed.ComponentFlags, new("apiserver", "bind-address", BindAddress),
+            .. Simulated is not { } nodes ? (ComponentFlag[])[] : [new("simulated-nodes", "node-group", nodes.Name),
+                new("simulated-nodes", "node-cpu", nodes.Cpu), new("simulated-nodes", "node-memory", nodes.Memory)],
+        ],
+    };
+
+    public static ClusterLayout LayoutIn(string volume) => new(Path.Combine(volume, "cluster"));
+
+    /// <summary>A marker file that exists in a fork.</summary>
+    public static string ForkFile(ClusterLayout layout) => layout.ConfFile("fork");
+
+    /// <summary>Gives a new data folder the CA and the recovery phrase that the manager has made.</summary>
+    public void WriteKeys(ClusterLayout layout)
+    {
+        Directory.CreateDirectory(layout.Pki);
+        foreach ((string name, string text) in ((string, string)[])[("ca.key", Keys.Key), ("ca.crt", Keys.Certificate), (ClusterLayout.PhraseName, Keys.Phrase)])
+        {
+            if (!File.Exists(layout.PkiFile(name)))
+            {
+                PrivateFile.Write(layout.PkiFile(name), Encoding.ASCII.GetBytes(text));
+            }
+        }
+    }
+
+    private long Bytes(string field) => Quantity.Parse(Spec.Text(field)).Value;
+}

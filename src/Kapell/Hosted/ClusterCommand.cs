@@ -1,0 +1,161 @@
+using System.Globalization;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.Base;
+using Kapell.Cli.Images;
+using Kapell.Cli.Settings;
+using Kapell.Cli.Up;
+using Kapell.Cli.Why;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Hosting;
+using Kapell.Cluster.Tenants;
+using Kapell.Machinery;
+using Kapell.Story.Asking;
+
+namespace Kapell.Cli.Hosted;
+
+/// <summary><c>kapell cluster</c>: the flags of the commands for hosted clusters.</summary>
+internal static class ClusterCommand
+{
+    /// <summary>Each verb with its number of names, and the flags that it takes beside those of the connection.</summary>
+    private static readonly (string Verb, int Names, string Flags)[] Forms =
+    [
+        ("create", 1, OfNew), ("list", 0, "output"), ("kubeconfig", 1, ""), ("sleep", 1, ""), ("invite", 1, "ttl"),
+        ("fork", 2, OfNew + " at"), ("delete", 1, "purge"), ("restore", 1, OfNew + " at volume"), ("manifest", 0, "image address"),
+    ];
+
+    private const string OfNew = "nodes node-kind sleep-after";
+
+    public static IReadOnlyList<string> Verbs { get; } = [.. Forms.Select(static f => f.Verb)];
+
+    public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output)
+    {
+        if (args is ["run" or "seed", "--has-data=true" or "--has-data=false"])
+        {
+            return await RunInPodAsync(args[0], args[1].EndsWith("true", StringComparison.Ordinal), time, output);
+        }
+
+        FlagSet flags = new("kapell cluster " + string.Join('|', Verbs),
+            "Clusters on request, as pods of a cluster that runs kapell up --hosting. These commands only edit objects of the kind Cluster.\n"
+                + "  create NAME        make one, and wait until it is ready\n"
+                + "  list               the clusters of the namespace, and the volumes of deleted ones\n"
+                + "  kubeconfig NAME    print its administrator's kubeconfig\n"
+                + "  invite NAME        print the command that a machine joins it with\n"
+                + "  sleep NAME         stop its pod until the next connection\n"
+                + "  fork FROM NAME     copy its objects into a new cluster with new keys and simulated nodes\n"
+                + "  delete NAME        delete it; its volume, with data and backups, stays\n"
+                + "  restore NAME       bring a deleted one back, with its keys\n"
+                + "  manifest           print the objects that install hosting on any cluster");
+        FlagValue<string> kubeconfig = ClusterQuestion.KubeconfigFlag(flags);
+        FlagValue<string> space = flags.String("namespace", "", "The namespace; empty takes the kubeconfig's.");
+        flags.Alias("n", "namespace");
+        FlagValue<string> nodes = flags.String("nodes", "", "With create, fork and restore: a node group of this size, N or MIN:MAX.");
+        FlagValue<string> kind = flags.Choice("node-kind", "simulated", ["simulated", "pods"],
+            "With --nodes: pods are real nodes, and privileged pods of the managing cluster.");
+        FlagValue<TimeSpan> sleep = flags.Duration("sleep-after", TimeSpan.FromMinutes(15),
+            "With create, fork and restore: the time without a connection before it sleeps; 0 for never.");
+        FlagValue<string> at = flags.String("at", "", $"With fork and restore: a past moment, {PastTime.Examples}.");
+        FlagValue<string> volume = flags.String("volume", "", "With restore: the volume; empty takes the newest of that name.");
+        FlagValue<bool> purge = flags.Bool("purge", false, "With delete: also delete all volumes of that name, with their backups and keys.");
+        FlagValue<TimeSpan> life = flags.Duration("ttl", TimeSpan.FromHours(24), "With invite: how long the command can be used.");
+        FlagValue<string> image = flags.String("image", NodeImage.Reference, "With manifest: the image of kapell images build --node.");
+        FlagValue<string> address = flags.String("address", "", "With manifest: where clients will reach the load balancer, HOST:PORT.");
+        ReportFormat format = new(flags);
+        flags.Examples.Add("kapell cluster create ci --nodes 1:10 && kapell cluster kubeconfig ci >ci.yaml");
+        flags.Examples.Add("kapell cluster fork ci trial --at \"10 minutes ago\"");
+        flags.Parse(args);
+        if (flags.HelpWanted || flags.Arguments.Count == 0)
+        {
+            output.Write(flags.Help());
+            return flags.HelpWanted ? 0 : 2;
+        }
+
+        (string verb, string[] names) = (flags.Arguments[0], [.. flags.Arguments.Skip(1)]);
+        Check(flags, verb, names);
+        if (verb == "manifest")
+        {
+            int port = new Uri(HostingCommand.Read(address.Value, image.Value).Endpoint).Port;
+            output.Write(HostingManifest.ForAnyCluster(image.Value, address.Value, port));
+            return 0;
+        }
+
+        JsonObject spec = new() { ["sleepAfterSeconds"] = (long)Math.Ceiling(sleep.Value.TotalSeconds) };
+        if (nodes.Value.Length > 0)
+        {
+            spec["nodeGroups"] = new JsonArray(GroupOf(nodes.Value, kind.Value));
+        }
+
+        DateTimeOffset? past = at.Value.Length > 0 ? PastTime.Parse(at.Value, time.GetUtcNow(), time.LocalTimeZone) : null;
+        await ClusterQuestion.AskAsync(ClusterQuestion.FileOf(kubeconfig.Value), "kapell-cluster",
+            "kapell cluster list shows the clusters; kapell up --hosting installs their kind", time, client =>
+        {
+            ClusterActions actions = new(client, space.Value.Length > 0 ? space.Value : client.Config.Namespace, time, output);
+            return verb switch
+            {
+                "create" => actions.CreateAsync(names[0], spec),
+                "list" => actions.ListAsync(format),
+                "kubeconfig" => actions.PrintKubeconfigAsync(names[0]),
+                "invite" => actions.InviteAsync(names[0], life.Value > TimeSpan.Zero ? life.Value : throw new FlagException("--ttl must be above 0")),
+                "sleep" => actions.SleepAsync(names[0]),
+                "fork" => actions.ForkAsync(names[0], names[1], spec, past),
+                "restore" => actions.RestoreAsync(names[0], volume.Value, spec, past),
+                _ => actions.DeleteAsync(names[0], purge.Value),
+            };
+        });
+        return 0;
+    }
+
+    private static void Check(FlagSet flags, string verb, string[] names)
+    {
+        if (Array.Find(Forms, f => f.Verb == verb) is not (not null, int count, string own))
+        {
+            throw new FlagException($"unknown argument \"{verb}\": it is one of {string.Join(", ", Verbs)}") { Meant = Closest.To(verb, Verbs) };
+        }
+
+        if (names.Length != count)
+        {
+            throw new FlagException($"{verb} takes {CountedNoun.Of(count, "name")}");
+        }
+
+        if (Array.Find(names, static n => Names.IsDns1035Label(n).Count > 0) is { } wrong)
+        {
+            throw new FlagException($"\"{wrong}\" is no name of a cluster, which has lower-case letters, digits and dashes");
+        }
+
+        if (Forms.SelectMany(static f => f.Flags.Split(' ')).Except(own.Split(' ')).FirstOrDefault(flags.WasSet) is { } foreign)
+        {
+            throw new FlagException($"{verb} takes no --{foreign}");
+        }
+
+        if (flags.WasSet("node-kind") && !flags.WasSet("nodes"))
+        {
+            throw new FlagException("--node-kind needs --nodes");
+        }
+    }
+
+    private static JsonObject GroupOf(string size, string kind)
+    {
+        int[] numbers = [.. size.Split(':').Select(static n => int.TryParse(n, NumberStyles.None, CultureInfo.InvariantCulture, out int i) ? i : -1)];
+        return numbers is [>= 0, ..] && numbers.Length <= 2 && numbers[^1] >= Math.Max(1, numbers[0])
+            ? new JsonObject { ["name"] = "default", ["kind"] = kind == "pods" ? "Pods" : "Simulated", ["min"] = numbers[0], ["max"] = numbers[^1] }
+            : throw new FlagException($"--nodes={size}: must be a number above 0, or two such as 0:3");
+    }
+
+    /// <summary>The two containers of a control plane's pod; see <see cref="TenantObjects.Pod"/>.</summary>
+    private static async Task<int> RunInPodAsync(string verb, bool hasData, TimeProvider time, TextWriter output)
+    {
+        static string Variable(string name) => Environment.GetEnvironmentVariable(name) is { Length: > 0 } text ? text
+            : throw new UpException($"the variable {name} is not set: only the pod of a Cluster runs this command", "kapell cluster create NAME");
+        TenantSettings settings = new(TenantObjects.DataFolder, JsonElement.Parse(Variable(TenantObjects.SettingsVariable)), new TenantKeys(
+            Variable(TenantKeys.CertificateName), Variable(TenantKeys.KeyName), Variable(TenantKeys.PhraseName), Variable(TenantKeys.TokenName), 0));
+        bool isDone = false;
+        await Foreground.RunAsync(async stopping =>
+        {
+            using TenantHost? host = verb == "run" ? new(settings, time, output) : null;
+            await (host?.RunAsync(hasData, stopping)
+                ?? new TenantSeed(settings, time, output).RunAsync(TenantObjects.SourceFolder, Variable(TenantKeys.SourcePhraseName), stopping));
+            isDone = true;
+        });
+        return isDone ? 0 : 1;
+    }
+}
