@@ -71,7 +71,8 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
     {
         // Each worker answers the DNS service itself, so its endpoint is a reserved address.
         string nowhere = (options with { Disabled = ["cni"] }).GatewayOf(plan().PodRange);
-        await server.UntilAsync(async c => (options.Runs("dns") ? await ClusterDns.EnsureAsync(c, options.ServiceCidr, nowhere, stopping) : null)
+        await server.UntilAsync(
+            async c => (options.Runs("dns") ? await ClusterDns.EnsureAsync(c, options.ServiceCidr, nowhere, stopping) : null)
             ?? (options.Runs("local-path") ? await ClusterStorage.EnsureAsync(c, stopping) : null)
             ?? await JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
         return "kapell invite adds one";

@@ -75,7 +75,8 @@ internal sealed class ClusterHost : IAsyncDisposable
         if (_role is ServerRole)
         {
             output.WriteLine($"\n  export KUBECONFIG={ShellText.Quote(kubeconfig)}");
-            output.WriteLine(options.HasNoNode ? "  kubectl get namespaces" : "  kubectl run web --image=nginx && kubectl get pods -o wide");
+            output.WriteLine(options.HasNoNode ? "  kubectl get namespaces"
+                : "  kubectl run web --image=nginx && kubectl get pods -o wide");
             output.Write(Nodes.KubectlHint is { } hint ? $"  {hint}\n" : "");
         }
 

@@ -11,7 +11,9 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace Kapell.ApiServer.Tunnels;
 
-/// <summary>Keeps the idle connections that nodes offer, and turns one into a connection to a target; see <see cref="TunnelProtocol"/>.</summary>
+/// <summary>
+/// Keeps the idle connections that nodes offer, and turns one into a connection to a target; see <see cref="TunnelProtocol"/>.
+/// </summary>
 internal sealed class NodeTunnels(TimeProvider time) : IPathEndpoint
 {
     private const string NodeUser = "system:node:";

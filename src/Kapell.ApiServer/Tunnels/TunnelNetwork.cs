@@ -32,7 +32,8 @@ internal sealed class TunnelNetwork(NodeTunnels tunnels, IBackendNetwork? direct
                 return await tunnels.ConnectAsync(owner, target, cancellation);
             }
 
-            why = owners.Length > 1 ? $"the nodes {owners[0]} and {owners[1]} both have {target.Address}; give each an address of its own" : why;
+            why = owners.Length > 1 ? $"the nodes {owners[0]} and {owners[1]} both have {target.Address}; give each an address of its own"
+                : why;
         }
 
         return direct is null ? throw Unreachable($"no tunnel leads to {address}: {why}")

@@ -51,7 +51,8 @@ internal sealed class HostedCluster(KubeObject value)
 
     public static string KubeconfigOf(string cluster) => cluster + "-kubeconfig";
 
-    public static IReadOnlyList<NodeGroupSpec> GroupsOf(JsonElement spec) => [.. spec.Items("nodeGroups").Select(static g => new NodeGroupSpec(
+    public static IReadOnlyList<NodeGroupSpec> GroupsOf(JsonElement spec) =>
+        [.. spec.Items("nodeGroups").Select(static g => new NodeGroupSpec(
         g.Text("name"), g.Text("kind") == "Simulated", (int)g.Long("min"), (int)g.Long("max"), $"{g.Get("cpu")}", g.Text("memory")))];
 
     /// <returns>Null if no Cluster can have this TLS server name.</returns>
@@ -73,7 +74,8 @@ internal sealed class HostedCluster(KubeObject value)
             return TimeSpan.Zero;
         }
 
-        string? fault = schedule.StartsWith("@every", StringComparison.Ordinal) ? "an interval has no start" : CronSchedule.FaultOf(schedule);
+        string? fault = schedule.StartsWith("@every", StringComparison.Ordinal) ? "an interval has no start"
+            : CronSchedule.FaultOf(schedule);
         DateTimeOffset start = (fault is null ? CronSchedule.Parse(schedule).Next(now.AddMinutes(-window.Long("minutes")), Zone.Utc) : null)
             ?? throw new HostingException($"spec.maintenanceWindow.schedule: {fault ?? "never comes"}; write it like \"0 3 * * sun\"");
         return start > now ? start - now : TimeSpan.Zero;

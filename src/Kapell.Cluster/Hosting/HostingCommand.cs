@@ -20,7 +20,8 @@ internal static class HostingCommand
         FlagValue<string> kubeconfig = flags.String("kubeconfig", "", "Kubeconfig of the managing cluster; in a pod, the service account.");
         FlagValue<string> address = flags.String("address", "", "Where clients and nodes reach the router, HOST:PORT.");
         FlagValue<int> port = flags.Int("port", HostingManifest.Port, "The port to listen on.");
-        FlagValue<string> image = flags.String("image", "", "The image of kapell images build --node, NAME:TAG; the tag is the default version.");
+        FlagValue<string> image = flags.String("image", "",
+            "The image of kapell images build --node, NAME:TAG; the tag is the default version.");
         FlagValue<string> images = flags.String("node-images", "", "A folder of image archives on the machines, for nodes that are pods.");
         FlagValue<bool> offline = flags.Bool("offline", false, "Nodes that are pods pull only from that folder.");
         FlagValue<string> identity = flags.String("leader-elect-identity", $"{Environment.MachineName}_{seed:x16}",
@@ -32,7 +33,8 @@ internal static class HostingCommand
             RestConfig config = kubeconfig.Value.Length > 0 ? Kubeconfig.LoadRestConfig(kubeconfig.Value) : InCluster.Load();
             using KubeClient client = new(config.WithUserAgent("kapell-hosting"), time, logs);
             LeaderElectionOptions election = new() { Name = "kapell-hosting", Identity = identity.Value };
-            bool isKept = await new LeaderElector(client, election, time, new Prng(seed), logs.CreateLogger("Kapell.Client.Election")).RunAsync(
+            bool isKept = await new LeaderElector(client, election, time, new Prng(seed),
+                logs.CreateLogger("Kapell.Client.Election")).RunAsync(
                 async leading =>
                 {
                     using Socket listener = Listen(port.Value);
@@ -54,7 +56,8 @@ internal static class HostingCommand
             throw new FlagException($"the router's address \"{address}\" is not HOST:PORT in lower case, such as 192.0.2.10:7443");
         }
 
-        return image.LastIndexOf(':') is var colon && colon > Math.Max(0, image.LastIndexOf('/')) && colon < image.Length - 1 && !image.Contains('@')
+        return image.LastIndexOf(':') is var colon && colon > Math.Max(0, image.LastIndexOf('/')) && colon < image.Length - 1
+            && !image.Contains('@')
             ? new HostingSettings("https://" + address, image[..colon], image[(colon + 1)..])
             : throw new FlagException($"the image \"{image}\" is not NAME:TAG; kapell images build --node makes one");
     }

@@ -9,13 +9,16 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cluster.Hosting;
 
-/// <summary>The controller of the kind Cluster: gives each cluster that should be awake one pod, and tells its <see cref="Door"/> where.</summary>
+/// <summary>
+/// The controller of the kind Cluster: gives each cluster that should be awake one pod, and tells its <see cref="Door"/> where.
+/// </summary>
 internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
 {
     public const string OwnerIndex = "owner";
     private const string VolumeIndex = "volume";
     private const int Workers = 128; // each may wait for a control plane that hangs
-    private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(20), Shortly = TimeSpan.FromSeconds(2), LookEvery = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(20), Shortly = TimeSpan.FromSeconds(2),
+        LookEvery = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan StartsWithin = TimeSpan.FromSeconds(10), ProvisionEvery = TimeSpan.FromDays(1);
 
     /// <summary>A cluster wakes this long before a CronJob's run, and does not fall asleep shortly before that.</summary>
@@ -42,7 +45,8 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         _clusters.AddHandler(InformerHandler.ForAll(c => _queue.Add(c.Key)));
         _pods = _informers.For(Resources.Pods, new InformerOptions { LabelSelector = HostedCluster.Label });
         _pods.AddIndex(OwnerIndex, static p => p.Metadata.Items("ownerReferences").Select(static o => o.Text("uid")));
-        _pods.AddHandler(InformerHandler.ForAll(p => _queue.Add(new ObjectKey(p.Namespace, p.Labels.GetValueOrDefault(HostedCluster.Label, "")))));
+        _pods.AddHandler(InformerHandler.ForAll(
+            p => _queue.Add(new ObjectKey(p.Namespace, p.Labels.GetValueOrDefault(HostedCluster.Label, "")))));
         (_provisioning, _calls) = (new Provisioning(client, settings, time), new TenantClient(settings.Ports.State, time));
         _nodes = new NodePods(client, _pods, _provisioning, _calls, settings);
     }
@@ -67,7 +71,8 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         ComponentCommand.RunPartsAsync(stopping, _informers.RunAsync, async running =>
         {
             await _informers.WaitForSyncAsync(running);
-            ClusterRouter router = new(name => HostedCluster.KeyOf(name) is { } key ? Find(key)?.Tenant.Door : null, _settings.Ports.Api, _time);
+            ClusterRouter router = new(name => HostedCluster.KeyOf(name) is { } key ? Find(key)?.Tenant.Door : null, _settings.Ports.Api,
+                _time);
             await await Task.WhenAny(new ReconcilerHost<ObjectKey>(this, _queue, _log).RunAsync(Workers, running), serve(router, running));
         });
 
@@ -122,7 +127,8 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
                 tenant = null;
             }
 
-            return found is null ? null : (new HostedCluster(found), tenant ?? (_tenants[key] = new Tenant(found, () => _queue.Add(key), _time)));
+            return found is null ? null
+                : (new HostedCluster(found), tenant ?? (_tenants[key] = new Tenant(found, () => _queue.Add(key), _time)));
         }
     }
 
@@ -145,7 +151,8 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         (string version, TimeSpan? untilUpgrade) = ChooseVersion(cluster, tenant);
         TimeSpan? untilJob = tenant.WakeAt - WakeAhead - _time.GetUtcNow();
         bool isDue = untilJob <= TimeSpan.Zero || (tenant.Version.Length > 0 && version != tenant.Version);
-        if (cluster.Object.Annotations.GetValueOrDefault(HostedCluster.SleepAnnotation, "") is var request && request != tenant.Status.Text("sleepRequest"))
+        if (cluster.Object.Annotations.GetValueOrDefault(HostedCluster.SleepAnnotation, "") is var request
+            && request != tenant.Status.Text("sleepRequest"))
         {
             tenant.Set("sleepRequest", request);
             tenant.Door.SleepIfIdle(request.Length > 0 ? TimeSpan.Zero : TimeSpan.MaxValue);
@@ -184,9 +191,11 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
             tenant.StartedAt = _time.GetTimestamp();
         }
 
-        return state is null ? (PodFacts.AddressOf(pod) is not null && _time.GetElapsedTime(tenant.StartedAt) < StartsWithin ? Soon : Shortly)
+        return state is null ? (PodFacts.AddressOf(pod) is not null && _time.GetElapsedTime(tenant.StartedAt) < StartsWithin ? Soon
+            : Shortly)
             : state.NotReady.Length > 0 || cluster.NodeGroups.Any(static g => !g.IsSimulated) ? Shortly
-            : Least(LookEvery, untilUpgrade, cluster.SleepAfter - tenant.Door.IdleFor is var left && left < Shortly / 2 ? Shortly / 2 : left);
+            : Least(LookEvery, untilUpgrade,
+                cluster.SleepAfter - tenant.Door.IdleFor is var left && left < Shortly / 2 ? Shortly / 2 : left);
     }
 
     /// <returns>The version to run now, and the time until the window opens for another one.</returns>
@@ -196,7 +205,8 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         try
         {
             TimeSpan wait = cluster.UntilWindow(_time.GetUtcNow());
-            return wait == TimeSpan.Zero || tenant.Version.Length == 0 || tenant.Version == wanted ? (wanted, null) : (tenant.Version, wait);
+            return wait == TimeSpan.Zero || tenant.Version.Length == 0 || tenant.Version == wanted ? (wanted, null)
+                : (tenant.Version, wait);
         }
         catch (HostingException e) when (tenant.Version.Length > 0)
         {
@@ -209,12 +219,13 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
     /// <returns>Null if it does not answer.</returns>
     private async Task<TenantState?> LookAsync(HostedCluster cluster, Tenant tenant, KubeObject? pod, CancellationToken cancellation)
     {
-        IPAddress? address = tenant.Door.IsAwake ? PodFacts.AddressOf(pod) : null;
+        IPAddress? address = tenant.Door.IsAwake && PodFacts.AddressOf(pod) is { } own ? _settings.Reach(own) : null;
         (TenantState? state, string why) = (null, "the pod starts");
         try
         {
             state = address is null ? null
-                : TenantState.Read(await _calls.CallAsync(address, tenant.Provisioned!.Value.Keys.Token, TenantState.StatePath, cancellation));
+                : TenantState.Read(await _calls.CallAsync(address, tenant.Provisioned!.Value.Keys.Token, TenantState.StatePath,
+                    cancellation));
         }
         catch (HostingException e)
         {
@@ -226,7 +237,8 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
             // A control plane that is only slow keeps its clients; the router reports a closed port.
             tenant.Door.Serve(address is not null && tenant.Door.Address.IsCompleted ? address : null);
             string? fault = pod is null ? null : PodFacts.FaultOf(pod);
-            tenant.Report(cluster, fault is null ? Tenant.Starting : Tenant.Failed, fault ?? (pod is null ? null : PodFacts.Unschedulable(pod)) ?? why);
+            tenant.Report(cluster, fault is null ? Tenant.Starting : Tenant.Failed,
+                fault ?? (pod is null ? null : PodFacts.Unschedulable(pod)) ?? why);
             return null;
         }
 
@@ -249,7 +261,9 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         return state;
     }
 
-    /// <summary>Wakes the cluster that is to be copied, if it still exists, so that its backups hold all that it has acknowledged.</summary>
+    /// <summary>
+    /// Wakes the cluster that is to be copied, if it still exists, so that its backups hold all that it has acknowledged.
+    /// </summary>
     private async Task BackUpSourceAsync(HostedCluster cluster, CancellationToken cancellation)
     {
         foreach (KubeObject user in _clusters.Store.ByIndex(VolumeIndex, $"{cluster.Object.Namespace}/{cluster.Source}"))
@@ -271,7 +285,8 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
             }
         }
 
-        if (_pods.Get(cluster.Named(cluster.Source)) is { } last && _clusters.Store.ByIndex(VolumeIndex, $"{last.Namespace}/{last.Name}").Count == 0)
+        if (_pods.Get(cluster.Named(cluster.Source)) is { } last
+            && _clusters.Store.ByIndex(VolumeIndex, $"{last.Namespace}/{last.Name}").Count == 0)
         {
             throw new HostingException($"the pod {last.Name} of the deleted Cluster still saves its last changes") { IsPassing = true };
         }

@@ -1,3 +1,5 @@
+using System.Net;
+
 namespace Kapell.Cluster.Hosting;
 
 /// <summary>The manager's settings.</summary>
@@ -14,4 +16,7 @@ internal sealed record HostingSettings(string Endpoint, string Repository, strin
 
     /// <summary>The ports of a control plane's pod: the API server's, and that of <see cref="TenantState"/>.</summary>
     public (int Api, int State) Ports { get; init; } = (TenantState.ApiPort, TenantState.Port);
+
+    /// <summary>Maps a pod's IP to the address that is dialled.</summary>
+    public Func<IPAddress, IPAddress> Reach { get; init; } = static pod => pod;
 }

@@ -16,7 +16,8 @@ internal sealed class NodePods(KubeClient client, Informer pods, Provisioning pr
     /// <summary>The nodes of the report that the spec allows; the control plane is not trusted with more.</summary>
     public static IEnumerable<(NodeGroupSpec Group, string Node)> Wanted(IEnumerable<NodeGroupSpec> groups, IEnumerable<string> nodes) =>
         groups.Where(static g => !g.IsSimulated).SelectMany(group => nodes.Distinct()
-            .Where(node => GroupOf(node) == group.Name && Names.IsDns1123Label(node).Count == 0).Take(group.Max).Select(node => (group, node)));
+            .Where(node => GroupOf(node) == group.Name && Names.IsDns1123Label(node).Count == 0).Take(group.Max)
+            .Select(node => (group, node)));
 
     public static string GroupOf(string node) => node[..Math.Max(0, node.LastIndexOf('-'))];
 
@@ -38,7 +39,8 @@ internal sealed class NodePods(KubeClient client, Informer pods, Provisioning pr
 
         if (wanted.Where(w => there.All(p => p.Name != objects.PodOfNode(w.Node))).ToArray() is [_, ..] missing)
         {
-            JsonElement invitation = await tenants.CallAsync(address, tenant.Provisioned!.Value.Keys.Token, TenantState.InvitePath, cancellation);
+            JsonElement invitation = await tenants.CallAsync(address, tenant.Provisioned!.Value.Keys.Token, TenantState.InvitePath,
+                cancellation);
             await provisioning.WriteSecretAsync(cluster, objects.JoinSecret, static _ => false,
                 () => new JsonObject { [TokenVariable] = invitation.Text("token") }, cancellation);
             foreach ((NodeGroupSpec group, string node) in missing)

@@ -28,7 +28,8 @@ internal static class PodFacts
             if (waiting.Text("reason") is not ("" or "ContainerCreating" or "PodInitializing" or "CrashLoopBackOff"))
             {
                 return $"the pod {pod.Name} cannot start ({waiting.Text("reason")}): {waiting.Text("message")}"
-                    + (waiting.Text("reason").Contains("Image", StringComparison.Ordinal) ? "; kapell images build --node makes the image" : "");
+                    + (waiting.Text("reason").Contains("Image", StringComparison.Ordinal) ? "; kapell images build --node makes the image"
+                        : "");
             }
         }
 

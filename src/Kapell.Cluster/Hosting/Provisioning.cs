@@ -39,7 +39,8 @@ internal sealed class Provisioning(KubeClient client, HostingSettings settings, 
         {
             // A copy runs as its source's user, because it must read that volume.
             await FindOrCreateAsync(Resources.Secrets, cluster.Named(cluster.Volume), () => objects.Secret(cluster.Volume, (source is null
-                ? TenantKeys.New(time) : cluster.From.Bool("keepKeys") ? source : TenantKeys.New(time) with { User = source.User }).ToData()),
+                ? TenantKeys.New(time) : cluster.From.Bool("keepKeys") ? source
+                : TenantKeys.New(time) with { User = source.User }).ToData()),
                 cancellation);
             await FindOrCreateAsync(Resources.PersistentVolumeClaims, cluster.Named(cluster.Volume), objects.Claim, cancellation);
         }
@@ -67,7 +68,8 @@ internal sealed class Provisioning(KubeClient client, HostingSettings settings, 
 
         JsonObject secret = new TenantObjects(cluster, settings).Secret(name, data()).OwnedBy(cluster.Object);
         JsonNode metadata = secret["metadata"]!;
-        metadata["annotations"] = new JsonObject { [IssuedAnnotation] = KubeTime.Format(time.GetUtcNow()), [EndpointAnnotation] = settings.Endpoint };
+        metadata["annotations"] = new JsonObject { [IssuedAnnotation] = KubeTime.Format(time.GetUtcNow()),
+            [EndpointAnnotation] = settings.Endpoint };
         metadata["resourceVersion"] = there?.ResourceVersion;
         await (there is null ? client.CreateAsync(Resources.Secrets, cluster.Object.Namespace, secret, cancellation)
             : client.UpdateAsync(Resources.Secrets, there.Key, secret, cancellation));

@@ -4,7 +4,9 @@ using Kapell.Machinery;
 
 namespace Kapell.Cluster.Hosting;
 
-/// <summary>The manager's calls to a control plane; see <see cref="TenantState"/>. Time and size are limited, so none stalls the others.</summary>
+/// <summary>
+/// The manager's calls to a control plane; see <see cref="TenantState"/>. Time and size are limited, so none stalls the others.
+/// </summary>
 internal sealed class TenantClient(int port, TimeProvider time) : IDisposable
 {
     private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false })
@@ -27,7 +29,8 @@ internal sealed class TenantClient(int port, TimeProvider time) : IDisposable
             JsonElement answer = JsonElement.Parse(await response.Content.ReadAsByteArrayAsync(both.Token));
             return response.IsSuccessStatusCode ? answer : throw new HostingException(answer.Text("error"));
         }
-        catch (Exception e) when (e is HttpRequestException or JsonException || (e is OperationCanceledException && late.IsCancellationRequested))
+        catch (Exception e) when (e is HttpRequestException or JsonException
+            || (e is OperationCanceledException && late.IsCancellationRequested))
         {
             throw new HostingException($"the control plane does not answer{(late.IsCancellationRequested ? " in time" : "")}")
             {

@@ -9,14 +9,17 @@ using Kapell.Machinery;
 
 namespace Kapell.Cluster.Hosting;
 
-/// <summary>The content of a hosted cluster's Secret of keys. The manager makes it, so a kubeconfig exists before the first start.</summary>
+/// <summary>
+/// The content of a hosted cluster's Secret of keys. The manager makes it, so a kubeconfig exists before the first start.
+/// </summary>
 /// <param name="Phrase">The recovery phrase of the backups.</param>
 /// <param name="Token">The bearer token for <see cref="TenantState.Port"/>.</param>
 /// <param name="User">The user and group ID of the pod and its files.</param>
 internal sealed record TenantKeys(string Certificate, string Key, string Phrase, string Token, long User)
 {
     /// <summary>The keys of the Secret, which are also the pod's environment variables.</summary>
-    public const string CertificateName = "KAPELL_CA_CERT", KeyName = "KAPELL_CA_KEY", PhraseName = "KAPELL_PHRASE", TokenName = "KAPELL_TOKEN";
+    public const string CertificateName = "KAPELL_CA_CERT", KeyName = "KAPELL_CA_KEY", PhraseName = "KAPELL_PHRASE",
+        TokenName = "KAPELL_TOKEN";
 
     /// <summary>The variable with the recovery phrase of <c>spec.from</c>.</summary>
     public const string SourcePhraseName = "KAPELL_SOURCE_PHRASE";
@@ -33,7 +36,8 @@ internal sealed record TenantKeys(string Certificate, string Key, string Phrase,
     /// <exception cref="HostingException">An entry is missing.</exception>
     public static TenantKeys Read(KubeObject secret)
     {
-        string Entry(string name) => EntryOf(secret, name) is { Length: > 0 } text ? text : throw Damaged(secret.Name, $"{name} is missing");
+        string Entry(string name) =>
+            EntryOf(secret, name) is { Length: > 0 } text ? text : throw Damaged(secret.Name, $"{name} is missing");
         return new TenantKeys(Entry(CertificateName), Entry(KeyName), Entry(PhraseName), Entry(TokenName),
             int.TryParse(Entry(UserName), CultureInfo.InvariantCulture, out int user) && user > 0 ? user
                 : throw Damaged(secret.Name, $"{UserName} is not a number above 0"));
@@ -56,7 +60,8 @@ internal sealed record TenantKeys(string Certificate, string Key, string Phrase,
             key.ImportFromPem(Key);
             using X509Certificate2 certificate = X509Certificate2.CreateFromPem(Certificate);
             using CertificateAuthority authority = CertificateAuthority.Load(certificate, key, time);
-            (string own, string ownKey) = authority.Issue(new("kubernetes-admin", [ClusterUsers.Administrators], CertificateUse.Client, []));
+            (string own, string ownKey) = authority.Issue(
+                new("kubernetes-admin", [ClusterUsers.Administrators], CertificateUse.Client, []));
             string context = $"{cluster.Name}.{cluster.Object.Namespace}";
             return KubeconfigText.Of("admin." + context, [(context, endpoint)], Certificate, own, ownKey, cluster.ServerName);
         }
@@ -68,5 +73,6 @@ internal sealed record TenantKeys(string Certificate, string Key, string Phrase,
 
     public override string ToString() => $"keys of user {User}";
 
-    private static HostingException Damaged(string secret, string why) => new($"the Secret {secret} is damaged: {why}; put it back from a copy");
+    private static HostingException Damaged(string secret, string why) =>
+        new($"the Secret {secret} is damaged: {why}; put it back from a copy");
 }

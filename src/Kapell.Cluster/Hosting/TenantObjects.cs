@@ -47,7 +47,7 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
         return secret;
     }
 
-    /// <summary>The control plane opens no connection at all. Both of its ports ask for credentials.</summary>
+    /// <summary>The control plane needs to open no connection. Both of its ports ask for credentials.</summary>
     public JsonObject Policy() => New("networking.k8s.io/v1", "NetworkPolicy", cluster.Volume, $$"""
         {
           "podSelector": {"matchLabels": {"{{VolumeLabel}}": {{Text(cluster.Volume)}} } }, "policyTypes": ["Ingress", "Egress"],
@@ -141,7 +141,8 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
             ["apiVersion"] = version, ["kind"] = kind,
             ["metadata"] = new JsonObject
             {
-                ["name"] = name, ["namespace"] = cluster.Object.Namespace, ["labels"] = new JsonObject { [HostedCluster.Label] = cluster.Name },
+                ["name"] = name, ["namespace"] = cluster.Object.Namespace,
+                ["labels"] = new JsonObject { [HostedCluster.Label] = cluster.Name },
             },
         };
         if (spec is not null)

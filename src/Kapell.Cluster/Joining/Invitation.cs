@@ -62,7 +62,8 @@ internal sealed class Invitation(ClusterLayout layout, int securePort, NodeSetti
     public async Task PrepareAsync(ClusterClient client, Uri server, CancellationToken stopping)
     {
         Demand(await JoinRights.EnsureAsync(client, settings.Disabled, stopping));
-        Demand(await EnsureInfoAsync(client, Description(server, await File.ReadAllTextAsync(layout.PkiFile("ca.crt"), stopping)), stopping));
+        Demand(await EnsureInfoAsync(client, Description(server, await File.ReadAllTextAsync(layout.PkiFile("ca.crt"), stopping)),
+            stopping));
     }
 
     public static BootstrapToken NewToken() => new(RandomNumberGenerator.GetString(TokenLetters, BootstrapToken.IdLength),

@@ -34,13 +34,16 @@ internal sealed class PodGroups(IReadOnlyList<NodeGroupSpec> groups, ClusterLayo
         Save(all);
     }
 
-    /// <summary>Also deletes the Nodes that have left the list. That cannot be done once: a node registers again until its pod stops.</summary>
+    /// <summary>
+    /// Also deletes the Nodes that have left the list. That cannot be done once: a node registers again until its pod stops.
+    /// </summary>
     public async Task<IReadOnlyList<INodeGroup>> GroupsAsync(CancellationToken cancellation)
     {
         using KubeClient client = connect();
         try
         {
-            KubeList nodes = await client.ListAsync(Resources.Nodes, "", new ListOptions { LabelSelector = TenantObjects.NodeLabel }, cancellation);
+            KubeList nodes = await client.ListAsync(Resources.Nodes, "", new ListOptions { LabelSelector = TenantObjects.NodeLabel },
+                cancellation);
             _registered = [.. nodes.Items.Select(static n => n.Name)];
             foreach (KubeObject gone in nodes.Items.Where(n => n.Labels[TenantObjects.NodeLabel] == n.Name && !_nodes.Contains(n.Name)
                 && !n.Labels.ContainsKey(TenantSeed.CopyLabel)))
@@ -97,7 +100,8 @@ internal sealed class PodGroups(IReadOnlyList<NodeGroupSpec> groups, ClusterLayo
             {
                 ["metadata"] = new JsonObject
                 {
-                    ["name"] = spec.Name, ["labels"] = new JsonObject { [TenantObjects.GroupLabel] = spec.Name, ["kubernetes.io/os"] = "linux" },
+                    ["name"] = spec.Name, ["labels"] = new JsonObject { [TenantObjects.GroupLabel] = spec.Name,
+                        ["kubernetes.io/os"] = "linux" },
                 },
                 ["status"] = new JsonObject { ["capacity"] = Room(), ["allocatable"] = Room() },
             }));

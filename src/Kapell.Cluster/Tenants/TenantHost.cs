@@ -33,12 +33,14 @@ internal sealed class TenantHost : IDisposable
         };
         _backups = new BackupKeeper(Layout, _role.Options.NodeName, settings.Ports.Store, _role.Parts.Say, time)
         {
-            Every = TimeSpan.FromHours(settings.Spec.Long("backupEveryHours")), LogBytesMax = Quantity.Parse(settings.Spec.Text("storage")).Value / 8,
+            Every = TimeSpan.FromHours(settings.Spec.Long("backupEveryHours")),
+            LogBytesMax = Quantity.Parse(settings.Spec.Text("storage")).Value / 8,
         };
         _groups = new PodGroups([.. HostedCluster.GroupsOf(settings.Spec).Where(static g => !g.IsSimulated)], Layout, _role.Connect);
         _invitation = new Invitation(Layout, settings.Ports.Api, new NodeSettings
         {
-            ClusterCidr = TenantSettings.PodRange, ServiceCidr = TenantSettings.ServiceRange, Disabled = [], SeccompDefault = false, Tunnel = true,
+            ClusterCidr = TenantSettings.PodRange, ServiceCidr = TenantSettings.ServiceRange, Disabled = [], SeccompDefault = false,
+            Tunnel = true,
         }, time);
     }
 
@@ -53,7 +55,8 @@ internal sealed class TenantHost : IDisposable
             CronSchedule schedule = CronSchedule.Parse(job.Spec.Text("schedule"));
             Zone zone = (job.Spec.Has("timeZone") ? Zone.Find(job.Spec.Text("timeZone")) : null) ?? Zone.Utc;
             string last = job.Status.Has("lastScheduleTime") ? job.Status.Text("lastScheduleTime") : job.Metadata.Text("creationTimestamp");
-            return KubeTime.TryParse(last, out DateTimeOffset at) && schedule.Next(at, zone) is { } due && due > now ? due : schedule.Next(now, zone);
+            return KubeTime.TryParse(last, out DateTimeOffset at) && schedule.Next(at, zone) is { } due && due > now ? due
+                : schedule.Next(now, zone);
         });
 
     /// <param name="hasData">True refuses a volume without a cluster, instead of founding an empty one.</param>
@@ -81,7 +84,8 @@ internal sealed class TenantHost : IDisposable
         }
 
         // A sleeping cluster needs no reserve, unless its disk is so full that the next start would be refused without one.
-        if (new FileInfo(Layout.StoreReserve) is { Exists: true, Length: > 0 } reserve && new DriveInfo(Layout.DataDir).AvailableFreeSpace > 1L << 30)
+        if (new FileInfo(Layout.StoreReserve) is { Exists: true, Length: > 0 } reserve
+            && new DriveInfo(Layout.DataDir).AvailableFreeSpace > 1L << 30)
         {
             reserve.Delete();
         }
@@ -101,14 +105,16 @@ internal sealed class TenantHost : IDisposable
         string KubeconfigOf(string user) => $"--kubeconfig={Layout.ConfFile(user + ".kubeconfig")}";
         if (isFork)
         {
-            _role.Parts.Start("copied-nodes", Components.SimulatedNodes, () => [KubeconfigOf("simulated-nodes"), "--copies"], startsAgain: true);
+            _role.Parts.Start("copied-nodes", Components.SimulatedNodes, () => [KubeconfigOf("simulated-nodes"), "--copies"],
+                startsAgain: true);
         }
 
         if (_groups.HasAny)
         {
             _role.Parts.Start("cluster-autoscaler",
                 (args, time, seed, logs, output, ending) => AutoscalerCommand.RunAsync(_groups, args, time, seed, logs, output, ending),
-                () => [.. _role.Plan.Autoscaler().Where(static f => !f.StartsWith("--cloud-config", StringComparison.Ordinal))], startsAgain: true);
+                () => [.. _role.Plan.Autoscaler().Where(static f => !f.StartsWith("--cloud-config", StringComparison.Ordinal))],
+                startsAgain: true);
         }
     }
 

@@ -23,13 +23,16 @@ internal static class TenantPort
         WebApplication application = builder.Build();
         application.Run(async context =>
         {
-            (int code, JsonObject body) = (StatusCodes.Status401Unauthorized, Error("the manager's token is not that of this control plane"));
+            (int code, JsonObject body) = (StatusCodes.Status401Unauthorized,
+                Error("the manager's token is not that of this control plane"));
             try
             {
-                if (CryptographicOperations.FixedTimeEquals(wanted, Encoding.UTF8.GetBytes(context.Request.Headers.Authorization.ToString())))
+                if (CryptographicOperations.FixedTimeEquals(wanted,
+                    Encoding.UTF8.GetBytes(context.Request.Headers.Authorization.ToString())))
                 {
                     (code, body) = await answer(context.Request.Path.Value ?? "", context.RequestAborted) is { } found
-                        ? (StatusCodes.Status200OK, found) : (StatusCodes.Status404NotFound, Error("this version does not know the request"));
+                        ? (StatusCodes.Status200OK, found)
+                        : (StatusCodes.Status404NotFound, Error("this version does not know the request"));
                 }
             }
             catch (Exception e) when (!context.RequestAborted.IsCancellationRequested)

@@ -12,7 +12,9 @@ using Kapell.Storage;
 
 namespace Kapell.Cluster.Tenants;
 
-/// <summary>Fills a hosted cluster's volume from the backups of another, before its first start. The data folder appears whole or not at all.</summary>
+/// <summary>
+/// Fills a hosted cluster's volume from the backups of another, before its first start. The data folder appears whole or not at all.
+/// </summary>
 internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, TextWriter output)
 {
     public const string CopyLabel = "kapell.io/copy";
@@ -33,7 +35,8 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
         FolderTree.Delete(draft.DataDir); // left by an interrupted start
         MachineCheck.Prepare(draft);
         ClusterOptions options = settings.Closed with { DataDir = draft.DataDir, ApiServerOnly = true, HasNoNode = false, KubeletPort = 0 };
-        string phrase = BackupPhrase.Parse(sourcePhrase) ?? throw new UpException("the source's keys have no recovery phrase", "mend its Secret");
+        string phrase = BackupPhrase.Parse(sourcePhrase)
+            ?? throw new UpException("the source's keys have no recovery phrase", "mend its Secret");
         DateTimeOffset at = KubeTime.TryParse(settings.Spec.Get("from").Text("at"), out DateTimeOffset past) ? past
             : time.GetUtcNow().AddHours(1); // the source's clock may be ahead
         bool isFork = !settings.Spec.Get("from").Bool("keepKeys");
@@ -83,7 +86,8 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
             foreach (KubeObject item in (await client.ListAsync(resource, "", which, stopping)).Items.Where(isWanted))
             {
                 await (!item.Metadata.Has("finalizers") ? Task.CompletedTask
-                    : client.MergeAsync(resource, item.Key, new JsonObject { ["metadata"] = new JsonObject { ["finalizers"] = null } }, stopping));
+                    : client.MergeAsync(resource, item.Key, new JsonObject { ["metadata"] = new JsonObject { ["finalizers"] = null } },
+                        stopping));
                 await (item.IsDeleting ? Task.CompletedTask : client.DeleteAsync(resource, item.Key, DeleteOptions.None, stopping));
             }
         }
@@ -99,7 +103,8 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
         foreach (KubeObject node in (await client.ListAsync(Resources.Nodes, "", copied, stopping)).Items)
         {
             JsonObject labels = new() { [CopyLabel] = "true", ["kapell.io/simulated"] = null };
-            await client.MergeAsync(Resources.Nodes, node.Key, new JsonObject { ["metadata"] = new JsonObject { ["labels"] = labels } }, stopping);
+            await client.MergeAsync(Resources.Nodes, node.Key, new JsonObject { ["metadata"] = new JsonObject { ["labels"] = labels } },
+                stopping);
         }
 
         // A watch from an earlier revision would still show the deleted tokens.

@@ -34,7 +34,8 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
         MachinesSocket = Path.Combine(Volume, "machines.sock"),
         ComponentFlags =
         [
-            new("apiserver", "only-tunnels", "true"), new("apiserver", "audit-log-maxsize", "10"), new("apiserver", "audit-log-maxbackup", "1"),
+            new("apiserver", "only-tunnels", "true"), new("apiserver", "audit-log-maxsize", "10"),
+            new("apiserver", "audit-log-maxbackup", "1"),
 
             // The API server's caches and the controllers hold each object again, and backups need room beside the store.
             new("etcd", "quota-backend-bytes", $"{Math.Min(Bytes("memory"), Bytes("storage")) / 8}"), new("etcd", "wal-segment-mib", "1"),
@@ -61,7 +62,8 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
     public void WriteKeys(ClusterLayout layout)
     {
         Directory.CreateDirectory(layout.Pki);
-        foreach ((string name, string text) in ((string, string)[])[("ca.key", Keys.Key), ("ca.crt", Keys.Certificate), (ClusterLayout.PhraseName, Keys.Phrase)])
+        foreach ((string name, string text) in ((string, string)[])[("ca.key", Keys.Key), ("ca.crt", Keys.Certificate),
+            (ClusterLayout.PhraseName, Keys.Phrase)])
         {
             if (!File.Exists(layout.PkiFile(name)))
             {

@@ -119,7 +119,8 @@ public static class TunnelCommand
 
     private static async Task<(NetworkStream? Target, string Answer)> ConnectAsync(string line, TimeProvider time)
     {
-        IPEndPoint target = IPEndPoint.TryParse(line, out IPEndPoint? parsed) ? parsed : throw new IOException("the server sent no address");
+        IPEndPoint target = IPEndPoint.TryParse(line, out IPEndPoint? parsed) ? parsed
+            : throw new IOException("the server sent no address");
         Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         using CancellationTokenSource late = new(ConnectMax, time);
         try

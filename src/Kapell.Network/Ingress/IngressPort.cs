@@ -71,6 +71,9 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.Logging.ClearProviders();
+
+        // A request stays on the pool thread that read it, because a thread switch costs more than forwarding does.
+        builder.WebHost.UseSockets(static s => (s.UnsafePreferInlineScheduling, s.WaitForDataBeforeAllocatingBuffer) = (true, false));
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().ConfigureKestrel(k =>
         {
             (k.AddServerHeader, k.AllowAlternateSchemes) = (false, true);

@@ -25,10 +25,12 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
         long began = time.GetTimestamp();
         await client.CreateAsync(HostedCluster.Resource, space, new JsonObject
         {
-            ["apiVersion"] = HostedCluster.Resource.ApiVersion, ["kind"] = "Cluster", ["metadata"] = new JsonObject { ["name"] = name }, ["spec"] = spec,
+            ["apiVersion"] = HostedCluster.Resource.ApiVersion, ["kind"] = "Cluster", ["metadata"] = new JsonObject { ["name"] = name },
+            ["spec"] = spec,
         }, Never);
         string next = $"the manager keeps trying; see kubectl describe cluster {name}{InSpace}, or kapell cluster delete {name}{InSpace}";
-        await _polling.UntilAsync($"cluster {name} is not ready", next, async () => await GetAsync(name) is var cluster && cluster.Status.Text("phase") is var phase
+        await _polling.UntilAsync($"cluster {name} is not ready", next,
+            async () => await GetAsync(name) is var cluster && cluster.Status.Text("phase") is var phase
             && phase == Tenant.Failed ? throw new UpException($"cluster {name} has failed: {MessageOf(cluster)}", next)
             : cluster.Status.Has("version") ? null : phase.Length == 0 ? "no manager has seen it" : MessageOf(cluster), Never);
         output.WriteLine($"cluster {name} is ready after {time.GetElapsedTime(began).TotalSeconds:0.0} s\n"
@@ -40,7 +42,8 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
     public async Task ListAsync(ReportFormat format)
     {
         IReadOnlyList<KubeObject> clusters = (await client.ListAsync(HostedCluster.Resource, space, Never)).Items;
-        static (string, string, string, string, string) Of(KubeObject c) => (c.Name, c.Status.Text("phase") is { Length: > 0 } phase ? phase : "New",
+        static (string, string, string, string, string) Of(KubeObject c) =>
+            (c.Name, c.Status.Text("phase") is { Length: > 0 } phase ? phase : "New",
             c.Status.Text("version"), new HostedCluster(c).Volume, c.Status.Text("phase") switch
             {
                 Tenant.Ready => MessageOf(c, "Degraded"),
@@ -56,8 +59,10 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
         int width = rows.Select(static r => r.Name.Length).Append(4).Max();
         output.Write(format.IsJson ? "" : rows.Length == 0 ? $"no clusters in the namespace {space}\n"
             : $"{"NAME".PadRight(width)}  {"PHASE",-8}  {"VERSION",-8}  VOLUME\n");
-        format.Print(output, rows, r => VisibleText.Line($"{r.Name.PadRight(width)}  {r.Phase,-8}  {r.Version,-8}  {r.Volume}  {r.Note}".TrimEnd()),
-            static r => new JsonObject { ["name"] = r.Name, ["phase"] = r.Phase, ["version"] = r.Version, ["volume"] = r.Volume, ["message"] = r.Note });
+        format.Print(output, rows,
+            r => VisibleText.Line($"{r.Name.PadRight(width)}  {r.Phase,-8}  {r.Version,-8}  {r.Volume}  {r.Note}".TrimEnd()),
+            static r => new JsonObject { ["name"] = r.Name, ["phase"] = r.Phase, ["version"] = r.Version, ["volume"] = r.Volume,
+                ["message"] = r.Note });
     }
 
     public async Task PrintKubeconfigAsync(string name) => output.Write(await KubeconfigAsync(await GetAsync(name)));
@@ -66,7 +71,8 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
     {
         // Only the certificates are taken from the Secret: whoever may edit it must not make this machine run a command or read a file.
         KubeObject cluster = await GetAsync(name);
-        JsonElement file = KubeObject.From(Machinery.Yaml.YamlToJson.Convert(System.Text.Encoding.UTF8.GetBytes(await KubeconfigAsync(cluster)), out _)!).Root;
+        JsonElement file = KubeObject.From(
+            Machinery.Yaml.YamlToJson.Convert(System.Text.Encoding.UTF8.GetBytes(await KubeconfigAsync(cluster)), out _)!).Root;
         string Pem(string list, string field) => System.Text.Encoding.ASCII.GetString(
             Convert.FromBase64String(file.Items(list + "s").FirstOrDefault().Get(list).Text(field)));
         RestConfig config = new()
@@ -78,10 +84,13 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
         using KubeClient hosted = new(config, time);
         BootstrapToken token = Invitation.NewToken();
         (string secret, string hash) = ($"{token.Id}.{token.Secret}", AuthorityHash.Of(config.Authorities[0]));
-        await hosted.CreateAsync(Resources.Secrets, BootstrapToken.Namespace, Invitation.SecretOf(token, time.GetUtcNow() + life, false), Never);
-        await _polling.UntilAsync($"cluster {name} does not accept the new token", $"see kubectl describe cluster {name}{InSpace}", async () =>
+        await hosted.CreateAsync(Resources.Secrets, BootstrapToken.Namespace, Invitation.SecretOf(token, time.GetUtcNow() + life, false),
+            Never);
+        await _polling.UntilAsync($"cluster {name} does not accept the new token", $"see kubectl describe cluster {name}{InSpace}",
+            async () =>
             ClusterInfo.IsSigned(await hosted.GetAsync(Resources.ConfigMaps, ClusterInfo.Key, Never), token) == true ? null : "", Never);
-        output.WriteLine($"kapell join https://{config.Server.Host}:{config.Server.Port} --server-name {config.TlsServerName} --token {secret} --ca-hash {hash}");
+        output.WriteLine($"kapell join https://{config.Server.Host}:{config.Server.Port} --server-name {config.TlsServerName} --token "
+            + $"{secret} --ca-hash {hash}");
     }
 
     public async Task SleepAsync(string name)
@@ -93,8 +102,10 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
             KubeObject cluster = await GetAsync(name);
             return cluster.Status.Text("sleepRequest") != request ? "the manager has not obeyed: " + MessageOf(cluster)
                 : cluster.Status.Text("phase") != Tenant.Sleeping
-                    ? throw new UpException($"cluster {name} was woken again at once", "stop its clients and nodes, and suspend CronJobs that are due")
-                : await client.FindAsync(Resources.Pods, new ObjectKey(space, new HostedCluster(cluster).Volume), Never) is null ? null : "its pod stops";
+                    ? throw new UpException($"cluster {name} was woken again at once",
+                        "stop its clients and nodes, and suspend CronJobs that are due")
+                : await client.FindAsync(Resources.Pods, new ObjectKey(space, new HostedCluster(cluster).Volume), Never) is null ? null
+                : "its pod stops";
         }, Never);
         output.WriteLine($"cluster {name} sleeps; the next connection wakes it");
     }
@@ -120,7 +131,8 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
     {
         if (await client.FindAsync(HostedCluster.Resource, new ObjectKey(space, name), Never) is not null)
         {
-            throw new UpException($"cluster {name} exists", $"kapell cluster delete {name}{InSpace}, which keeps its volume; or look at the past in a fork");
+            throw new UpException($"cluster {name} exists",
+                $"kapell cluster delete {name}{InSpace}, which keeps its volume; or look at the past in a fork");
         }
 
         volume = volume.Length > 0 ? volume : await NewestVolumeAsync(name);
@@ -139,12 +151,14 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
 
     public async Task DeleteAsync(string name, bool purges)
     {
-        KubeObject? cluster = purges ? await client.FindAsync(HostedCluster.Resource, new ObjectKey(space, name), Never) : await GetAsync(name);
+        KubeObject? cluster = purges ? await client.FindAsync(HostedCluster.Resource, new ObjectKey(space, name), Never)
+            : await GetAsync(name);
         if (cluster is not null)
         {
             await client.DeleteAsync(HostedCluster.Resource, cluster.Key, new DeleteOptions { PreconditionUid = cluster.Uid }, Never);
             output.WriteLine($"cluster {name} is deleted" + (purges ? "" : $"; its volume {new HostedCluster(cluster).Volume} stays\n"
-                + $"  next: kapell cluster restore {name}{InSpace} brings it back, and kapell cluster delete {name}{InSpace} --purge frees the disk"));
+                + $"  next: kapell cluster restore {name}{InSpace} brings it back, and kapell cluster delete {name}{InSpace} --purge frees "
+                + $"the disk"));
         }
 
         if (!purges)
@@ -154,7 +168,8 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
 
         // Another Cluster may have taken a volume of this name over, or may not have copied it yet.
         string[] used = [.. (await client.ListAsync(HostedCluster.Resource, space, Never)).Items.Where(c => c.Uid != cluster?.Uid)
-            .Select(static c => new HostedCluster(c)).SelectMany(static c => c.Object.Status.Has("version") ? [c.Volume] : (string[])[c.Volume, c.Source])];
+            .Select(static c => new HostedCluster(c))
+            .SelectMany(static c => c.Object.Status.Has("version") ? [c.Volume] : (string[])[c.Volume, c.Source])];
         KubeObject[] volumes = [.. (await VolumesAsync(HostedCluster.Label))
             .Where(v => v.Labels[HostedCluster.Label] == name || (cluster is not null && v.Name == new HostedCluster(cluster).Volume))];
         foreach (KubeObject claim in volumes)
@@ -186,7 +201,8 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
     private static JsonObject From(string volume, DateTimeOffset? at) =>
         at is { } past ? new() { ["volume"] = volume, ["at"] = KubeTime.Format(past) } : new() { ["volume"] = volume };
 
-    private UpException NoSuch(string name) => new($"the namespace {space} has no cluster and no volume named {name}", $"kapell cluster list{InSpace}");
+    private UpException NoSuch(string name) =>
+        new($"the namespace {space} has no cluster and no volume named {name}", $"kapell cluster list{InSpace}");
 
     private Task<KubeObject> GetAsync(string name) => client.GetAsync(HostedCluster.Resource, new ObjectKey(space, name), Never);
 
@@ -198,7 +214,8 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
     /// <summary>The claims of hosted clusters, the oldest first.</summary>
     private async Task<IEnumerable<KubeObject>> VolumesAsync(string selector) =>
         (await client.ListAsync(Resources.PersistentVolumeClaims, space, new ListOptions { LabelSelector = selector }, Never)).Items
-            .Where(static claim => !claim.IsDeleting).OrderBy(static claim => claim.Metadata.Text("creationTimestamp"), StringComparer.Ordinal);
+            .Where(static claim => !claim.IsDeleting).OrderBy(static claim => claim.Metadata.Text("creationTimestamp"),
+                StringComparer.Ordinal);
 
     private async Task<string> NewestVolumeAsync(string name) =>
         (await VolumesAsync($"{HostedCluster.Label}={name}")).LastOrDefault()?.Name ?? throw NoSuch(name);

@@ -36,7 +36,8 @@ internal static class ClusterCommand
         }
 
         FlagSet flags = new("kapell cluster " + string.Join('|', Verbs),
-            "Clusters on request, as pods of a cluster that runs kapell up --hosting. These commands only edit objects of the kind Cluster.\n"
+            "Clusters on request, as pods of a cluster that runs kapell up --hosting. These commands only edit objects of the kind "
+                + "Cluster.\n"
                 + "  create NAME        make one, and wait until it is ready\n"
                 + "  list               the clusters of the namespace, and the volumes of deleted ones\n"
                 + "  kubeconfig NAME    print its administrator's kubeconfig\n"
@@ -56,7 +57,8 @@ internal static class ClusterCommand
             "With create, fork and restore: the time without a connection before it sleeps; 0 for never.");
         FlagValue<string> at = flags.String("at", "", $"With fork and restore: a past moment, {PastTime.Examples}.");
         FlagValue<string> volume = flags.String("volume", "", "With restore: the volume; empty takes the newest of that name.");
-        FlagValue<bool> purge = flags.Bool("purge", false, "With delete: also delete all volumes of that name, with their backups and keys.");
+        FlagValue<bool> purge = flags.Bool("purge", false,
+            "With delete: also delete all volumes of that name, with their backups and keys.");
         FlagValue<TimeSpan> life = flags.Duration("ttl", TimeSpan.FromHours(24), "With invite: how long the command can be used.");
         FlagValue<string> image = flags.String("image", NodeImage.Reference, "With manifest: the image of kapell images build --node.");
         FlagValue<string> address = flags.String("address", "", "With manifest: where clients will reach the load balancer, HOST:PORT.");
@@ -95,7 +97,8 @@ internal static class ClusterCommand
                 "create" => actions.CreateAsync(names[0], spec),
                 "list" => actions.ListAsync(format),
                 "kubeconfig" => actions.PrintKubeconfigAsync(names[0]),
-                "invite" => actions.InviteAsync(names[0], life.Value > TimeSpan.Zero ? life.Value : throw new FlagException("--ttl must be above 0")),
+                "invite" => actions.InviteAsync(names[0],
+                    life.Value > TimeSpan.Zero ? life.Value : throw new FlagException("--ttl must be above 0")),
                 "sleep" => actions.SleepAsync(names[0]),
                 "fork" => actions.ForkAsync(names[0], names[1], spec, past),
                 "restore" => actions.RestoreAsync(names[0], volume.Value, spec, past),
@@ -109,7 +112,8 @@ internal static class ClusterCommand
     {
         if (Array.Find(Forms, f => f.Verb == verb) is not (not null, int count, string own))
         {
-            throw new FlagException($"unknown argument \"{verb}\": it is one of {string.Join(", ", Verbs)}") { Meant = Closest.To(verb, Verbs) };
+            throw new FlagException(
+                $"unknown argument \"{verb}\": it is one of {string.Join(", ", Verbs)}") { Meant = Closest.To(verb, Verbs) };
         }
 
         if (names.Length != count)
@@ -135,9 +139,11 @@ internal static class ClusterCommand
 
     private static JsonObject GroupOf(string size, string kind)
     {
-        int[] numbers = [.. size.Split(':').Select(static n => int.TryParse(n, NumberStyles.None, CultureInfo.InvariantCulture, out int i) ? i : -1)];
+        int[] numbers = [.. size.Split(':')
+            .Select(static n => int.TryParse(n, NumberStyles.None, CultureInfo.InvariantCulture, out int i) ? i : -1)];
         return numbers is [>= 0, ..] && numbers.Length <= 2 && numbers[^1] >= Math.Max(1, numbers[0])
-            ? new JsonObject { ["name"] = "default", ["kind"] = kind == "pods" ? "Pods" : "Simulated", ["min"] = numbers[0], ["max"] = numbers[^1] }
+            ? new JsonObject { ["name"] = "default", ["kind"] = kind == "pods" ? "Pods" : "Simulated", ["min"] = numbers[0],
+                ["max"] = numbers[^1] }
             : throw new FlagException($"--nodes={size}: must be a number above 0, or two such as 0:3");
     }
 
@@ -145,15 +151,18 @@ internal static class ClusterCommand
     private static async Task<int> RunInPodAsync(string verb, bool hasData, TimeProvider time, TextWriter output)
     {
         static string Variable(string name) => Environment.GetEnvironmentVariable(name) is { Length: > 0 } text ? text
-            : throw new UpException($"the variable {name} is not set: only the pod of a Cluster runs this command", "kapell cluster create NAME");
+            : throw new UpException($"the variable {name} is not set: only the pod of a Cluster runs this command",
+                "kapell cluster create NAME");
         TenantSettings settings = new(TenantObjects.DataFolder, JsonElement.Parse(Variable(TenantObjects.SettingsVariable)), new TenantKeys(
-            Variable(TenantKeys.CertificateName), Variable(TenantKeys.KeyName), Variable(TenantKeys.PhraseName), Variable(TenantKeys.TokenName), 0));
+            Variable(TenantKeys.CertificateName), Variable(TenantKeys.KeyName), Variable(TenantKeys.PhraseName),
+            Variable(TenantKeys.TokenName), 0));
         bool isDone = false;
         await Foreground.RunAsync(async stopping =>
         {
             using TenantHost? host = verb == "run" ? new(settings, time, output) : null;
             await (host?.RunAsync(hasData, stopping)
-                ?? new TenantSeed(settings, time, output).RunAsync(TenantObjects.SourceFolder, Variable(TenantKeys.SourcePhraseName), stopping));
+                ?? new TenantSeed(settings, time, output).RunAsync(TenantObjects.SourceFolder, Variable(TenantKeys.SourcePhraseName),
+                    stopping));
             isDone = true;
         });
         return isDone ? 0 : 1;

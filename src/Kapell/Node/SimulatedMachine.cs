@@ -32,7 +32,8 @@ internal sealed class SimulatedMachine : IClusterNodes
         sockets = _temporary?.FullName ?? sockets;
         Options = options with { HistorySocket = Path.Combine(sockets, "history.sock"),
             MachinesSocket = Path.Combine(sockets, "machines.sock") };
-        LocalNodes = options.HasNoNode ? [] : [new(options.NodeName, options.KubeletPort, Platform.IsLinux ? WholeKubelet(time) : StandIn, [])];
+        LocalNodes = options.HasNoNode ? []
+            : [new(options.NodeName, options.KubeletPort, Platform.IsLinux ? WholeKubelet(time) : StandIn, [])];
     }
 
     /// <summary>The cluster's options, with sockets that need no root.</summary>

@@ -38,7 +38,8 @@ internal static class UpCommand
             : options.Settings.File.Length > 0 ? ["--config", options.Settings.File] : []);
         if (options.Cluster.HasNoNode && Platform.IsLinux && NodeChoice.HasRealNode(layout))
         {
-            throw new UpException($"{layout.DataDir} has a real node, whose pods --no-node would abandon", "choose another folder with --data-dir");
+            throw new UpException($"{layout.DataDir} has a real node, whose pods --no-node would abandon",
+                "choose another folder with --data-dir");
         }
 
         (string Why, string Next)? simulated = await NodeChoice.ChooseAsync(options.Cluster.HasNoNode ? NodeChoice.Simulated : options.Node,

@@ -55,6 +55,8 @@ internal static partial class AtCommand
             await Task.WhenAll(CopyAsync(kubectl.StandardError, errors),
                 start.RedirectStandardOutput ? CopyAsync(kubectl.StandardOutput, output) : Task.CompletedTask);
             await kubectl.WaitForExitAsync();
+            errors.Write(kubectl.ExitCode == 0 ? ""
+                : "  next: kapell status shows whether the cluster is up, and kapell changes what its history holds\n");
             return kubectl.ExitCode;
         }
         catch (Win32Exception)

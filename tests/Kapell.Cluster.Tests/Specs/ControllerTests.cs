@@ -51,6 +51,12 @@ public sealed class ControllerTests(ClusterFixture cluster) : IClassFixture<Clus
                 // Wait longer each round: a busy machine is slow, and each clock jump may expire the controller manager's lease.
                 rest += rest < TimeSpan.FromSeconds(1.5) ? TimeSpan.FromMilliseconds(200) : TimeSpan.Zero;
                 await Task.Delay(rest, None); // lets due timers run, such as lease renewals
+                if (work.Step > TimeSpan.FromHours(1))
+                {
+                    // Such a jump expires the controllers' tokens, so the retries that it releases fail. This one outlasts only back-offs.
+                    await cluster.JumpAsync(TimeSpan.FromMinutes(17));
+                    await Task.Delay(rest, None);
+                }
             }
 
             return key.Name.Length > 0 ? await TryGetAsync(work.Resource, key)

@@ -25,7 +25,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
         "version", "completion", "help", "consul",
         "up", "down", "images", "envtest-assets", "etcdutl", "etcd", "apiserver", "controller-manager", "scheduler", "kubelet", "proxy",
         "routes", "dns", "cluster-autoscaler", "lab", "logs", "apiserver-balancer", "story", "restore", "console", "virtual-ip", "tour",
-        "config",
+        "config", "tunnel", "hosting",
     ];
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-fault-");
@@ -34,7 +34,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
 
     private static readonly string[] Asking =
         ["status", "why", "changes", "at", "invite", "join", "remove", "recover", "backup", "member", "kubeconfig", "certificates",
-            "upgrade"];
+            "upgrade", "cluster"];
 
     [Theory]
     [InlineData("dead")]
@@ -62,6 +62,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
         {
             "why" => ["pod/web", "--kubeconfig", layout.Kubeconfig],
             "changes" => ["--kubeconfig", layout.Kubeconfig],
+            "cluster" => ["list", "--kubeconfig", layout.Kubeconfig],
             "at" => ["10m", "get", "pods", "--kubeconfig", layout.Kubeconfig],
             "backup" => ["save", "--data-dir", layout.DataDir],
             "remove" => ["two", "--data-dir", layout.DataDir],

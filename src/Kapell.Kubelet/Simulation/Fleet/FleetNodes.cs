@@ -188,7 +188,8 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
     {
         (KubeletOptions kubelet, MachineInfo machine) = About(number);
         JsonObject status = Status(kubelet, machine);
-        JsonObject patch = new() { ["status"] = options.Copies is null ? status : new JsonObject { ["conditions"] = status["conditions"]?.DeepClone() } };
+        JsonObject patch = new() { ["status"] = options.Copies is null ? status
+            : new JsonObject { ["conditions"] = status["conditions"]?.DeepClone() } };
         try
         {
             await client.PatchAsync(Resources.Nodes, new ObjectKey("", kubelet.NodeName), PatchKind.Strategic, patch,

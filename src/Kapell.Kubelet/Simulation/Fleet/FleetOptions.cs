@@ -48,7 +48,8 @@ internal sealed record FleetOptions
 
     public int Zones { get; init; } = 3;
 
-    public string NameOf(int number) => Alone.Length > 0 ? Alone : Copies?[number - First] ?? Prefix + number.ToString(CultureInfo.InvariantCulture);
+    public string NameOf(int number) =>
+        Alone.Length > 0 ? Alone : Copies?[number - First] ?? Prefix + number.ToString(CultureInfo.InvariantCulture);
 
     /// <returns>The node's number, or -1 if the name is not that of a simulated node.</returns>
     public int NumberOf(string name) =>

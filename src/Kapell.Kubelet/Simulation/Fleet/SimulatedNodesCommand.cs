@@ -54,7 +54,8 @@ public static class SimulatedNodesCommand
                 PodsPerNode = InRange("node-pods", pods.Value, 250), Cpus = Amount("node-cpu", cpu.Value),
                 // The nodes of an autoscaler's node group must be identical, so they share one zone.
                 MemoryBytes = Amount("node-memory", memory.Value), Zones = provider.Value.Length > 0 ? 1 : ZonesUsual,
-                Group = Names.IsLabelValue(group.Value).Count == 0 ? group.Value : throw new FlagException("--node-group is no label's value"),
+                Group = Names.IsLabelValue(group.Value).Count == 0 ? group.Value
+                    : throw new FlagException("--node-group is no label's value"),
             };
             RestConfig config = Kubeconfig.LoadRestConfig(kubeconfig.Value);
             options = !copies.Value ? options : provider.Value.Length > 0 ? throw new FlagException("--copies cannot have a provider")

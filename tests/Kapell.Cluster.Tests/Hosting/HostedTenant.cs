@@ -1,0 +1,62 @@
+using System.Text.Json;
+using Kapell.Client;
+using Kapell.Cluster.Hosting;
+using Kapell.Cluster.Objects;
+using Kapell.Cluster.Tenants;
+using Kapell.Testing;
+
+namespace Kapell.Cluster.Tests.Hosting;
+
+/// <summary>A hosted control plane in the test's process, on loopback ports, which can be stopped and started again.</summary>
+internal sealed class HostedTenant : IAsyncDisposable
+{
+    private readonly DirectoryInfo _volume = Directory.CreateTempSubdirectory("kapell-tenant-");
+    private readonly Ports _ports = new(4);
+    private CancellationTokenSource _stopping = new();
+    private Task _running = Task.CompletedTask;
+
+    public HostedTenant(string from = "{}") => Settings = new(_volume.FullName, JsonElement.Parse($$"""
+        {"serverName": "a.b.kapell.internal", "memory": "1Gi", "storage": "1Gi", "backupEveryHours": 6, "from": {{from}} }
+        """), TenantKeys.New(TimeProvider.System))
+    {
+        Ports = (_ports.Numbers[0], _ports.Numbers[1], _ports.Numbers[2], _ports.Numbers[3]), BindAddress = "127.0.0.1",
+    };
+
+    public TenantSettings Settings { get; set; }
+
+    public KubeClient Connect() => ClusterRequests.AsAdministrator(Settings.Layout, Settings.Ports.Api, TimeProvider.System);
+
+    public async Task StartAsync(bool hasData = false)
+    {
+        _running = Task.Run(async () =>
+        {
+            using TenantHost host = new(Settings, TimeProvider.System, TextWriter.Null);
+            await host.RunAsync(hasData, _stopping.Token);
+        });
+        using TenantClient manager = new(Settings.Ports.State, TimeProvider.System);
+        await new DataFolder.Polling(TimeProvider.System, TimeSpan.FromMinutes(2)).UntilAsync("the tenant is not ready", "", async () =>
+        {
+            await (_running.IsCompleted ? _running : Task.CompletedTask);
+            Task asking = manager.CallAsync(System.Net.IPAddress.Loopback, Settings.Keys.Token, TenantState.StatePath,
+                CancellationToken.None);
+            await asking.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            return asking.Exception?.Message;
+        }, CancellationToken.None);
+    }
+
+    public async Task StopAsync()
+    {
+        await _stopping.CancelAsync();
+        await (_running.IsFaulted ? Task.CompletedTask : _running); // StartAsync has thrown the fault
+        _stopping.Dispose();
+        _stopping = new();
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await StopAsync();
+        _stopping.Dispose();
+        _ports.Dispose();
+        _volume.Delete(recursive: true);
+    }
+}

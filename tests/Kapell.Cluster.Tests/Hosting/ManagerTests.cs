@@ -1,0 +1,163 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.Client;
+using Kapell.Cluster.Hosting;
+using Kapell.Cluster.Objects;
+using Kapell.Machinery;
+using Kapell.Testing;
+using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Hosting;
+
+/// <summary>Tests the controller and the router on an API server without nodes. The test plays the kubelet.</summary>
+public sealed class ManagerTests : IAsyncLifetime
+{
+    private static readonly CancellationToken None = TestContext.Current.CancellationToken;
+    private readonly HostedTenant _tenant = new();
+    private readonly Socket _listener = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+    private readonly CancellationTokenSource _ending = new();
+    private TestCluster _cluster = null!; // set by InitializeAsync, as is the manager
+    private HostingManager _manager = null!;
+    private Task _managing = Task.CompletedTask;
+
+    private KubeClient Client => _cluster.Client;
+
+    public async ValueTask InitializeAsync()
+    {
+        _cluster = await TestCluster.StartAsync(new TestClusterOptions { ApiServerOnly = true }, None);
+        await _cluster.ApplyAsync(HostingManifest.ForAnyCluster("localhost/k:1", "localhost:7443", 7443), None);
+        _listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+        _listener.Listen();
+        RestConfig account = Kubeconfig.Parse(_cluster.KubeconfigFor("system:serviceaccount:kube-system:kapell-hosting"), "", "test")
+            .ToRestConfig();
+        HostingSettings settings = HostingCommand.Read($"{_listener.LocalEndPoint}", "localhost/k:1") with
+        {
+            Ports = (_tenant.Settings.Ports.Api, _tenant.Settings.Ports.State), Reach = static _ => IPAddress.Loopback,
+        };
+        _manager = new HostingManager(new KubeClient(account, TimeProvider.System), settings, TimeProvider.System,
+            NullLoggerFactory.Instance);
+        _managing = _manager.RunAsync((router, running) => router.RunAsync(_listener, running), _ending.Token);
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await _ending.CancelAsync();
+        await _managing;
+        _manager.Dispose();
+        _listener.Dispose();
+        _ending.Dispose();
+        await _tenant.DisposeAsync();
+        await _cluster.DisposeAsync();
+    }
+
+    [Fact]
+    public async Task A_connection_wakes_a_sleeping_cluster_and_a_lost_claim_is_not_replaced()
+    {
+        await CreateAsync("a");
+        ObjectKey volume = new("default", (await UntilAsync("a", Tenant.Starting)).Status.Text("volume"));
+        await RunPodAsync(volume, "--has-data=false");
+        KubeObject secret = await Client.GetAsync(Resources.Secrets, new ObjectKey("default", "a-kubeconfig"), None);
+        RestConfig config = Kubeconfig.Parse(TenantKeys.EntryOf(secret, "value"), "", "test").ToRestConfig();
+        using KubeClient before = new(config, TimeProvider.System), after = new(config, TimeProvider.System);
+        await before.CreateAsync(Resources.ConfigMaps, "default", JsonNode.Parse("""{"metadata": {"name": "kept"}}""")!, None);
+        using KubeClient stranger = new(config with { TlsServerName = "b.default.kapell.internal" }, TimeProvider.System);
+        await Assert.ThrowsAsync<HttpRequestException>(() => stranger.GetPathAsync("/version", None));
+
+        await SleepAsync(volume, "1");
+        Task<KubeObject> reading = after.GetAsync(Resources.ConfigMaps, new ObjectKey("default", "kept"), None);
+        await RunPodAsync(volume, "--has-data=true");
+        Assert.Equal("kept", (await reading).Name);
+
+        await SleepAsync(volume, "2");
+        await Client.DeleteAsync(Resources.PersistentVolumeClaims, volume, DeleteOptions.None, None);
+        using TcpClient node = new("127.0.0.1", config.Server.Port);
+        await node.GetStream().WriteAsync("a.default.kapell.internal\n"u8.ToArray(), None);
+        Assert.Contains($"the claim {volume.Name} is missing", MessageOf(await UntilAsync("a", Tenant.Failed)), StringComparison.Ordinal);
+        Assert.Null(await Client.FindAsync(Resources.Pods, volume, None));
+    }
+
+    [Fact]
+    public async Task Objects_of_others_are_neither_overwritten_nor_mounted()
+    {
+        await _cluster.ApplyAsync("""
+            apiVersion: v1
+            kind: Secret
+            metadata: {name: a-kubeconfig}
+            stringData: {value: mine}
+            ---
+            apiVersion: v1
+            kind: PersistentVolumeClaim
+            metadata: {name: database}
+            spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+            """, None);
+        await CreateAsync("a");
+        await CreateAsync("b", "{volume: database}");
+        await CreateAsync("c", "{from: {volume: database}}");
+        Assert.Contains("belongs to something else", MessageOf(await UntilAsync("a", Tenant.Failed)), StringComparison.Ordinal);
+        Assert.Contains("lacks the label", MessageOf(await UntilAsync("b", Tenant.Failed)), StringComparison.Ordinal);
+        Assert.Contains("lacks the label", MessageOf(await UntilAsync("c", Tenant.Failed)), StringComparison.Ordinal);
+        Assert.Equal("mine", TenantKeys.EntryOf(await Client.GetAsync(Resources.Secrets, new ObjectKey("default", "a-kubeconfig"), None),
+            "value"));
+        Assert.Empty((await Client.ListAsync(Resources.Pods, "default", None)).Items);
+        foreach (string wrong in (string[])["{memory: 10Mi}", "{sleepAfterSeconds: 1}", "{replicas: 3}", "{version: $(X)}",
+            "{nodeGroups: [{name: a, kind: Pods, min: 3, max: 2}]}", "{volume: a, from: {volume: b}}"])
+        {
+            Assert.Matches("is invalid|not declared|unknown field", (await Record.ExceptionAsync(() => CreateAsync("d", wrong)))?.Message);
+        }
+    }
+
+    [Fact]
+    public void A_door_stays_awake_while_a_connection_is_open()
+    {
+        (FakeTimeProvider time, int changes, TimeSpan minute) = (new(), 0, TimeSpan.FromMinutes(1));
+        Door door = new(isAwake: false, () => changes++, time);
+        Task asleep = door.TryEnter()!;
+        time.Advance(2 * minute);
+        door.SleepIfIdle(minute);
+        door.Leave();
+        door.SleepIfIdle(minute);
+        Assert.Equal((true, 1, false), (door.IsAwake, changes, asleep.IsCompleted));
+        door.Serve(IPAddress.Loopback);
+        time.Advance(minute);
+        door.SleepIfIdle(minute);
+        Assert.Equal((false, true, false), (door.IsAwake, asleep.IsCompleted, door.Address.IsCompleted));
+        Assert.Equal(Door.ConnectionsMax, Enumerable.Range(0, Door.ConnectionsMax + 1).Count(_ => door.TryEnter() is not null));
+    }
+
+    private static string MessageOf(KubeObject cluster) => cluster.Status.Items("conditions").First().Text("message");
+
+    private Task CreateAsync(string name, string spec = "{}") =>
+        _cluster.ApplyAsync($"apiVersion: kapell.io/v1alpha1\nkind: Cluster\nmetadata: {{name: {name}}}\nspec: {spec}", None);
+
+    private Task<KubeObject> UntilAsync(string name, string phase) => _cluster.UntilAsync(
+        () => Client.GetAsync(HostedCluster.Resource, new ObjectKey("default", name), None), c => c.Status.Text("phase") == phase, None);
+
+    private async Task RunPodAsync(ObjectKey volume, string flag)
+    {
+        KubeObject pod = (await _cluster.UntilAsync(() => Client.FindAsync(Resources.Pods, volume, None), static p => p is not null,
+            None))!;
+        JsonElement container = pod.Spec.Items("containers").Single();
+        Assert.Equal(flag, container.Items("command").Last().ToString());
+        _tenant.Settings = _tenant.Settings with
+        {
+            Spec = JsonElement.Parse(container.Items("env").First().Text("value")),
+            Keys = TenantKeys.Read(await Client.GetAsync(Resources.Secrets, volume, None)),
+        };
+        await _tenant.StartAsync();
+        await Client.PatchAsync(Resources.Pods, volume, PatchKind.Merge, JsonNode.Parse("""{"status": {"podIP": "192.0.2.1"}}""")!,
+            RequestOptions.For("status"), None);
+        await UntilAsync("a", Tenant.Ready);
+    }
+
+    private async Task SleepAsync(ObjectKey volume, string request)
+    {
+        await Client.AnnotateAsync(HostedCluster.Resource, new ObjectKey("default", "a"), HostedCluster.SleepAnnotation, request, None);
+        await UntilAsync("a", Tenant.Sleeping);
+        await _cluster.UntilAsync(() => Client.FindAsync(Resources.Pods, volume, None), static pod => pod is null, None);
+        await _tenant.StopAsync();
+    }
+}

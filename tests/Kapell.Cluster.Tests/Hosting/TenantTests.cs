@@ -1,0 +1,161 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using System.Text.Json.Nodes;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Hosting;
+using Kapell.Cluster.Manifests;
+using Kapell.Cluster.Objects;
+using Kapell.Cluster.Pki;
+using Kapell.Cluster.Tenants;
+using Kapell.Core.Pods;
+using Kapell.Machinery;
+using Microsoft.Extensions.Logging.Abstractions;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Hosting;
+
+/// <summary>Tests what runs in a hosted cluster's pod.</summary>
+public sealed class TenantTests
+{
+    private static readonly CancellationToken None = TestContext.Current.CancellationToken;
+    private static readonly Polling Patiently = new(TimeProvider.System, TimeSpan.FromMinutes(1));
+
+    [Fact]
+    public async Task A_webhook_is_reached_only_through_the_tunnel_of_the_one_node_that_has_its_address()
+    {
+        await using HostedTenant tenant = new();
+        await tenant.StartAsync();
+        using KubeClient client = tenant.Connect();
+        using TcpListener webhook = new(IPAddress.Loopback, 0);
+        webhook.Start();
+        await ApplyAsync(client, Node("one") + Webhook($"https://{webhook.LocalEndpoint}/"));
+        await UntilRefusedAsync(client, "no tunnel leads to 127.0.0.1");
+        Assert.False(webhook.Pending());
+
+        using HttpRequestMessage offer = new(HttpMethod.Get, new Uri(client.Config.Server, "/kapell/tunnel"));
+        using HttpResponseMessage refusal = await client.SendAsync(offer, None);
+        Assert.Equal(HttpStatusCode.Forbidden, refusal.StatusCode); // even for an administrator
+
+        string kubeconfig = Path.Combine(tenant.Settings.Volume, "node.yaml");
+        await File.WriteAllTextAsync(kubeconfig, new ClusterPki(tenant.Settings.Layout, TimeProvider.System)
+            .KubeconfigOf("system:node:one", ["system:nodes"], $"{client.Config.Server}"), None);
+        using CancellationTokenSource ending = new();
+        Task<int> tunnel = Components.Tunnel(["--kubeconfig", kubeconfig], TimeProvider.System, 1, NullLoggerFactory.Instance,
+            TextWriter.Null, ending.Token);
+        Task<int> firstByte = Task.Run(async () =>
+        {
+            using TcpClient call = await webhook.AcceptTcpClientAsync(None);
+            int first = call.GetStream().ReadByte();
+            webhook.Stop();
+            return first;
+        }, None);
+        await UntilRefusedAsync(client, "node one cannot connect to");
+        Assert.Equal(22, await firstByte); // a TLS handshake
+
+        await ApplyAsync(client, Node("two"));
+        await UntilRefusedAsync(client, "the nodes one and two both have 127.0.0.1");
+        await ApplyAsync(client, Webhook("https://localhost/"));
+        await UntilRefusedAsync(client, "localhost is not looked up");
+        await ending.CancelAsync();
+        Assert.Equal(0, await tunnel);
+    }
+
+    [Fact]
+    public async Task A_fork_has_the_last_write_and_the_nodes_but_no_key_token_or_webhook_of_the_original()
+    {
+        await using HostedTenant original = new(), fork = new("""{"volume": "a"}""");
+        await original.StartAsync();
+        using KubeClient client = original.Connect();
+        await ApplyAsync(client, Node("one") + """
+            {apiVersion: v1, kind: Secret, metadata: {name: word}, stringData: {a: b}}
+            ---
+            apiVersion: v1
+            kind: Secret
+            metadata: {name: token, finalizers: [a.example/keep], annotations: {kubernetes.io/service-account.name: default}}
+            type: kubernetes.io/service-account-token
+            ---
+
+            """.Insert(0, "# objects\n") + Webhook("https://127.0.0.1:1/"));
+        await original.StopAsync();
+        Assert.False(File.Exists(original.Settings.Layout.StoreReserve));
+
+        TenantSeed seed = new(fork.Settings, TimeProvider.System, TextWriter.Null);
+        await seed.RunAsync(original.Settings.Volume, original.Settings.Keys.Phrase, None);
+        await seed.RunAsync("/nowhere", "", None); // a restarted pod keeps what it has
+        await fork.StartAsync(hasData: true);
+        using KubeClient copy = fork.Connect();
+        Assert.Equal(["word"], (await copy.ListAsync(Resources.Secrets, "", None)).Items.Select(static s => s.Name));
+        await copy.CreateAsync(Resources.ConfigMaps, "default", Map(), None);
+        await Patiently.UntilAsync("the copied node is not ready", "", async () =>
+            (await copy.GetAsync(Resources.Nodes, new ObjectKey("", "one"), None)).IsReady() ? null : "", None);
+        foreach (string key in (string[])["ca.key", "etcd-ca.key", "front-proxy-ca.key", "sa.pub", ClusterLayout.PhraseName])
+        {
+            Assert.DoesNotContain(File.ReadAllText(original.Settings.Layout.PkiFile(key)).Trim(),
+                File.ReadAllText(fork.Settings.Layout.PkiFile(key)), StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
+    public async Task A_volume_that_has_lost_its_data_is_not_filled_anew()
+    {
+        await using HostedTenant tenant = new();
+        Assert.Contains("lost", (await Assert.ThrowsAsync<UpException>(() => tenant.StartAsync(hasData: true))).Message,
+            StringComparison.Ordinal);
+        Assert.Empty(Directory.GetFileSystemEntries(tenant.Settings.Volume));
+    }
+
+    [Theory]
+    [InlineData("""{"schedule": "0 9 * * *"}""", "2027-01-02T09:00:00Z")]
+    [InlineData("""{"schedule": "0 9 * * *", "timeZone": "Asia/Seoul"}""", "2027-01-02T00:00:00Z")]
+    [InlineData("""{"schedule": "@every 3h"}""", "2027-01-01T13:00:00Z")]
+    [InlineData("""{"schedule": "* * * * *", "suspend": true}""", null)]
+    public void A_cluster_wakes_for_the_next_run_of_a_CronJob(string spec, string? wanted)
+    {
+        KubeObject job = new(Encoding.UTF8.GetBytes($$"""{"spec": {{spec}}, "status": {"lastScheduleTime": "2027-01-01T10:00:00Z"} }"""));
+        Assert.Equal(wanted, TenantHost.NextRun([job], new DateTimeOffset(2027, 1, 1, 12, 0, 0, default)) is { } at ? KubeTime.Format(at)
+            : null);
+    }
+
+    [Fact]
+    public void A_control_plane_gets_only_the_nodes_that_its_spec_allows() => Assert.Equal(["a-1", "a-2"],
+        NodePods.Wanted([new("a", false, 0, 2, "1", "1Gi"), new("s", true, 0, 9, "1", "1Gi")],
+            ["a-$(X)", "b-1", "s-1", "a", "a-1", "a-1", "a-2", "a-3"]).Select(static w => w.Node));
+
+    private static string Node(string name) => $$"""
+        apiVersion: v1
+        kind: Node
+        metadata: {name: {{name}} }
+        status: {addresses: [{type: InternalIP, address: 127.0.0.1}]}
+        ---
+
+        """;
+
+    private static string Webhook(string url) => $$"""
+        apiVersion: admissionregistration.k8s.io/v1
+        kind: ValidatingWebhookConfiguration
+        metadata: {name: out}
+        webhooks:
+        - {name: a.out.example, admissionReviewVersions: [v1], sideEffects: None, clientConfig: {url: "{{url}}"},
+           objectSelector: {matchLabels: {a: b} }, rules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [configmaps]}]}
+        """;
+
+    private static JsonNode Map() => JsonNode.Parse("""{"metadata": {"generateName": "m", "labels": {"a": "b"}}}""")!;
+
+    private static async Task ApplyAsync(KubeClient client, string yaml)
+    {
+        foreach (JsonObject one in ManifestFiles.Parse(Encoding.UTF8.GetBytes(yaml), "test"))
+        {
+            await (one.Text("kind") == "Node" ? client.CreateAsync(Resources.Nodes, "", one, None)
+                : new Applier(client, "test", TimeProvider.System).ApplyAsync([one], "default", None));
+        }
+    }
+
+    private static Task UntilRefusedAsync(KubeClient client, string reason) =>
+        Patiently.UntilAsync($"no refusal says \"{reason}\"", "", async () =>
+    {
+        Exception? refusal = await Record.ExceptionAsync(() => client.CreateAsync(Resources.ConfigMaps, "default", Map(), None));
+        return refusal?.Message.Contains(reason, StringComparison.Ordinal) == true ? null : refusal?.Message ?? "it was allowed";
+    }, None);
+}
