@@ -73,8 +73,7 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
             PrivateFile.Write(TenantSettings.ForkFile(draft), []);
         }
 
-        Directory.Move(draft.DataDir, settings.Layout.DataDir);
-        new FileDisk().SyncDirectory(settings.Volume);
+        DurableFile.Rename(draft.DataDir, settings.Layout.DataDir);
     }
 
     /// <summary>Deletes the tokens that the original accepts and its aggregated APIs, and marks its nodes as copies.</summary>
