@@ -76,7 +76,8 @@ internal sealed partial class FolderGraph
             _text = CommentOrText().Replace(File.ReadAllText(file), "");
             Folder = Path.GetRelativePath(project, Path.GetDirectoryName(file)!);
             Namespace = NamespaceLine().Match(_text).Groups[1].Value;
-            Names = [.. Name().Matches(_text).Select(static m => m.Value)];
+            // The namespace Kapell.Component is not the class Component.
+            Names = [.. Name().Matches(_text.Replace("using Kapell.Component", "", StringComparison.Ordinal)).Select(static m => m.Value)];
             // Ignore Program: no code uses the entry point, but some properties have the same name.
             Types = [.. Declaration().Matches(_text).Select(static m => m.Groups[1].Value).Where(static t => t != "Program")];
             _usings = [.. UsingLine().Matches(_text).Select(static m => m.Groups[1].Value)];

@@ -48,7 +48,7 @@ internal sealed class ClusterRouter(Func<string, Door?> find, int apiPort, TimeP
         }
 
         byte[] hello = new byte[HelloBytesMax];
-        for (int length = 0; ;)
+        for (int length = 0; length < hello.Length;)
         {
             length += await stream.ReadAtLeastAsync(hello.AsMemory(length), 1, throwOnEndOfStream: true, cancellation);
             if (ClientHello.ServerName(new ReadOnlySequence<byte>(hello, 0, length)) is { } name)
@@ -56,6 +56,8 @@ internal sealed class ClusterRouter(Func<string, Door?> find, int apiPort, TimeP
                 return (name, hello[..length]);
             }
         }
+
+        return ("", []);
     }
 
     /// <summary>Copies one direction. An idle connection holds no buffer.</summary>

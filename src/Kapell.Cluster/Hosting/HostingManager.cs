@@ -148,7 +148,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         }
 
         TenantState? state = await LookAsync(cluster, tenant, pod, cancellation);
-        (string version, TimeSpan? untilUpgrade) = ChooseVersion(cluster, tenant);
+        (string version, TimeSpan? untilUpgrade) = ChooseVersion(cluster, tenant, pod);
         TimeSpan? untilJob = tenant.WakeAt - WakeAhead - _time.GetUtcNow();
         bool isDue = untilJob <= TimeSpan.Zero || (tenant.Version.Length > 0 && version != tenant.Version);
         if (cluster.Object.Annotations.GetValueOrDefault(HostedCluster.SleepAnnotation, "") is var request
@@ -161,9 +161,9 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         {
             tenant.Door.Wake();
         }
-        else if (state is { NotReady: "", Nodes: [] } && !(untilJob < WakeAhead) && cluster.SleepAfter is { } idle)
+        else if (state is { NotReady: "", Faults: "", Nodes: [] } && !(untilJob < WakeAhead) && cluster.SleepAfter is { } idle)
         {
-            tenant.Door.SleepIfIdle(idle);
+            tenant.Door.SleepIfIdle(idle); // not with a fault: a full store could not start again
         }
 
         TenantObjects objects = new(cluster, _settings);
@@ -199,13 +199,16 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
     }
 
     /// <returns>The version to run now, and the time until the window opens for another one.</returns>
-    private (string Version, TimeSpan? UntilUpgrade) ChooseVersion(HostedCluster cluster, Tenant tenant)
+    private (string Version, TimeSpan? UntilUpgrade) ChooseVersion(HostedCluster cluster, Tenant tenant, KubeObject? pod)
     {
         string wanted = cluster.Object.Spec.Text("version") is { Length: > 0 } named ? named : _settings.Version;
         try
         {
             TimeSpan wait = cluster.UntilWindow(_time.GetUtcNow());
-            return wait == TimeSpan.Zero || tenant.Version.Length == 0 || tenant.Version == wanted ? (wanted, null)
+
+            // An upgrade outlasts its window: the new version may have changed the data already.
+            bool hasBegun = pod?.Annotations.GetValueOrDefault(TenantObjects.VersionAnnotation) == wanted;
+            return wait == TimeSpan.Zero || hasBegun || tenant.Version.Length == 0 || tenant.Version == wanted ? (wanted, null)
                 : (tenant.Version, wait);
         }
         catch (HostingException e) when (tenant.Version.Length > 0)

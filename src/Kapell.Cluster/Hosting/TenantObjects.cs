@@ -75,9 +75,11 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
               "terminationMessagePolicy": "FallbackToLogsOnError"
             }
             """;
+
+        // The source's Secret is optional: the init container runs again after a reboot, when the source may have been purged.
         string seed = !copies ? "" : Container("seed", $$"""
             , {"name": "{{TenantKeys.SourcePhraseName}}",
-               "valueFrom": {"secretKeyRef": {"name": {{Text(cluster.Source)}}, "key": "{{TenantKeys.PhraseName}}"} } }
+               "valueFrom": {"secretKeyRef": {"name": {{Text(cluster.Source)}}, "key": "{{TenantKeys.PhraseName}}", "optional": true} } }
             """, $$""", {"name": "source", "mountPath": "{{SourceFolder}}", "readOnly": true}""");
         string source = !copies ? ""
             : $$""", {"name": "source", "persistentVolumeClaim": {"claimName": {{Text(cluster.Source)}}, "readOnly": true} }""";

@@ -15,7 +15,8 @@ namespace Kapell.Cluster.Tenants;
 /// </summary>
 internal sealed class PodGroups(IReadOnlyList<NodeGroupSpec> groups, ClusterLayout layout, Func<KubeClient> connect) : INodeProvider
 {
-    private volatile string[] _nodes = []; // changed only by the autoscaler's loop
+    private readonly Lock _gate = new(); // guards changes of _nodes: the autoscaler removes nodes concurrently
+    private volatile string[] _nodes = [];
     private HashSet<string> _registered = [];
 
     public bool HasAny => groups.Count > 0;
@@ -86,12 +87,12 @@ internal sealed class PodGroups(IReadOnlyList<NodeGroupSpec> groups, ClusterLayo
 
         public Task<int> TargetSizeAsync(CancellationToken cancellation) => Task.FromResult(Own.Count());
 
-        public Task IncreaseAsync(int by, CancellationToken cancellation) => SaveAsync([.. all._nodes, .. NewNames(spec, by)]);
+        public Task IncreaseAsync(int by, CancellationToken cancellation) => SaveAsync(() => [.. all._nodes, .. NewNames(spec, by)]);
 
         public Task GiveUpAsync(int count, CancellationToken cancellation) =>
-            SaveAsync([.. all._nodes.Except(Own.Except(all._registered).Take(count))]);
+            SaveAsync(() => [.. all._nodes.Except(Own.Except(all._registered).Take(count))]);
 
-        public Task DeleteAsync(KubeObject node, CancellationToken cancellation) => SaveAsync([.. all._nodes.Except([node.Name])]);
+        public Task DeleteAsync(KubeObject node, CancellationToken cancellation) => SaveAsync(() => [.. all._nodes.Except([node.Name])]);
 
         public Task<KubeObject?> TemplateAsync(CancellationToken cancellation)
         {
@@ -109,11 +110,15 @@ internal sealed class PodGroups(IReadOnlyList<NodeGroupSpec> groups, ClusterLayo
 
         public Task<ScaleDownSettings> SettingsAsync(ScaleDownSettings usual, CancellationToken cancellation) => Task.FromResult(usual);
 
-        private Task SaveAsync(string[] nodes)
+        private Task SaveAsync(Func<string[]> nodes)
         {
             try
             {
-                all.Save(nodes);
+                lock (all._gate)
+                {
+                    all.Save(nodes());
+                }
+
                 return Task.CompletedTask;
             }
             catch (IOException e)

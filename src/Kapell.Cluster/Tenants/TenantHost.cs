@@ -7,7 +7,10 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Hosting;
 using Kapell.Cluster.Joining;
 using Kapell.Cluster.Objects;
+using Kapell.Cluster.Servers;
 using Kapell.Core.Schedules;
+using Kapell.Etcd.Client;
+using Kapell.Etcd.Protocol;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Tenants;
@@ -149,14 +152,26 @@ internal sealed class TenantHost : IDisposable
         }
     }
 
+    private async Task<IEnumerable<string>> AlarmsAsync(CancellationToken cancellation)
+    {
+        StoreMembers members = new(Layout, _settings.Ports.Store, _time);
+        using EtcdConnections connections = new(members.Options([members.LocalUrl]));
+        Maintenance.MaintenanceClient store = new(connections.Current.Channel);
+        StatusResponse status = await store.StatusAsync(new StatusRequest(), cancellationToken: cancellation);
+        return status.Errors.Select(static e => "the store refuses writes: " + e.Trim()
+            + (e.Contains("NOSPACE", StringComparison.Ordinal) ? "; delete objects, or raise spec.memory" : ""));
+    }
+
     private async Task<TenantState> ReadStateAsync(CancellationToken cancellation)
     {
         (string notReady, DateTimeOffset? wake) = ("", null);
+        List<string> faults = [.. Duties.FaultsOf(Layout).Select(static f => $"{f.Key}: {f.Value}")];
         using KubeClient client = _role.Connect();
         try
         {
             // A consistent list shows that both the API server and the store serve.
             wake = NextRun((await client.ListAsync(Resources.CronJobs, "", cancellation)).Items, _time.GetUtcNow());
+            faults.AddRange(await AlarmsAsync(cancellation));
         }
         catch (Exception e) when (e is StatusException || Polling.IsTransient(e, cancellation))
         {
@@ -164,7 +179,7 @@ internal sealed class TenantHost : IDisposable
         }
 
         DateTimeOffset? backup = BackupKeeper.List(Layout).Max(static f => ClusterBackup.TimeOf(f.Name));
-        return new TenantState(notReady, string.Join('\n', Duties.FaultsOf(Layout).Select(static f => $"{f.Key}: {f.Value}")),
+        return new TenantState(notReady, string.Join('\n', faults),
             backup is { } saved ? KubeTime.Format(saved) : "", wake is { } at ? KubeTime.Format(at) : "", _groups.Nodes);
     }
 }

@@ -23,6 +23,9 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
 
     public ClusterLayout Layout => LayoutIn(Volume);
 
+    /// <summary>The store's limit. Caches and controllers hold each object again, and backups need room beside the store.</summary>
+    public long QuotaBytes => Math.Min(Bytes("memory"), Bytes("storage")) / 8;
+
     public NodeGroupSpec? Simulated => HostedCluster.GroupsOf(Spec).FirstOrDefault(static g => g.IsSimulated);
 
     /// <summary>The options of a control plane on the loopback, which connects to nothing outside.</summary>
@@ -36,9 +39,7 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
         [
             new("apiserver", "only-tunnels", "true"), new("apiserver", "audit-log-maxsize", "10"),
             new("apiserver", "audit-log-maxbackup", "1"),
-
-            // The API server's caches and the controllers hold each object again, and backups need room beside the store.
-            new("etcd", "quota-backend-bytes", $"{Math.Min(Bytes("memory"), Bytes("storage")) / 8}"), new("etcd", "wal-segment-mib", "1"),
+            new("etcd", "quota-backend-bytes", $"{QuotaBytes}"), new("etcd", "wal-segment-mib", "1"),
         ],
     };
 

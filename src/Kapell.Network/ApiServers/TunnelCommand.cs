@@ -61,13 +61,12 @@ public static class TunnelCommand
     {
         for (bool hasFailed = false; isWanted();)
         {
-            Stream? stream = null;
+            Stream? stream = null, target = null;
             try
             {
                 using CancellationTokenSource silent = new(2 * ConnectMax, time);
                 using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(stopping, silent.Token);
                 (stream, hasFailed) = (await UpgradeAsync(http, server, both.Token), false);
-                NetworkStream? target = null;
                 while (target is null)
                 {
                     silent.CancelAfter(2 * TunnelProtocol.PingEvery);
@@ -77,7 +76,7 @@ public static class TunnelCommand
                 }
 
                 _ = RelayAsync(stream, target, stopping); // handles its own errors
-                stream = null;
+                stream = target = null;
             }
             catch (Exception e) when (e is IOException or HttpRequestException or StatusException or OperationCanceledException)
             {
@@ -93,6 +92,7 @@ public static class TunnelCommand
             finally
             {
                 await (stream?.DisposeAsync() ?? ValueTask.CompletedTask);
+                await (target?.DisposeAsync() ?? ValueTask.CompletedTask);
             }
         }
     }

@@ -113,7 +113,7 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
     public async Task ForkAsync(string source, string name, JsonObject spec, DateTimeOffset? at)
     {
         KubeObject? original = await client.FindAsync(HostedCluster.Resource, new ObjectKey(space, source), Never);
-        foreach (string field in ((string[])["version", "cpu", "memory", "storage"]).Where(f => original?.Spec.Has(f) == true))
+        foreach (string field in ((string[])["version", "cpu", "memory"]).Where(f => original?.Spec.Has(f) == true))
         {
             spec[field] = JsonNode.Parse(original!.Spec.Get(field).GetRawText());
         }
@@ -123,7 +123,8 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
             spec["nodeGroups"] = JsonNode.Parse(original.Spec.Get("nodeGroups").GetRawText());
         }
 
-        spec["from"] = From(original is null ? await NewestVolumeAsync(source) : new HostedCluster(original).Volume, at);
+        string volume = original is null ? await NewestVolumeAsync(source) : new HostedCluster(original).Volume;
+        (spec["from"], spec["storage"]) = (From(volume, at), await SizeOfAsync(volume));
         await CreateAsync(name, spec);
     }
 
@@ -136,6 +137,7 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
         }
 
         volume = volume.Length > 0 ? volume : await NewestVolumeAsync(name);
+        spec["storage"] = await SizeOfAsync(volume);
         if (at is null)
         {
             spec["volume"] = volume;
@@ -216,6 +218,13 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
         (await client.ListAsync(Resources.PersistentVolumeClaims, space, new ListOptions { LabelSelector = selector }, Never)).Items
             .Where(static claim => !claim.IsDeleting).OrderBy(static claim => claim.Metadata.Text("creationTimestamp"),
                 StringComparer.Ordinal);
+
+    /// <summary>A volume's size as <c>spec.storage</c>, which is immutable and limits the store.</summary>
+    private async Task<string> SizeOfAsync(string volume)
+    {
+        KubeObject claim = await client.GetAsync(Resources.PersistentVolumeClaims, new ObjectKey(space, volume), Never);
+        return $"{Math.Max(1, Quantity.Parse(claim.Spec.Get("resources", "requests").Text("storage")).Value >> 30)}Gi";
+    }
 
     private async Task<string> NewestVolumeAsync(string name) =>
         (await VolumesAsync($"{HostedCluster.Label}={name}")).LastOrDefault()?.Name ?? throw NoSuch(name);

@@ -161,8 +161,8 @@ internal static class ClusterCommand
         {
             using TenantHost? host = verb == "run" ? new(settings, time, output) : null;
             await (host?.RunAsync(hasData, stopping)
-                ?? new TenantSeed(settings, time, output).RunAsync(TenantObjects.SourceFolder, Variable(TenantKeys.SourcePhraseName),
-                    stopping));
+                ?? new TenantSeed(settings, time, output).RunAsync(TenantObjects.SourceFolder,
+                    Environment.GetEnvironmentVariable(TenantKeys.SourcePhraseName) ?? "", stopping));
             isDone = true;
         });
         return isDone ? 0 : 1;

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Text.Json;
 using Kapell.Client;
 using Kapell.Cluster.Hosting;
@@ -33,15 +34,19 @@ internal sealed class HostedTenant : IAsyncDisposable
             using TenantHost host = new(Settings, TimeProvider.System, TextWriter.Null);
             await host.RunAsync(hasData, _stopping.Token);
         });
-        using TenantClient manager = new(Settings.Ports.State, TimeProvider.System);
         await new DataFolder.Polling(TimeProvider.System, TimeSpan.FromMinutes(2)).UntilAsync("the tenant is not ready", "", async () =>
         {
             await (_running.IsCompleted ? _running : Task.CompletedTask);
-            Task asking = manager.CallAsync(System.Net.IPAddress.Loopback, Settings.Keys.Token, TenantState.StatePath,
-                CancellationToken.None);
+            Task asking = AskAsync();
             await asking.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             return asking.Exception?.Message;
         }, CancellationToken.None);
+    }
+
+    public async Task<TenantState> AskAsync()
+    {
+        using TenantClient manager = new(Settings.Ports.State, TimeProvider.System);
+        return TenantState.Read(await manager.CallAsync(IPAddress.Loopback, Settings.Keys.Token, TenantState.StatePath, default));
     }
 
     public async Task StopAsync()

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
@@ -47,9 +48,10 @@ public sealed class TenantTests
         Task<int> firstByte = Task.Run(async () =>
         {
             using TcpClient call = await webhook.AcceptTcpClientAsync(None);
-            int first = call.GetStream().ReadByte();
+            byte[] first = new byte[1];
+            await call.GetStream().ReadExactlyAsync(first, None);
             webhook.Stop();
-            return first;
+            return (int)first[0];
         }, None);
         await UntilRefusedAsync(client, "node one cannot connect to");
         Assert.Equal(22, await firstByte); // a TLS handshake
@@ -104,6 +106,25 @@ public sealed class TenantTests
         Assert.Contains("lost", (await Assert.ThrowsAsync<UpException>(() => tenant.StartAsync(hasData: true))).Message,
             StringComparison.Ordinal);
         Assert.Empty(Directory.GetFileSystemEntries(tenant.Settings.Volume));
+    }
+
+    [Fact]
+    public async Task A_full_store_is_reported_and_takes_writes_again_with_more_memory()
+    {
+        await using HostedTenant tenant = new();
+        TenantSettings roomy = tenant.Settings;
+        tenant.Settings = roomy with { Spec = JsonElement.Parse($"{roomy.Spec}".Replace("1Gi", "32Mi", StringComparison.Ordinal)) };
+        await tenant.StartAsync();
+        using KubeClient client = tenant.Connect();
+        JsonNode large = Map();
+        large["data"] = new JsonObject { ["a"] = new string('a', 200_000) };
+        await Patiently.UntilAsync("the store is not full", "", async () =>
+            await Record.ExceptionAsync(() => client.CreateAsync(Resources.ConfigMaps, "default", large, None)) is not null
+            && (await tenant.AskAsync()).Faults.Contains("raise spec.memory", StringComparison.Ordinal) ? null : "", None);
+        await tenant.StopAsync();
+        tenant.Settings = roomy;
+        await tenant.StartAsync(hasData: true);
+        await client.CreateAsync(Resources.ConfigMaps, "default", large, None);
     }
 
     [Theory]
