@@ -41,6 +41,9 @@ internal sealed record ClusterOptions
     /// <summary>True if this server has no node. Its workers then run the whole network, and offer it tunnels.</summary>
     public bool HasNoNode { get; init; }
 
+    /// <summary>True in a hosted cluster's pod, which neither marks its machine nor looks for peers by broadcast.</summary>
+    public bool IsHosted { get; init; }
+
     /// <summary>The image of hosted clusters; empty if this server hosts none.</summary>
     public string HostingImage { get; init; } = "";
 

@@ -32,7 +32,8 @@ internal sealed class ServerMember
 
     public ServerMember(MachineRole role, Action ensureCertificates)
     {
-        (_role, _ensureCertificates, _mark) = (role, ensureCertificates, MachineMark.Of(role.Layout, role.Options.Durable));
+        (_role, _ensureCertificates) = (role, ensureCertificates);
+        _mark = role.Options.IsHosted ? null : MachineMark.Of(role.Layout, role.Options.Durable);
         _life = new ServerLife(_mark?.Text is null ? null : _mark.File, role.Options.ReadyTimeout);
         _runner = new OperationRunner(role.Options, role.Time, line => (_isUp ? role.Parts.Say : (Action<string>)SayWhileStarting)(line))
         {
@@ -182,7 +183,7 @@ internal sealed class ServerMember
     {
         ClusterLayout layout = _role.Layout;
         TimeSpan waited = _role.Time.GetElapsedTime(_waitsSince ??= _role.Time.GetTimestamp());
-        if (waited > PeersLostAfter && layout.Record.Read().Servers.Count > 1)
+        if (waited > PeersLostAfter && !_role.Options.IsHosted && layout.Record.Read().Servers.Count > 1)
         {
             IReadOnlyList<ServerNotice> found = await new ServerSearch(_role.Options.SecurePort, HostFacts.BroadcastAddresses, _role.Time)
                 .AskAsync(JoinedFile.Authorities(await File.ReadAllTextAsync(layout.PkiFile("ca.crt"), stopping)), stopping);

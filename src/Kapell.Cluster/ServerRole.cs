@@ -31,12 +31,17 @@ internal sealed class ServerRole : MachineRole
     /// <summary>A duty that replaces those for backups; null for the usual ones.</summary>
     public Duty? Backups { get; init; }
 
+    /// <summary>Waits for this server's turn to run more than its store and duties; null if it need not wait.</summary>
+    public Func<CancellationToken, Task>? Standby { get; set; }
+
     public ClusterCertificates Certificates =>
         new(Options, Layout, Plan.NodeAddress, [.. _nodes.LocalNodes.Skip(1).Select(static s => s.Name)], Time);
 
     public override IEnumerable<(string Flag, int Port)> Ports => Options.Ports;
 
-    public override IEnumerable<Duty> Duties
+    public override IEnumerable<Duty> Duties => Standby is null ? OwnDuties : [];
+
+    private IEnumerable<Duty> OwnDuties
     {
         get
         {
@@ -120,6 +125,13 @@ internal sealed class ServerRole : MachineRole
 
         Lazy<Task<string>> runtime = new(() => _nodes.StartAsync(range, stopping));
         await Parts.StepAsync("store", () => _member.StartAsync(() => _ = runtime.Value, stopping));
+        if (Standby is not null)
+        {
+            Duty renewal = new("certs", "CertificatesNotRenewed", TimeSpan.FromHours(1), RenewAsync) { IsExclusive = true };
+            Array.ForEach([renewal, .. OwnDuties], duties.Start);
+            await await Task.WhenAny(Standby(stopping), duties.Ended);
+        }
+
         Parts.Start("apiserver", Components.ApiServer, () => Plan.ApiServer());
         await Parts.StepAsync("API server", () => Server.UntilAsync(async c =>
             await c.TryGetAsync("/readyz", stopping) is (false, var text) ? text : await AccessBindings.EnsureAsync(c, stopping),

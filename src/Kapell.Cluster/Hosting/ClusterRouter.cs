@@ -12,8 +12,7 @@ namespace Kapell.Cluster.Hosting;
 /// the cluster has woken.
 /// </summary>
 /// <param name="find">Finds a cluster by its server name.</param>
-/// <param name="apiPort">The API server's port in a control plane's pod.</param>
-internal sealed class ClusterRouter(Func<string, Door?> find, int apiPort, TimeProvider time)
+internal sealed class ClusterRouter(Func<string, Door?> find, HostingSettings settings, TimeProvider time)
 {
     private const int HelloBytesMax = 32 << 10, NameBytesMax = 253;
     private const byte Handshake = 22;
@@ -127,15 +126,17 @@ internal sealed class ClusterRouter(Func<string, Door?> find, int apiPort, TimeP
 
     private async Task RelayAsync(NetworkStream front, byte[] hello, Door door, CancellationTokenSource late, CancellationToken ending)
     {
-        await using NetworkStream back = await ConnectAsync(door, ending);
+        (Socket pod, Task replaced) = await ConnectAsync(door, ending);
+        await using NetworkStream back = Open(pod);
         late.CancelAfter(Timeout.InfiniteTimeSpan);
         await back.WriteAsync(hello, ending);
         Task[] both = [CarryAsync(front, back, ending), CarryAsync(back, front, ending)];
-        late.CancelAfter((await Task.WhenAny(both)).IsCompletedSuccessfully ? HalfClosedMax : TimeSpan.Zero);
+        Task first = await Task.WhenAny([replaced, .. both]);
+        late.CancelAfter(first != replaced && first.IsCompletedSuccessfully ? HalfClosedMax : TimeSpan.Zero);
         await Task.WhenAll(both);
     }
 
-    private async Task<NetworkStream> ConnectAsync(Door door, CancellationToken ending)
+    private async Task<(Socket Pod, Task Replaced)> ConnectAsync(Door door, CancellationToken ending)
     {
         while (true)
         {
@@ -144,8 +145,8 @@ internal sealed class ClusterRouter(Func<string, Door?> find, int apiPort, TimeP
             using CancellationTokenSource silent = new(ConnectMax, time);
             try
             {
-                await socket.ConnectAsync(pod, apiPort, silent.Token);
-                return Open(socket);
+                await socket.ConnectAsync(settings.Reach(pod, TenantState.ApiPort), silent.Token);
+                return (socket, door.WhenReplaced(pod));
             }
             catch (Exception e) when (e is SocketException or OperationCanceledException)
             {

@@ -13,6 +13,7 @@ internal sealed class Door(bool isAwake, Action changed, TimeProvider time)
     private readonly Lock _gate = new(); // guards all fields
     private TaskCompletionSource<IPAddress> _open = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private TaskCompletionSource _asleep = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private (IPAddress? Address, TaskCompletionSource Replaced) _last = (null, new());
     private volatile bool _isAwake = isAwake;
     private long _lastUse = time.GetTimestamp();
     private int _connections;
@@ -97,7 +98,20 @@ internal sealed class Door(bool isAwake, Action changed, TimeProvider time)
                 _open = new(TaskCreationOptions.RunContinuationsAsynchronously);
             }
 
-            _ = address is not null && _open.TrySetResult(address);
+            if (address is not null && _open.TrySetResult(address) && !address.Equals(_last.Address))
+            {
+                _last.Replaced.SetResult();
+                _last = (address, new(TaskCreationOptions.RunContinuationsAsynchronously));
+            }
+        }
+    }
+
+    /// <summary>Completes once another pod serves. A lost machine does not close its connections.</summary>
+    public Task WhenReplaced(IPAddress address)
+    {
+        lock (_gate)
+        {
+            return address.Equals(_last.Address) ? _last.Replaced.Task : Task.CompletedTask;
         }
     }
 

@@ -37,6 +37,9 @@ internal sealed class HostedCluster(KubeObject value)
     /// <summary>The name of the claim, the keys, the network policy and the pod. It differs for a later Cluster of the same name.</summary>
     public string Volume => TakesOver ? value.Spec.Text("volume") : $"{value.Name}-{value.Uid[..8]}";
 
+    /// <summary>The names of the replicas' pods and claims.</summary>
+    public string[] Replicas => value.Spec.Long("replicas") == 3 ? [Volume, Volume + "-1", Volume + "-2"] : [Volume];
+
     public bool TakesOver => value.Spec.Has("volume");
 
     public JsonElement From => value.Spec.Get("from");

@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Cluster.Hosting;
 
 /// <summary>
-/// The controller of the kind Cluster: gives each cluster that should be awake one pod, and tells its <see cref="Door"/> where.
+/// The controller of the kind Cluster: gives each cluster that should be awake its pods, and tells its <see cref="Door"/> where.
 /// </summary>
 internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
 {
@@ -47,7 +47,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         _pods.AddIndex(OwnerIndex, static p => p.Metadata.Items("ownerReferences").Select(static o => o.Text("uid")));
         _pods.AddHandler(InformerHandler.ForAll(
             p => _queue.Add(new ObjectKey(p.Namespace, p.Labels.GetValueOrDefault(HostedCluster.Label, "")))));
-        (_provisioning, _calls) = (new Provisioning(client, settings, time), new TenantClient(settings.Ports.State, time));
+        (_provisioning, _calls) = (new Provisioning(client, settings, time), new TenantClient(time));
         _nodes = new NodePods(client, _pods, _provisioning, _calls, settings);
     }
 
@@ -71,8 +71,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         ComponentCommand.RunPartsAsync(stopping, _informers.RunAsync, async running =>
         {
             await _informers.WaitForSyncAsync(running);
-            ClusterRouter router = new(name => HostedCluster.KeyOf(name) is { } key ? Find(key)?.Tenant.Door : null, _settings.Ports.Api,
-                _time);
+            ClusterRouter router = new(name => HostedCluster.KeyOf(name) is { } key ? Find(key)?.Tenant.Door : null, _settings, _time);
             await await Task.WhenAny(new ReconcilerHost<ObjectKey>(this, _queue, _log).RunAsync(Workers, running), serve(router, running));
         });
 
@@ -114,6 +113,10 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
 
     private static TimeSpan Least(params TimeSpan?[] waits) => waits.Min()!.Value;
 
+    private static bool HasData(HostedCluster cluster, Tenant tenant) => tenant.Version.Length > 0 || cluster.TakesOver;
+
+    private IPEndPoint? PortOf(KubeObject? pod) => PodFacts.AddressOf(pod) is { } own ? _settings.Reach(own, TenantState.Port) : null;
+
     /// <summary>Finds a Cluster with the memory of it, and forgets one that is gone.</summary>
     private (HostedCluster Cluster, Tenant Tenant)? Find(ObjectKey key)
     {
@@ -135,20 +138,20 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
     /// <returns>The time until the next step.</returns>
     private async Task<TimeSpan> StepAsync(HostedCluster cluster, Tenant tenant, CancellationToken cancellation)
     {
-        KubeObject? pod = _pods.Get(cluster.Named(cluster.Volume));
-        bool hasData = tenant.Version.Length > 0 || cluster.TakesOver;
-        if (pod is not null)
+        KubeObject?[] pods = [.. cluster.Replicas.Select(name => _pods.Get(cluster.Named(name)))];
+        Array.ForEach([.. pods.OfType<KubeObject>()], pod => Provisioning.DemandOwn(cluster, pod));
+        if (tenant.Provisioned is not { } last || _time.GetElapsedTime(last.At) > ProvisionEvery
+            || (pods.All(static p => p is null) && tenant.Door.IsAwake))
         {
-            Provisioning.DemandOwn(cluster, pod);
+            tenant.Provisioned = (await _provisioning.EnsureAsync(cluster, HasData(cluster, tenant), cancellation), _time.GetTimestamp());
         }
 
-        if (tenant.Provisioned is not { } last || _time.GetElapsedTime(last.At) > ProvisionEvery || (pod is null && tenant.Door.IsAwake))
-        {
-            tenant.Provisioned = (await _provisioning.EnsureAsync(cluster, hasData, cancellation), _time.GetTimestamp());
-        }
-
-        TenantState? state = await LookAsync(cluster, tenant, pod, cancellation);
-        (string version, TimeSpan? untilUpgrade) = ChooseVersion(cluster, tenant, pod);
+        TenantOrder order = new([.. pods.Select(PortOf)], HasData(cluster, tenant),
+            [.. _nodes.Of(tenant).Where(static p => !p.IsDeleting).Select(static p => p.Labels[TenantObjects.NodeLabel])]);
+        Replica[] replicas = await Task.WhenAll(cluster.Replicas.Select((name, i) => AskAsync(tenant, name, pods[i], order, cancellation)));
+        List<string> faults = [];
+        TenantState? state = await PublishAsync(cluster, tenant, replicas, faults, cancellation);
+        (string version, TimeSpan? untilUpgrade) = ChooseVersion(cluster, tenant, replicas, faults);
         TimeSpan? untilJob = tenant.WakeAt - WakeAhead - _time.GetUtcNow();
         bool isDue = untilJob <= TimeSpan.Zero || (tenant.Version.Length > 0 && version != tenant.Version);
         if (cluster.Object.Annotations.GetValueOrDefault(HostedCluster.SleepAnnotation, "") is var request
@@ -166,40 +169,75 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
             tenant.Door.SleepIfIdle(idle); // not with a fault: a full store could not start again
         }
 
-        TenantObjects objects = new(cluster, _settings);
-        if (pod is not null && (!tenant.Door.IsAwake || pod.IsDeleting || PodFacts.HasEnded(pod)
-            || pod.Annotations.GetValueOrDefault(TenantObjects.VersionAnnotation) != version
-            || pod.Annotations.GetValueOrDefault(TenantObjects.SettingsAnnotation) != objects.SettingsHash))
-        {
-            tenant.Door.Serve(null);
-            tenant.Report(cluster, tenant.Door.IsAwake ? Tenant.Starting : Tenant.Sleeping, $"the pod {pod.Name} stops");
-            await DeleteAsync(_client, pod, cancellation);
-            return LookEvery;
-        }
-
         if (!tenant.Door.IsAwake)
         {
+            await Task.WhenAll(pods.OfType<KubeObject>().Select(pod => DeleteAsync(_client, pod, cancellation)));
             tenant.Report(cluster, Tenant.Sleeping, "the next connection wakes the cluster");
             return Least(ProvisionEvery, untilJob, untilUpgrade);
         }
 
-        if (pod is null)
+        await ReplacePodsAsync(cluster, tenant, replicas, version, cancellation);
+        await CreatePodsAsync(cluster, tenant, replicas, version, cancellation);
+        if (state is null)
         {
-            await (hasData || cluster.Source.Length == 0 ? Task.CompletedTask : BackUpSourceAsync(cluster, cancellation));
-            Provisioning.DemandOwn(cluster, await _provisioning.FindOrCreateAsync(Resources.Pods, cluster.Named(cluster.Volume),
-                () => objects.Pod(version, tenant.Provisioned!.Value.Keys.User, hasData), cancellation));
-            tenant.StartedAt = _time.GetTimestamp();
+            bool isStarting = order.Peers.Any(static p => p is not null) && _time.GetElapsedTime(tenant.StartedAt) < StartsWithin;
+            return pods.Length > 1 ? Shortly / 4 : isStarting ? Soon : Shortly;
         }
 
-        return state is null ? (PodFacts.AddressOf(pod) is not null && _time.GetElapsedTime(tenant.StartedAt) < StartsWithin ? Soon
-            : Shortly)
-            : state.NotReady.Length > 0 || cluster.NodeGroups.Any(static g => !g.IsSimulated) ? Shortly
+        string fault = string.Join('\n', faults.Concat(Replica.RisksOf(replicas)).Where(static f => f.Length > 0).Distinct());
+        tenant.SetCondition(cluster, "Degraded", fault.Length > 0, fault.Length > 0 ? "Fault" : "NoFault", fault);
+        return state.NotReady.Length > 0 || pods.Length > 1 || cluster.NodeGroups.Any(static g => !g.IsSimulated) ? Shortly
             : Least(LookEvery, untilUpgrade,
                 cluster.SleepAfter - tenant.Door.IdleFor is var left && left < Shortly / 2 ? Shortly / 2 : left);
     }
 
+    /// <summary>Deletes the pods that have ended, and at most one that is outdated.</summary>
+    private async Task ReplacePodsAsync(HostedCluster cluster, Tenant tenant, Replica[] replicas, string version,
+        CancellationToken cancellation)
+    {
+        string hash = new TenantObjects(cluster, _settings).SettingsHash;
+        await Task.WhenAll(replicas.Select(static r => r.Pod).OfType<KubeObject>().Where(PodFacts.HasEnded)
+            .Select(pod => DeleteAsync(_client, pod, cancellation)));
+        if (Replica.NextToReplace(replicas, r => r.Version != version
+            || r.Pod!.Annotations.GetValueOrDefault(TenantObjects.SettingsAnnotation) != hash) is { Pod: { } outdated } next)
+        {
+            await DeleteAsync(_client, outdated, cancellation);
+            tenant.Replaced = outdated.Uid;
+            if (next.IsActive)
+            {
+                tenant.Door.Serve(null);
+                tenant.Report(cluster, Tenant.Starting, $"the pod {next.Name} stops");
+            }
+        }
+    }
+
+    /// <summary>Creates the missing pods. One replica's obstacle becomes its <see cref="Replica.Why"/>, and stops no other.</summary>
+    private async Task CreatePodsAsync(HostedCluster cluster, Tenant tenant, Replica[] replicas, string version,
+        CancellationToken cancellation)
+    {
+        (bool hasData, int refused) = (HasData(cluster, tenant), 0);
+        bool mayBeEmpty = !hasData || replicas.Any(static r => r.Why.Length == 0);
+        foreach ((int number, Replica replica) in replicas.Index().Where(static r => r.Item.Pod is null))
+        {
+            await (hasData || number > 0 || cluster.Source.Length == 0 ? Task.CompletedTask : BackUpSourceAsync(cluster, cancellation));
+            try
+            {
+                await _provisioning.EnsureClaimAsync(cluster, replica.Name, mayBeEmpty, cancellation);
+                Provisioning.DemandOwn(cluster, await _provisioning.FindOrCreateAsync(Resources.Pods, cluster.Named(replica.Name), () =>
+                    new TenantObjects(cluster, _settings).Pod(number, version, tenant.Provisioned!.Value.Keys.User, hasData),
+                    cancellation));
+                tenant.StartedAt = _time.GetTimestamp();
+            }
+            catch (Exception e) when (e is HostingException or StatusException && hasData && refused < replicas.Length / 2)
+            {
+                (replicas[number], refused) = (replica with { Why = e.Message }, refused + 1);
+            }
+        }
+    }
+
     /// <returns>The version to run now, and the time until the window opens for another one.</returns>
-    private (string Version, TimeSpan? UntilUpgrade) ChooseVersion(HostedCluster cluster, Tenant tenant, KubeObject? pod)
+    private (string Version, TimeSpan? UntilUpgrade) ChooseVersion(HostedCluster cluster, Tenant tenant, Replica[] replicas,
+        List<string> faults)
     {
         string wanted = cluster.Object.Spec.Text("version") is { Length: > 0 } named ? named : _settings.Version;
         try
@@ -207,60 +245,74 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
             TimeSpan wait = cluster.UntilWindow(_time.GetUtcNow());
 
             // An upgrade outlasts its window: the new version may have changed the data already.
-            bool hasBegun = pod?.Annotations.GetValueOrDefault(TenantObjects.VersionAnnotation) == wanted;
+            bool hasBegun = replicas.Any(r => r.Version == wanted);
             return wait == TimeSpan.Zero || hasBegun || tenant.Version.Length == 0 || tenant.Version == wanted ? (wanted, null)
                 : (tenant.Version, wait);
         }
         catch (HostingException e) when (tenant.Version.Length > 0)
         {
-            tenant.SetCondition(cluster, "Degraded", true, "Fault", e.Message); // a mistake in the window must not keep the cluster asleep
+            faults.Add(e.Message); // a mistake in the window must not keep the cluster asleep
             return (tenant.Version, null);
         }
     }
 
-    /// <summary>Asks the control plane for its state, and passes that on to the door, the status and the nodes' pods.</summary>
-    /// <returns>Null if it does not answer.</returns>
-    private async Task<TenantState?> LookAsync(HostedCluster cluster, Tenant tenant, KubeObject? pod, CancellationToken cancellation)
+    private async Task<Replica> AskAsync(Tenant tenant, string name, KubeObject? pod, TenantOrder order, CancellationToken cancellation)
     {
-        IPAddress? address = tenant.Door.IsAwake && PodFacts.AddressOf(pod) is { } own ? _settings.Reach(own) : null;
-        (TenantState? state, string why) = (null, "the pod starts");
+        bool stops = pod is not null && (pod.IsDeleting || pod.Uid == tenant.Replaced);
+        string why = $"the pod {name} {(stops ? "stops" : "starts")}";
         try
         {
-            state = address is null ? null
-                : TenantState.Read(await _calls.CallAsync(address, tenant.Provisioned!.Value.Keys.Token, TenantState.StatePath,
-                    cancellation));
+            if (tenant.Door.IsAwake && !stops && PortOf(pod) is { } port)
+            {
+                TenantState state = TenantState.Read(await _calls.CallAsync(port, tenant.Provisioned!.Value.Keys.Token,
+                    TenantState.StatePath, order.ToJson(), cancellation));
+                return new Replica(name, pod, state, state.NotReady);
+            }
         }
         catch (HostingException e)
         {
             why = _time.GetElapsedTime(tenant.StartedAt) < StartsWithin ? why : e.Message;
         }
 
-        if (state is null)
+        return new Replica(name, pod, null, pod is null || stops ? why : PodFacts.FaultOf(pod) ?? PodFacts.Unschedulable(pod) ?? why);
+    }
+
+    /// <summary>Passes the active replica's state on to the door, the status and the nodes' pods.</summary>
+    /// <returns>Null if no active replica answers.</returns>
+    private async Task<TenantState?> PublishAsync(HostedCluster cluster, Tenant tenant, Replica[] replicas, List<string> faults,
+        CancellationToken cancellation)
+    {
+        if (replicas.Where(static r => r.IsActive).MinBy(static r => r.Why.Length) is not { State: { } state } active)
         {
             // A control plane that is only slow keeps its clients; the router reports a closed port.
-            tenant.Door.Serve(address is not null && tenant.Door.Address.IsCompleted ? address : null);
-            string? fault = pod is null ? null : PodFacts.FaultOf(pod);
-            tenant.Report(cluster, fault is null ? Tenant.Starting : Tenant.Failed,
-                fault ?? (pod is null ? null : PodFacts.Unschedulable(pod)) ?? why);
+            IPAddress? served = tenant.Door.Address is { IsCompleted: true } open ? await open : null;
+            tenant.Door.Serve(replicas.Any(r => Equals(PodFacts.AddressOf(r.Pod), served)) ? served : null);
+            int spare = HasData(cluster, tenant) ? replicas.Length / 2 : 0;
+            tenant.Report(cluster, replicas.Count(static r => r.IsBroken) > spare ? Tenant.Failed : Tenant.Starting, string.Join('\n',
+                replicas.Select(static r => r.Why).Where(static w => w.Length > 0).Distinct().DefaultIfEmpty("a replica takes over")));
             return null;
         }
 
-        tenant.Door.Serve(address);
-        tenant.Set("version", pod!.Annotations.GetValueOrDefault(TenantObjects.VersionAnnotation, _settings.Version));
+        tenant.Door.Serve(PodFacts.AddressOf(active.Pod));
+        if (active.Version.Length > 0
+            && (tenant.Version.Length == 0 || replicas.All(r => r.State is not null && r.Version == active.Version)))
+        {
+            tenant.Set("version", active.Version);
+        }
+
         tenant.Set("lastBackup", state.LastBackup);
+        tenant.Set("wakeAt", state.NotReady.Length == 0 ? state.WakeAt : tenant.Status.Text("wakeAt"));
         tenant.Report(cluster, state.NotReady.Length == 0 ? Tenant.Ready : Tenant.Failed, state.NotReady);
-        string faults = state.Faults;
+        faults.AddRange(replicas.Select(static r => r.State?.Faults ?? ""));
         try
         {
-            tenant.Set("wakeAt", state.NotReady.Length == 0 ? state.WakeAt : tenant.Status.Text("wakeAt"));
-            faults += "\n" + await _nodes.FollowAsync(cluster, tenant, address!, state, cancellation);
+            faults.Add(await _nodes.FollowAsync(cluster, tenant, PortOf(active.Pod)!, state, cancellation) ?? "");
         }
         catch (Exception e) when (e is HostingException or StatusException)
         {
-            faults += "\nnodes: " + e.Message;
+            faults.Add("nodes: " + e.Message);
         }
 
-        tenant.SetCondition(cluster, "Degraded", faults.Trim().Length > 0, faults.Trim().Length > 0 ? "Fault" : "NoFault", faults);
         return state;
     }
 
@@ -269,15 +321,23 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
     /// </summary>
     private async Task BackUpSourceAsync(HostedCluster cluster, CancellationToken cancellation)
     {
-        foreach (KubeObject user in _clusters.Store.ByIndex(VolumeIndex, $"{cluster.Object.Namespace}/{cluster.Source}"))
+        KubeObject[] users = [.. _clusters.Store.ByIndex(VolumeIndex, $"{cluster.Object.Namespace}/{cluster.Source}")];
+        if (users.Length == 0 && !cluster.From.Has("at") && (await _provisioning.ReadSourceAsync(cluster, cancellation)).Replicas > 1)
+        {
+            throw new HostingException($"the backups of {cluster.Source} may lack the last writes; restore its Cluster, or name a moment");
+        }
+
+        foreach (KubeObject user in users)
         {
             if (Find(user.Key) is (_, Tenant source) && !(cluster.From.Has("at") && user.Status.Text("phase") == Tenant.Failed))
             {
                 source.Door.Wake();
                 try
                 {
-                    IPAddress address = await source.Door.Address.WaitAsync(StartsWithin, _time, cancellation);
-                    await _calls.CallAsync(address, source.Provisioned!.Value.Keys.Token, TenantState.BackupPath, cancellation);
+                    await source.Door.Address.WaitAsync(StartsWithin, _time, cancellation);
+                    IPEndPoint first = PortOf(_pods.Get(cluster.Named(cluster.Source)))
+                        ?? throw new HostingException($"the pod {cluster.Source} does not run");
+                    await _calls.CallAsync(first, source.Provisioned!.Value.Keys.Token, TenantState.BackupPath, [], cancellation);
                 }
                 catch (Exception e) when (e is TimeoutException or HostingException)
                 {
@@ -288,8 +348,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
             }
         }
 
-        if (_pods.Get(cluster.Named(cluster.Source)) is { } last
-            && _clusters.Store.ByIndex(VolumeIndex, $"{last.Namespace}/{last.Name}").Count == 0)
+        if (_pods.Get(cluster.Named(cluster.Source)) is { } last && users.Length == 0)
         {
             throw new HostingException($"the pod {last.Name} of the deleted Cluster still saves its last changes") { IsPassing = true };
         }

@@ -49,6 +49,12 @@ internal static class HostingManifest
                         description: The tag of Kapell's image. Default is that of the manager.
                         type: string
                         pattern: '^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$'
+                      replicas:
+                        description: With 3, the cluster survives the loss of one pod with its claim.
+                        type: integer
+                        enum: [1, 3]
+                        default: 1
+                        x-kubernetes-validations: [{rule: self == oldSelf, message: is immutable}]
                       maintenanceWindow:
                         description: When another version may start. Without it, at once.
                         type: object
@@ -190,6 +196,8 @@ internal static class HostingManifest
             metadata: {labels: {app: kapell-hosting}}
             spec:
               serviceAccountName: kapell-hosting
+              tolerations:
+              - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 0}
               securityContext: {runAsUser: 65532, runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
               containers:
               - name: manager

@@ -14,9 +14,6 @@ internal sealed record HostingSettings(string Endpoint, string Repository, strin
     /// <summary>True if node pods pull only from <see cref="NodeImages"/>.</summary>
     public bool Offline { get; init; }
 
-    /// <summary>The ports of a control plane's pod: the API server's, and that of <see cref="TenantState"/>.</summary>
-    public (int Api, int State) Ports { get; init; } = (TenantState.ApiPort, TenantState.Port);
-
-    /// <summary>Maps a pod's IP to the address that is dialled.</summary>
-    public Func<IPAddress, IPAddress> Reach { get; init; } = static pod => pod;
+    /// <summary>Maps a pod's IP and port to the address that is dialled.</summary>
+    public Func<IPAddress, int, IPEndPoint> Reach { get; init; } = static (pod, port) => new(pod, port);
 }

@@ -21,8 +21,11 @@ internal sealed class NodePods(KubeClient client, Informer pods, Provisioning pr
 
     public static string GroupOf(string node) => node[..Math.Max(0, node.LastIndexOf('-'))];
 
+    public IEnumerable<KubeObject> Of(Tenant tenant) =>
+        pods.Store.ByIndex(HostingManager.OwnerIndex, tenant.Uid).Where(static p => p.Labels.ContainsKey(TenantObjects.NodeLabel));
+
     /// <returns>The first fault; null without one.</returns>
-    public async Task<string?> FollowAsync(HostedCluster cluster, Tenant tenant, IPAddress address, TenantState state,
+    public async Task<string?> FollowAsync(HostedCluster cluster, Tenant tenant, IPEndPoint address, TenantState state,
         CancellationToken cancellation)
     {
         TenantObjects objects = new(cluster, settings);
@@ -30,8 +33,7 @@ internal sealed class NodePods(KubeClient client, Informer pods, Provisioning pr
             && (await client.GetAsync(Resources.Namespaces, new ObjectKey("", cluster.Object.Namespace), cancellation))
                 .Labels.GetValueOrDefault(AllowLabel) != "allowed";
         (NodeGroupSpec Group, string Node)[] wanted = isRefused ? [] : [.. Wanted(cluster.NodeGroups, state.Nodes)];
-        KubeObject[] there = [.. pods.Store.ByIndex(HostingManager.OwnerIndex, tenant.Uid)
-            .Where(static p => p.Labels.ContainsKey(TenantObjects.NodeLabel))];
+        KubeObject[] there = [.. Of(tenant)];
         foreach (KubeObject pod in there.Where(p => PodFacts.HasEnded(p) || wanted.All(w => objects.PodOfNode(w.Node) != p.Name)))
         {
             await HostingManager.DeleteAsync(client, pod, cancellation);
@@ -39,7 +41,7 @@ internal sealed class NodePods(KubeClient client, Informer pods, Provisioning pr
 
         if (wanted.Where(w => there.All(p => p.Name != objects.PodOfNode(w.Node))).ToArray() is [_, ..] missing)
         {
-            JsonElement invitation = await tenants.CallAsync(address, tenant.Provisioned!.Value.Keys.Token, TenantState.InvitePath,
+            JsonElement invitation = await tenants.CallAsync(address, tenant.Provisioned!.Value.Keys.Token, TenantState.InvitePath, [],
                 cancellation);
             await provisioning.WriteSecretAsync(cluster, objects.JoinSecret, static _ => false,
                 () => new JsonObject { [TokenVariable] = invitation.Text("token") }, cancellation);

@@ -30,26 +30,45 @@ internal sealed class Provisioning(KubeClient client, HostingSettings settings, 
         }
     }
 
-    /// <param name="hasData">True if keys and claim must exist already.</param>
+    /// <param name="hasData">True if the keys must exist already.</param>
     public async Task<TenantKeys> EnsureAsync(HostedCluster cluster, bool hasData, CancellationToken cancellation)
     {
         TenantObjects objects = new(cluster, settings);
-        TenantKeys? source = hasData || cluster.Source.Length == 0 ? null : await ReadAsync(cluster, cluster.Source, cancellation);
+        TenantKeys? source = hasData || cluster.Source.Length == 0 ? null : await ReadSourceAsync(cluster, cancellation);
         if (!hasData)
         {
             // A copy runs as its source's user, because it must read that volume.
-            await FindOrCreateAsync(Resources.Secrets, cluster.Named(cluster.Volume), () => objects.Secret(cluster.Volume, (source is null
-                ? TenantKeys.New(time) : cluster.From.Bool("keepKeys") ? source
-                : TenantKeys.New(time) with { User = source.User }).ToData()),
-                cancellation);
-            await FindOrCreateAsync(Resources.PersistentVolumeClaims, cluster.Named(cluster.Volume), objects.Claim, cancellation);
+            TenantKeys Fresh() => source is null ? TenantKeys.New(time) : cluster.From.Bool("keepKeys") ? source
+                : TenantKeys.New(time) with { User = source.User };
+            await FindOrCreateAsync(Resources.Secrets, cluster.Named(cluster.Volume),
+                () => objects.Secret(cluster.Volume, (Fresh() with { Replicas = cluster.Replicas.Length }).ToData()), cancellation);
+            await EnsureClaimAsync(cluster, cluster.Volume, mayCreate: true, cancellation);
         }
 
-        TenantKeys keys = await ReadAsync(cluster, cluster.Volume, cancellation);
+        TenantKeys keys = TenantKeys.Read(await DemandAsync(Resources.Secrets, cluster.Named(cluster.Volume), cancellation));
+        if (keys.Replicas != cluster.Replicas.Length)
+        {
+            throw new HostingException($"the volume {cluster.Volume} needs spec.replicas: {keys.Replicas}; create this Cluster again");
+        }
+
         DemandOwn(cluster, await FindOrCreateAsync(Policies, cluster.Named(cluster.Volume), objects.Policy, cancellation));
         await WriteSecretAsync(cluster, HostedCluster.KubeconfigOf(cluster.Name), IsCurrent,
             () => new JsonObject { [HostedCluster.KubeconfigKey] = keys.Kubeconfig(cluster, settings.Endpoint, time) }, cancellation);
         return keys;
+    }
+
+    /// <param name="mayCreate">True if an empty claim loses nothing: the cluster is new, or its other replicas have a quorum.</param>
+    public async Task EnsureClaimAsync(HostedCluster cluster, string name, bool mayCreate, CancellationToken cancellation)
+    {
+        await (!mayCreate ? Task.CompletedTask : FindOrCreateAsync(Resources.PersistentVolumeClaims, cluster.Named(name),
+            () => new TenantObjects(cluster, settings).Claim(name), cancellation));
+        await DemandAsync(Resources.PersistentVolumeClaims, cluster.Named(name), cancellation);
+    }
+
+    public async Task<TenantKeys> ReadSourceAsync(HostedCluster cluster, CancellationToken cancellation)
+    {
+        await DemandAsync(Resources.PersistentVolumeClaims, cluster.Named(cluster.Source), cancellation);
+        return TenantKeys.Read(await DemandAsync(Resources.Secrets, cluster.Named(cluster.Source), cancellation));
     }
 
     /// <summary>Creates a Secret that the cluster owns, or replaces its content unless that is current.</summary>
@@ -83,15 +102,10 @@ internal sealed class Provisioning(KubeClient client, HostingSettings settings, 
         && KubeTime.TryParse(kubeconfig.Annotations.GetValueOrDefault(IssuedAnnotation), out DateTimeOffset issued)
         && time.GetUtcNow() - issued < ReissueAfter;
 
-    /// <summary>Reads a volume's keys, and checks that a manager made them and the claim.</summary>
-    private async Task<TenantKeys> ReadAsync(HostedCluster cluster, string volume, CancellationToken cancellation)
-    {
-        async Task<KubeObject> DemandAsync(GroupVersionResource resource, string kind) =>
-            await client.FindAsync(resource, cluster.Named(volume), cancellation) is { IsDeleting: false } found
-            && found.Labels.ContainsKey(HostedCluster.Label) ? found
-            : throw new HostingException($"the {kind} {volume} is missing, is being deleted, or lacks the label {HostedCluster.Label}; "
-                + "put it back, or delete this Cluster. kapell cluster list shows the volumes");
-        await DemandAsync(Resources.PersistentVolumeClaims, "claim");
-        return TenantKeys.Read(await DemandAsync(Resources.Secrets, "Secret"));
-    }
+    /// <summary>Reads a volume's claim or Secret, and checks that a manager made it.</summary>
+    private async Task<KubeObject> DemandAsync(GroupVersionResource resource, ObjectKey key, CancellationToken cancellation) =>
+        await client.FindAsync(resource, key, cancellation) is { IsDeleting: false } found && found.Labels.ContainsKey(HostedCluster.Label)
+            ? found
+            : throw new HostingException($"the {(resource == Resources.Secrets ? "Secret" : "claim")} {key.Name} is missing, is being "
+                + $"deleted, or lacks the label {HostedCluster.Label}; put it back, or delete this Cluster");
 }

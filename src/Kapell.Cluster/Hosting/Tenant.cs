@@ -24,6 +24,9 @@ internal sealed class Tenant(KubeObject cluster, Action changed, TimeProvider ti
     /// <summary>The timestamp of the last pod's creation.</summary>
     public long StartedAt { get; set; }
 
+    /// <summary>The UID of the pod that was last deleted for an update, which the informer may still show as running.</summary>
+    public string Replaced { get; set; } = "";
+
     /// <summary>The version that last became ready; empty before the first start has succeeded.</summary>
     public string Version => Status.Text("version");
 

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Hosting;
@@ -7,7 +8,7 @@ namespace Kapell.Cluster.Hosting;
 /// <summary>
 /// The manager's calls to a control plane; see <see cref="TenantState"/>. Time and size are limited, so none stalls the others.
 /// </summary>
-internal sealed class TenantClient(int port, TimeProvider time) : IDisposable
+internal sealed class TenantClient(TimeProvider time) : IDisposable
 {
     private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false })
     {
@@ -15,13 +16,14 @@ internal sealed class TenantClient(int port, TimeProvider time) : IDisposable
     };
 
     /// <exception cref="HostingException">The control plane does not answer, or refuses.</exception>
-    public async Task<JsonElement> CallAsync(IPAddress pod, string token, string path, CancellationToken cancellation)
+    public async Task<JsonElement> CallAsync(IPEndPoint pod, string token, string path, JsonObject body, CancellationToken cancellation)
     {
         using CancellationTokenSource late = new(TimeSpan.FromSeconds(path == TenantState.StatePath ? 5 : 30), time);
         using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(cancellation, late.Token);
-        using HttpRequestMessage request = new(HttpMethod.Post, $"http://{new IPEndPoint(pod, port)}{path}")
+        using HttpRequestMessage request = new(HttpMethod.Post, $"http://{pod}{path}")
         {
             Headers = { Authorization = new("Bearer", token), ConnectionClose = true },
+            Content = new StringContent(body.ToJsonString()),
         };
         try
         {

@@ -24,7 +24,10 @@ internal sealed record TenantKeys(string Certificate, string Key, string Phrase,
     /// <summary>The variable with the recovery phrase of <c>spec.from</c>.</summary>
     public const string SourcePhraseName = "KAPELL_SOURCE_PHRASE";
 
-    private const string UserName = "user";
+    private const string UserName = "user", ReplicasName = "replicas";
+
+    /// <summary>The number of members with which the volume's store was founded.</summary>
+    public int Replicas { get; init; } = 1;
 
     public static TenantKeys New(TimeProvider time)
     {
@@ -40,7 +43,8 @@ internal sealed record TenantKeys(string Certificate, string Key, string Phrase,
             EntryOf(secret, name) is { Length: > 0 } text ? text : throw Damaged(secret.Name, $"{name} is missing");
         return new TenantKeys(Entry(CertificateName), Entry(KeyName), Entry(PhraseName), Entry(TokenName),
             int.TryParse(Entry(UserName), CultureInfo.InvariantCulture, out int user) && user > 0 ? user
-                : throw Damaged(secret.Name, $"{UserName} is not a number above 0"));
+                : throw Damaged(secret.Name, $"{UserName} is not a number above 0"))
+        { Replicas = EntryOf(secret, ReplicasName) == "3" ? 3 : 1 };
     }
 
     public static string EntryOf(KubeObject secret, string name) =>
@@ -49,6 +53,7 @@ internal sealed record TenantKeys(string Certificate, string Key, string Phrase,
     public JsonObject ToData() => new()
     {
         [CertificateName] = Certificate, [KeyName] = Key, [PhraseName] = Phrase, [TokenName] = Token, [UserName] = $"{User}",
+        [ReplicasName] = $"{Replicas}",
     };
 
     /// <summary>Issues the administrator's kubeconfig, for a year.</summary>

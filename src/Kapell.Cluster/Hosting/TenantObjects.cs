@@ -13,9 +13,12 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
     /// <summary>The variable with the control plane's settings: parts of the spec, and <c>serverName</c>.</summary>
     public const string SettingsVariable = "KAPELL_CLUSTER";
 
+    /// <summary>The variables with a replica's number, from 0, and with its pod's IP.</summary>
+    public const string ReplicaVariable = "KAPELL_REPLICA", AddressVariable = "KAPELL_POD_IP";
+
     public const string DataFolder = "/data", SourceFolder = "/source";
 
-    /// <summary>The label of a control plane's pod, with its volume.</summary>
+    /// <summary>The label of a control plane's pods and claims, with its volume.</summary>
     public const string VolumeLabel = "kapell.io/volume";
 
     /// <summary>The label of a node's pod and of its Node, with the node's name.</summary>
@@ -24,7 +27,7 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
     public const string GroupLabel = "kapell.io/node-group";
     public const string VersionAnnotation = "kapell.io/version", SettingsAnnotation = "kapell.io/settings";
 
-    private static readonly string[] OfPod = ["cpu", "memory", "storage", "backupEveryHours", "nodeGroups", "from"];
+    private static readonly string[] OfPod = ["replicas", "cpu", "memory", "storage", "backupEveryHours", "nodeGroups", "from"];
 
     /// <summary>Changes whenever the pod must be replaced for another reason than its version.</summary>
     public string SettingsHash => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(Settings)))[..16];
@@ -35,10 +38,12 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
         .Select(name => KeyValuePair.Create(name, JsonNode.Parse(cluster.Object.Spec.Get(name).GetRawText()))))
     { ["serverName"] = cluster.ServerName }.ToJsonString();
 
+    private string Selector => $$"""{"matchLabels": {"{{VolumeLabel}}": {{Text(cluster.Volume)}} } }""";
+
     /// <summary>The claim has no owner, so that it outlives the Cluster.</summary>
-    public JsonObject Claim() => New("v1", "PersistentVolumeClaim", cluster.Volume, $$"""
+    public JsonObject Claim(string name) => OfVolume(New("v1", "PersistentVolumeClaim", name, $$"""
         {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": {{Text(cluster.Object.Spec.Text("storage"))}} } } }
-        """);
+        """));
 
     public JsonObject Secret(string name, JsonObject data)
     {
@@ -47,25 +52,32 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
         return secret;
     }
 
-    /// <summary>The control plane needs to open no connection. Both of its ports ask for credentials.</summary>
+    /// <summary>The control plane connects only to its own replicas. Its open ports ask for credentials.</summary>
     public JsonObject Policy() => New("networking.k8s.io/v1", "NetworkPolicy", cluster.Volume, $$"""
         {
-          "podSelector": {"matchLabels": {"{{VolumeLabel}}": {{Text(cluster.Volume)}} } }, "policyTypes": ["Ingress", "Egress"],
-          "ingress": [{"ports": [{"port": {{TenantState.ApiPort}} }, {"port": {{TenantState.Port}} }]}]
+          "podSelector": {{Selector}}, "policyTypes": ["Ingress", "Egress"], "egress": [{"to": [{"podSelector": {{Selector}} }]}],
+          "ingress": [
+            {"ports": [{"port": {{TenantState.ApiPort}} }, {"port": {{TenantState.Port}} }]}, {"from": [{"podSelector": {{Selector}} }]}
+          ]
         }
         """).OwnedBy(cluster.Object);
 
     /// <summary>The control plane's pod, which meets the Pod Security Standard restricted.</summary>
     /// <param name="hasData">True if the volume must hold a cluster already.</param>
-    public JsonObject Pod(string version, long user, bool hasData)
+    public JsonObject Pod(int replica, string version, long user, bool hasData)
     {
-        bool copies = !hasData && cluster.Source.Length > 0;
+        string name = cluster.Replicas[replica];
+        bool copies = replica == 0 && !hasData && cluster.Source.Length > 0;
         string Container(string verb, string variables, string mounts) => $$"""
             {
               "name": "{{verb}}", "image": {{Text($"{settings.Repository}:{version}")}}, "imagePullPolicy": "IfNotPresent",
               "command": ["kapell", "cluster", "{{verb}}", "--has-data={{(hasData || copies ? "true" : "false")}}"],
               "envFrom": [{"secretRef": {"name": {{Text(cluster.Volume)}} } }],
-              "env": [{"name": "{{SettingsVariable}}", "value": {{Text(Settings)}} }, {"name": "HOME", "value": "/tmp"}{{variables}}],
+              "env": [
+                {"name": "{{SettingsVariable}}", "value": {{Text(Settings)}} }, {"name": "{{ReplicaVariable}}", "value": "{{replica}}"},
+                {"name": "{{AddressVariable}}", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"} } },
+                {"name": "HOME", "value": "/tmp"}{{variables}}
+              ],
               "resources": {
                 "requests": {"cpu": "1m", "memory": "64Mi"},
                 "limits": {"cpu": {{Text($"{cluster.Object.Spec.Get("cpu")}")}}, "memory": {{Text(cluster.Object.Spec.Text("memory"))}} }
@@ -83,22 +95,24 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
             """, $$""", {"name": "source", "mountPath": "{{SourceFolder}}", "readOnly": true}""");
         string source = !copies ? ""
             : $$""", {"name": "source", "persistentVolumeClaim": {"claimName": {{Text(cluster.Source)}}, "readOnly": true} }""";
-        JsonObject pod = New("v1", "Pod", cluster.Volume, $$"""
+        string apart = cluster.Replicas.Length == 1 ? ""
+            : $$"""{"weight": 100, "podAffinityTerm": {"labelSelector": {{Selector}}, "topologyKey": "kubernetes.io/hostname"} }""";
+        JsonObject pod = New("v1", "Pod", name, $$"""
             {
               "automountServiceAccountToken": false, "enableServiceLinks": false,
               "securityContext": {
                 "runAsNonRoot": true, "runAsUser": {{user}}, "runAsGroup": {{user}}, "fsGroup": {{user}},
                 "fsGroupChangePolicy": "OnRootMismatch", "seccompProfile": {"type": "RuntimeDefault"}
               },
+              "affinity": {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{{apart}}]} },
               "initContainers": [{{seed}}], "containers": [{{Container("run", "", "")}}],
               "volumes": [
-                {"name": "data", "persistentVolumeClaim": {"claimName": {{Text(cluster.Volume)}} } }, {"name": "tmp", "emptyDir": {} }{{source}}
+                {"name": "data", "persistentVolumeClaim": {"claimName": {{Text(name)}} } }, {"name": "tmp", "emptyDir": {} }{{source}}
               ]
             }
             """).OwnedBy(cluster.Object);
-        pod["metadata"]!["labels"]![VolumeLabel] = cluster.Volume;
         pod["metadata"]!["annotations"] = new JsonObject { [VersionAnnotation] = version, [SettingsAnnotation] = SettingsHash };
-        return pod;
+        return OfVolume(pod);
     }
 
     public string PodOfNode(string node) => $"{cluster.Volume}-{node}";
@@ -134,6 +148,12 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
             """).OwnedBy(cluster.Object);
         pod["metadata"]!["labels"]![NodeLabel] = node;
         return pod;
+    }
+
+    private JsonObject OfVolume(JsonObject made)
+    {
+        made["metadata"]!["labels"]![VolumeLabel] = cluster.Volume;
+        return made;
     }
 
     private JsonObject New(string version, string kind, string name, string? spec)

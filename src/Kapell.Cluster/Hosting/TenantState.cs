@@ -5,10 +5,10 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Hosting;
 
 /// <summary>
-/// The report of a hosted control plane to its manager, at <see cref="StatePath"/> of <see cref="Port"/>. The port opens once the cluster
-/// is ready, and needs the token in the cluster's keys.
+/// The report of a hosted control plane to its manager, at <see cref="StatePath"/> of <see cref="Port"/>. The port needs the token in the
+/// cluster's keys. A single replica opens it once the cluster is ready.
 /// </summary>
-/// <param name="NotReady">The reason why the API server does not serve; empty if it does.</param>
+/// <param name="NotReady">The reason why the API server does not serve, or a standby does not vote; otherwise empty.</param>
 /// <param name="Faults">The failing background duties; empty for none.</param>
 /// <param name="WakeAt">The next run of a CronJob; empty for none.</param>
 /// <param name="Nodes">The names of the nodes that the autoscaler wants as pods, each <c>GROUP-SUFFIX</c>.</param>
@@ -24,12 +24,19 @@ internal sealed record TenantState(string NotReady, string Faults, string LastBa
     /// <summary>Returns the <c>token</c> and the CA's <c>hash</c> for joining nodes.</summary>
     public const string InvitePath = "/invite";
 
+    /// <summary>Returns the cluster's keys to a joining replica, sealed with the recovery phrase.</summary>
+    public const string KeysPath = "/keys";
+
+    /// <summary>True for a replica that runs only its member of the store.</summary>
+    public bool IsStandby { get; init; }
+
     public static TenantState Read(JsonElement json) => new(json.Text("notReady"), json.Text("faults"), TimeOf(json.Text("lastBackup")),
-        TimeOf(json.Text("wakeAt")), [.. json.Items("nodes").Select(static n => n.ToString())]);
+        TimeOf(json.Text("wakeAt")), [.. json.Items("nodes").Select(static n => n.ToString())])
+    { IsStandby = json.Bool("standby") };
 
     public JsonObject ToJson() => new()
     {
-        ["notReady"] = NotReady, ["faults"] = Faults, ["lastBackup"] = LastBackup, ["wakeAt"] = WakeAt,
+        ["notReady"] = NotReady, ["faults"] = Faults, ["lastBackup"] = LastBackup, ["wakeAt"] = WakeAt, ["standby"] = IsStandby,
         ["nodes"] = new JsonArray([.. Nodes.Select(static n => (JsonNode)n)]),
     };
 

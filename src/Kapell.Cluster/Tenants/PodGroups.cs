@@ -26,10 +26,11 @@ internal sealed class PodGroups(IReadOnlyList<NodeGroupSpec> groups, ClusterLayo
     private string File => layout.ConfFile("node-pods");
 
     /// <summary>Reads the list, and fits it to the groups' limits.</summary>
-    public void Load()
+    /// <param name="running">The nodes that another replica has left; null takes this volume's own list.</param>
+    public void Load(IReadOnlyList<string>? running)
     {
         string[] saved = System.IO.File.Exists(File) ? System.IO.File.ReadAllLines(File) : [];
-        string[] kept = [.. NodePods.Wanted(groups, saved).Select(static w => w.Node)];
+        string[] kept = [.. NodePods.Wanted(groups, running ?? saved).Select(static w => w.Node)];
         string[] all = [.. kept, .. groups.SelectMany(g => NewNames(g, g.Min - kept.Count(n => NodePods.GroupOf(n) == g.Name)))];
         _nodes = saved;
         Save(all);

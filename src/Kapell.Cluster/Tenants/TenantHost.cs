@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Autoscaler;
 using Kapell.Client;
@@ -26,14 +27,18 @@ internal sealed class TenantHost : IDisposable
     private readonly BackupKeeper _backups;
     private readonly PodGroups _groups;
     private readonly Invitation _invitation;
+    private readonly TenantReplica? _replica;
+    private volatile bool _isActive;
 
     public TenantHost(TenantSettings settings, TimeProvider time, TextWriter output)
     {
         (_settings, _time) = (settings, time);
-        _role = new ServerRole(settings.Serving, new NoNodes(), time, output)
+        _role = new ServerRole(settings.Serving, new NoNodes(settings.Serving.BindAddress), time, output)
         {
             Backups = new Duty("backup", "BackupFailed", BackupKeeper.RoundEvery, stopping => BackUpAsync(isRound: true, stopping)),
         };
+        _replica = settings.IsReplicated ? new TenantReplica(settings, _role, time) : null;
+        _role.Standby = _replica is null ? null : _replica.StandByAsync;
         _backups = new BackupKeeper(Layout, _role.Options.NodeName, settings.Ports.Store, _role.Parts.Say, time)
         {
             Every = TimeSpan.FromHours(settings.Spec.Long("backupEveryHours")),
@@ -65,25 +70,19 @@ internal sealed class TenantHost : IDisposable
     /// <param name="hasData">True refuses a volume without a cluster, instead of founding an empty one.</param>
     public async Task RunAsync(bool hasData, CancellationToken stopping)
     {
-        if (hasData && !Directory.Exists(Layout.Etcd))
+        if (hasData && _replica is null && !Directory.Exists(Layout.Etcd))
         {
             throw new UpException("the claim has lost the cluster's data", "mend the volume, or delete the Cluster");
         }
 
         _settings.WriteKeys(Layout);
-        await using (ClusterHost host = new(_role))
+        try
         {
-            await host.StartAsync(stopping);
-            await StartPartsAsync(stopping);
-            await using (await TenantPort.StartAsync(
-                new IPEndPoint(IPAddress.Parse(_settings.BindAddress), _settings.Ports.State), _settings.Keys.Token, AnswerAsync))
-            {
-                await host.WaitAsync(stopping);
-            }
-
-            // A fork or a restore of a deleted Cluster reads only the backups.
-            using CancellationTokenSource late = new(LastBackupMax, _time);
-            await BackUpAsync(isRound: false, late.Token);
+            await ServeAsync(hasData, stopping);
+        }
+        catch (OperationCanceledException) when (stopping.IsCancellationRequested && !_isActive)
+        {
+            // A standby is stopped within its start.
         }
 
         // A sleeping cluster needs no reserve, unless its disk is so full that the next start would be refused without one.
@@ -96,10 +95,30 @@ internal sealed class TenantHost : IDisposable
 
     public void Dispose() => _backingUp.Dispose();
 
+    private async Task ServeAsync(bool hasData, CancellationToken stopping)
+    {
+        Task<IAsyncDisposable> OpenPortAsync() => TenantPort.StartAsync(
+            new IPEndPoint(IPAddress.Parse(_settings.BindAddress), _settings.Ports.State), _settings.Keys.Token, AnswerAsync);
+        await using ClusterHost host = new(_role);
+        await using IAsyncDisposable? early = _replica is null ? null : await OpenPortAsync();
+        await (_replica?.PrepareAsync(hasData, stopping) ?? Task.CompletedTask);
+        await host.StartAsync(stopping);
+        await StartPartsAsync(stopping);
+        _isActive = true;
+        await using (early is null ? await OpenPortAsync() : null)
+        {
+            await host.WaitAsync(stopping);
+        }
+
+        // A fork or a restore of a deleted Cluster reads only the backups. Replicas that stop together have no quorum for this.
+        using CancellationTokenSource late = new(LastBackupMax, _time);
+        await (_replica is null ? BackUpAsync(isRound: false, late.Token) : Task.CompletedTask);
+    }
+
     private async Task StartPartsAsync(CancellationToken stopping)
     {
         bool isFork = File.Exists(TenantSettings.ForkFile(Layout));
-        _groups.Load();
+        _groups.Load(_replica?.Order.Nodes);
         await new ApiServerWait(_role.Options, Layout, _role.Parts.ThrowIfEnded, _time).UntilAsync(async client =>
         {
             await _invitation.PrepareAsync(client, new Uri($"https://{_role.Options.TlsNames[0]}"), stopping);
@@ -135,12 +154,15 @@ internal sealed class TenantHost : IDisposable
         }
     }
 
-    private async Task<JsonObject?> AnswerAsync(string path, CancellationToken cancellation)
+    private async Task<JsonObject?> AnswerAsync(string path, JsonElement body, CancellationToken cancellation)
     {
         switch (path)
         {
             case TenantState.StatePath:
+                _replica?.Hear(TenantOrder.Read(body));
                 return (await ReadStateAsync(cancellation)).ToJson();
+            case TenantState.KeysPath:
+                return _replica?.SealKeys();
             case TenantState.BackupPath:
                 await BackUpAsync(isRound: false, cancellation);
                 return [];
@@ -166,6 +188,11 @@ internal sealed class TenantHost : IDisposable
     {
         (string notReady, DateTimeOffset? wake) = ("", null);
         List<string> faults = [.. Duties.FaultsOf(Layout).Select(static f => $"{f.Key}: {f.Value}")];
+        if (_replica is not null && !_isActive)
+        {
+            return new TenantState(await _replica.WhyNotAsync(cancellation), string.Join('\n', faults), "", "", []) { IsStandby = true };
+        }
+
         using KubeClient client = _role.Connect();
         try
         {

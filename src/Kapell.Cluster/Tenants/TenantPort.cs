@@ -1,6 +1,7 @@
 using System.Net;
 using System.Security.Cryptography;
 using System.Text;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Hosting;
@@ -13,9 +14,9 @@ namespace Kapell.Cluster.Tenants;
 /// <summary>The server of <see cref="TenantState.Port"/>.</summary>
 internal static class TenantPort
 {
-    /// <param name="answer">Answers a path; null for an unknown one.</param>
+    /// <param name="answer">Answers a path and a body; null for an unknown one.</param>
     public static async Task<IAsyncDisposable> StartAsync(IPEndPoint address, string token,
-        Func<string, CancellationToken, Task<JsonObject?>> answer)
+        Func<string, JsonElement, CancellationToken, Task<JsonObject?>> answer)
     {
         byte[] wanted = Encoding.UTF8.GetBytes("Bearer " + token);
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
@@ -30,7 +31,8 @@ internal static class TenantPort
                 if (CryptographicOperations.FixedTimeEquals(wanted,
                     Encoding.UTF8.GetBytes(context.Request.Headers.Authorization.ToString())))
                 {
-                    (code, body) = await answer(context.Request.Path.Value ?? "", context.RequestAborted) is { } found
+                    using JsonDocument sent = await JsonDocument.ParseAsync(context.Request.Body, default, context.RequestAborted);
+                    (code, body) = await answer(context.Request.Path.Value ?? "", sent.RootElement, context.RequestAborted) is { } found
                         ? (StatusCodes.Status200OK, found)
                         : (StatusCodes.Status404NotFound, Error("this version does not know the request"));
                 }

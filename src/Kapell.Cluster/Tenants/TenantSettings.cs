@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.Json;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Hosting;
+using Kapell.Cluster.Objects;
 using Kapell.Cluster.Settings;
 using Kapell.Machinery;
 
@@ -15,10 +16,21 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
     /// <summary>The ranges differ from those of <c>kapell up</c>, because a node may be a pod of such a cluster.</summary>
     public const string PodRange = "172.28.0.0/16", ServiceRange = "172.29.0.0/16";
 
-    /// <summary>The ports of the store, and of <see cref="HostingSettings.Ports"/>.</summary>
-    public (int Store, int Peer, int Api, int State) Ports { get; init; } = (2379, 2380, TenantState.ApiPort, TenantState.Port);
+    /// <summary>This replica's number, from 0.</summary>
+    public int Replica { get; init; }
 
-    /// <summary>The address of the two ports that the manager uses.</summary>
+    /// <summary>The pod's IP, for the other replicas.</summary>
+    public string Address { get; init; } = "127.0.0.1";
+
+    /// <summary>The ports of each replica. The store's differ, so that members' URLs stay unique when two pods swap their IPs.</summary>
+    public Func<int, (int Store, int Peer, int Api, int State)> PortsOf { get; init; } =
+        static replica => (2379 + (2 * replica), 2380 + (2 * replica), TenantState.ApiPort, TenantState.Port);
+
+    public (int Store, int Peer, int Api, int State) Ports => PortsOf(Replica);
+
+    public bool IsReplicated => Spec.Long("replicas") > 1;
+
+    /// <summary>The address of the ports that the manager and the other replicas use.</summary>
     public string BindAddress { get; init; } = System.Net.Sockets.Socket.OSSupportsIPv6 ? "::" : "0.0.0.0";
 
     public ClusterLayout Layout => LayoutIn(Volume);
@@ -31,7 +43,8 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
     /// <summary>The options of a control plane on the loopback, which connects to nothing outside.</summary>
     public ClusterOptions Closed => new()
     {
-        DataDir = Layout.DataDir, NodeName = "hosted", NodeIp = "127.0.0.1", BindAddress = "127.0.0.1", Offline = true, HasNoNode = true,
+        DataDir = Layout.DataDir, NodeName = NameOf(Replica), NodeIp = "127.0.0.1", BindAddress = "127.0.0.1", Offline = true,
+        HasNoNode = true, IsHosted = true,
         EtcdPort = Ports.Store, EtcdPeerPort = Ports.Peer, SecurePort = Ports.Api, ClusterCidr = PodRange, ServiceCidr = ServiceRange,
         LeaderElection = false, Disabled = ["history"], TlsNames = [Spec.Text("serverName")],
         MachinesSocket = Path.Combine(Volume, "machines.sock"),
@@ -45,14 +58,20 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
 
     public ClusterOptions Serving => Closed with
     {
+        BindAddress = IsReplicated ? Address : Closed.BindAddress,
         SimulatedNodes = Simulated?.Min ?? 0, SimulatedNodesMax = Simulated is { } group && group.Max > group.Min ? group.Max : 0,
         ComponentFlags =
         [
             .. Closed.ComponentFlags, new("apiserver", "bind-address", BindAddress),
+            .. !IsReplicated ? (ComponentFlag[])[] : [new("etcd", "listen-client-urls", UrlOf(BindAddress, Ports.Store))],
             .. Simulated is not { } nodes ? (ComponentFlag[])[] : [new("simulated-nodes", "node-group", nodes.Name),
                 new("simulated-nodes", "node-cpu", nodes.Cpu), new("simulated-nodes", "node-memory", nodes.Memory)],
         ],
     };
+
+    public static string NameOf(int replica) => replica == 0 ? "hosted" : $"hosted{replica}";
+
+    public static string UrlOf(string address, int port) => "https://" + DualStack.WithPort(address, port);
 
     public static ClusterLayout LayoutIn(string volume) => new(Path.Combine(volume, "cluster"));
 

@@ -53,8 +53,8 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
         (string Name, string Phase, string Version, string Volume, string Note)[] rows =
         [
             .. clusters.Select(Of),
-            .. (await VolumesAsync(HostedCluster.Label)).Where(v => clusters.All(c => new HostedCluster(c).Volume != v.Name))
-                .Select(static v => (v.Labels[HostedCluster.Label], "Deleted", "", v.Name, "")),
+            .. (await VolumesAsync(HostedCluster.Label)).Where(v => clusters.All(c => new HostedCluster(c).Volume != VolumeOf(v)))
+                .Select(static v => (v.Labels[HostedCluster.Label], "Deleted", "", VolumeOf(v), "")).Distinct(),
         ];
         int width = rows.Select(static r => r.Name.Length).Append(4).Max();
         output.Write(format.IsJson ? "" : rows.Length == 0 ? $"no clusters in the namespace {space}\n"
@@ -104,8 +104,8 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
                 : cluster.Status.Text("phase") != Tenant.Sleeping
                     ? throw new UpException($"cluster {name} was woken again at once",
                         "stop its clients and nodes, and suspend CronJobs that are due")
-                : await client.FindAsync(Resources.Pods, new ObjectKey(space, new HostedCluster(cluster).Volume), Never) is null ? null
-                : "its pod stops";
+                : (await client.ListAsync(Resources.Pods, space, OfVolume(new HostedCluster(cluster).Volume), Never)).Items is [] ? null
+                : "its pods stop";
         }, Never);
         output.WriteLine($"cluster {name} sleeps; the next connection wakes it");
     }
@@ -138,6 +138,7 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
 
         volume = volume.Length > 0 ? volume : await NewestVolumeAsync(name);
         spec["storage"] = await SizeOfAsync(volume);
+        spec["replicas"] ??= TenantKeys.Read(await client.GetAsync(Resources.Secrets, new ObjectKey(space, volume), Never)).Replicas;
         if (at is null)
         {
             spec["volume"] = volume;
@@ -173,16 +174,18 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
             .Select(static c => new HostedCluster(c))
             .SelectMany(static c => c.Object.Status.Has("version") ? [c.Volume] : (string[])[c.Volume, c.Source])];
         KubeObject[] volumes = [.. (await VolumesAsync(HostedCluster.Label))
-            .Where(v => v.Labels[HostedCluster.Label] == name || (cluster is not null && v.Name == new HostedCluster(cluster).Volume))];
+            .Where(v => v.Labels[HostedCluster.Label] == name
+                || (cluster is not null && VolumeOf(v) == new HostedCluster(cluster).Volume))];
         foreach (KubeObject claim in volumes)
         {
-            if (used.Contains(claim.Name))
+            if (used.Contains(VolumeOf(claim)))
             {
                 output.WriteLine($"the volume {claim.Name} stays, because another cluster needs it");
                 continue;
             }
 
-            if (await client.FindAsync(Resources.Secrets, claim.Key, Never) is { } keys && keys.Labels.ContainsKey(HostedCluster.Label))
+            if (await client.FindAsync(Resources.Secrets, new ObjectKey(space, VolumeOf(claim)), Never) is { } keys
+                && keys.Labels.ContainsKey(HostedCluster.Label))
             {
                 await client.DeleteAsync(Resources.Secrets, keys.Key, new DeleteOptions { PreconditionUid = keys.Uid }, Never);
             }
@@ -199,6 +202,10 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
 
     private static string MessageOf(KubeObject cluster, string condition = "Ready") =>
         cluster.Status.Items("conditions").FirstOrDefault(c => c.Text("type") == condition).Text("message");
+
+    private static string VolumeOf(KubeObject claim) => claim.Labels.GetValueOrDefault(TenantObjects.VolumeLabel, claim.Name);
+
+    private static ListOptions OfVolume(string volume) => new() { LabelSelector = $"{TenantObjects.VolumeLabel}={volume}" };
 
     private static JsonObject From(string volume, DateTimeOffset? at) =>
         at is { } past ? new() { ["volume"] = volume, ["at"] = KubeTime.Format(past) } : new() { ["volume"] = volume };
@@ -222,10 +229,10 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
     /// <summary>A volume's size as <c>spec.storage</c>, which is immutable and limits the store.</summary>
     private async Task<string> SizeOfAsync(string volume)
     {
-        KubeObject claim = await client.GetAsync(Resources.PersistentVolumeClaims, new ObjectKey(space, volume), Never);
+        KubeObject claim = (await VolumesAsync(HostedCluster.Label)).FirstOrDefault(v => VolumeOf(v) == volume) ?? throw NoSuch(volume);
         return $"{Math.Max(1, Quantity.Parse(claim.Spec.Get("resources", "requests").Text("storage")).Value >> 30)}Gi";
     }
 
     private async Task<string> NewestVolumeAsync(string name) =>
-        (await VolumesAsync($"{HostedCluster.Label}={name}")).LastOrDefault()?.Name ?? throw NoSuch(name);
+        (await VolumesAsync($"{HostedCluster.Label}={name}")).Select(VolumeOf).LastOrDefault() ?? throw NoSuch(name);
 }

@@ -24,7 +24,7 @@ internal static class ClusterCommand
         ("fork", 2, OfNew + " at"), ("delete", 1, "purge"), ("restore", 1, OfNew + " at volume"), ("manifest", 0, "image address"),
     ];
 
-    private const string OfNew = "nodes node-kind sleep-after";
+    private const string OfNew = "nodes node-kind sleep-after replicas";
 
     public static IReadOnlyList<string> Verbs { get; } = [.. Forms.Select(static f => f.Verb)];
 
@@ -55,6 +55,8 @@ internal static class ClusterCommand
             "With --nodes: pods are real nodes, and privileged pods of the managing cluster.");
         FlagValue<TimeSpan> sleep = flags.Duration("sleep-after", TimeSpan.FromMinutes(15),
             "With create, fork and restore: the time without a connection before it sleeps; 0 for never.");
+        FlagValue<string> replicas = flags.Choice("replicas", "1", ["1", "3"],
+            "With create, fork and restore: 3 survive the loss of a machine. A restore's default is that of its volume.");
         FlagValue<string> at = flags.String("at", "", $"With fork and restore: a past moment, {PastTime.Examples}.");
         FlagValue<string> volume = flags.String("volume", "", "With restore: the volume; empty takes the newest of that name.");
         FlagValue<bool> purge = flags.Bool("purge", false,
@@ -82,6 +84,11 @@ internal static class ClusterCommand
         }
 
         JsonObject spec = new() { ["sleepAfterSeconds"] = (long)Math.Ceiling(sleep.Value.TotalSeconds) };
+        if (flags.WasSet("replicas"))
+        {
+            spec["replicas"] = JsonNode.Parse(replicas.Value);
+        }
+
         if (nodes.Value.Length > 0)
         {
             spec["nodeGroups"] = new JsonArray(GroupOf(nodes.Value, kind.Value));
@@ -155,7 +162,11 @@ internal static class ClusterCommand
                 "kapell cluster create NAME");
         TenantSettings settings = new(TenantObjects.DataFolder, JsonElement.Parse(Variable(TenantObjects.SettingsVariable)), new TenantKeys(
             Variable(TenantKeys.CertificateName), Variable(TenantKeys.KeyName), Variable(TenantKeys.PhraseName),
-            Variable(TenantKeys.TokenName), 0));
+            Variable(TenantKeys.TokenName), 0))
+        {
+            Replica = int.Parse(Variable(TenantObjects.ReplicaVariable), CultureInfo.InvariantCulture),
+            Address = Variable(TenantObjects.AddressVariable),
+        };
         bool isDone = false;
         await Foreground.RunAsync(async stopping =>
         {

@@ -20,20 +20,27 @@ internal sealed class HostedTenant : IAsyncDisposable
         {"serverName": "a.b.kapell.internal", "memory": "1Gi", "storage": "1Gi", "backupEveryHours": 6, "from": {{from}} }
         """), TenantKeys.New(TimeProvider.System))
     {
-        Ports = (_ports.Numbers[0], _ports.Numbers[1], _ports.Numbers[2], _ports.Numbers[3]), BindAddress = "127.0.0.1",
+        PortsOf = _ => OwnPorts, BindAddress = "127.0.0.1",
     };
 
     public TenantSettings Settings { get; set; }
 
+    public (int Store, int Peer, int Api, int State) OwnPorts =>
+        (_ports.Numbers[0], _ports.Numbers[1], _ports.Numbers[2], _ports.Numbers[3]);
+
+    public bool IsRunning => !_running.IsCompleted;
+
     public KubeClient Connect() => ClusterRequests.AsAdministrator(Settings.Layout, Settings.Ports.Api, TimeProvider.System);
+
+    public void Begin(bool hasData) => _running = Task.Run(async () =>
+    {
+        using TenantHost host = new(Settings, TimeProvider.System, TextWriter.Null);
+        await host.RunAsync(hasData, _stopping.Token);
+    });
 
     public async Task StartAsync(bool hasData = false)
     {
-        _running = Task.Run(async () =>
-        {
-            using TenantHost host = new(Settings, TimeProvider.System, TextWriter.Null);
-            await host.RunAsync(hasData, _stopping.Token);
-        });
+        Begin(hasData);
         await new DataFolder.Polling(TimeProvider.System, TimeSpan.FromMinutes(2)).UntilAsync("the tenant is not ready", "", async () =>
         {
             await (_running.IsCompleted ? _running : Task.CompletedTask);
@@ -45,8 +52,9 @@ internal sealed class HostedTenant : IAsyncDisposable
 
     public async Task<TenantState> AskAsync()
     {
-        using TenantClient manager = new(Settings.Ports.State, TimeProvider.System);
-        return TenantState.Read(await manager.CallAsync(IPAddress.Loopback, Settings.Keys.Token, TenantState.StatePath, default));
+        using TenantClient manager = new(TimeProvider.System);
+        return TenantState.Read(
+            await manager.CallAsync(new(IPAddress.Loopback, OwnPorts.State), Settings.Keys.Token, TenantState.StatePath, [], default));
     }
 
     public async Task StopAsync()

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client;
+using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Hosting;
 using Kapell.Cluster.Objects;
 using Kapell.Machinery;
@@ -17,7 +18,8 @@ namespace Kapell.Cluster.Tests.Hosting;
 public sealed class ManagerTests : IAsyncLifetime
 {
     private static readonly CancellationToken None = TestContext.Current.CancellationToken;
-    private readonly HostedTenant _tenant = new();
+    private static readonly Polling Patiently = new(TimeProvider.System, TimeSpan.FromMinutes(3));
+    private readonly HostedTenant[] _tenants = [new(), new(), new()]; // at the pod IPs 192.0.2.1 to 192.0.2.3
     private readonly Socket _listener = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
     private readonly CancellationTokenSource _ending = new();
     private TestCluster _cluster = null!; // set by InitializeAsync, as is the manager
@@ -36,7 +38,8 @@ public sealed class ManagerTests : IAsyncLifetime
             .ToRestConfig();
         HostingSettings settings = HostingCommand.Read($"{_listener.LocalEndPoint}", "localhost/k:1") with
         {
-            Ports = (_tenant.Settings.Ports.Api, _tenant.Settings.Ports.State), Reach = static _ => IPAddress.Loopback,
+            Reach = (pod, port) => new(IPAddress.Loopback,
+                _tenants[pod.GetAddressBytes()[3] - 1].OwnPorts is var own && port == TenantState.Port ? own.State : own.Api),
         };
         _manager = new HostingManager(new KubeClient(account, TimeProvider.System), settings, TimeProvider.System,
             NullLoggerFactory.Instance);
@@ -50,7 +53,7 @@ public sealed class ManagerTests : IAsyncLifetime
         _manager.Dispose();
         _listener.Dispose();
         _ending.Dispose();
-        await _tenant.DisposeAsync();
+        await Task.WhenAll(_tenants.Select(static t => t.DisposeAsync().AsTask()));
         await _cluster.DisposeAsync();
     }
 
@@ -81,6 +84,34 @@ public sealed class ManagerTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Three_replicas_keep_a_write_when_the_founder_loses_its_claim_and_through_an_upgrade()
+    {
+        await CreateAsync("a", "{replicas: 3}");
+        await RunPodsAsync("1");
+        ObjectKey first = new("default", (await UntilAsync("a", Tenant.Ready)).Status.Text("volume"));
+        KubeObject secret = await Client.GetAsync(Resources.Secrets, new ObjectKey("default", "a-kubeconfig"), None);
+        using KubeClient user = new(Kubeconfig.Parse(TenantKeys.EntryOf(secret, "value"), "", "test").ToRestConfig(), TimeProvider.System);
+        KubeObject kept = await user.CreateAsync(Resources.Secrets, "default", JsonNode.Parse("""{"metadata": {"name": "a"}}""")!, None);
+        Task ReadAsync() => Patiently.UntilAsync("the write is lost", "",
+            async () => (await user.GetAsync(Resources.Secrets, kept.Key, None)).Uid == kept.Uid ? null : "", None);
+
+        ClusterLayout layout = _tenants[0].Settings.Layout;
+        ulong member = layout.Record.Read().Member;
+        await _tenants[0].StopAsync();
+        Directory.Delete(layout.DataDir, recursive: true);
+        await Client.MergeAsync(Resources.PersistentVolumeClaims, first, new() { ["metadata"] = new JsonObject { ["finalizers"] = null } },
+            None);
+        await Client.DeleteAsync(Resources.PersistentVolumeClaims, first, DeleteOptions.None, None);
+        await Client.DeleteAsync(Resources.Pods, first, DeleteOptions.None, None);
+        await ReadAsync();
+
+        await CreateAsync("a", "{replicas: 3, version: next}");
+        await RunPodsAsync("next");
+        Assert.NotEqual(member, layout.Record.Read().Member);
+        await ReadAsync();
+    }
+
+    [Fact]
     public async Task Objects_of_others_are_neither_overwritten_nor_mounted()
     {
         await _cluster.ApplyAsync("""
@@ -103,7 +134,7 @@ public sealed class ManagerTests : IAsyncLifetime
         Assert.Equal("mine", TenantKeys.EntryOf(await Client.GetAsync(Resources.Secrets, new ObjectKey("default", "a-kubeconfig"), None),
             "value"));
         Assert.Empty((await Client.ListAsync(Resources.Pods, "default", None)).Items);
-        foreach (string wrong in (string[])["{memory: 10Mi}", "{sleepAfterSeconds: 1}", "{replicas: 3}", "{version: $(X)}",
+        foreach (string wrong in (string[])["{memory: 10Mi}", "{sleepAfterSeconds: 1}", "{replicas: 2}", "{version: $(X)}",
             "{nodeGroups: [{name: a, kind: Pods, min: 3, max: 2}]}", "{volume: a, from: {volume: b}}"])
         {
             Assert.Matches("is invalid|not declared|unknown field", (await Record.ExceptionAsync(() => CreateAsync("d", wrong)))?.Message);
@@ -140,24 +171,50 @@ public sealed class ManagerTests : IAsyncLifetime
     {
         KubeObject pod = (await _cluster.UntilAsync(() => Client.FindAsync(Resources.Pods, volume, None), static p => p is not null,
             None))!;
-        JsonElement container = pod.Spec.Items("containers").Single();
-        Assert.Equal(flag, container.Items("command").Last().ToString());
-        _tenant.Settings = _tenant.Settings with
-        {
-            Spec = JsonElement.Parse(container.Items("env").First().Text("value")),
-            Keys = TenantKeys.Read(await Client.GetAsync(Resources.Secrets, volume, None)),
-        };
-        await _tenant.StartAsync();
-        await Client.PatchAsync(Resources.Pods, volume, PatchKind.Merge, JsonNode.Parse("""{"status": {"podIP": "192.0.2.1"}}""")!,
-            RequestOptions.For("status"), None);
+        Assert.Equal(flag, pod.Spec.Items("containers").Single().Items("command").Last().ToString());
+        await RunPodAsync(pod, 0);
         await UntilAsync("a", Tenant.Ready);
     }
+
+    private async Task RunPodAsync(KubeObject pod, int replica)
+    {
+        ObjectKey keys = new("default", pod.Labels[TenantObjects.VolumeLabel]);
+        _tenants[replica].Settings = _tenants[replica].Settings with
+        {
+            Spec = JsonElement.Parse(pod.Spec.Items("containers").Single().Items("env").First().Text("value")),
+            Keys = TenantKeys.Read(await Client.GetAsync(Resources.Secrets, keys, None)),
+            Replica = replica,
+            PortsOf = i => _tenants[i].OwnPorts,
+        };
+        _tenants[replica].Begin(hasData: false); // as when the first pod's container restarts
+        JsonObject status = new() { ["status"] = new JsonObject { ["podIP"] = $"192.0.2.{replica + 1}" } };
+        await Client.PatchAsync(Resources.Pods, pod.Key, PatchKind.Merge, status, RequestOptions.For("status"), None);
+    }
+
+    /// <summary>Runs the pods of the Cluster a, until it is Ready at this version, and not Degraded.</summary>
+    private Task RunPodsAsync(string version) => Patiently.UntilAsync("the replicas do not work", "", async () =>
+    {
+        KubeObject cluster = await Client.GetAsync(HostedCluster.Resource, new ObjectKey("default", "a"), None);
+        foreach ((int replica, string name) in new HostedCluster(cluster).Replicas.Index())
+        {
+            KubeObject? pod = await Client.FindAsync(Resources.Pods, new ObjectKey("default", name), None);
+            if (pod is null || !pod.Status.Has("podIP") || !_tenants[replica].IsRunning)
+            {
+                await _tenants[replica].StopAsync();
+                await (pod is null ? Task.CompletedTask : RunPodAsync(pod, replica));
+            }
+        }
+
+        return cluster.Status.Text("version") == version
+            && cluster.Status.Items("conditions").All(static c => c.Text("reason") is Tenant.Ready or "NoFault")
+            ? null : $"{cluster.Status}";
+    }, None);
 
     private async Task SleepAsync(ObjectKey volume, string request)
     {
         await Client.AnnotateAsync(HostedCluster.Resource, new ObjectKey("default", "a"), HostedCluster.SleepAnnotation, request, None);
         await UntilAsync("a", Tenant.Sleeping);
         await _cluster.UntilAsync(() => Client.FindAsync(Resources.Pods, volume, None), static pod => pod is null, None);
-        await _tenant.StopAsync();
+        await _tenants[0].StopAsync();
     }
 }

@@ -144,6 +144,22 @@ public sealed class TenantTests
         NodePods.Wanted([new("a", false, 0, 2, "1", "1Gi"), new("s", true, 0, 9, "1", "1Gi")],
             ["a-$(X)", "b-1", "s-1", "a", "a-1", "a-1", "a-2", "a-3"]).Select(static w => w.Node));
 
+    [Theory]
+    [InlineData("ASS", "1")]
+    [InlineData("Ass", "0")]
+    [InlineData("ASd", null)]
+    [InlineData("ASD", "2")]
+    [InlineData("DDD", null)]
+    [InlineData("D", "0")]
+    public void An_outdated_replica_is_replaced_only_while_the_others_work(string replicas, string? wanted)
+    {
+        // Active, standby or down; capitals are outdated.
+        KubeObject pod = new("""{"status": {"podIP": "192.0.2.1"}}"""u8.ToArray());
+        Replica[] all = [.. replicas.ToUpperInvariant().Select((kind, i) => kind == 'D' ? new Replica($"{i}", pod, null, "down")
+            : new Replica($"{i}", pod, new TenantState("", "", "", "", []) { IsStandby = kind == 'S' }, ""))];
+        Assert.Equal(wanted, Replica.NextToReplace(all, r => char.IsUpper(replicas[Array.IndexOf(all, r)]))?.Name);
+    }
+
     private static string Node(string name) => $$"""
         apiVersion: v1
         kind: Node

@@ -1,0 +1,173 @@
+using System.Net;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Hosting;
+using Kapell.Cluster.Pki;
+using Kapell.Cluster.Servers;
+using Kapell.Etcd.Client;
+using Kapell.Lifecycle;
+using Kapell.Machinery;
+using Kapell.Storage.Backups;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Cluster.Tenants;
+
+/// <summary>
+/// One of three replicas. Each is a member of the store, and joins, moves and is fenced like any server. Only the winner of an election in
+/// that store runs the other components, because the nodes' tunnels end at one API server.
+/// </summary>
+internal sealed class TenantReplica(TenantSettings settings, ServerRole role, TimeProvider time)
+{
+    private const string Election = "/kapell/active", Part = "election";
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250), TimeToLive = TimeSpan.FromSeconds(10);
+    private readonly TaskCompletionSource _heard = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _won = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly StoreMembers _members = new(role.Layout, settings.Ports.Store, time);
+    private readonly Lock _gate = new(); // guards the file of the peers' addresses
+    private volatile string _waits = "the store starts";
+
+    public TenantOrder Order { get; private set; } = new([], HasData: true, []);
+
+    private ClusterLayout Layout => role.Layout;
+
+    private IEnumerable<(int Number, IPEndPoint Port)> Others =>
+        Order.Peers.Index().Where(p => p.Index != settings.Replica && p.Item is not null).Select(static p => (p.Index, p.Item!));
+
+    private KnownServer[] Servers => [.. Others.Select(p =>
+        new KnownServer(TenantSettings.UrlOf($"{p.Port.Address}", settings.PortsOf(p.Number).Store), TenantSettings.NameOf(p.Number)))];
+
+    /// <summary>Passes the peers' addresses on to the store: after a sleep, none in its member list is right.</summary>
+    public void Hear(TenantOrder order)
+    {
+        lock (_gate)
+        {
+            Order = order;
+            string urls = string.Concat(Others.Select(p => $"https://{new IPEndPoint(p.Port.Address, settings.PortsOf(p.Number).Peer)}\n"));
+            if (!File.Exists(Layout.PeerAddressesFile) || File.ReadAllText(Layout.PeerAddressesFile) != urls)
+            {
+                Directory.CreateDirectory(Layout.Conf);
+                PrivateFile.WritePublic(Layout.PeerAddressesFile, Encoding.ASCII.GetBytes(urls), durable: false);
+            }
+        }
+
+        _heard.TrySetResult();
+    }
+
+    /// <summary>Readies the data folder. An empty one joins as a learner with a new member ID, except a new cluster's first.</summary>
+    public async Task PrepareAsync(bool hasData, CancellationToken stopping)
+    {
+        await _heard.Task.WaitAsync(stopping);
+        if (Directory.Exists(Layout.Etcd))
+        {
+            MachineRecord record = Layout.Record.Read();
+            Layout.Record.Write(record with { Servers = [.. record.Servers.Select(s => Array.Find(Servers, n => n.Name == s.Name) ?? s)] });
+        }
+        else if (settings.Replica > 0 || hasData || Order.HasData)
+        {
+            ClusterState state = await FetchKeysAsync(stopping);
+            state.Write(Layout, new Dictionary<string, string>());
+            new ClusterPki(Layout, time).EnsureStoreClient();
+            _waits = "the claim is empty, and the replica joins once the others have a quorum";
+            await new OperationRunner(role.Options, time, role.Parts.Say)
+            {
+                Member = static () => MemberState.Stopped,
+                PeerUrl = () => TenantSettings.UrlOf(settings.Address, settings.Ports.Peer),
+            }.RunAsync(new Lifecycle.Joining(Servers, state.Epoch), stopping);
+        }
+    }
+
+    /// <summary>Waits for the election. It is a component, so that it resigns after the controllers stop, and before the store.</summary>
+    public async Task StandByAsync(CancellationToken stopping)
+    {
+        role.Parts.Start(Part, (_, _, _, logs, _, ending) => CampaignAsync(logs.CreateLogger("Kapell.Hosting"), ending), static () => []);
+        while (await Task.WhenAny(_won.Task, time.DelayAsync(TimeToLive, stopping)) != _won.Task)
+        {
+            stopping.ThrowIfCancellationRequested();
+            await role.Parts.SuperviseAsync(stopping);
+        }
+    }
+
+    /// <returns>Empty if this member votes, has caught up with a quorum, and is not the only voter.</returns>
+    public async Task<string> WhyNotAsync(CancellationToken cancellation) => role.Parts.Find("etcd") is null ? _waits
+        : await _members.AskAsync(new KnownServer(_members.LocalUrl, role.Options.NodeName), cancellation) switch
+        {
+            null => "the store does not answer",
+            { IsLearner: true } => "a new member of the store catches up",
+            { HasQuorum: false } => "the store has no quorum",
+            var own => own.Members.Count(static m => !m.IsLearner) > 1 ? "" : "the store waits for the other replicas",
+        };
+
+    /// <summary>The answer to <see cref="TenantState.KeysPath"/>.</summary>
+    public JsonObject SealKeys()
+    {
+        _ = role.Parts.Find(Part) ?? throw new HostingException("the store has not started");
+        using MemoryStream box = new();
+        using (Stream plain = SealedFile.Write(box, settings.Keys.Phrase))
+        {
+            plain.Write(ClusterState.Read(Layout).ToJson());
+        }
+
+        return new JsonObject { ["keys"] = Convert.ToBase64String(box.ToArray()), ["fork"] = File.Exists(TenantSettings.ForkFile(Layout)) };
+    }
+
+    private async Task<ClusterState> FetchKeysAsync(CancellationToken stopping)
+    {
+        using TenantClient peers = new(time);
+        for (; ; await time.DelayAsync(Pause, stopping))
+        {
+            foreach ((_, IPEndPoint peer) in Others)
+            {
+                try
+                {
+                    JsonElement answer = await peers.CallAsync(peer, settings.Keys.Token, TenantState.KeysPath, [], stopping);
+                    using MemoryStream box = new(Convert.FromBase64String(answer.Text("keys"))), state = new();
+                    await using Stream plain = SealedFile.Read(box, settings.Keys.Phrase);
+                    await plain.CopyToAsync(state, stopping);
+                    if (answer.Bool("fork"))
+                    {
+                        PrivateFile.Write(TenantSettings.ForkFile(Layout), []);
+                    }
+
+                    return ClusterState.FromJson(state.ToArray());
+                }
+                catch (HostingException e)
+                {
+                    _waits = "the claim is empty, and no other replica admits this one: " + e.Message;
+                }
+            }
+        }
+    }
+
+    /// <summary>Campaigns, and fails when the term ends, which stops the whole process.</summary>
+    private async Task<int> CampaignAsync(ILogger log, CancellationToken ending)
+    {
+        await using EtcdClient store = new(_members.Options([_members.LocalUrl]), time);
+        if (!_won.Task.IsCompleted) // the renewal of certificates restarts this component
+        {
+            await new Polling(time, TimeSpan.MaxValue) { Interval = Pause }.UntilAsync("", "", async () =>
+            {
+                if (await WhyNotAsync(ending) is { Length: > 0 } why)
+                {
+                    return why;
+                }
+
+                // The former process on this claim has ended, so nobody need wait for its lease.
+                await Task.WhenAll((await store.GetPrefixAsync(Election + "/", ending)).Where(e => e.ValueText() == role.Options.NodeName)
+                    .Select(e => store.LeaseRevokeAsync(e.Lease, ending)));
+                return null;
+            }, ending);
+            using CancellationTokenSource once = CancellationTokenSource.CreateLinkedTokenSource(ending);
+            await new EtcdElection(store, Election, log) { TimeToLive = TimeToLive }.RunAsync(role.Options.NodeName, async (_, leading) =>
+            {
+                _won.SetResult();
+                await Task.WhenAny(Task.Delay(Timeout.InfiniteTimeSpan, time, leading));
+                await once.CancelAsync();
+            }, once.Token);
+        }
+
+        return ending.IsCancellationRequested ? 0 : throw new IOException("this replica is no longer the active one");
+    }
+}
