@@ -28,8 +28,8 @@ internal sealed class ServerRole : MachineRole
             : new ManifestFolder(options.ApplyFolder, () => new KubeClient(Kubeconfig.LoadRestConfig(Layout.Kubeconfig), time), time);
     }
 
-    /// <summary>A duty that replaces those for backups; null for the usual ones.</summary>
-    public Duty? Backups { get; init; }
+    /// <summary>Duties that replace those for backups; null for the usual ones.</summary>
+    public Duty[]? Backups { get; init; }
 
     /// <summary>Waits for this server's turn to run more than its store and duties; null if it need not wait.</summary>
     public Func<CancellationToken, Task>? Standby { get; set; }
@@ -72,7 +72,10 @@ internal sealed class ServerRole : MachineRole
 
             if (Backups is not null)
             {
-                yield return Backups;
+                foreach (Duty duty in Backups)
+                {
+                    yield return duty;
+                }
             }
             else if (Options.Durable)
             {

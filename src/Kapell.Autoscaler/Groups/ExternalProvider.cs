@@ -18,10 +18,11 @@ internal sealed class ExternalProvider : INodeProvider, IDisposable
     private readonly Dictionary<string, string> _groupOf = new(StringComparer.Ordinal);
     private readonly Dictionary<string, ExternalGroup> _groups = new(StringComparer.Ordinal);
 
-    public ExternalProvider(ProviderSettings settings)
+    /// <param name="adjust">Changes the handler of a TCP address.</param>
+    public ExternalProvider(ProviderSettings settings, Action<SocketsHttpHandler>? adjust = null)
     {
         _timeout = settings.Timeout;
-        _channel = Open(settings);
+        _channel = Open(settings, adjust);
         _client = new CloudProvider.CloudProviderClient(_channel);
     }
 
@@ -97,21 +98,24 @@ internal sealed class ExternalProvider : INodeProvider, IDisposable
         }
     }
 
-    private static GrpcChannel Open(ProviderSettings settings)
+    private static GrpcChannel Open(ProviderSettings settings, Action<SocketsHttpHandler>? adjust)
     {
         if (settings.Certificate is not null)
         {
             Uri server = new("https://" + settings.Address);
             HttpMessageHandler encrypted = KubeClient.OpenTransport(
                 new RestConfig { Server = server, Authorities = settings.Authorities, ClientCertificate = settings.Certificate });
+            adjust?.Invoke((SocketsHttpHandler)encrypted);
             return GrpcChannel.ForAddress(server, new GrpcChannelOptions { HttpHandler = encrypted, DisposeHttpClient = true });
         }
 
         if (!settings.Address.StartsWith(ProviderSettings.UnixScheme, StringComparison.Ordinal))
         {
+            SocketsHttpHandler plain = new() { UseProxy = false };
+            adjust?.Invoke(plain);
             return GrpcChannel.ForAddress("http://" + settings.Address, new GrpcChannelOptions
             {
-                HttpHandler = new SocketsHttpHandler { UseProxy = false }, DisposeHttpClient = true,
+                HttpHandler = plain, DisposeHttpClient = true,
                 Credentials = ChannelCredentials.Insecure,
             });
         }

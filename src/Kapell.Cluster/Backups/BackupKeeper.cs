@@ -159,6 +159,9 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         _copy.ThrowIfFailed();
     }
 
+    /// <summary>Makes the next <see cref="CopyIfDueAsync"/> upload.</summary>
+    public void HastenCopy() => _copy = _copy with { Pause = TimeSpan.Zero };
+
     private static FileInfo LogOf(FileInfo backup) => new(backup.FullName + BackupLog.Ending);
 
     private FileInfo? Newest() => ClusterBackup.Periodic(layout.Backups, time.GetUtcNow()).FirstOrDefault();

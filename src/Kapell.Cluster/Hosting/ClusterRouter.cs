@@ -81,7 +81,7 @@ internal sealed class ClusterRouter(Func<string, Door?> find, HostingSettings se
     }
 
     /// <summary>A peer that has vanished must not keep its cluster awake.</summary>
-    private static NetworkStream Open(Socket socket)
+    public static NetworkStream Open(Socket socket)
     {
         socket.NoDelay = true;
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);

@@ -47,6 +47,8 @@ internal sealed class HostedCluster(KubeObject value)
     /// <summary>The volume that the first start copies; empty for none.</summary>
     public string Source => From.Text("volume");
 
+    public bool HasBucket => value.Spec.Get("backup").Has("bucket");
+
     /// <summary>Null if the cluster never sleeps by itself.</summary>
     public TimeSpan? SleepAfter => value.Spec.Long("sleepAfterSeconds") is > 0 and var seconds ? TimeSpan.FromSeconds(seconds) : null;
 

@@ -35,6 +35,8 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
     private readonly Provisioning _provisioning;
     private readonly TenantClient _calls;
     private readonly NodePods _nodes;
+    private readonly EgressRelay _egress;
+    private CancellationToken _running;
 
     public HostingManager(KubeClient client, HostingSettings settings, TimeProvider time, ILoggerFactory logs)
     {
@@ -49,6 +51,9 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
             p => _queue.Add(new ObjectKey(p.Namespace, p.Labels.GetValueOrDefault(HostedCluster.Label, "")))));
         (_provisioning, _calls) = (new Provisioning(client, settings, time), new TenantClient(time));
         _nodes = new NodePods(client, _pods, _provisioning, _calls, settings);
+        _egress = new EgressRelay(async (space, cancellation) =>
+            (await client.GetAsync(Resources.Namespaces, new ObjectKey("", space), cancellation))
+                .Annotations.GetValueOrDefault(EgressRelay.Annotation, ""), time);
     }
 
     public string Name => "clusters";
@@ -70,6 +75,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
     public Task RunAsync(Func<ClusterRouter, CancellationToken, Task> serve, CancellationToken stopping) =>
         ComponentCommand.RunPartsAsync(stopping, _informers.RunAsync, async running =>
         {
+            _running = running;
             await _informers.WaitForSyncAsync(running);
             ClusterRouter router = new(name => HostedCluster.KeyOf(name) is { } key ? Find(key)?.Tenant.Door : null, _settings, _time);
             await await Task.WhenAny(new ReconcilerHost<ObjectKey>(this, _queue, _log).RunAsync(Workers, running), serve(router, running));
@@ -146,6 +152,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
             tenant.Provisioned = (await _provisioning.EnsureAsync(cluster, HasData(cluster, tenant), cancellation), _time.GetTimestamp());
         }
 
+        OfferEgress(cluster, tenant, pods);
         TenantOrder order = new([.. pods.Select(PortOf)], HasData(cluster, tenant),
             [.. _nodes.Of(tenant).Where(static p => !p.IsDeleting).Select(static p => p.Labels[TenantObjects.NodeLabel])]);
         Replica[] replicas = await Task.WhenAll(cluster.Replicas.Select((name, i) => AskAsync(tenant, name, pods[i], order, cancellation)));
@@ -164,7 +171,8 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         {
             tenant.Door.Wake();
         }
-        else if (state is { NotReady: "", Faults: "", Nodes: [] } && !(untilJob < WakeAhead) && cluster.SleepAfter is { } idle)
+        else if (state is { NotReady: "", Faults: "", Nodes: [] } && !(untilJob < WakeAhead) && cluster.SleepAfter is { } idle
+            && tenant.Door.IdleFor >= idle && (!cluster.HasBucket || await TryCopyAsync(tenant, replicas, faults, cancellation)))
         {
             tenant.Door.SleepIfIdle(idle); // not with a fault: a full store could not start again
         }
@@ -189,6 +197,35 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         return state.NotReady.Length > 0 || pods.Length > 1 || cluster.NodeGroups.Any(static g => !g.IsSimulated) ? Shortly
             : Least(LookEvery, untilUpgrade,
                 cluster.SleepAfter - tenant.Door.IdleFor is var left && left < Shortly / 2 ? Shortly / 2 : left);
+    }
+
+    private void OfferEgress(HostedCluster cluster, Tenant tenant, KubeObject?[] pods)
+    {
+        bool IsNeeded() => cluster.HasBucket || cluster.Object.Spec.Has("nodeProvider")
+            || (cluster.From.Has("backup") && _clusters.Get(cluster.Object.Key)?.Status.Has("version") == false);
+        foreach (KubeObject pod in pods.OfType<KubeObject>().Where(p => IsNeeded() && PodFacts.AddressOf(p) is not null))
+        {
+            // A pod that is being deleted still uploads its last changes.
+            bool Runs() => IsNeeded() && _pods.Get(pod.Key) is { } now && now.Uid == pod.Uid && !PodFacts.HasEnded(now)
+                && now.Status.Text("podIP") == pod.Status.Text("podIP");
+            _ = _egress.ServeAsync(pod, _settings.Reach(PodFacts.AddressOf(pod)!, TenantState.EgressPort),
+                tenant.Provisioned!.Value.Keys.Token, Runs, _running);
+        }
+    }
+
+    private async Task<bool> TryCopyAsync(Tenant tenant, Replica[] replicas, List<string> faults, CancellationToken cancellation)
+    {
+        try
+        {
+            await _calls.CallAsync(PortOf(replicas.First(static r => r.IsActive).Pod)!, tenant.Provisioned!.Value.Keys.Token,
+                TenantState.CopyPath, [], cancellation);
+            return true;
+        }
+        catch (HostingException e)
+        {
+            faults.Add("bucket: " + e.Message);
+            return false;
+        }
     }
 
     /// <summary>Deletes the pods that have ended, and at most one that is outdated.</summary>

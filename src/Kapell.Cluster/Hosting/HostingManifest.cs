@@ -42,6 +42,7 @@ internal static class HostingManifest
                     default: {}
                     x-kubernetes-validations:
                     - {rule: '!(has(self.volume) && has(self.from))', message: volume and from exclude each other}
+                    - {rule: '!(has(self.nodeGroups) && has(self.nodeProvider))', message: nodeGroups and nodeProvider exclude each other}
                     - rule: has(self.volume) == has(oldSelf.volume) && has(self.from) == has(oldSelf.from)
                       message: volume and from are immutable
                     properties:
@@ -68,7 +69,17 @@ internal static class HostingManifest
                         format: int32
                         default: 900
                         x-kubernetes-validations: [{rule: self == 0 || self >= 10, message: must be 0 or at least 10}]
-                      backupEveryHours: {type: integer, minimum: 1, maximum: 168, default: 6}
+                      backup:
+                        type: object
+                        default: {}
+                        x-kubernetes-validations: [{rule: has(self.bucket) == has(self.secret), message: bucket and secret need each other}]
+                        properties:
+                          everyHours: {type: integer, minimum: 1, maximum: 168, default: 6}
+                          bucket:
+                            description: Gets copies, https://HOST/BUCKET/FOLDER. The namespace's kapell.io/egress must list HOST:PORT.
+                            type: string
+                            pattern: '^https?://[-.a-z0-9]+(:[0-9]{1,5})?(/[-._/A-Za-z0-9]*)?$'
+                          secret: {type: string, minLength: 1, description: Has AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.}
                       cpu: {description: The pod's limit., x-kubernetes-int-or-string: true, pattern: '^[1-9][0-9]{0,5}m?$', default: 1}
                       memory:
                         description: The pod's limit. The store may grow to an eighth of it, or of storage.
@@ -107,20 +118,35 @@ internal static class HostingManifest
                             max: {type: integer, minimum: 1, maximum: 5000}
                             cpu: {x-kubernetes-int-or-string: true, pattern: '^[1-9][0-9]{0,5}m?$', default: 2}
                             memory: {type: string, pattern: '^[1-9][0-9]{0,5}[MG]i$', default: 4Gi}
+                      nodeProvider:
+                        description: An externalgrpc provider of node groups. The namespace's kapell.io/egress must list its address.
+                        type: object
+                        required: [address]
+                        properties:
+                          address: {type: string, pattern: '^[-.a-z0-9]+:[0-9]{1,5}$'}
+                          secret: {type: string, minLength: 1, description: "Has tls.crt, tls.key and ca.crt. Without it, no TLS."}
                       volume:
                         description: The status.volume of a deleted Cluster, whose data and keys this one takes over.
                         type: string
                         pattern: '^[a-z][-a-z0-9]{0,48}$'
                         x-kubernetes-validations: [{rule: self == oldSelf, message: is immutable}]
                       from:
-                        description: Start with the objects of another Cluster of this namespace, also of a deleted one.
+                        description: Start with the objects of another Cluster of this namespace, also of a deleted one, or of a backup.
                         type: object
-                        required: [volume]
-                        x-kubernetes-validations: [{rule: self == oldSelf, message: is immutable}]
+                        x-kubernetes-validations:
+                        - {rule: self == oldSelf, message: is immutable}
+                        - rule: has(self.volume) != has(self.backup) && has(self.backup) == has(self.secret)
+                          message: needs either volume, or backup and secret
+                        - {rule: has(self.volume) || !has(self.keepKeys), message: keepKeys needs volume}
                         properties:
+                          backup:
+                            description: A backup of any cluster in a bucket. The namespace's kapell.io/egress must list HOST:PORT.
+                            type: string
+                            pattern: '^https?://[-.a-z0-9]+(:[0-9]{1,5})?/[-._/A-Za-z0-9]+$'
+                          secret: {type: string, minLength: 1, description: As backup.secret; also has KAPELL_RECOVERY_PHRASE.}
                           volume: {type: string, pattern: '^[a-z][-a-z0-9]{0,48}$', description: Its status.volume.}
-                          at: {type: string, format: date-time, description: A past moment. Default is now.}
-                          keepKeys: {type: boolean, description: "Restore it as it was. Default is a fork, with new keys and simulated nodes."}
+                          at: {type: string, format: date-time, description: A past moment. Default is now; for a backup its own time.}
+                          keepKeys: {type: boolean, description: "Restore it. Default is a fork, with new keys and simulated nodes."}
                   status:
                     type: object
                     properties:

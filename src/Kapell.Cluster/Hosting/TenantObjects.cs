@@ -10,13 +10,13 @@ namespace Kapell.Cluster.Hosting;
 /// <summary>Builds the objects of one hosted cluster in the managing cluster.</summary>
 internal sealed class TenantObjects(HostedCluster cluster, HostingSettings settings)
 {
-    /// <summary>The variable with the control plane's settings: parts of the spec, and <c>serverName</c>.</summary>
+    /// <summary>The variable with the control plane's settings: parts of the spec, <c>serverName</c> and <c>volume</c>.</summary>
     public const string SettingsVariable = "KAPELL_CLUSTER";
 
     /// <summary>The variables with a replica's number, from 0, and with its pod's IP.</summary>
     public const string ReplicaVariable = "KAPELL_REPLICA", AddressVariable = "KAPELL_POD_IP";
 
-    public const string DataFolder = "/data", SourceFolder = "/source";
+    public const string DataFolder = "/data", SourceFolder = "/source", SecretsFolder = "/secrets";
 
     /// <summary>The label of a control plane's pods and claims, with its volume.</summary>
     public const string VolumeLabel = "kapell.io/volume";
@@ -27,7 +27,7 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
     public const string GroupLabel = "kapell.io/node-group";
     public const string VersionAnnotation = "kapell.io/version", SettingsAnnotation = "kapell.io/settings";
 
-    private static readonly string[] OfPod = ["replicas", "cpu", "memory", "storage", "backupEveryHours", "nodeGroups", "from"];
+    private static readonly string[] OfPod = ["replicas", "cpu", "memory", "storage", "backup", "nodeGroups", "nodeProvider", "from"];
 
     /// <summary>Changes whenever the pod must be replaced for another reason than its version.</summary>
     public string SettingsHash => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(Settings)))[..16];
@@ -36,7 +36,7 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
 
     private string Settings => new JsonObject(OfPod.Where(name => cluster.Object.Spec.Has(name))
         .Select(name => KeyValuePair.Create(name, JsonNode.Parse(cluster.Object.Spec.Get(name).GetRawText()))))
-    { ["serverName"] = cluster.ServerName }.ToJsonString();
+    { ["serverName"] = cluster.ServerName, ["volume"] = cluster.Volume }.ToJsonString();
 
     private string Selector => $$"""{"matchLabels": {"{{VolumeLabel}}": {{Text(cluster.Volume)}} } }""";
 
@@ -57,7 +57,8 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
         {
           "podSelector": {{Selector}}, "policyTypes": ["Ingress", "Egress"], "egress": [{"to": [{"podSelector": {{Selector}} }]}],
           "ingress": [
-            {"ports": [{"port": {{TenantState.ApiPort}} }, {"port": {{TenantState.Port}} }]}, {"from": [{"podSelector": {{Selector}} }]}
+            {"ports": [{"port": {{TenantState.ApiPort}} }, {"port": {{TenantState.Port}} }, {"port": {{TenantState.EgressPort}} }]},
+            {"from": [{"podSelector": {{Selector}} }]}
           ]
         }
         """).OwnedBy(cluster.Object);
@@ -67,7 +68,7 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
     public JsonObject Pod(int replica, string version, long user, bool hasData)
     {
         string name = cluster.Replicas[replica];
-        bool copies = replica == 0 && !hasData && cluster.Source.Length > 0;
+        bool copies = replica == 0 && !hasData && cluster.Object.Spec.Has("from");
         string Container(string verb, string variables, string mounts) => $$"""
             {
               "name": "{{verb}}", "image": {{Text($"{settings.Repository}:{version}")}}, "imagePullPolicy": "IfNotPresent",
@@ -89,11 +90,11 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
             """;
 
         // The source's Secret is optional: the init container runs again after a reboot, when the source may have been purged.
-        string seed = !copies ? "" : Container("seed", $$"""
+        string seed = !copies ? "" : cluster.Source.Length == 0 ? Container("seed", "", "") : Container("seed", $$"""
             , {"name": "{{TenantKeys.SourcePhraseName}}",
                "valueFrom": {"secretKeyRef": {"name": {{Text(cluster.Source)}}, "key": "{{TenantKeys.PhraseName}}", "optional": true} } }
             """, $$""", {"name": "source", "mountPath": "{{SourceFolder}}", "readOnly": true}""");
-        string source = !copies ? ""
+        string source = !copies || cluster.Source.Length == 0 ? ""
             : $$""", {"name": "source", "persistentVolumeClaim": {"claimName": {{Text(cluster.Source)}}, "readOnly": true} }""";
         string apart = cluster.Replicas.Length == 1 ? ""
             : $$"""{"weight": 100, "podAffinityTerm": {"labelSelector": {{Selector}}, "topologyKey": "kubernetes.io/hostname"} }""";
@@ -112,6 +113,9 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
             }
             """).OwnedBy(cluster.Object);
         pod["metadata"]!["annotations"] = new JsonObject { [VersionAnnotation] = version, [SettingsAnnotation] = SettingsHash };
+        MountSecret(pod, "initContainers", "from");
+        MountSecret(pod, "containers", "backup");
+        MountSecret(pod, "containers", "nodeProvider");
         return OfVolume(pod);
     }
 
@@ -148,6 +152,18 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
             """).OwnedBy(cluster.Object);
         pod["metadata"]!["labels"]![NodeLabel] = node;
         return pod;
+    }
+
+    /// <summary>Mounts the Secret that a field of the spec names. A missing one is reported, and does not stop the cluster.</summary>
+    private void MountSecret(JsonObject pod, string containers, string field)
+    {
+        if (cluster.Object.Spec.Get(field).Text("secret") is { Length: > 0 } secret && pod["spec"]![containers] is JsonArray and [{ } user])
+        {
+            string name = field.ToLowerInvariant();
+            user["volumeMounts"]!.AsArray().Add(JsonNode.Parse($$"""{"name": "{{name}}", "mountPath": "{{SecretsFolder}}/{{field}}"}"""));
+            pod["spec"]!["volumes"]!.AsArray().Add(
+                JsonNode.Parse($$"""{"name": "{{name}}", "secret": {"secretName": {{Text(secret)}}, "optional": true} }"""));
+        }
     }
 
     private JsonObject OfVolume(JsonObject made)

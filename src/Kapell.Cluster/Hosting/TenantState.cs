@@ -14,12 +14,15 @@ namespace Kapell.Cluster.Hosting;
 /// <param name="Nodes">The names of the nodes that the autoscaler wants as pods, each <c>GROUP-SUFFIX</c>.</param>
 internal sealed record TenantState(string NotReady, string Faults, string LastBackup, string WakeAt, IReadOnlyList<string> Nodes)
 {
-    public const int ApiPort = 6443, Port = 6444;
+    public const int ApiPort = 6443, Port = 6444, EgressPort = 6445;
 
     public const string StatePath = "/state";
 
     /// <summary>Makes the backups hold every acknowledged write.</summary>
     public const string BackupPath = "/backup";
+
+    /// <summary>Makes the bucket hold every acknowledged write.</summary>
+    public const string CopyPath = "/copy";
 
     /// <summary>Returns the <c>token</c> and the CA's <c>hash</c> for joining nodes.</summary>
     public const string InvitePath = "/invite";

@@ -2,6 +2,7 @@ using System.Net;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Autoscaler;
+using Kapell.Autoscaler.Groups;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
@@ -13,6 +14,7 @@ using Kapell.Core.Schedules;
 using Kapell.Etcd.Client;
 using Kapell.Etcd.Protocol;
 using Kapell.Machinery;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Tenants;
 
@@ -20,7 +22,7 @@ namespace Kapell.Cluster.Tenants;
 internal sealed class TenantHost : IDisposable
 {
     private static readonly TimeSpan LastBackupMax = TimeSpan.FromSeconds(15), InvitationLife = TimeSpan.FromHours(1);
-    private readonly SemaphoreSlim _backingUp = new(1);
+    private readonly SemaphoreSlim _backingUp = new(1), _copying = new(1);
     private readonly TenantSettings _settings;
     private readonly TimeProvider _time;
     private readonly ServerRole _role;
@@ -28,31 +30,40 @@ internal sealed class TenantHost : IDisposable
     private readonly PodGroups _groups;
     private readonly Invitation _invitation;
     private readonly TenantReplica? _replica;
+    private readonly TenantEgress _egress;
+    private readonly ExternalGroups? _external;
     private volatile bool _isActive;
 
     public TenantHost(TenantSettings settings, TimeProvider time, TextWriter output)
     {
-        (_settings, _time) = (settings, time);
+        (_settings, _time, _egress) = (settings, time, new TenantEgress(settings, time));
+        _external = settings.Spec.Has(ExternalGroups.Field) ? new ExternalGroups(settings, _egress) : null;
+        Duty backup = new("backup", "BackupFailed", BackupKeeper.RoundEvery, stopping => BackUpAsync(isRound: true, stopping));
+        Duty copy = new("bucket", "BackupCopyFailed", BackupKeeper.RoundEvery, stopping => CopyAsync(isRound: true, stopping));
         _role = new ServerRole(settings.Serving, new NoNodes(settings.Serving.BindAddress), time, output)
         {
-            Backups = new Duty("backup", "BackupFailed", BackupKeeper.RoundEvery, stopping => BackUpAsync(isRound: true, stopping)),
+            Backups = Bucket.Length > 0 ? [backup, copy] : [backup],
         };
         _replica = settings.IsReplicated ? new TenantReplica(settings, _role, time) : null;
         _role.Standby = _replica is null ? null : _replica.StandByAsync;
-        _backups = new BackupKeeper(Layout, _role.Options.NodeName, settings.Ports.Store, _role.Parts.Say, time)
+        string nameInBucket = $"{settings.Spec.Text("volume")}-{settings.Replica}";
+        _backups = new BackupKeeper(Layout, nameInBucket, settings.Ports.Store, _role.Parts.Say, time)
         {
-            Every = TimeSpan.FromHours(settings.Spec.Long("backupEveryHours")),
+            Every = TimeSpan.FromHours(settings.Spec.Get("backup").Long("everyHours")),
+            OpenBucket = saved => _egress.OpenBucket(new Uri(saved[IBucket.Place]), "backup"),
             LogBytesMax = Quantity.Parse(settings.Spec.Text("storage")).Value / 8,
         };
         _groups = new PodGroups([.. HostedCluster.GroupsOf(settings.Spec).Where(static g => !g.IsSimulated)], Layout, _role.Connect);
         _invitation = new Invitation(Layout, settings.Ports.Api, new NodeSettings
         {
-            ClusterCidr = TenantSettings.PodRange, ServiceCidr = TenantSettings.ServiceRange, Disabled = [], SeccompDefault = false,
+            ClusterCidr = _role.Options.ClusterCidr, ServiceCidr = _role.Options.ServiceCidr, Disabled = [], SeccompDefault = false,
             Tunnel = true,
         }, time);
     }
 
     private ClusterLayout Layout => _settings.Layout;
+
+    private string Bucket => _settings.Spec.Get("backup").Text("bucket");
 
     /// <summary>The earliest next run of these CronJobs; null without any.</summary>
     public static DateTimeOffset? NextRun(IEnumerable<KubeObject> cronJobs, DateTimeOffset now) => cronJobs
@@ -93,7 +104,13 @@ internal sealed class TenantHost : IDisposable
         }
     }
 
-    public void Dispose() => _backingUp.Dispose();
+    public void Dispose()
+    {
+        _external?.Dispose();
+        _egress.Dispose();
+        _backingUp.Dispose();
+        _copying.Dispose();
+    }
 
     private async Task ServeAsync(bool hasData, CancellationToken stopping)
     {
@@ -112,17 +129,18 @@ internal sealed class TenantHost : IDisposable
 
         // A fork or a restore of a deleted Cluster reads only the backups. Replicas that stop together have no quorum for this.
         using CancellationTokenSource late = new(LastBackupMax, _time);
-        await (_replica is null ? BackUpAsync(isRound: false, late.Token) : Task.CompletedTask);
+        await (_replica is null ? SaveAllAsync(late.Token) : Task.CompletedTask);
     }
 
     private async Task StartPartsAsync(CancellationToken stopping)
     {
         bool isFork = File.Exists(TenantSettings.ForkFile(Layout));
+        INodeProvider? provider = _groups.HasAny ? _groups : _external;
         _groups.Load(_replica?.Order.Nodes);
         await new ApiServerWait(_role.Options, Layout, _role.Parts.ThrowIfEnded, _time).UntilAsync(async client =>
         {
             await _invitation.PrepareAsync(client, new Uri($"https://{_role.Options.TlsNames[0]}"), stopping);
-            return isFork || _groups.HasAny ? await ClusterSimulation.EnsureRightsAsync(client, stopping) : null;
+            return isFork || provider is not null ? await ClusterSimulation.EnsureRightsAsync(client, stopping) : null;
         }, stopping);
         string KubeconfigOf(string user) => $"--kubeconfig={Layout.ConfFile(user + ".kubeconfig")}";
         if (isFork)
@@ -131,10 +149,10 @@ internal sealed class TenantHost : IDisposable
                 startsAgain: true);
         }
 
-        if (_groups.HasAny)
+        if (provider is not null)
         {
             _role.Parts.Start("cluster-autoscaler",
-                (args, time, seed, logs, output, ending) => AutoscalerCommand.RunAsync(_groups, args, time, seed, logs, output, ending),
+                (args, time, seed, logs, output, ending) => AutoscalerCommand.RunAsync(provider, args, time, seed, logs, output, ending),
                 () => [.. _role.Plan.Autoscaler().Where(static f => !f.StartsWith("--cloud-config", StringComparison.Ordinal))],
                 startsAgain: true);
         }
@@ -154,6 +172,35 @@ internal sealed class TenantHost : IDisposable
         }
     }
 
+    private async Task CopyAsync(bool isRound, CancellationToken stopping)
+    {
+        await _copying.WaitAsync(stopping);
+        try
+        {
+            if (new BackupCopies(Layout, _time, _backups.OpenBucket) is var copies && copies.Place != new Uri(Bucket))
+            {
+                await copies.SetAsync(new Dictionary<string, string> { [IBucket.Place] = Bucket }, stopping);
+            }
+
+            if (!isRound)
+            {
+                _backups.HastenCopy();
+            }
+
+            await _backups.CopyIfDueAsync(stopping);
+        }
+        finally
+        {
+            _copying.Release();
+        }
+    }
+
+    private async Task SaveAllAsync(CancellationToken stopping)
+    {
+        await BackUpAsync(isRound: false, stopping);
+        await (Bucket.Length > 0 ? CopyAsync(isRound: false, stopping) : Task.CompletedTask);
+    }
+
     private async Task<JsonObject?> AnswerAsync(string path, JsonElement body, CancellationToken cancellation)
     {
         switch (path)
@@ -165,6 +212,9 @@ internal sealed class TenantHost : IDisposable
                 return _replica?.SealKeys();
             case TenantState.BackupPath:
                 await BackUpAsync(isRound: false, cancellation);
+                return [];
+            case TenantState.CopyPath:
+                await SaveAllAsync(cancellation);
                 return [];
             case TenantState.InvitePath:
                 JoinCommandLine join = await _invitation.MakeAsync(null, InvitationLife, cancellation);
@@ -187,7 +237,10 @@ internal sealed class TenantHost : IDisposable
     private async Task<TenantState> ReadStateAsync(CancellationToken cancellation)
     {
         (string notReady, DateTimeOffset? wake) = ("", null);
-        List<string> faults = [.. Duties.FaultsOf(Layout).Select(static f => $"{f.Key}: {f.Value}")];
+
+        // A duty's next step names commands of a server, which a tenant lacks.
+        List<string> faults = [.. Duties.FaultsOf(Layout).Select(static f => $"{f.Key}: {f.Value.Split("\n  next:")[0]}")];
+        faults.AddRange(_external?.Fault is { } fault ? [fault] : []);
         if (_replica is not null && !_isActive)
         {
             return new TenantState(await _replica.WhyNotAsync(cancellation), string.Join('\n', faults), "", "", []) { IsStandby = true };

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
@@ -9,6 +10,7 @@ using Kapell.Core.Tokens;
 using Kapell.Etcd.Client;
 using Kapell.Machinery;
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Tenants;
 
@@ -23,6 +25,8 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
     private static readonly string[] Webhooks = ["/registry/validatingwebhookconfigurations/", "/registry/mutatingwebhookconfigurations/"];
     private static readonly GroupVersionResource ApiServices = new("apiregistration.k8s.io", "v1", "apiservices");
 
+    private JsonElement From => settings.Spec.Get("from");
+
     /// <param name="source">The folder at which the other cluster's claim is mounted.</param>
     public async Task RunAsync(string source, string sourcePhrase, CancellationToken stopping)
     {
@@ -34,19 +38,21 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
         ClusterLayout draft = new(Path.Combine(settings.Volume, "draft"));
         FolderTree.Delete(draft.DataDir); // left by an interrupted start
         MachineCheck.Prepare(draft);
-        ClusterOptions options = settings.Closed with { DataDir = draft.DataDir, ApiServerOnly = true, HasNoNode = false, KubeletPort = 0 };
-        string phrase = BackupPhrase.Parse(sourcePhrase)
-            ?? throw new UpException("the source's keys have no recovery phrase", "mend its Secret");
-        DateTimeOffset at = KubeTime.TryParse(settings.Spec.Get("from").Text("at"), out DateTimeOffset past) ? past
-            : time.GetUtcNow().AddHours(1); // the source's clock may be ahead
-        bool isFork = !settings.Spec.Get("from").Bool("keepKeys");
+        ClusterOptions options = settings.Closed with { ApiServerOnly = true, HasNoNode = false, KubeletPort = 0 };
+        string phrase = BackupPhrase.Parse(settings.SecretOf("from", "KAPELL_RECOVERY_PHRASE") ?? sourcePhrase)
+            ?? throw new UpException("the source's Secret has no recovery phrase", "see kubectl explain cluster.spec.from");
+        DateTimeOffset? at = KubeTime.TryParse(From.Text("at"), out DateTimeOffset past) ? past
+            : From.Has("backup") ? null : time.GetUtcNow().AddHours(1); // the source's clock may be ahead
+        bool isFork = !From.Bool("keepKeys");
         try
         {
-            string backup = ClusterBackup.Choose(TenantSettings.LayoutIn(source).Backups, phrase, at);
-            BackupFacts facts = await new ClusterBackup(draft, time).RestoreAsync(backup, phrase, at, new Dictionary<string, string>(),
+            string backup = From.Has("backup") ? await DownloadAsync(draft.Backups, stopping)
+                : ClusterBackup.Choose(TenantSettings.LayoutIn(source).Backups, phrase, at!.Value);
+            ClusterBackup reader = new(draft, time) { ExtractsVolumes = false };
+            BackupFacts facts = await reader.RestoreAsync(backup, phrase, at, new Dictionary<string, string>(),
                 (snapshot, changes) =>
                 {
-                    BackupReplay.Run(snapshot, changes, dropped: isFork ? Webhooks : []);
+                    BackupReplay.Run(snapshot, changes, dropped: isFork ? [Lifecycle.Notes.Prefix, .. Webhooks] : []);
                     return StoreRestore.RunAsync(snapshot, draft.Etcd, options.NodeName, $"https://127.0.0.1:{options.EtcdPeerPort}");
                 });
             output.WriteLine($"copied the objects as of {KubeTime.Format(facts.Time)}");
@@ -56,8 +62,19 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
             throw new UpException($"the source's backups cannot be used: {e.Message}", "delete this Cluster, and choose another moment");
         }
 
+        FolderTree.Delete(draft.Backups);
+        options = TenantSettings.In(draft, options);
+        if (settings.IsReplicated && (options.ClusterCidr, options.ServiceCidr) != (TenantSettings.PodRange, TenantSettings.ServiceRange))
+        {
+            throw new UpException("a fork with an ordinary cluster's address ranges has one replica", "create it again without replicas");
+        }
+
         if (isFork)
         {
+            // A tenant can write its own backup, and these files can name other files and servers.
+            File.Delete(ClusterAdmission.SettingsFile(draft));
+            File.Delete(ClusterAudit.PolicyFile(draft));
+
             // Only the key of the stored Secrets stays. It opens nothing but a disk.
             byte[] encryption = await File.ReadAllBytesAsync(draft.PkiFile(ClusterPki.EncryptionFile), stopping);
             FolderTree.Delete(draft.Pki);
@@ -74,6 +91,29 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
         }
 
         DurableFile.Rename(draft.DataDir, settings.Layout.DataDir);
+    }
+
+    /// <returns>The path of the backup, beside which is its log if a moment is wanted.</returns>
+    private async Task<string> DownloadAsync(string folder, CancellationToken stopping)
+    {
+        Uri url = new(From.Text("backup"));
+        string file = Path.Combine(Directory.CreateDirectory(folder).FullName, "copy" + ClusterBackup.Ending);
+        using TenantEgress egress = new(settings, time);
+        using IBucket bucket = egress.OpenBucket(new Uri(url, "."), "from");
+        foreach (string ending in From.Has("at") ? (string[])["", BackupLog.Ending] : [""])
+        {
+            try
+            {
+                await using FileStream target = UnsyncedFile.Create(file + ending, DurableFile.Private);
+                await bucket.GetAsync(url.Segments[^1] + ending, target, stopping);
+            }
+            catch (IOException e)
+            {
+                throw new UpException($"{url}{ending} cannot be read: {e.Message}", "check the name, and that the Secret may read it");
+            }
+        }
+
+        return file;
     }
 
     /// <summary>Deletes the tokens that the original accepts and its aggregated APIs, and marks its nodes as copies.</summary>

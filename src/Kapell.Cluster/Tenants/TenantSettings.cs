@@ -5,6 +5,7 @@ using Kapell.Cluster.Hosting;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Settings;
 using Kapell.Machinery;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Tenants;
 
@@ -28,6 +29,14 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
 
     public (int Store, int Peer, int Api, int State) Ports => PortsOf(Replica);
 
+    public int EgressPort { get; init; } = TenantState.EgressPort;
+
+    /// <summary>The folder with a mounted Secret for each field of the spec that names one.</summary>
+    public string Secrets { get; init; } = TenantObjects.SecretsFolder;
+
+    /// <summary>The program's S3 client, for a URL, a reader of AWS's variables, and a transport.</summary>
+    public required Func<Uri, Func<string, string?>, HttpMessageHandler, IBucket> OpenBucket { get; init; }
+
     public bool IsReplicated => Spec.Long("replicas") > 1;
 
     /// <summary>The address of the ports that the manager and the other replicas use.</summary>
@@ -41,11 +50,11 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
     public NodeGroupSpec? Simulated => HostedCluster.GroupsOf(Spec).FirstOrDefault(static g => g.IsSimulated);
 
     /// <summary>The options of a control plane on the loopback, which connects to nothing outside.</summary>
-    public ClusterOptions Closed => new()
+    public ClusterOptions Closed => In(Layout, new()
     {
         DataDir = Layout.DataDir, NodeName = NameOf(Replica), NodeIp = "127.0.0.1", BindAddress = "127.0.0.1", Offline = true,
         HasNoNode = true, IsHosted = true,
-        EtcdPort = Ports.Store, EtcdPeerPort = Ports.Peer, SecurePort = Ports.Api, ClusterCidr = PodRange, ServiceCidr = ServiceRange,
+        EtcdPort = Ports.Store, EtcdPeerPort = Ports.Peer, SecurePort = Ports.Api,
         LeaderElection = false, Disabled = ["history"], TlsNames = [Spec.Text("serverName")],
         MachinesSocket = Path.Combine(Volume, "machines.sock"),
         ComponentFlags =
@@ -54,7 +63,7 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
             new("apiserver", "audit-log-maxbackup", "1"),
             new("etcd", "quota-backend-bytes", $"{QuotaBytes}"), new("etcd", "wal-segment-mib", "1"),
         ],
-    };
+    });
 
     public ClusterOptions Serving => Closed with
     {
@@ -67,6 +76,14 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
             .. Simulated is not { } nodes ? (ComponentFlag[])[] : [new("simulated-nodes", "node-group", nodes.Name),
                 new("simulated-nodes", "node-cpu", nodes.Cpu), new("simulated-nodes", "node-memory", nodes.Memory)],
         ],
+    };
+
+    /// <summary>Moves options to a data folder, with its ranges: a fork of an ordinary cluster keeps the original's.</summary>
+    public static ClusterOptions In(ClusterLayout layout, ClusterOptions options) => options with
+    {
+        DataDir = layout.DataDir,
+        ClusterCidr = TextOf(layout.PodNetworkFile) ?? PodRange,
+        ServiceCidr = TextOf(layout.ConfFile("service-cidr")) ?? ServiceRange,
     };
 
     public static string NameOf(int replica) => replica == 0 ? "hosted" : $"hosted{replica}";
@@ -91,6 +108,11 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
             }
         }
     }
+
+    /// <returns>Null if the field's Secret or its entry is missing.</returns>
+    public string? SecretOf(string field, string name) => TextOf(Path.Combine(Secrets, field, name));
+
+    private static string? TextOf(string file) => File.Exists(file) ? File.ReadAllText(file).Trim() : null;
 
     private long Bytes(string field) => Quantity.Parse(Spec.Text(field)).Value;
 }

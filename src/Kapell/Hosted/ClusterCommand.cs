@@ -10,6 +10,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Hosting;
 using Kapell.Cluster.Tenants;
 using Kapell.Machinery;
+using Kapell.S3;
 using Kapell.Story.Asking;
 
 namespace Kapell.Cli.Hosted;
@@ -166,6 +167,7 @@ internal static class ClusterCommand
         {
             Replica = int.Parse(Variable(TenantObjects.ReplicaVariable), CultureInfo.InvariantCulture),
             Address = Variable(TenantObjects.AddressVariable),
+            OpenBucket = (place, secret, transport) => new S3Bucket(S3Settings.Collect(place, secret), time, _ => transport),
         };
         bool isDone = false;
         await Foreground.RunAsync(async stopping =>

@@ -12,21 +12,24 @@ namespace Kapell.Cluster.Tests.Hosting;
 internal sealed class HostedTenant : IAsyncDisposable
 {
     private readonly DirectoryInfo _volume = Directory.CreateTempSubdirectory("kapell-tenant-");
-    private readonly Ports _ports = new(4);
+    private readonly Ports _ports = new(5);
     private CancellationTokenSource _stopping = new();
     private Task _running = Task.CompletedTask;
 
-    public HostedTenant(string from = "{}") => Settings = new(_volume.FullName, JsonElement.Parse($$"""
-        {"serverName": "a.b.kapell.internal", "memory": "1Gi", "storage": "1Gi", "backupEveryHours": 6, "from": {{from}} }
+    public HostedTenant(string from = "{}", string more = "") => Settings = new(_volume.FullName, JsonElement.Parse($$"""
+        {"serverName": "a.b.kapell.internal", "memory": "1Gi", "storage": "1Gi", "backup": {"everyHours": 6}, "from": {{from}}{{more}} }
         """), TenantKeys.New(TimeProvider.System))
     {
-        PortsOf = _ => OwnPorts, BindAddress = "127.0.0.1",
+        PortsOf = _ => OwnPorts, BindAddress = "127.0.0.1", EgressPort = _ports.Numbers[4], Secrets = _volume.FullName,
+        OpenBucket = (_, _, _) => new Up.MemoryBucket(Bucket),
     };
 
     public TenantSettings Settings { get; set; }
 
     public (int Store, int Peer, int Api, int State) OwnPorts =>
         (_ports.Numbers[0], _ports.Numbers[1], _ports.Numbers[2], _ports.Numbers[3]);
+
+    public SortedDictionary<string, byte[]> Bucket { get; init; } = [];
 
     public bool IsRunning => !_running.IsCompleted;
 

@@ -135,7 +135,8 @@ public sealed class ManagerTests : IAsyncLifetime
             "value"));
         Assert.Empty((await Client.ListAsync(Resources.Pods, "default", None)).Items);
         foreach (string wrong in (string[])["{memory: 10Mi}", "{sleepAfterSeconds: 1}", "{replicas: 2}", "{version: $(X)}",
-            "{nodeGroups: [{name: a, kind: Pods, min: 3, max: 2}]}", "{volume: a, from: {volume: b}}"])
+            "{nodeGroups: [{name: a, kind: Pods, min: 3, max: 2}]}", "{volume: a, from: {volume: b}}", "{from: {}}",
+            "{backup: {bucket: 'https://localhost/a'}}"])
         {
             Assert.Matches("is invalid|not declared|unknown field", (await Record.ExceptionAsync(() => CreateAsync("d", wrong)))?.Message);
         }

@@ -127,6 +127,54 @@ public sealed class TenantTests
         await client.CreateAsync(Resources.ConfigMaps, "default", large, None);
     }
 
+    [Fact]
+    public async Task The_bucket_has_the_last_write_and_a_fork_of_it_keeps_the_ranges()
+    {
+        await using HostedTenant original = new(more: """, "backup": {"everyHours": 6, "bucket": "https://localhost/b"}""");
+        Directory.CreateDirectory(original.Settings.Layout.Conf);
+        await File.WriteAllTextAsync(original.Settings.Layout.ConfFile("service-cidr"), "10.96.0.0/12", None);
+        await original.StartAsync();
+        using KubeClient client = original.Connect();
+        KubeObject last = await client.CreateAsync(Resources.Secrets, "default", Map(), None);
+        await original.StopAsync();
+
+        string name = original.Bucket.Keys.First(), at = original.Bucket.Count > 1 ? """, "at": "2999-01-01T00:00:00Z" """ : "";
+        await using HostedTenant fork = new($$"""{"backup": "https://localhost/b/{{name}}"{{at}} }""") { Bucket = original.Bucket };
+        await new TenantSeed(fork.Settings, TimeProvider.System, TextWriter.Null).RunAsync("/nowhere", original.Settings.Keys.Phrase, None);
+        await fork.StartAsync(hasData: true);
+        using KubeClient copy = fork.Connect();
+        Assert.Equal(last.Uid, (await copy.GetAsync(Resources.Secrets, last.Key, None)).Uid);
+        Assert.Equal("10.96.0.0/12", fork.Settings.Serving.ServiceCidr);
+    }
+
+    [Fact]
+    public async Task A_provider_adds_a_node_once_the_namespace_allows_its_address()
+    {
+        using Kapell.Testing.Ports port = new(1);
+        string address = $"127.0.0.1:{port.Numbers[0]}", allowed = "127.0.0.1";
+        await using HostedTenant tenant = new(more: $$""", "nodeProvider": {"address": "{{address}}"}""");
+        await tenant.StartAsync();
+        using KubeClient client = tenant.Connect();
+        using CancellationTokenSource ending = new();
+        Task<int> provider = Components.SimulatedNodes(["--kubeconfig", tenant.Settings.Layout.Kubeconfig, "--nodes=0", "--max-nodes=1",
+            "--node-group=a", "--provider-address", address], TimeProvider.System, 1, NullLoggerFactory.Instance, TextWriter.Null,
+            ending.Token);
+        Task relay = new EgressRelay((_, _) => Task.FromResult(allowed), TimeProvider.System).ServeAsync(new KubeObject("{}"u8.ToArray()),
+            new IPEndPoint(IPAddress.Loopback, tenant.Settings.EgressPort), tenant.Settings.Keys.Token, static () => true, ending.Token);
+        await Patiently.UntilAsync("no refusal is reported", "", async () =>
+            (await tenant.AskAsync()).Faults is var why && why.Contains("does not list it", StringComparison.Ordinal) ? null : why, None);
+
+        allowed += ", " + address;
+        await Patiently.UntilAsync("no node is added", "", async () =>
+        {
+            await ApplyAsync(client, "apiVersion: v1\nkind: Pod\nmetadata: {name: a}\nspec: {containers: [{name: a, image: a}]}");
+            return (await client.ListAsync(Resources.Nodes, "", None)).Items is [_] ? null : (await tenant.AskAsync()).Faults;
+        }, None);
+        await ending.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => relay);
+        Assert.Equal(0, await provider);
+    }
+
     [Theory]
     [InlineData("""{"schedule": "0 9 * * *"}""", "2027-01-02T09:00:00Z")]
     [InlineData("""{"schedule": "0 9 * * *", "timeZone": "Asia/Seoul"}""", "2027-01-02T00:00:00Z")]
@@ -175,7 +223,8 @@ public sealed class TenantTests
         metadata: {name: out}
         webhooks:
         - {name: a.out.example, admissionReviewVersions: [v1], sideEffects: None, clientConfig: {url: "{{url}}"},
-           objectSelector: {matchLabels: {a: b} }, rules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [configmaps]}]}
+           objectSelector: {matchLabels: {a: b} },
+           rules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [configmaps]}]}
         """;
 
     private static JsonNode Map() => JsonNode.Parse("""{"metadata": {"generateName": "m", "labels": {"a": "b"}}}""")!;

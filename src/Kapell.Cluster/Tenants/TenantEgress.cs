@@ -1,0 +1,102 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Security.Cryptography;
+using System.Threading.Channels;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Hosting;
+using Kapell.Component.Ports;
+using Kapell.Core.Nodes;
+using Kapell.Storage.Backups;
+
+namespace Kapell.Cluster.Tenants;
+
+/// <summary>The pod's end of <see cref="EgressRelay"/>: its way to buckets and node providers. The API server does not get it.</summary>
+internal sealed class TenantEgress : IDisposable
+{
+    private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(30), TokenMax = TimeSpan.FromSeconds(5);
+    private readonly Channel<NetworkStream> _offers = Channel.CreateBounded<NetworkStream>(
+        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropOldest }, static stale => stale.Dispose());
+    private readonly Socket _listener = new(SocketType.Stream, ProtocolType.Tcp);
+    private readonly TenantSettings _settings;
+    private readonly TimeProvider _time;
+
+    public TenantEgress(TenantSettings settings, TimeProvider time)
+    {
+        (_settings, _time) = (settings, time);
+        _listener.Bind(new IPEndPoint(IPAddress.Parse(settings.BindAddress), settings.EgressPort));
+        _listener.Listen();
+        _ = AcceptAsync(); // its error reaches the readers of the offers
+    }
+
+    /// <summary>A <see cref="SocketsHttpHandler.ConnectCallback"/>.</summary>
+    public async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken cancellation)
+    {
+        string target = $"{context.DnsEndPoint.Host}:{context.DnsEndPoint.Port}", answer = "the manager offers no connection";
+        using CancellationTokenSource late = new(AnswerMax, _time);
+        using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(cancellation, late.Token);
+        NetworkStream? offer = null;
+        try
+        {
+            offer = await _offers.Reader.ReadAsync(both.Token);
+            await offer.WriteAsync(TunnelProtocol.Line(target), both.Token);
+            answer = await StreamLines.ReadAsync(offer, TunnelProtocol.LineBytesMax, both.Token);
+        }
+        catch (Exception e) when (e is IOException or OperationCanceledException)
+        {
+            // The answer is thrown below.
+        }
+
+        if (answer == TunnelProtocol.Connected)
+        {
+            return offer!;
+        }
+
+        offer?.Dispose();
+        throw new IOException($"{target} cannot be reached: {answer}");
+    }
+
+    /// <param name="field">The field of the spec whose Secret has the credentials.</param>
+    public IBucket OpenBucket(Uri place, string field)
+    {
+        try
+        {
+            // A role would make the pod send one of its files to a server.
+            return _settings.OpenBucket(place, name => name == "KAPELL_S3_ROLE" ? null : _settings.SecretOf(field, name),
+                new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false, ConnectCallback = ConnectAsync });
+        }
+        catch (InvalidDataException e)
+        {
+            throw new UpException($"spec.{field} or its Secret is wrong: {e.Message}", $"kubectl explain cluster.spec.{field}");
+        }
+    }
+
+    public void Dispose() => _listener.Dispose();
+
+    private async Task AcceptAsync()
+    {
+        try
+        {
+            while (true)
+            {
+                _ = AdmitAsync(new NetworkStream(await _listener.AcceptAsync(), ownsSocket: true));
+            }
+        }
+        catch (Exception e) when (e is SocketException or IOException or ObjectDisposedException)
+        {
+            _offers.Writer.Complete(e);
+            (_offers.Reader.TryRead(out NetworkStream? idle) ? idle : null)?.Dispose();
+        }
+    }
+
+    private async Task AdmitAsync(NetworkStream offer)
+    {
+        using CancellationTokenSource late = new(TokenMax, _time);
+        Task<string> token = await Task.WhenAny(StreamLines.ReadAsync(offer, TunnelProtocol.LineBytesMax, late.Token));
+        if (!token.IsCompletedSuccessfully
+            || !CryptographicOperations.FixedTimeEquals(TunnelProtocol.Line(await token), TunnelProtocol.Line(_settings.Keys.Token))
+            || !_offers.Writer.TryWrite(offer))
+        {
+            await offer.DisposeAsync();
+        }
+    }
+}
