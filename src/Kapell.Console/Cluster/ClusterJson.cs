@@ -50,5 +50,6 @@ internal sealed record LeaderView(string Name, string Holder, DateTimeOffset? Si
 [JsonSerializable(typeof(OverviewView))]
 [JsonSerializable(typeof(IReadOnlyList<PlacedView>))]
 [JsonSerializable(typeof(IReadOnlyList<LeaderView>))]
+[JsonSerializable(typeof(IReadOnlyList<HostedSummary>))]
 [JsonSerializable(typeof(IReadOnlyList<NodeAnswer>))]
 internal sealed partial class ClusterJson : JsonSerializerContext;

@@ -22,6 +22,7 @@ internal sealed class ClusterWatch(KubeClient client, TimeProvider time)
         new LiveAnswer("placed", TimeSpan.FromSeconds(2), time, WhenListed(Placed)),
         new LiveAnswer("overview", TimeSpan.FromSeconds(2), time, WhenListed(Overview)),
         new LiveAnswer("leaders", TimeSpan.FromSeconds(2), time, LeadersAsync),
+        new LiveAnswer("hosted", TimeSpan.FromSeconds(5), time, HostedAsync),
     ];
 
     /// <summary>One probe for all views.</summary>
@@ -76,6 +77,22 @@ internal sealed class ClusterWatch(KubeClient client, TimeProvider time)
                 l.Spec.Time("renewTime"), l.Spec.Long("leaseDurationSeconds"), l.Spec.Long("leaseTransitions"))),
         ];
         return JsonSerializer.SerializeToUtf8Bytes(leaders, ClusterJson.Default.IReadOnlyListLeaderView);
+    }
+
+    private async ValueTask<byte[]> HostedAsync(CancellationToken cancellation)
+    {
+        HostedSummary[] clusters = await Freshness.AskAsync<HostedSummary[]>(async token =>
+        {
+            try
+            {
+                return [.. (await client.ListAsync(HostedSummary.Resource, "", token)).Items.Select(HostedSummary.Of)];
+            }
+            catch (StatusException e) when (e.Code is 403 or 404)
+            {
+                return []; // Hosting is not installed, or not for this user: the page has no such section.
+            }
+        }, time, cancellation);
+        return JsonSerializer.SerializeToUtf8Bytes(clusters, ClusterJson.Default.IReadOnlyListHostedSummary);
     }
 
     /// <summary>Reads through to the store, because the watches of a frozen cluster are as silent as those of an idle one.</summary>

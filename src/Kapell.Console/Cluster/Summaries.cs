@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Kapell.Machinery;
+using Kapell.Story.Diagnosis;
 
 namespace Kapell.WebConsole.Cluster;
 
@@ -29,3 +30,17 @@ internal sealed record PodSummary(string Namespace, string Name, string Node, st
 /// <summary>A node with its pods.</summary>
 /// <param name="State">See <see cref="NodeSummary.State"/>; empty if healthy.</param>
 internal sealed record PlacedView(string Node, string State, IReadOnlyList<PodSummary> Pods);
+
+/// <summary>The status of a hosted cluster.</summary>
+/// <param name="Fault">The reason why it is not Ready, or Degraded; otherwise empty.</param>
+internal sealed record HostedSummary(string Name, string Phase, string Version, DateTimeOffset? LastBackup, string Fault)
+{
+    public static GroupVersionResource Resource { get; } = new("kapell.io", "v1alpha1", "clusters");
+
+    public static HostedSummary Of(KubeObject cluster)
+    {
+        string phase = cluster.Status.Text("phase"), condition = phase is "Ready" or "Sleeping" ? "Degraded" : "Ready";
+        return new(cluster.Key.ToString(), phase, cluster.Status.Text("version"), cluster.Status.Time("lastBackup"),
+            cluster.Status.Items("conditions").FirstOrDefault(c => c.Text("type") == condition).Text("message"));
+    }
+}

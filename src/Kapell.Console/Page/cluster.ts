@@ -2,7 +2,7 @@ import { View, h, type Child } from "./dom.js";
 import { t } from "./language.js";
 import { listen, stateOf, troubleOf } from "./live.js";
 import type { Placed } from "./model.js";
-import { asking, refused, whyLink } from "./parts.js";
+import { ago, asking, refused, whyLink } from "./parts.js";
 
 /** All nodes on one screen: by name and with their pods in a small cluster, else a cell for each. */
 export class ClusterView extends View {
@@ -18,7 +18,7 @@ export class ClusterView extends View {
   }
 
   protected override start(): void {
-    this.until(listen(["names", "nodes", "placed", "overview"], () => this.draw()));
+    this.until(listen(["names", "nodes", "placed", "overview", "hosted"], () => this.draw()));
     const resized = new ResizeObserver(() => this.paint());
     resized.observe(this);
     this.until(() => resized.disconnect());
@@ -50,6 +50,7 @@ export class ClusterView extends View {
             name === undefined || cell === undefined ? texts.hint : [h("b", {}, name), ` ${state(cell)}`]),
           h("ul", { class: "legend", "aria-hidden": "true" }, h("li", { class: "fill" }, texts.legend),
             (["c", "p", "x"] as const).map(c => h("li", { class: c }, texts.states[c]))))],
+      hosted(),
     ];
   }
 
@@ -119,6 +120,16 @@ export class ClusterView extends View {
     event.preventDefault();
     this.point(Math.max(0, Math.min(last, this.pointed < 0 && event.key !== "End" ? 0 : Math.max(0, this.pointed) + step)));
   }
+}
+
+/** The clusters that this one hosts; nothing without any. */
+function hosted(): Child {
+  const [texts, clusters, trouble] = [t().hosted, stateOf("hosted") ?? [], troubleOf("hosted")];
+  if (trouble !== null) return refused(trouble);
+  return clusters.length > 0 && h("table", { id: "hosted", class: "members" },
+    h("thead", {}, h("tr", {}, [texts.name, texts.phase, texts.version, texts.backup].map(title => h("th", { scope: "col" }, title)))),
+    h("tbody", {}, clusters.map(c => h("tr", {}, h("th", { scope: "row" }, c.name),
+      h("td", {}, c.phase, " ", h("small", { class: "bad" }, c.fault)), h("td", {}, c.version), h("td", {}, ago(c.lastBackup))))));
 }
 
 function card({ node, state, pods }: Placed): Child {

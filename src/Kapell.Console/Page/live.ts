@@ -1,4 +1,6 @@
-import type { About, Changes, Faults, Leader, OrderAnswer, Overview, Path, Placed, Quorum, Refusal, Trouble, Verdict, Why } from "./model.js";
+import type {
+  About, Changes, Faults, Hosted, Leader, OrderAnswer, Overview, Path, Placed, Quorum, Refusal, Trouble, Verdict, Why,
+} from "./model.js";
 
 /** The views that the server streams to every page. */
 interface Shared {
@@ -10,6 +12,7 @@ interface Shared {
   nodes: string;
   placed: readonly Placed[];
   leaders: readonly Leader[];
+  hosted: readonly Hosted[];
 }
 
 /** The results of the open view's queries. */
@@ -25,7 +28,7 @@ interface Answers {
 type Events = Shared & Answers & { lost: boolean };
 type Questions = { readonly [K in keyof Answers]?: { readonly [name: string]: string } };
 
-const shared = ["about", "quorum", "overview", "names", "nodes", "placed", "leaders"] as const;
+const shared = ["about", "quorum", "overview", "names", "nodes", "placed", "leaders", "hosted"] as const;
 const answers = ["why", "faults", "verdicts", "changes", "path"] as const;
 const listeners = new Map<string, Set<() => void>>();
 const states = new Map<string, unknown>();

@@ -192,3 +192,11 @@ export interface Refusal {
   readonly refusal: string;
   readonly nextStep: string;
 }
+
+export interface Hosted {
+  readonly name: string;
+  readonly phase: string;
+  readonly version: string;
+  readonly lastBackup: string | null;
+  readonly fault: string;
+}

@@ -75,6 +75,7 @@ export const en = {
     full: (percent: number) => percent === 0 ? "has no pods" : `has up to ${percent} % of the pods that it can take`,
     states: { c: "cordoned", p: "under pressure", x: "not ready" },
   },
+  hosted: { name: "Hosted cluster", phase: "Phase", version: "Version", backup: "Last backup" },
   leaders: {
     title: (n: number) => `${count(n, "part has", "parts have")} one leader each.`,
     rule: "Whoever holds the lease leads, and renews it. When it runs out, another one takes it.",

@@ -73,6 +73,7 @@ export const ko: Texts = {
     full: percent => percent === 0 ? "파드 없음" : `파드 수용량의 ${percent}% 이하 사용`,
     states: { c: "스케줄 중지", p: "자원 부족", x: "준비되지 않음" },
   },
+  hosted: { name: "호스팅 클러스터", phase: "상태", version: "버전", backup: "마지막 백업" },
   leaders: {
     title: n => `컴포넌트 ${n}개에 리더가 하나씩 있습니다.`,
     rule: "Lease 객체를 가진 쪽이 리더이며 계속 갱신합니다. Lease가 끝나면 다른 쪽이 가져갑니다.",
