@@ -36,7 +36,7 @@ internal sealed record Chapter(string Name, Scene Scene, string View, Func<Stage
     /// <summary>The consequence for a cluster's operator.</summary>
     public required string Meaning { get; init; }
 
-    /// <summary>The programs that the chapter needs besides kubectl. If one is missing, the tour skips the chapter and says so.</summary>
+    /// <summary>The programs besides kubectl, or the node image. If one is missing, the tour skips the chapter and says so.</summary>
     public IReadOnlyList<string> Needs { get; init; } = [];
 
     public bool NeedsMachines => Scene is Scene.Cluster or Scene.Server;

@@ -246,6 +246,22 @@ internal static class ClusterChapters
                     + "lost.",
                 "컨테이너는 etcd가 없어도 살아 있지만, 그것이 누구의 것인지는 백업만 압니다. 백업 뒤에 쓴 것은 사라집니다."],
         },
+        new("hosted", Scene.Server, "cluster", ServerRuns.HostedAsync)
+        {
+            Title = say["A managed control plane", "관리형 컨트롤 플레인"],
+            Story = say[
+                "So far you have run the control plane yourself. Now this cluster runs another one as a pod, as a cloud does. Its node "
+                    + "group grows for a Deployment. Then that pod is deleted.",
+                "지금까지는 컨트롤 플레인을 직접 운영했습니다. 이제 클라우드처럼 이 클러스터가 다른 컨트롤 플레인을 파드로 실행합니다. "
+                    + "디플로이먼트에 맞춰 노드 그룹이 커지면 그 파드를 삭제합니다."],
+            Question = say["What must the hosted cluster's user do?", "호스팅 클러스터의 사용자는 무엇을 해야 할까요?"],
+            Answers = say["restore a backup|fetch a new kubeconfig|*nothing", "백업을 복원한다|kubeconfig를 새로 받는다|*아무것도 하지 않는다"],
+            Meaning = say[
+                "a managed control plane is somebody else's workload. A controller replaces its pod and keeps its volume; an upgrade "
+                    + "is the same with another image.",
+                "관리형 컨트롤 플레인은 다른 누군가의 워크로드입니다. 컨트롤러가 볼륨은 두고 파드만 교체하며, 업그레이드도 이미지만 다를 뿐 같습니다."],
+            Needs = [Images.NodeImage.Reference],
+        },
         new("nodes", Scene.Server, "cluster", ServerRuns.NodesAsync)
         {
             Title = say["Two thousand nodes", "노드 이천 대"],

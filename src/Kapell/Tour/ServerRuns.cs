@@ -43,6 +43,24 @@ internal static class ServerRuns
         stage.Check(keys.Says("/registry/namespaces/exchanged"), "the new namespace is a key in that etcd", "새 네임스페이스가 그 etcd에 키로 들어 있다");
     }
 
+    public static async Task HostedAsync(Stage stage)
+    {
+        const string Guest = $"{On} kubectl --kubeconfig=/tmp/guest.yaml";
+        string address = (await stage.InsistAsync($"{On} kubectl get node server -o jsonpath={{.status.addresses[0].address}}")).Output;
+        await stage.InsistAsync($"{On} sh -c 'kapell cluster manifest --address {address.Trim()}:7444 | kubectl apply -f -'");
+        await stage.InsistAsync($"{On} kubectl -n kube-system rollout status deployment kapell-hosting");
+        await stage.RunAsync($"{On} kapell cluster create guest --nodes 0:3");
+        await stage.InsistAsync($"{On} sh -c 'kapell cluster kubeconfig guest >/tmp/guest.yaml'");
+        await stage.InsistAsync($"{Guest} create deployment web --image=nginx");
+        await stage.InsistAsync($"{Guest} rollout status deployment web");
+        stage.Check((await stage.InsistAsync($"{Guest} get nodes")).Says("simulated-"),
+            "the node group has grown from zero", "노드 그룹이 0대에서 늘어났다");
+        await stage.InsistAsync($"{On} kubectl delete pod -l kapell.io/cluster=guest");
+        stage.Check((await stage.InsistAsync($"{Guest} get deployments")).Says("web"),
+            "a new pod serves the same objects to the same kubeconfig", "새 파드가 같은 kubeconfig에 같은 객체로 응답한다");
+        await stage.RunQuietlyAsync($"{On} kapell cluster delete guest --purge");
+    }
+
     public static async Task NodesAsync(Stage stage)
     {
         const string Count = $"{On} sh -c 'kubectl get nodes -l kapell.io/simulated=true | grep -cw Ready'";

@@ -1,7 +1,9 @@
 using System.Runtime.InteropServices;
 using Kapell.Base;
+using Kapell.Cli.Images;
 using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
+using Kapell.Cluster.DataFolder;
 using Kapell.Lab;
 using Kapell.Lab.Keeper;
 using Kapell.Story.Diagnosis;
@@ -153,6 +155,11 @@ internal static class TourCommand
                     Platform.IsLinux ? "run it with sudo" : "it works on Linux only; the chapters about etcd work here: kapell tour");
             }
 
+            if (part.Missing.Contains(NodeImage.Reference))
+            {
+                throw new LabException($"\"{part.Name}\" needs the image {NodeImage.Reference}", "sudo kapell images build --node");
+            }
+
             if (part.Missing.Any())
             {
                 throw new LabException($"\"{part.Name}\" needs {string.Join(" and ", part.Missing)} on the PATH",
@@ -167,6 +174,7 @@ internal static class TourCommand
     private sealed record Part(string Name, string Title, bool NeedsMachines, IReadOnlyList<string> Needs,
         Func<Guide, Task<bool?>> RunAsync)
     {
-        public IEnumerable<string> Missing => Needs.Concat(NeedsMachines ? ["kubectl"] : []).Where(static p => HostProcess.Find(p) is null);
+        public IEnumerable<string> Missing => Needs.Concat(NeedsMachines ? ["kubectl"] : []).Where(static p => p == NodeImage.Reference
+            ? !File.Exists(Path.Combine(ClusterLayout.DefaultImages, SavedImages.FileName(p))) : HostProcess.Find(p) is null);
     }
 }
