@@ -87,8 +87,11 @@ internal sealed class Provisioning(KubeClient client, HostingSettings settings, 
 
         JsonObject secret = new TenantObjects(cluster, settings).Secret(name, data()).OwnedBy(cluster.Object);
         JsonNode metadata = secret["metadata"]!;
-        metadata["annotations"] = new JsonObject { [IssuedAnnotation] = KubeTime.Format(time.GetUtcNow()),
-            [EndpointAnnotation] = settings.Endpoint };
+        metadata["annotations"] = new JsonObject
+        {
+            [IssuedAnnotation] = KubeTime.Format(time.GetUtcNow()),
+            [EndpointAnnotation] = settings.Endpoint
+        };
         metadata["resourceVersion"] = there?.ResourceVersion;
         await (there is null ? client.CreateAsync(Resources.Secrets, cluster.Object.Namespace, secret, cancellation)
             : client.UpdateAsync(Resources.Secrets, there.Key, secret, cancellation));

@@ -12,7 +12,8 @@ internal sealed class TenantClient(TimeProvider time) : IDisposable
 {
     private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false })
     {
-        MaxResponseContentBufferSize = 64 << 10, Timeout = Timeout.InfiniteTimeSpan,
+        MaxResponseContentBufferSize = 64 << 10,
+        Timeout = Timeout.InfiniteTimeSpan,
     };
 
     /// <exception cref="HostingException">The control plane does not answer, or refuses.</exception>

@@ -52,7 +52,11 @@ internal sealed record TenantKeys(string Certificate, string Key, string Phrase,
 
     public JsonObject ToData() => new()
     {
-        [CertificateName] = Certificate, [KeyName] = Key, [PhraseName] = Phrase, [TokenName] = Token, [UserName] = $"{User}",
+        [CertificateName] = Certificate,
+        [KeyName] = Key,
+        [PhraseName] = Phrase,
+        [TokenName] = Token,
+        [UserName] = $"{User}",
         [ReplicasName] = $"{Replicas}",
     };
 

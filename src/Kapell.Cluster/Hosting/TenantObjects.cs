@@ -176,10 +176,12 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
     {
         JsonObject made = new()
         {
-            ["apiVersion"] = version, ["kind"] = kind,
+            ["apiVersion"] = version,
+            ["kind"] = kind,
             ["metadata"] = new JsonObject
             {
-                ["name"] = name, ["namespace"] = cluster.Object.Namespace,
+                ["name"] = name,
+                ["namespace"] = cluster.Object.Namespace,
                 ["labels"] = new JsonObject { [HostedCluster.Label] = cluster.Name },
             },
         };

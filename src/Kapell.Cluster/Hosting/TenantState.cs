@@ -39,7 +39,11 @@ internal sealed record TenantState(string NotReady, string Faults, string LastBa
 
     public JsonObject ToJson() => new()
     {
-        ["notReady"] = NotReady, ["faults"] = Faults, ["lastBackup"] = LastBackup, ["wakeAt"] = WakeAt, ["standby"] = IsStandby,
+        ["notReady"] = NotReady,
+        ["faults"] = Faults,
+        ["lastBackup"] = LastBackup,
+        ["wakeAt"] = WakeAt,
+        ["standby"] = IsStandby,
         ["nodes"] = new JsonArray([.. Nodes.Select(static n => (JsonNode)n)]),
     };
 

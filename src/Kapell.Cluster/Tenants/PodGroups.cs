@@ -102,8 +102,12 @@ internal sealed class PodGroups(IReadOnlyList<NodeGroupSpec> groups, ClusterLayo
             {
                 ["metadata"] = new JsonObject
                 {
-                    ["name"] = spec.Name, ["labels"] = new JsonObject { [TenantObjects.GroupLabel] = spec.Name,
-                        ["kubernetes.io/os"] = "linux" },
+                    ["name"] = spec.Name,
+                    ["labels"] = new JsonObject
+                    {
+                        [TenantObjects.GroupLabel] = spec.Name,
+                        ["kubernetes.io/os"] = "linux"
+                    },
                 },
                 ["status"] = new JsonObject { ["capacity"] = Room(), ["allocatable"] = Room() },
             }));

@@ -56,7 +56,10 @@ internal sealed class TenantHost : IDisposable
         _groups = new PodGroups([.. HostedCluster.GroupsOf(settings.Spec).Where(static g => !g.IsSimulated)], Layout, _role.Connect);
         _invitation = new Invitation(Layout, settings.Ports.Api, new NodeSettings
         {
-            ClusterCidr = _role.Options.ClusterCidr, ServiceCidr = _role.Options.ServiceCidr, Disabled = [], SeccompDefault = false,
+            ClusterCidr = _role.Options.ClusterCidr,
+            ServiceCidr = _role.Options.ServiceCidr,
+            Disabled = [],
+            SeccompDefault = false,
             Tunnel = true,
         }, time);
     }

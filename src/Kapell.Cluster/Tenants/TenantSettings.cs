@@ -52,10 +52,19 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
     /// <summary>The options of a control plane on the loopback, which connects to nothing outside.</summary>
     public ClusterOptions Closed => In(Layout, new()
     {
-        DataDir = Layout.DataDir, NodeName = NameOf(Replica), NodeIp = "127.0.0.1", BindAddress = "127.0.0.1", Offline = true,
-        HasNoNode = true, IsHosted = true,
-        EtcdPort = Ports.Store, EtcdPeerPort = Ports.Peer, SecurePort = Ports.Api,
-        LeaderElection = false, Disabled = ["history"], TlsNames = [Spec.Text("serverName")],
+        DataDir = Layout.DataDir,
+        NodeName = NameOf(Replica),
+        NodeIp = "127.0.0.1",
+        BindAddress = "127.0.0.1",
+        Offline = true,
+        HasNoNode = true,
+        IsHosted = true,
+        EtcdPort = Ports.Store,
+        EtcdPeerPort = Ports.Peer,
+        SecurePort = Ports.Api,
+        LeaderElection = false,
+        Disabled = ["history"],
+        TlsNames = [Spec.Text("serverName")],
         MachinesSocket = Path.Combine(Volume, "machines.sock"),
         ComponentFlags =
         [
@@ -68,7 +77,8 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
     public ClusterOptions Serving => Closed with
     {
         BindAddress = IsReplicated ? Address : Closed.BindAddress,
-        SimulatedNodes = Simulated?.Min ?? 0, SimulatedNodesMax = Simulated is { } group && group.Max > group.Min ? group.Max : 0,
+        SimulatedNodes = Simulated?.Min ?? 0,
+        SimulatedNodesMax = Simulated is { } group && group.Max > group.Min ? group.Max : 0,
         ComponentFlags =
         [
             .. Closed.ComponentFlags, new("apiserver", "bind-address", BindAddress),

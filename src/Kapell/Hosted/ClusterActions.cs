@@ -25,7 +25,9 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
         long began = time.GetTimestamp();
         await client.CreateAsync(HostedCluster.Resource, space, new JsonObject
         {
-            ["apiVersion"] = HostedCluster.Resource.ApiVersion, ["kind"] = "Cluster", ["metadata"] = new JsonObject { ["name"] = name },
+            ["apiVersion"] = HostedCluster.Resource.ApiVersion,
+            ["kind"] = "Cluster",
+            ["metadata"] = new JsonObject { ["name"] = name },
             ["spec"] = spec,
         }, Never);
         string next = $"the manager keeps trying; see kubectl describe cluster {name}{InSpace}, or kapell cluster delete {name}{InSpace}";
@@ -61,8 +63,14 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
             : $"{"NAME".PadRight(width)}  {"PHASE",-8}  {"VERSION",-8}  VOLUME\n");
         format.Print(output, rows,
             r => VisibleText.Line($"{r.Name.PadRight(width)}  {r.Phase,-8}  {r.Version,-8}  {r.Volume}  {r.Note}".TrimEnd()),
-            static r => new JsonObject { ["name"] = r.Name, ["phase"] = r.Phase, ["version"] = r.Version, ["volume"] = r.Volume,
-                ["message"] = r.Note });
+            static r => new JsonObject
+            {
+                ["name"] = r.Name,
+                ["phase"] = r.Phase,
+                ["version"] = r.Version,
+                ["volume"] = r.Volume,
+                ["message"] = r.Note
+            });
     }
 
     public async Task PrintKubeconfigAsync(string name) => output.Write(await KubeconfigAsync(await GetAsync(name)));
@@ -77,7 +85,8 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
             Convert.FromBase64String(file.Items(list + "s").FirstOrDefault().Get(list).Text(field)));
         RestConfig config = new()
         {
-            Server = new Uri(cluster.Status.Text("endpoint")), TlsServerName = new HostedCluster(cluster).ServerName,
+            Server = new Uri(cluster.Status.Text("endpoint")),
+            TlsServerName = new HostedCluster(cluster).ServerName,
             Authorities = JoinedFile.Authorities(Pem("cluster", "certificate-authority-data")),
             ClientCertificate = TlsCertificate.FromPem(Pem("user", "client-certificate-data"), Pem("user", "client-key-data")),
         };

@@ -121,7 +121,8 @@ internal static class ClusterCommand
         if (Array.Find(Forms, f => f.Verb == verb) is not (not null, int count, string own))
         {
             throw new FlagException(
-                $"unknown argument \"{verb}\": it is one of {string.Join(", ", Verbs)}") { Meant = Closest.To(verb, Verbs) };
+                $"unknown argument \"{verb}\": it is one of {string.Join(", ", Verbs)}")
+            { Meant = Closest.To(verb, Verbs) };
         }
 
         if (names.Length != count)
@@ -150,8 +151,13 @@ internal static class ClusterCommand
         int[] numbers = [.. size.Split(':')
             .Select(static n => int.TryParse(n, NumberStyles.None, CultureInfo.InvariantCulture, out int i) ? i : -1)];
         return numbers is [>= 0, ..] && numbers.Length <= 2 && numbers[^1] >= Math.Max(1, numbers[0])
-            ? new JsonObject { ["name"] = "default", ["kind"] = kind == "pods" ? "Pods" : "Simulated", ["min"] = numbers[0],
-                ["max"] = numbers[^1] }
+            ? new JsonObject
+            {
+                ["name"] = "default",
+                ["kind"] = kind == "pods" ? "Pods" : "Simulated",
+                ["min"] = numbers[0],
+                ["max"] = numbers[^1]
+            }
             : throw new FlagException($"--nodes={size}: must be a number above 0, or two such as 0:3");
     }
 

@@ -20,7 +20,10 @@ internal sealed class HostedTenant : IAsyncDisposable
         {"serverName": "a.b.kapell.internal", "memory": "1Gi", "storage": "1Gi", "backup": {"everyHours": 6}, "from": {{from}}{{more}} }
         """), TenantKeys.New(TimeProvider.System))
     {
-        PortsOf = _ => OwnPorts, BindAddress = "127.0.0.1", EgressPort = _ports.Numbers[4], Secrets = _volume.FullName,
+        PortsOf = _ => OwnPorts,
+        BindAddress = "127.0.0.1",
+        EgressPort = _ports.Numbers[4],
+        Secrets = _volume.FullName,
         OpenBucket = (_, _, _) => new Up.MemoryBucket(Bucket),
     };
 
