@@ -1,12 +1,12 @@
 using System.ComponentModel;
 using Kapell.Base;
+using Kapell.Bench.Api;
 using Kapell.Bench.Consul;
 using Kapell.Bench.Ingress;
 using Kapell.Bench.Scale;
 using Kapell.Bench.Scheduling;
 using Kapell.Bench.Suite;
 using Kapell.Machinery;
-
 using CancellationTokenSource stopping = new();
 
 Console.CancelKeyPress += (_, e) =>
@@ -18,6 +18,7 @@ try
 {
     return args switch
     {
+        ["apiserver", .. string[] rest] => await ApiCommand.RunAsync(rest, Console.Out, stopping.Token),
         ["scale", .. string[] rest] => await ScaleCommand.RunAsync(rest, Console.Out, stopping.Token),
         ["consul", .. string[] rest] => await ConsulBench.RunAsync(rest, Console.Out, stopping.Token),
         ["disk", .. string[] rest] => await DiskCommand.RunAsync(rest, Console.Out, stopping.Token),
