@@ -42,6 +42,13 @@ internal static class Program
         string[] rest = byLink ? args : args[Math.Min(1, args.Length)..];
         TextWriter output = (IsHelpWanted(rest) && command != Completion.AskVerb) || command is "help" or "--help" or "-h"
             ? WrappedHelp.For(Console.Out) : Console.Out;
+        if (command == "etcd")
+        {
+            // The runtime reads this variable when the first socket is created, and then runs socket continuations on its polling threads.
+            // Inlining speeds up etcd, whose handlers are short; the other components have handlers that would block all other sockets.
+            Environment.SetEnvironmentVariable("DOTNET_SYSTEM_NET_SOCKETS_INLINE_COMPLETIONS", "1");
+        }
+
         int code = await RunAsync(command, rest, output, Console.Error);
         await output.FlushAsync();
         return code;
@@ -173,13 +180,6 @@ internal static class Program
             // Print the version in the format of upstream's components.
             await output.WriteLineAsync("Kubernetes " + ReportedVersion.OfProcess().GitVersion);
             return 0;
-        }
-
-        if (command == "etcd")
-        {
-            // The runtime reads this variable when the first socket is created, and then runs socket continuations on its polling threads.
-            // Inlining speeds up etcd, whose handlers are short; the other components have handlers that would block all other sockets.
-            Environment.SetEnvironmentVariable("DOTNET_SYSTEM_NET_SOCKETS_INLINE_COMPLETIONS", "1");
         }
 
         return Components.Find(command) is { } component

@@ -97,7 +97,8 @@ public sealed class InvitationTests : IAsyncLifetime
     [Fact]
     public void Nodes_get_rights_only_for_parts_that_the_cluster_has()
     {
-        Assert.Equal(["read core nodes", "get /kapell/programs/*"], JoinRights.NodeRules(["proxy", "local-path", "dns"]));
+        Assert.Equal(["read core nodes", "get /kapell/programs/*", "get /kapell/tunnel"],
+            JoinRights.NodeRules(["proxy", "local-path", "dns"]));
         Assert.Contains("read networking.k8s.io networkpolicies", JoinRights.NodeRules(["local-path"]));
         Assert.DoesNotContain("read networking.k8s.io networkpolicies", JoinRights.NodeRules(["network-policies"]));
     }

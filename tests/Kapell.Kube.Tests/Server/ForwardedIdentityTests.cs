@@ -15,7 +15,7 @@ public sealed class ForwardedIdentityTests
     {
         await using TestServer server = await StartAsync();
         await server.Get(Flunders, ("Impersonate-User", "ｓystem:ädmin"), Masters, ("X-Remote-Group", "eve"));
-        string[] headers = server.Backends.Requests.Last().Headers;
+        string[] headers = server.Backends.Requests.Last(IsFlunders).Headers;
         Assert.Contains("X-Remote-User: " + Latin1("ｓystem:ädmin"), headers);
         Assert.DoesNotContain("X-Remote-Group: eve", headers);
         int before = server.Backends.Requests.Count(IsFlunders);
