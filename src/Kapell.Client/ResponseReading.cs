@@ -54,7 +54,7 @@ internal static class ResponseReading
         List<KubeObject> objects = new(items.Count);
         foreach ((int start, int end, bool hasKind) in items)
         {
-            objects.Add(new KubeObject(hasKind ? utf8[start..end] : WithHead(head, utf8[start..end])));
+            objects.Add(KubeObject.Sharing(hasKind ? utf8[start..end].ToArray() : WithHead(head, utf8[start..end])));
         }
 
         return new KubeList(objects, resourceVersion, next);
@@ -86,12 +86,14 @@ internal static class ResponseReading
             }
         }
 
+        KubeObject Object() => body.Span is [(byte)'{', ..] ? KubeObject.Sharing(body.ToArray())
+            : throw new JsonException("a Kubernetes object is a JSON object");
         return type switch
         {
-            "ADDED" => new WatchEvent(WatchEventType.Added, new KubeObject(body.Span)),
-            "MODIFIED" => new WatchEvent(WatchEventType.Modified, new KubeObject(body.Span)),
-            "DELETED" => new WatchEvent(WatchEventType.Deleted, new KubeObject(body.Span)),
-            "BOOKMARK" => new WatchEvent(WatchEventType.Bookmark, new KubeObject(body.Span)),
+            "ADDED" => new WatchEvent(WatchEventType.Added, Object()),
+            "MODIFIED" => new WatchEvent(WatchEventType.Modified, Object()),
+            "DELETED" => new WatchEvent(WatchEventType.Deleted, Object()),
+            "BOOKMARK" => new WatchEvent(WatchEventType.Bookmark, Object()),
             "ERROR" => throw new StatusException(StatusOf(body.Span, 500, "", new GroupResource("", ""), "")),
             _ => throw new JsonException($"unknown watch event type \"{type}\""),
         };

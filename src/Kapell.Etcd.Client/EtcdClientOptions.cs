@@ -1,3 +1,6 @@
+using System.Net.Security;
+using Grpc.Core.Interceptors;
+
 namespace Kapell.Etcd.Client;
 
 /// <summary>The endpoints, credentials and timeouts of an <see cref="EtcdClient"/>. Certificates and keys are PEM files.</summary>
@@ -38,6 +41,9 @@ public sealed record EtcdClientOptions
 
     /// <summary>The password of <see cref="User"/>. <see cref="ToString"/> leaves it out.</summary>
     public string Password { get; init; } = "";
+
+    /// <summary>Creates a cheaper way to an endpoint for calls on keys that need no headers. The client disposes it.</summary>
+    internal Func<Uri, SslClientAuthenticationOptions, Interceptor>? Shortcut { get; init; }
 
     /// <summary>
     /// Reads a connection string: URLs with commas between them, or <c>Endpoints=https://a:2379,https://b:2379;CaFile=ca.pem</c> with the

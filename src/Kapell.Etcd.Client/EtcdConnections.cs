@@ -1,6 +1,7 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using Grpc.Core;
+using Grpc.Core.Interceptors;
 using Grpc.Net.Client;
 using Kapell.Base;
 using Kapell.Etcd.Protocol;
@@ -87,6 +88,7 @@ internal sealed class EtcdConnections : IDisposable
         foreach (Connection one in _all)
         {
             one.Channel.Dispose();
+            (one.Shortcut as IDisposable)?.Dispose();
         }
     }
 
@@ -95,6 +97,8 @@ internal sealed class EtcdConnections : IDisposable
     {
         /// <summary>The login state of this connection, or null if the options name no user.</summary>
         public EtcdLogin? Login { get; private init; }
+
+        public Interceptor? Shortcut { get; private init; }
 
         public static Connection Open(string endpoint, EtcdClientOptions options, ClusterPin? pin = null)
         {
@@ -111,8 +115,9 @@ internal sealed class EtcdConnections : IDisposable
             };
             EtcdLogin? login = options.User.Length > 0 ? new EtcdLogin(options.User, options.Password) : null;
             bool isSecure = endpoint.StartsWith("https://", StringComparison.OrdinalIgnoreCase);
+            Uri address = new(endpoint.Contains("://", StringComparison.Ordinal) ? endpoint : "http://" + endpoint);
             GrpcChannel channel = GrpcChannel.ForAddress(
-                endpoint.Contains("://", StringComparison.Ordinal) ? endpoint : "http://" + endpoint,
+                address,
                 new GrpcChannelOptions
                 {
                     HttpHandler = pin?.Around(handler) ?? handler,
@@ -130,9 +135,11 @@ internal sealed class EtcdConnections : IDisposable
                     UnsafeUseInsecureChannelCallCredentials = login is not null,
                 });
             login?.Use(channel);
-            return new(endpoint, channel, new KV.KVClient(channel), new Watch.WatchClient(channel), new Lease.LeaseClient(channel))
+            Interceptor? shortcut = login is null && pin is null ? options.Shortcut?.Invoke(address, Tls(options)) : null;
+            KV.KVClient keys = shortcut is null ? new(channel) : new(channel.Intercept(shortcut));
+            return new(endpoint, channel, keys, new Watch.WatchClient(channel), new Lease.LeaseClient(channel))
             {
-                Login = login,
+                Login = login, Shortcut = shortcut,
             };
         }
 

@@ -8,12 +8,15 @@ namespace Kapell.Machinery;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class FieldPath
 {
-    private readonly string _text;
+    // Validation builds a path for each field, but only an error needs its text.
+    private readonly FieldPath? _parent;
+    private readonly string _step;
+    private readonly bool _isSubscript;
 
-    private FieldPath(string text) => _text = text;
+    private FieldPath(FieldPath? parent, string step, bool isSubscript) => (_parent, _step, _isSubscript) = (parent, step, isSubscript);
 
     /// <summary>The empty path, which denotes the object itself.</summary>
-    public static FieldPath Root { get; } = new("");
+    public static FieldPath Root { get; } = new(null, "", false);
 
     /// <summary>Creates a path from field names, starting at the root.</summary>
     public static FieldPath New(params ReadOnlySpan<string> names) => Root.Child(names);
@@ -21,21 +24,27 @@ public sealed class FieldPath
     /// <summary>Returns this path extended by field names: <c>spec.template</c>.</summary>
     public FieldPath Child(params ReadOnlySpan<string> names)
     {
-        string text = _text;
+        FieldPath path = this;
         foreach (string name in names)
         {
-            text = text.Length == 0 ? name : text + "." + name;
+            path = new FieldPath(path, name, false);
         }
 
-        return new FieldPath(text);
+        return path;
     }
 
     /// <summary>Returns this path extended by a list index: <c>containers[0]</c>.</summary>
-    public FieldPath Index(int index) => new(_text + "[" + index.ToString(CultureInfo.InvariantCulture) + "]");
+    public FieldPath Index(int index) => Key(index.ToString(CultureInfo.InvariantCulture));
 
     /// <summary>Returns this path extended by a map key: <c>labels[app]</c>.</summary>
-    public FieldPath Key(string key) => new(_text + "[" + key + "]");
+    public FieldPath Key(string key) => new(this, key, true);
 
     /// <inheritdoc/>
-    public override string ToString() => _text.Length == 0 ? "<nil>" : _text;
+    public override string ToString() => Text() is { Length: > 0 } text ? text : "<nil>";
+
+    private string Text()
+    {
+        string above = _parent?.Text() ?? "";
+        return _isSubscript ? $"{above}[{_step}]" : above.Length == 0 ? _step : $"{above}.{_step}";
+    }
 }

@@ -49,25 +49,12 @@ public static class JsonNodeReading
     public static bool HasItems(this JsonNode? node, string name) => node.Array(name) is { Count: > 0 };
 
     /// <summary>Returns the objects in an array property, skipping other items; none if the array is absent.</summary>
-    public static IEnumerable<JsonObject> Items(this JsonNode? node, string name)
-    {
-        foreach (JsonNode? item in node.Array(name) ?? [])
-        {
-            if (item is JsonObject itemObject)
-            {
-                yield return itemObject;
-            }
-        }
-    }
+    public static IEnumerable<JsonObject> Items(this JsonNode? node, string name) =>
+        node.Array(name) is { Count: > 0 } items ? items.OfType<JsonObject>() : [];
 
     /// <summary>Returns the strings in an array property; other items read as the empty string.</summary>
-    public static IEnumerable<string> Texts(this JsonNode? node, string name)
-    {
-        foreach (JsonNode? item in node.Array(name) ?? [])
-        {
-            yield return item.AsText() ?? "";
-        }
-    }
+    public static IEnumerable<string> Texts(this JsonNode? node, string name) =>
+        node.Array(name) is { Count: > 0 } items ? items.Select(static item => item.AsText() ?? "") : [];
 
     /// <summary>Returns an object property as a string dictionary, such as labels; other values read as the empty string.</summary>
     public static Dictionary<string, string> TextMap(this JsonNode? node, string name)

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -10,65 +11,54 @@ namespace Kapell.Machinery;
 /// </summary>
 public sealed class KubeObject
 {
-    private static readonly JsonReaderOptions ParseOptions = new() { MaxDepth = JsonDepth.Inner };
+    private volatile object _content; // a Parsed, or a byte[] until a caller needs the elements
     private IReadOnlyDictionary<string, string>? _labels;
     private IReadOnlyDictionary<string, string>? _annotations;
 
     /// <summary>Parses an object from UTF-8 JSON.</summary>
     /// <param name="utf8">A whole JSON object; copied.</param>
     /// <exception cref="JsonException">Not a JSON object.</exception>
-    public KubeObject(ReadOnlySpan<byte> utf8)
-    {
-        // ParseValue retains no oversized buffer, unlike the other ways to parse. A cache may hold 100,000 of these objects.
-        Utf8JsonReader reader = new(utf8, ParseOptions);
-        Root = JsonElement.ParseValue(ref reader);
-        if (Root.ValueKind != JsonValueKind.Object || reader.Read())
-        {
-            throw new JsonException("a Kubernetes object is a JSON object");
-        }
+    public KubeObject(ReadOnlySpan<byte> utf8) => _content = new Parsed(utf8);
 
-        JsonElement meta = Root.TryGetProperty("metadata", out JsonElement m) && m.ValueKind == JsonValueKind.Object ? m : default;
-        Metadata = meta;
-        ApiVersion = Root.Text("apiVersion");
-        Kind = Root.Text("kind");
-        Name = meta.Text("name");
-        Namespace = meta.Text("namespace");
-        Uid = meta.Text("uid");
-        ResourceVersion = meta.Text("resourceVersion");
-    }
+    private KubeObject(object content) => _content = content;
+
+    /// <summary>
+    /// Wraps a valid JSON object that never changes, without a copy. Its key, UID and version can be read without a parse.
+    /// </summary>
+    internal static KubeObject Sharing(byte[] json) => new((object)json);
 
     /// <summary>Copies an object out of a larger document, such as a list or a watch event.</summary>
     public static KubeObject From(JsonElement element) => new(JsonMarshal.GetRawUtf8Value(element));
 
     /// <summary>Creates an immutable copy of a JSON node.</summary>
-    public static KubeObject From(JsonNode node) => new(JsonBytes.Of(node));
+    public static KubeObject From(JsonNode node) => new(JsonBytes.Of(node).AsSpan());
 
     /// <summary>The whole object as UTF-8 JSON.</summary>
-    public ReadOnlySpan<byte> Utf8 => JsonMarshal.GetRawUtf8Value(Root);
+    public ReadOnlySpan<byte> Utf8 => _content as byte[] ?? JsonMarshal.GetRawUtf8Value(Root);
 
     /// <summary>The whole object, for reading with the methods of <see cref="JsonElementReading"/>.</summary>
-    public JsonElement Root { get; }
+    public JsonElement Root => Elements.Root;
 
     /// <summary>The <c>metadata</c> object, or an undefined element.</summary>
-    public JsonElement Metadata { get; }
+    public JsonElement Metadata => Elements.Metadata;
 
     /// <summary>The <c>apiVersion</c>, such as <c>apps/v1</c>; empty if absent.</summary>
-    public string ApiVersion { get; }
+    public string ApiVersion => field ??= Root.Text("apiVersion");
 
     /// <summary>The <c>kind</c>, such as <c>Deployment</c>; empty if absent.</summary>
-    public string Kind { get; }
+    public string Kind => field ??= Root.Text("kind");
 
     /// <summary>The <c>metadata.name</c>.</summary>
-    public string Name { get; }
+    public string Name => field ??= MetadataText("name"u8);
 
     /// <summary>The <c>metadata.namespace</c>; empty for a cluster-scoped object.</summary>
-    public string Namespace { get; }
+    public string Namespace => field ??= MetadataText("namespace"u8);
 
     /// <summary>The <c>metadata.uid</c>, which distinguishes the object from earlier and later ones of the same name.</summary>
-    public string Uid { get; }
+    public string Uid => field ??= MetadataText("uid"u8);
 
     /// <summary>The <c>metadata.resourceVersion</c>, which changes with every write.</summary>
-    public string ResourceVersion { get; }
+    public string ResourceVersion => field ??= MetadataText("resourceVersion"u8);
 
     /// <summary>The namespace and name.</summary>
     public ObjectKey Key => new(Namespace, Name);
@@ -91,6 +81,8 @@ public sealed class KubeObject
     /// <summary>The <c>metadata.annotations</c>; empty if absent.</summary>
     public IReadOnlyDictionary<string, string> Annotations => _annotations ??= Metadata.TextMap("annotations");
 
+    private Parsed Elements => _content as Parsed ?? (Parsed)(_content = new Parsed(Utf8));
+
     /// <summary>Returns a mutable copy of the object.</summary>
     public JsonObject ToNode() => JsonBytes.ParseObject(Utf8);
 
@@ -101,26 +93,16 @@ public sealed class KubeObject
     /// <remarks>Kubernetes: sigs.k8s.io/controller-runtime/pkg/cache TransformStripManagedFields</remarks>
     public KubeObject WithoutManagedFields()
     {
-        ReadOnlySpan<byte> name = "\"managedFields\""u8;
-        JsonElement fields = Metadata.Get("managedFields");
-        if (fields.ValueKind == JsonValueKind.Undefined)
+        ReadOnlySpan<byte> all = Utf8, metadata = RawJson.From(all, "metadata"u8);
+        RawJson fields = new(metadata);
+        if (!fields.MoveTo("managedFields"u8))
         {
-            return this;
-        }
-
-        ReadOnlySpan<byte> all = Utf8;
-        ReadOnlySpan<byte> value = JsonMarshal.GetRawUtf8Value(fields);
-        all.Overlaps(value, out int at);
-        int start = all[..at].LastIndexOf(name);
-        if (start < 0 || !all[(start + name.Length)..at].Trim(" \t\r\n"u8).SequenceEqual(":"u8))
-        {
-            // The property name contains JSON escapes, so it cannot be cut out safely: keep the object unchanged.
             return this;
         }
 
         // Remove one comma too: the following one, or the preceding one if this is the last field.
-        ReadOnlySpan<byte> before = all[..start].TrimEnd(" \t\r\n"u8);
-        ReadOnlySpan<byte> after = all[(at + value.Length)..].TrimStart(" \t\r\n"u8);
+        ReadOnlySpan<byte> before = all[..(all.Length - metadata.Length + fields.Start)].TrimEnd(" \t\r\n"u8);
+        ReadOnlySpan<byte> after = metadata[fields.End..].TrimStart(" \t\r\n"u8);
         if (after[0] == (byte)',')
         {
             after = after[1..];
@@ -130,11 +112,40 @@ public sealed class KubeObject
             before = before[..^1];
         }
 
-        return new KubeObject((byte[])[.. before, .. after]);
+        return Sharing([.. before, .. after]);
     }
 
     /// <summary>The kind, key and resourceVersion, for logs.</summary>
     public override string ToString() => $"{Kind} {Key}@{ResourceVersion}";
+
+    private string MetadataText(ReadOnlySpan<byte> name) => _content is byte[] json ? RawJson.Text(json, "metadata"u8, name)
+        : Metadata.ValueKind == JsonValueKind.Object && Metadata.TryGetProperty(name, out JsonElement text)
+            && text.ValueKind == JsonValueKind.String ? text.GetString()! : "";
+
+    private sealed class Parsed
+    {
+        public Parsed(ReadOnlySpan<byte> utf8)
+        {
+            // JsonElement retains no oversized buffer, unlike JsonDocument. A cache may hold 100,000 of these objects.
+#if NET10_0_OR_GREATER
+            Root = JsonElement.Parse(utf8, new JsonDocumentOptions { MaxDepth = JsonDepth.Inner });
+#else
+            Utf8JsonReader reader = new(utf8, new JsonReaderOptions { MaxDepth = JsonDepth.Inner });
+            Root = JsonElement.ParseValue(ref reader);
+            reader.Read(); // throws if more follows
+#endif
+            if (Root.ValueKind != JsonValueKind.Object)
+            {
+                throw new JsonException("a Kubernetes object is a JSON object");
+            }
+
+            Metadata = Root.TryGetProperty("metadata"u8, out JsonElement m) && m.ValueKind == JsonValueKind.Object ? m : default;
+        }
+
+        public JsonElement Root { get; }
+
+        public JsonElement Metadata { get; }
+    }
 }
 
 /// <summary>Lenient accessors for JSON elements: an absent value or one of the wrong type reads as empty.</summary>
@@ -222,16 +233,26 @@ public static class JsonBytes
 
     private static readonly JsonDocumentOptions ParseOptions = new() { MaxDepth = JsonDepth.Inner };
 
-    /// <summary>Serializes a node as UTF-8 JSON.</summary>
-    public static byte[] Of(JsonNode node)
-    {
-        System.Buffers.ArrayBufferWriter<byte> buffer = new(512);
-        using (Utf8JsonWriter writer = new(buffer, WriterOptions))
-        {
-            node.WriteTo(writer);
-        }
+    [ThreadStatic]
+    private static (ArrayBufferWriter<byte> Buffer, Utf8JsonWriter Writer)? _spare;
 
-        return buffer.WrittenSpan.ToArray();
+    /// <summary>Serializes a node as UTF-8 JSON.</summary>
+    public static byte[] Of(JsonNode node) => Of(node, static (n, writer) => n.WriteTo(writer));
+
+    /// <summary>Returns the bytes that <paramref name="write"/> writes.</summary>
+    internal static byte[] Of<T>(T value, Action<T, Utf8JsonWriter> write)
+    {
+        const int SpareBytesMax = 32 << 10;
+        ArrayBufferWriter<byte> buffer = _spare?.Buffer ?? new(4096);
+        Utf8JsonWriter writer = _spare?.Writer ?? new(buffer, WriterOptions);
+        _spare = null; // a nested call, or one after an exception, takes a new pair
+        write(value, writer);
+        writer.Flush();
+        byte[] json = buffer.WrittenSpan.ToArray();
+        buffer.ResetWrittenCount();
+        writer.Reset();
+        _spare = buffer.Capacity <= SpareBytesMax ? (buffer, writer) : null;
+        return json;
     }
 
     /// <summary>Parses UTF-8 JSON into a mutable object.</summary>

@@ -14,7 +14,8 @@ internal sealed class LimitRanger(Func<string, IEnumerable<KubeObject>> rangesOf
     public bool Handles(AdmissionRequest request) =>
         request.Subresource is "" or "resize" && request.Object is not null
             && request.Operation is AdmissionOperation.Create or AdmissionOperation.Update
-        && request.Resource.Group.Length == 0 && request.Resource.Resource is "pods" or "persistentvolumeclaims";
+        && request.Resource.Group.Length == 0 && request.Resource.Resource is "pods" or "persistentvolumeclaims"
+        && rangesOf(request.Namespace).Any();
 
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {

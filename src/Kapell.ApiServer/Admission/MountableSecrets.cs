@@ -13,13 +13,14 @@ internal static class MountableSecrets
     private const string Annotation = "kubernetes.io/enforce-mountable-secrets";
 
     /// <exception cref="StatusException">403: the pod uses a secret that the service account does not list.</exception>
-    public static void Check(AdmissionRequest request, KubeObject pod, KubeObject account)
+    public static void Check(AdmissionRequest request, KubeObject account)
     {
         if (account.Annotations.GetValueOrDefault(Annotation) != "true")
         {
             return;
         }
 
+        KubeObject pod = KubeObject.From(request.Object!);
         HashSet<string> allowed = [.. account.Root.Items("secrets").Select(s => s.Text("name"))];
         void Demand(string secret, string use)
         {

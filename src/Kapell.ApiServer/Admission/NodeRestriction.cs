@@ -151,7 +151,7 @@ internal sealed class NodeRestriction(IObjectLookup objects, IAuthorizer access)
             ? KubeObject.From(old)
             : await objects.FindAsync("", "pods", new ObjectKey(request.Namespace, request.Name), cancellation)
                 ?? throw new StatusException(Status.NotFound(request.Resource, request.Name));
-        return pod.Spec.Text("nodeName") == node;
+        return RawJson.Text(pod.Utf8, "spec"u8, "nodeName"u8) == node;
     }
 
     private static void CheckClaim(string node, AdmissionRequest request)

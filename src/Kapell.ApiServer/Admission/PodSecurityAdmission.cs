@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using Kapell.ApiServer.Authentication;
 using Kapell.ApiServer.Http;
 using Kapell.Core.PodSecurity;
@@ -37,21 +38,21 @@ internal sealed class PodSecurityAdmission(IObjectLookup objects, Func<string, I
 
     public async ValueTask ValidateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        KubeObject obj = KubeObject.From(request.Object!);
         if (AdmissionErrors.Is(request, "", "namespaces"))
         {
-            CheckNamespace(request, obj);
+            CheckNamespace(request, KubeObject.From(request.Object!));
             return;
         }
 
         KubeObject? space = await objects.FindAsync("", "namespaces", new ObjectKey("", request.Namespace), cancellation);
         NamespacePolicy policy = NamespacePolicy.Of(space?.Labels ?? new Dictionary<string, string>(), settings.Defaults, []);
         bool isPod = AdmissionErrors.Is(request, "", "pods");
-        if (policy.IsPrivileged || (isPod && request.OldObject is { } old && !IsSignificant(obj, KubeObject.From(old))))
+        if (policy.IsPrivileged || (isPod && request.OldObject is { } old && !IsSignificant(request.Object!, old)))
         {
             return;
         }
 
+        KubeObject obj = KubeObject.From(request.Object!);
         JsonElement holder = isPod ? obj.Root : obj.Root.Get(Templates[KeyOf(request)]);
         PodShape pod = new(holder.Get("metadata"), holder.Get("spec"));
         if (settings.ExemptionOf(request.Namespace, request.User.Name, pod.Spec.Text("runtimeClassName")) is { Length: > 0 } exemption)
@@ -88,11 +89,11 @@ internal sealed class PodSecurityAdmission(IObjectLookup objects, Func<string, I
             : null;
 
     /// <summary>True if a pod update needs a new check, which is only when containers or their images changed.</summary>
-    private static bool IsSignificant(KubeObject pod, KubeObject old)
+    private static bool IsSignificant(JsonObject pod, JsonObject old)
     {
-        static IEnumerable<(string List, string Name, string Image)> Of(KubeObject pod) =>
+        static IEnumerable<(string List, string Name, string Image)> Of(JsonObject pod) =>
             new[] { "containers", "initContainers", "ephemeralContainers" }
-            .SelectMany(list => pod.Spec.Items(list).Select(c => (list, c.Text("name"), c.Text("image"))));
+            .SelectMany(list => pod.Object("spec").Items(list).Select(c => (list, c.Text("name"), c.Text("image"))));
         return !Of(pod).SequenceEqual(Of(old));
     }
 

@@ -62,7 +62,7 @@ internal sealed class ServiceAccountAdmission(IObjectLookup objects, ulong seed)
         }
 
         KubeObject account = await AccountAsync(request, spec, cancellation);
-        MountableSecrets.Check(request, KubeObject.From(pod), account);
+        MountableSecrets.Check(request, account);
     }
 
     private static bool IsMirror(JsonObject pod) =>

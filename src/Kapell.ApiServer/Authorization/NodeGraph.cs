@@ -1,4 +1,4 @@
-using System.Collections.Immutable;
+using System.Runtime.InteropServices;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
 
@@ -8,67 +8,67 @@ namespace Kapell.ApiServer.Authorization;
 /// <remarks>Kubernetes: plugin/pkg/auth/authorizer/node/graph.go</remarks>
 internal sealed class NodeGraph
 {
-    private readonly Lock _writing = new();
-    private volatile State _state = new(
-        ImmutableDictionary.Create<string, ImmutableDictionary<ObjectKey, HashSet<PodReference>>>(StringComparer.Ordinal),
-        ImmutableDictionary<ObjectKey, string>.Empty);
+    private readonly Lock _gate = new(); // guards both dictionaries
+    private readonly Dictionary<ObjectKey, BoundPod> _pods = [];
+    private readonly Dictionary<string, HashSet<BoundPod>> _nodes = new(StringComparer.Ordinal);
 
+    // A finished pod's references stay until the pod is deleted, because the kubelet still cleans up after it.
+    // Kubernetes: plugin/pkg/auth/authorizer/node/graph_populator.go
     public void Set(KubeObject pod)
     {
-        lock (_writing)
+        BoundPod bound = new(pod);
+        lock (_gate)
         {
-            string node = pod.Spec.Text("nodeName");
-            State state = _state;
-            bool known = state.NodeOf.TryGetValue(pod.Key, out string? before);
-            if (known && before != node)
+            Remove(pod.Key);
+            if (bound.Node.Length > 0)
             {
-                state = state.Without(pod.Key);
+                _pods[pod.Key] = bound;
+                (CollectionsMarshal.GetValueRefOrAddDefault(_nodes, bound.Node, out _) ??= []).Add(bound);
             }
-
-            // A finished pod's references stay until the pod is deleted, because the kubelet still cleans up after it.
-            // Kubernetes: plugin/pkg/auth/authorizer/node/graph_populator.go
-            _state = node.Length == 0 ? state.Without(pod.Key) : state.With(node, pod.Key, MirrorPods.Is(pod) ? [] : PodReferences.Of(pod));
         }
     }
 
     public void Remove(ObjectKey pod)
     {
-        lock (_writing)
+        lock (_gate)
         {
-            _state = _state.Without(pod);
+            if (_pods.Remove(pod, out BoundPod? gone) && _nodes[gone.Node].Remove(gone) && _nodes[gone.Node].Count == 0)
+            {
+                _nodes.Remove(gone.Node);
+            }
         }
     }
 
     /// <param name="kind">secrets, configmaps, persistentvolumeclaims, serviceaccounts, resourceclaims.</param>
     public bool Refers(string node, string kind, string space, string name)
     {
-        PodReference wanted = new(kind, name);
-        return _state.Nodes.TryGetValue(node, out ImmutableDictionary<ObjectKey, HashSet<PodReference>>? pods)
-            && pods.Any(p => p.Key.Namespace == space && p.Value.Contains(wanted));
+        BoundPod[] pods;
+        lock (_gate)
+        {
+            pods = [.. _nodes.GetValueOrDefault(node) ?? []];
+        }
+
+        return pods.Any(p => p.Refers(space, new PodReference(kind, name)));
     }
 
-    public bool RunsPod(string node, ObjectKey pod) => _state.NodeOf.GetValueOrDefault(pod) == node;
-
-    private sealed record State(
-        ImmutableDictionary<string, ImmutableDictionary<ObjectKey, HashSet<PodReference>>> Nodes,
-        ImmutableDictionary<ObjectKey, string> NodeOf)
+    public bool RunsPod(string node, ObjectKey pod)
     {
-        public State With(string node, ObjectKey pod, HashSet<PodReference> references)
+        lock (_gate)
         {
-            ImmutableDictionary<ObjectKey, HashSet<PodReference>> pods =
-                Nodes.GetValueOrDefault(node, ImmutableDictionary<ObjectKey, HashSet<PodReference>>.Empty);
-            return new State(Nodes.SetItem(node, pods.SetItem(pod, references)), NodeOf.SetItem(pod, node));
+            return _pods.GetValueOrDefault(pod)?.Node == node;
         }
+    }
 
-        public State Without(ObjectKey pod)
-        {
-            if (!NodeOf.TryGetValue(pod, out string? node))
-            {
-                return this;
-            }
+    /// <summary>A pod whose references are read when its node first asks, from a copy that is not kept.</summary>
+    private sealed class BoundPod(KubeObject pod)
+    {
+        private PodReference[]? _references;
 
-            ImmutableDictionary<ObjectKey, HashSet<PodReference>> pods = Nodes[node].Remove(pod);
-            return new State(pods.IsEmpty ? Nodes.Remove(node) : Nodes.SetItem(node, pods), NodeOf.Remove(pod));
-        }
+        public string Node { get; } = RawJson.Text(pod.Utf8, "spec"u8, "nodeName"u8);
+
+        public bool Refers(string space, PodReference wanted) =>
+            pod.Namespace == space && (_references ??= ReferencesOf(new KubeObject(pod.Utf8))).Contains(wanted);
+
+        private static PodReference[] ReferencesOf(KubeObject copy) => MirrorPods.Is(copy) ? [] : [.. PodReferences.Of(copy)];
     }
 }

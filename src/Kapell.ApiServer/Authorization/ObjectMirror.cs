@@ -116,7 +116,8 @@ internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore sto
 
     private void Set(KubeObject whole)
     {
-        KubeObject obj = whole.WithoutManagedFields();
+        // Few pods are ever parsed, and until then they share their bytes with the watch cache.
+        KubeObject obj = resource.StorageKey == "pods" ? whole : whole.WithoutManagedFields();
         lock (_telling)
         {
             _objects[obj.Key] = obj;

@@ -1,11 +1,14 @@
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Kapell.ApiServer.Http;
 
 /// <summary>Limits ASP.NET Core's own logs to warnings and errors. The metrics cover normal requests.</summary>
 internal sealed class QuietLogs(ILoggerFactory inner) : ILoggerFactory
 {
-    public ILogger CreateLogger(string categoryName) => new Quiet(inner.CreateLogger(categoryName));
+    // While the category of request logs is enabled at any level, ASP.NET Core creates an Activity and a scope for each request.
+    public ILogger CreateLogger(string categoryName) =>
+        categoryName == "Microsoft.AspNetCore.Hosting.Diagnostics" ? NullLogger.Instance : new Quiet(inner.CreateLogger(categoryName));
 
     public void AddProvider(ILoggerProvider provider) => inner.AddProvider(provider);
 

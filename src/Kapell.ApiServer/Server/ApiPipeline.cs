@@ -42,7 +42,7 @@ internal sealed class ApiPipeline(
             context.Features.Get<IConnectionLifetimeNotificationFeature>()?.RequestClose();
         }
 
-        context.Response.Headers["Audit-Id"] = Guid.NewGuid().ToString();
+        context.Response.Headers["Audit-Id"] = Uuids.Next();
         context.Response.Headers.CacheControl = "no-cache, private";
         if (_browsers is not null && _browsers.AddTo(context))
         {

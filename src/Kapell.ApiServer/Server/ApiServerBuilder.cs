@@ -19,6 +19,7 @@ using Kapell.ApiServer.UsageMetrics;
 using Kapell.ApiServer.Verbs;
 using Kapell.Base;
 using Kapell.Etcd.Client;
+using Kapell.Etcd.Rpc.Shortcut;
 using Kapell.Kinds.Resources.AdmissionRegistration;
 using Kapell.Machinery;
 using Kapell.Machinery.Settings;
@@ -84,7 +85,7 @@ internal static class ApiServerBuilder
             Network = network, Meter = meter,
         };
         parts.OtherStores.AddRange(OtherStores.Add(parts, context, storage, mirror,
-            servers => Open(connect?.Invoke(servers) ?? new EtcdClient(ClientOptions(options, servers), time))));
+            servers => Open(connect?.Invoke(servers) ?? Connect(options, servers, time))));
         ObjectCounts.Publish(meter, mirror, context.Served);
         IAuthorizer authorizer = AddSecurity(parts, context);
         AddAudit(parts, context);
@@ -137,7 +138,7 @@ internal static class ApiServerBuilder
         ListReader lists = new(storage, mirror);
         ResourceHandler handler = new(
             new GenericRegistry(authorizer, admission, storage, mirror, new FieldOwnership(BuiltinSchemas.Set), Below),
-            new Deletion(admission, storage), storage,
+            new Deletion(admission, storage, mirror), storage,
             mirror, lists, new WatchStream(storage, mirror, lists, catalogue.RetirementOf, time), decoder, new PatchEngine(decoder),
             options, time, Share);
         HealthCheck ping = new("ping", _ => Task.FromResult<string?>(null));
@@ -237,7 +238,7 @@ internal static class ApiServerBuilder
         ServerParts parts, ServerContext context, CatalogueSource catalogue, EtcdStorage storage, StoreMirror mirror, ILogger log)
     {
         // The objects of a terminating CRD are deleted without admission, because its webhooks may be deleted too.
-        Deletion deletion = new(new AdmissionChain([]), storage);
+        Deletion deletion = new(new AdmissionChain([]), storage, mirror);
         Task DeleteAsync(ResourceDefinition definition, ObjectKey key, CancellationToken cancellation) =>
             deletion.DeleteAsync(new VerbRequest
         {
@@ -253,6 +254,9 @@ internal static class ApiServerBuilder
         parts.PostStartHooks.Add(("crd-informer-synced", keeper.WaitForFirstAsync));
         return keeper;
     }
+
+    internal static EtcdClient Connect(ServerOptions options, IReadOnlyList<string> servers, TimeProvider time) =>
+        new(ClientOptions(options, servers) with { Shortcut = (member, tls) => new UnaryShortcut(member, tls, time) }, time);
 
     /// <returns>The server's authorizer.</returns>
     internal static AuthorizerChain AddSecurity(ServerParts parts, ServerContext context)

@@ -44,7 +44,7 @@ public static class ApiServerCommand
         try
         {
             options = WithAdvertiseAddress(options);
-            EtcdClient etcd = new(ApiServerBuilder.ClientOptions(options, options.EtcdServers), time);
+            EtcdClient etcd = ApiServerBuilder.Connect(options, options.EtcdServers, time);
             await using ApiServerHost host = new(options, etcd, time, seed, logs);
             await host.RunAsync(() => output.Write(ServiceManager.Take().Ready("serving") is { } fault ? fault + "\n" : ""), stopping);
             return 0;

@@ -19,7 +19,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
     WriterLog? writers = null)
 {
     private readonly string _prefix = "/" + prefix.Trim('/') + "/";
-
+    private readonly ReadBatcher _reads = new(etcd);
     private long _lastWrite;
 
     /// <summary>The revision of this server's own newest write.</summary>
@@ -189,7 +189,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
     {
         try
         {
-            return (await etcd.RangeAsync(new EtcdRange(Bytes(_prefix + "health")) { CountOnly = true }, cancellation)).Revision;
+            return (await _reads.ReadAsync(new EtcdRange(Bytes(_prefix + "health")) { CountOnly = true }, cancellation)).Revision;
         }
         catch (EtcdException e)
         {
@@ -235,6 +235,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         bool isStale = false;
         ReadOnlyMemory<byte> value = seals?.Open(storageKey, entry.Key.Span, entry.Value, out isStale) ?? entry.Value;
         byte[]? renewed = UpstreamForm.Renewed(storageKey, value);
+        RawJson.Validate(renewed ?? value.Span);
         StoredObject read = WithoutZeros(storageKey, key, renewed ?? value.Span, entry.ModRevision);
         read.IsStale = isStale || renewed is not null;
         return read;
@@ -379,7 +380,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         long began = metrics.Start();
         try
         {
-            return await Of(definition).Etcd.RangeAsync(range, cancellation);
+            return await Of(definition)._reads.ReadAsync(range, cancellation);
         }
         catch (EtcdException e)
         {

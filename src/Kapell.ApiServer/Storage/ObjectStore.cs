@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
@@ -117,12 +116,13 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
     {
         ResourceCache cache = mirror.For(resource);
         Selection selection = new(resource, ns, LabelSelector.Everything, FieldSelector.Everything);
-        long cursor = cache.CursorAfter(long.Parse(resourceVersion));
+        CacheReader reader = new(cache.CursorAfter(long.Parse(resourceVersion)), "");
+        using CancellationTokenRegistration cancelled = cancellation.Register(() => cache.Interrupt(reader));
         List<CacheEvent> batch = [];
         while (true)
         {
             batch.Clear();
-            if (!cache.TryRead(ref cursor, batch, 256, out Task changed))
+            if (!cache.TryRead(reader, batch, 256))
             {
                 throw new StatusException(Status.Expired("too old resource version: the watcher was too slow"));
             }
@@ -137,10 +137,8 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
                 }
             }
 
-            if (batch.Count == 0)
-            {
-                await changed.WaitAsync(cancellation);
-            }
+            await cache.WaitAsync(reader);
+            cancellation.ThrowIfCancellationRequested();
         }
     }
 
@@ -154,8 +152,7 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
 
         if (preconditions.Uid is { } uid)
         {
-            using JsonDocument document = JsonDocument.Parse(current.Json, new JsonDocumentOptions { MaxDepth = JsonDepth.Inner });
-            string actual = document.RootElement.Get("metadata").Text("uid");
+            string actual = current.ToKubeObject().Uid;
             if (actual != uid)
             {
                 throw Conflict(resource, current, $"Precondition failed: UID in precondition: {uid}, UID in object meta: {actual}");

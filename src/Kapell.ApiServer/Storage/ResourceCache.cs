@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Runtime.InteropServices;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
 
@@ -31,18 +32,24 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     /// The maximum number of snapshots kept for paginated lists. Each retains the old versions of objects that changed since.
     /// </summary>
     private const int PagedMax = 4;
+
+    /// <summary>So many watchers of all objects are woken at most once in <see cref="CrowdPace"/>, so that events share packets.</summary>
+    private const int CrowdMin = 32;
+    private static readonly TimeSpan CrowdPace = TimeSpan.FromMilliseconds(10);
     private static readonly ImmutableSortedSet<StoredObject> EmptySet = ImmutableSortedSet.Create<StoredObject>(new ByKey());
 
     // Guards all fields below; never held across an await.
     private readonly Lock _lock = new();
     private ImmutableSortedSet<StoredObject> _items = EmptySet;
     private (CacheEvent Event, long Timestamp)[] _ring = new (CacheEvent, long)[CapacityMin];
+    private ITimer? _crowdTimer;
+    private long _wokenAt;
     private long _first;
     private long _next;
     private long _revision = since;
     private long _horizon = since;
     private readonly Queue<(CacheSnapshot Snapshot, long Timestamp)> _paged = new();
-    private TaskCompletionSource _changed = NewSignal();
+    private readonly Dictionary<string, HashSet<CacheReader>> _waiting = new(StringComparer.Ordinal) { [""] = [] }; // by topic
 
     /// <summary>The stored objects that cannot be decrypted or decoded, by key, each with the reason.</summary>
     public ImmutableSortedDictionary<string, string> Unreadable { get; set; } = ImmutableSortedDictionary<string, string>.Empty;
@@ -131,23 +138,53 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     }
 
     /// <summary>Reads up to <paramref name="max"/> events. False if the cursor's event was already evicted from the ring.</summary>
-    /// <param name="changed">Completes at the next change; meaningful only if no event was read.</param>
-    public bool TryRead(ref long cursor, List<CacheEvent> into, int max, out Task changed)
+    public bool TryRead(CacheReader reader, List<CacheEvent> into, int max)
     {
         lock (_lock)
         {
-            changed = _changed.Task;
-            if (cursor < _first)
+            if (reader.Cursor < _first)
             {
                 return false;
             }
 
-            while (cursor < _next && into.Count < max)
+            while (reader.Cursor < _next && into.Count < max)
             {
-                into.Add(At(cursor++).Event);
+                into.Add(At(reader.Cursor++).Event);
             }
 
             return true;
+        }
+    }
+
+    /// <summary>Waits for an event of the reader's topic or for <see cref="Interrupt"/>, and skips the events before.</summary>
+    public Task WaitAsync(CacheReader reader)
+    {
+        lock (_lock)
+        {
+            if (reader.Cursor != _next || reader.IsInterrupted)
+            {
+                reader.IsInterrupted = false;
+                return Task.CompletedTask;
+            }
+
+            (CollectionsMarshal.GetValueRefOrAddDefault(_waiting, reader.Topic, out _) ??= []).Add(reader);
+            return (reader.Signal = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+        }
+    }
+
+    /// <summary>Ends the reader's current wait, or else its next one.</summary>
+    public void Interrupt(CacheReader reader)
+    {
+        lock (_lock)
+        {
+            reader.IsInterrupted = reader.Signal is null;
+            if (!reader.IsInterrupted)
+            {
+                HashSet<CacheReader> readers = _waiting[reader.Topic];
+                readers.Remove(reader);
+                _ = readers.Count == 0 && reader.Topic.Length > 0 && _waiting.Remove(reader.Topic);
+                Wake(reader);
+            }
         }
     }
 
@@ -156,39 +193,32 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     {
         ImmutableSortedSet<StoredObject>.Builder builder = EmptySet.ToBuilder();
         builder.UnionWith(items);
-        TaskCompletionSource changed;
         lock (_lock)
         {
             _items = builder.ToImmutable();
             _paged.Clear();
+            WakeWithoutTopic();
+            Array.ForEach([.. _waiting.Keys], Wake);
             _ring = new (CacheEvent, long)[CapacityMin];
             // Skip one position, so that even the cursor of a fully caught-up watcher becomes invalid.
             _first = _next = _next + 1;
             _revision = revision;
             _horizon = revision;
-            changed = Swap();
         }
-
-        changed.SetResult();
     }
 
     internal void Put(StoredObject stored)
     {
-        TaskCompletionSource changed;
         lock (_lock)
         {
             StoredObject? previous = _items.TryGetValue(stored, out StoredObject? found) && !ReferenceEquals(found, stored) ? found : null;
             _items = (previous is null ? _items : _items.Remove(previous)).Add(stored);
             Append(new CacheEvent(previous is null ? ObjectEventType.Added : ObjectEventType.Modified, stored, previous, stored.Revision));
-            changed = Swap();
         }
-
-        changed.SetResult();
     }
 
     internal void Delete(string key, long revision)
     {
-        TaskCompletionSource changed;
         StoredObject probe = StoredObject.Probe(key);
         lock (_lock)
         {
@@ -199,10 +229,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
 
             _items = _items.Remove(previous);
             Append(new CacheEvent(ObjectEventType.Deleted, previous.At(revision), previous, revision));
-            changed = Swap();
         }
-
-        changed.SetResult();
     }
 
     /// <summary>The items of one namespace, or of all, in key order from <paramref name="startKey"/>.</summary>
@@ -210,17 +237,14 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     {
         string prefix = ns.Length == 0 ? "" : ns + "/";
         string from = string.CompareOrdinal(startKey, prefix) > 0 ? startKey : prefix;
-        for (int at = IndexOf(items, from); at < items.Count; at++)
+        for (int at = IndexOf(items, from), end = EndOf(items, ns); at < end; at++)
         {
-            StoredObject item = items[at];
-            if (prefix.Length > 0 && !item.Key.StartsWith(prefix, StringComparison.Ordinal))
-            {
-                yield break;
-            }
-
-            yield return item;
+            yield return items[at];
         }
     }
+
+    /// <summary>The index after the last item of a namespace, or of all. The character '0' follows '/'.</summary>
+    public static int EndOf(ImmutableSortedSet<StoredObject> items, string ns) => ns.Length == 0 ? items.Count : IndexOf(items, ns + "0");
 
     /// <summary>The index of the first item whose key is not less than <paramref name="key"/>.</summary>
     public static int IndexOf(ImmutableSortedSet<StoredObject> items, string key)
@@ -248,15 +272,40 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         }
     }
 
-    private static TaskCompletionSource NewSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
-
     private ref (CacheEvent Event, long Timestamp) At(long sequence) => ref _ring[(int)(sequence % _ring.Length)];
 
-    private TaskCompletionSource Swap()
+    private void Wake(CacheReader reader)
     {
-        TaskCompletionSource old = _changed;
-        _changed = NewSignal();
-        return old;
+        reader.Signal!.SetResult();
+        (reader.Cursor, reader.Signal) = (reader.Topic.Length == 0 ? reader.Cursor : _next, null);
+    }
+
+    private void Wake(HashSet<CacheReader> readers)
+    {
+        foreach (CacheReader reader in readers)
+        {
+            Wake(reader);
+        }
+
+        readers.Clear();
+    }
+
+    private void Wake(string topic)
+    {
+        if (topic.Length > 0 && _waiting.Remove(topic, out HashSet<CacheReader>? readers))
+        {
+            Wake(readers);
+        }
+    }
+
+    private void WakeWithoutTopic()
+    {
+        lock (_lock)
+        {
+            _crowdTimer?.Dispose();
+            (_crowdTimer, _wokenAt) = (null, time.GetTimestamp());
+            Wake(_waiting[""]);
+        }
     }
 
     private void ForgetPages()
@@ -292,6 +341,22 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         else if (_ring.Length > CapacityMin && _next - _first < _ring.Length / 4)
         {
             Resize(_ring.Length / 2);
+        }
+
+        if (_waiting[""].Count < CrowdMin || time.GetElapsedTime(_wokenAt) >= CrowdPace)
+        {
+            WakeWithoutTopic();
+        }
+        else
+        {
+            _crowdTimer ??= time.CreateTimer(_ => WakeWithoutTopic(), null, CrowdPace, Timeout.InfiniteTimeSpan);
+        }
+
+        if (_waiting.Count > 1)
+        {
+            Wake(e.Object.Name);
+            Wake(e.Object.NodeName);
+            Wake(e.Previous?.NodeName ?? "");
         }
 
         _next++;

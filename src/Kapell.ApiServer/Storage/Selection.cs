@@ -47,12 +47,15 @@ internal sealed class Selection
     /// <summary>The name that the field selector requires, or null.</summary>
     public string? Name => _name;
 
+    /// <summary>The name, or else the pods' node, that all selected objects have; empty if there is none.</summary>
+    public string Topic => _name ?? (_definition.StorageKey == "pods" ? _fields.ExactValue("spec.nodeName") : null) ?? "";
+
     /// <summary>True if the label and field selectors are both empty.</summary>
     public bool IsEverything => _labels.IsEverything && _fields.IsEverything;
 
     public bool Matches(StoredObject stored)
     {
-        if ((_namespace.Length > 0 && stored.Namespace != _namespace) || (_name is not null && stored.Name != _name))
+        if ((_namespace.Length > 0 && !stored.IsIn(_namespace)) || (_name is not null && stored.Name != _name))
         {
             return false;
         }
@@ -62,12 +65,8 @@ internal sealed class Selection
             return false;
         }
 
-        if (_fields.IsEverything)
-        {
-            return true;
-        }
-
-        StoredObject view = stored.ViewFor(_definition);
-        return _fields.Matches(f => view.Field(_definition, f));
+        return _fields.IsEverything || HasFields(stored.ViewFor(_definition));
     }
+
+    private bool HasFields(StoredObject view) => _fields.Matches(f => view.Field(_definition, f));
 }

@@ -9,12 +9,11 @@ using Kapell.Machinery;
 namespace Kapell.ApiServer.Storage;
 
 /// <summary>
-/// An object as it is cached and sent: its JSON with the resourceVersion spliced in, plus the key and labels that selectors need.
-/// Immutable; the JSON is parsed again only on demand.
+/// An object as it is cached and sent: its JSON with the resourceVersion spliced in, and its key. Immutable; what selectors need is
+/// read at its first use.
 /// </summary>
 internal sealed class StoredObject
 {
-    private static readonly JsonReaderOptions ReaderOptions = new() { MaxDepth = JsonDepth.Inner };
     private readonly int _versionAt;
     private readonly int _versionLength;
     private WeakReference<StoredObject>? _view;
@@ -22,33 +21,31 @@ internal sealed class StoredObject
     private Converted? _converted; // conversion webhook results, one per requested version
     private FieldValues? _fields;
 
-    private StoredObject(string key, long revision, byte[] json, int versionAt, int versionLength,
-        IReadOnlyDictionary<string, string> labels)
+    private StoredObject(string key, long revision, byte[] json, int versionAt, int versionLength)
     {
         Key = key;
         Revision = revision;
         Json = json;
         _versionAt = versionAt;
         _versionLength = versionLength;
-        Labels = labels;
-        int slash = key.LastIndexOf('/');
-        Namespace = slash < 0 ? "" : key[..slash];
-        Name = key[(slash + 1)..];
     }
 
     /// <summary>The key relative to the resource's prefix: <c>namespace/name</c> or <c>name</c>.</summary>
     public string Key { get; }
 
-    public string Namespace { get; }
+    public string Namespace => field ??= Key[..Math.Max(0, Key.LastIndexOf('/'))];
 
-    public string Name { get; }
+    public string Name => field ??= Key[(Key.LastIndexOf('/') + 1)..];
+
+    /// <summary>The <c>spec.nodeName</c>, by which kubelets watch.</summary>
+    public string NodeName => field ??= RawJson.Text(Json, "spec"u8, "nodeName"u8);
 
     public long Revision { get; }
 
     /// <summary>The whole object, resourceVersion included.</summary>
     public byte[] Json { get; }
 
-    public IReadOnlyDictionary<string, string> Labels { get; }
+    public IReadOnlyDictionary<string, string> Labels => field ??= ReadLabels(Json);
 
     /// <summary>True if the stored encoding or encryption key is outdated, so that even a no-op update rewrites the object.</summary>
     public bool IsStale { get; set; }
@@ -57,15 +54,22 @@ internal sealed class StoredObject
     public byte[]? WithZeros { get; set; }
 
     /// <summary>Creates a placeholder with only a key, for lookups in a sorted set.</summary>
-    public static StoredObject Probe(string key) => new(key, 0, [], 0, 0, Empty);
+    public static StoredObject Probe(string key) => new(key, 0, [], 0, 0);
 
     /// <param name="key">The key relative to the resource's prefix.</param>
-    /// <param name="value">The stored JSON, without resourceVersion.</param>
+    /// <param name="value">The stored JSON, valid and without resourceVersion.</param>
     /// <param name="revision">The key's mod revision.</param>
     /// <exception cref="JsonException">The value is not a JSON object with metadata.</exception>
     public static StoredObject Read(string key, ReadOnlySpan<byte> value, long revision)
     {
-        int at = FindMetadata(value, out bool empty, out IReadOnlyDictionary<string, string> labels);
+        ReadOnlySpan<byte> metadata = RawJson.From(value, "metadata"u8);
+        if (metadata is not [(byte)'{', ..])
+        {
+            throw new JsonException("the stored value has no metadata");
+        }
+
+        int at = value.Length - metadata.Length + 1;
+        bool empty = !new RawJson(metadata).MoveNext();
         Span<byte> digits = stackalloc byte[20];
         Utf8Formatter.TryFormat(revision, digits, out int count);
         ReadOnlySpan<byte> before = "\"resourceVersion\":\""u8;
@@ -81,11 +85,11 @@ internal sealed class StoredObject
         after.CopyTo(json.AsSpan(to));
         to += after.Length;
         value[at..].CopyTo(json.AsSpan(to));
-        return new StoredObject(key, revision, json, versionAt, count, labels);
+        return new StoredObject(key, revision, json, versionAt, count);
     }
 
     /// <summary>Wraps the result of a dry-run create, which has no resourceVersion.</summary>
-    public static StoredObject Unstored(string key, byte[] json) => new(key, 0, json, 0, 0, Empty);
+    public static StoredObject Unstored(string key, byte[] json) => new(key, 0, json, 0, 0);
 
     /// <summary>Copies the object with another resourceVersion, such as the revision of its deletion.</summary>
     public StoredObject At(long revision)
@@ -95,7 +99,7 @@ internal sealed class StoredObject
         Json.AsSpan(0, _versionAt).CopyTo(json);
         digits.CopyTo(json.AsSpan(_versionAt));
         Json.AsSpan(_versionAt + _versionLength).CopyTo(json.AsSpan(_versionAt + digits.Length));
-        StoredObject same = new(Key, revision, json, _versionAt, digits.Length, Labels);
+        StoredObject same = new(Key, revision, json, _versionAt, digits.Length);
         same._shownAs = _shownAs;
         for (Converted? one = _converted; one is not null; one = one.Next)
         {
@@ -193,6 +197,12 @@ internal sealed class StoredObject
             return Namespace;
         }
 
+        if (definition.StorageKey == "pods" && name is "spec.nodeName" or "status.phase")
+        {
+            // Kubelets and the scheduler ask this of every version of every pod.
+            return name == "spec.nodeName" ? NodeName : RawJson.Text(Json, "status"u8, "phase"u8);
+        }
+
         if (_fields is not { } known || !ReferenceEquals(known.Definition, definition))
         {
             using JsonDocument document = JsonDocument.Parse(Json, new JsonDocumentOptions { MaxDepth = JsonDepth.Inner });
@@ -207,65 +217,18 @@ internal sealed class StoredObject
 
     public JsonObject ToNode() => JsonBytes.ParseObject(Json);
 
-    public KubeObject ToKubeObject() => new(Json);
+    public KubeObject ToKubeObject() => KubeObject.Sharing(Json);
 
-    private static readonly IReadOnlyDictionary<string, string> Empty = new Dictionary<string, string>();
+    public bool IsIn(string ns) => Key.LastIndexOf('/') == ns.Length && Key.StartsWith(ns, StringComparison.Ordinal);
 
-    /// <summary>Returns the offset after the opening brace of <c>metadata</c>, and reads the labels.</summary>
-    private static int FindMetadata(ReadOnlySpan<byte> value, out bool empty, out IReadOnlyDictionary<string, string> labels)
-    {
-        Utf8JsonReader reader = new(value, ReaderOptions);
-        labels = Empty;
-        reader.Read();
-        while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
-        {
-            bool metadata = reader.ValueTextEquals("metadata"u8);
-            reader.Read();
-            if (!metadata || reader.TokenType != JsonTokenType.StartObject)
-            {
-                reader.Skip();
-                continue;
-            }
-
-            int at = (int)reader.BytesConsumed;
-            reader.Read();
-            empty = reader.TokenType == JsonTokenType.EndObject;
-            while (reader.TokenType == JsonTokenType.PropertyName)
-            {
-                bool isLabels = reader.ValueTextEquals("labels"u8);
-                reader.Read();
-                if (isLabels && reader.TokenType == JsonTokenType.StartObject)
-                {
-                    labels = ReadLabels(ref reader);
-                }
-                else
-                {
-                    reader.Skip();
-                }
-
-                reader.Read();
-            }
-
-            return at;
-        }
-
-        throw new JsonException("the stored value has no metadata");
-    }
-
-    private static Dictionary<string, string> ReadLabels(ref Utf8JsonReader reader)
+    private static Dictionary<string, string> ReadLabels(ReadOnlySpan<byte> json)
     {
         Dictionary<string, string> labels = new(StringComparer.Ordinal);
-        while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
+        for (RawJson label = new(RawJson.From(RawJson.From(json, "metadata"u8), "labels"u8)); label.MoveNext();)
         {
-            string name = reader.GetString()!;
-            reader.Read();
-            if (reader.TokenType == JsonTokenType.String)
+            if (label.Value[0] == '"')
             {
-                labels[name] = reader.GetString()!;
-            }
-            else
-            {
-                reader.Skip();
+                labels[Encoding.UTF8.GetString(label.Name)] = RawJson.Text(label.Value);
             }
         }
 

@@ -24,7 +24,8 @@ internal static class StoredZeros
     /// <returns>The stored object without its zeros; null if it has none.</returns>
     public static byte[]? Dropped(string storageKey, ReadOnlySpan<byte> value)
     {
-        if (!Schemas.TryGetValue(storageKey, out TypeSchema? schema) || (storageKey != Revisions && !ZeroFields.AreIn(value, schema)))
+        if (!Schemas.TryGetValue(storageKey, out TypeSchema? schema)
+            || (storageKey != Revisions && !ZeroFields.AreIn(value, schema.OpenValue)))
         {
             return null;
         }

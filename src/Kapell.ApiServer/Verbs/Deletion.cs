@@ -8,7 +8,7 @@ namespace Kapell.ApiServer.Verbs;
 
 /// <summary>Implements delete, with grace periods, finalizers and propagation policies.</summary>
 /// <remarks>Kubernetes: apiserver/pkg/registry generic/registry/store.go Delete, rest/delete.go</remarks>
-internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage)
+internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, StoreMirror mirror)
 {
     /// <param name="Object">The object's last state, or its state with the deletionTimestamp.</param>
     /// <param name="Removed">False if the object is only marked for deletion, because of a grace period or finalizers.</param>
@@ -23,8 +23,12 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage)
             request.Warn(definition.OrphansWarning);
         }
 
-        StoredObject? current = await storage.GetAsync(definition, request.Namespace, request.Name, request.Cancel);
-        bool admitted = false;
+        // The cached object saves a read, but may be stale. So it counts only for a compare-and-swap, or once the store has confirmed it.
+        StoredObject? cached = request.DryRun || definition.Custom?.Conversion is not null ? null
+            : mirror.For(definition).Get(EtcdStorage.KeyOf(request.Namespace, request.Name));
+        Task<StoredObject?> ReadAsync() => storage.GetAsync(definition, request.Namespace, request.Name, request.Cancel);
+        StoredObject? current = cached ?? await ReadAsync();
+        async Task<bool> ReplaceIfStaleAsync() => current == cached && (current = await ReadAsync())?.Revision != cached!.Revision;
         while (true)
         {
             if (current is null)
@@ -34,17 +38,28 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage)
 
             StoredObject view = current.ViewFor(definition);
             JsonObject obj = view.ToNode();
-            CheckPreconditions(definition, view, obj, options.Preconditions);
-            if (!admitted)
+            Plan plan;
+            try
             {
-                AdmissionRequest admission1 = request.Admission(AdmissionOperation.Delete, request.Name, null, obj);
-                await admission.MutateAsync(admission1, request.Cancel);
-                await admission.ValidateAsync(admission1, request.Cancel);
-                request.Warnings.AddRange(admission1.Warnings);
-                admitted = true;
+                CheckPreconditions(definition, view, obj, options.Preconditions);
+                await AdmitAsync(request, obj);
+                plan = Decide(definition, obj, options, request.Now);
+            }
+            catch (StatusException)
+            {
+                if (await ReplaceIfStaleAsync())
+                {
+                    continue;
+                }
+
+                throw;
             }
 
-            Plan plan = Decide(definition, obj, options, request.Now);
+            if (plan == Plan.Nothing && await ReplaceIfStaleAsync())
+            {
+                continue;
+            }
+
             if (plan == Plan.Nothing || (plan == Plan.Mark && request.DryRun))
             {
                 return new Outcome(plan == Plan.Nothing ? view : Preview(current, obj), false);
@@ -78,6 +93,14 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage)
 
             current = other;
         }
+    }
+
+    private async Task AdmitAsync(VerbRequest request, JsonObject obj)
+    {
+        AdmissionRequest admitted = request.Admission(AdmissionOperation.Delete, request.Name, null, obj);
+        await admission.MutateAsync(admitted, request.Cancel);
+        await admission.ValidateAsync(admitted, request.Cancel);
+        request.Warnings.AddRange(admitted.Warnings.Except(request.Warnings));
     }
 
     /// <exception cref="StatusException">422 as upstream's ValidateDeleteOptions.</exception>

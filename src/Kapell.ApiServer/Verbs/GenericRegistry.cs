@@ -182,7 +182,7 @@ internal sealed class GenericRegistry(
     {
         ResourceDefinition definition = request.Definition;
         JsonObject old = current.ToNode();
-        JsonObject next = produce(current.ToNode());
+        JsonObject next = produce(old.DeepClone().AsObject()); // the copy of an unread node shares its parsed document
         JsonObject metadata = ObjectMeta.Of(next);
         JsonObject oldMetadata = ObjectMeta.Of(old);
         CheckName(request, metadata);
@@ -259,8 +259,10 @@ internal sealed class GenericRegistry(
             return copy;
         }
 
-        return JsonNode.DeepEquals(next, old) || (request.FieldsAreTracked && JsonNode.DeepEquals(next["spec"], old["spec"])
-            && JsonNode.DeepEquals(Timeless(next), Timeless(old)));
+        // Most updates change the status, and the metadata are the most expensive part to compare.
+        return next.Count == old.Count && JsonNode.DeepEquals(next["status"], old["status"])
+            && next.All(f => f.Key == "metadata" || JsonNode.DeepEquals(f.Value, old[f.Key]))
+            && (JsonNode.DeepEquals(next, old) || (request.FieldsAreTracked && JsonNode.DeepEquals(Timeless(next), Timeless(old))));
     }
 
     private static List<FieldError> MetadataFaults(VerbRequest request, JsonObject next, JsonObject old)
@@ -320,7 +322,7 @@ internal sealed class GenericRegistry(
         await admission.MutateAsync(admitted, request.Cancel);
         JsonObject obj = admitted.Object!;
         JsonObject metadata = ObjectMeta.Of(obj);
-        metadata["uid"] = Guid.NewGuid().ToString();
+        metadata["uid"] = Uuids.Next();
         metadata["creationTimestamp"] = KubeTime.Format(request.Now);
         string generateName = metadata.Text("generateName");
         bool generated = metadata.Text("name").Length == 0 && generateName.Length > 0;

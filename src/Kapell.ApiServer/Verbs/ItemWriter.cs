@@ -1,7 +1,5 @@
 using System.Buffers;
-using System.Runtime.InteropServices;
 using System.Text;
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.OpenApi;
@@ -143,29 +141,25 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
     private static void WithoutKind(IBufferWriter<byte> to, ReadOnlySpan<byte> json)
     {
         // kind and apiVersion are usually the first properties, so the JSON after them is copied without being parsed.
-        Utf8JsonReader reader = new(json, new JsonReaderOptions { MaxDepth = JsonDepth.Inner });
-        reader.Read();
+        RawJson member = new(json);
         ReadOnlySpan<byte> separator = "{"u8;
-        for (int left = 2; reader.Read() && reader.TokenType == JsonTokenType.PropertyName;)
+        for (int left = 2; member.MoveNext();)
         {
-            int start = (int)reader.TokenStartIndex;
             if (left == 0)
             {
                 to.Write(separator);
-                to.Write(json[start..]);
+                to.Write(json[member.Start..]);
                 return;
             }
 
-            bool isKind = reader.ValueTextEquals("kind"u8) || reader.ValueTextEquals("apiVersion"u8);
-            reader.Skip();
-            if (isKind)
+            if (member.Name.SequenceEqual("kind"u8) || member.Name.SequenceEqual("apiVersion"u8))
             {
                 left--;
                 continue;
             }
 
             to.Write(separator);
-            to.Write(json[start..(int)reader.BytesConsumed]);
+            to.Write(json[member.Start..member.End]);
             separator = ","u8;
         }
 
@@ -200,9 +194,10 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
 
     private void TableRow(IBufferWriter<byte> to, StoredObject stored)
     {
-        using JsonDocument document = JsonDocument.Parse(stored.Json, new JsonDocumentOptions { MaxDepth = JsonDepth.Inner });
+        // Only a custom column can show managedFields.
+        KubeObject shown = definition.Custom is null ? stored.ToKubeObject().WithoutManagedFields() : stored.ToKubeObject();
         to.Write("{\"cells\":"u8);
-        to.Write(JsonBytes.Of(TableColumns.Cells(definition, document.RootElement, now())));
+        to.Write(JsonBytes.Of(TableColumns.Cells(definition, shown.Root, now())));
         if (includeObject == "Object")
         {
             to.Write(",\"object\":"u8);
@@ -211,7 +206,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
         else if (includeObject != "None")
         {
             to.Write(",\"object\":"u8);
-            Partial(to, document.RootElement);
+            Partial(to, stored);
         }
 
         to.Write("}"u8);
@@ -219,15 +214,11 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
 
     private void Partial(IBufferWriter<byte> to, StoredObject stored)
     {
-        using JsonDocument document = JsonDocument.Parse(stored.Json, new JsonDocumentOptions { MaxDepth = JsonDepth.Inner });
-        Partial(to, document.RootElement);
-    }
-
-    private void Partial(IBufferWriter<byte> to, JsonElement obj)
-    {
+        RawJson metadata = new(stored.Json);
+        metadata.MoveTo("metadata"u8);
         string version = format.Transform == Transform.None ? "v1" : format.Version;
         to.Write(Encoding.UTF8.GetBytes($"{{\"kind\":\"PartialObjectMetadata\",\"apiVersion\":\"meta.k8s.io/{version}\",\"metadata\":"));
-        to.Write(JsonMarshal.GetRawUtf8Value(obj.GetProperty("metadata")));
+        to.Write(metadata.Value);
         to.Write("}"u8);
     }
 }

@@ -143,7 +143,7 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
             {
                 string next = new ContinueToken(snapshot.Revision, Relative(selection, last) + "\0").Encode();
                 return (items, new ListMeta(snapshot.Revision, next,
-                    selection.IsEverything ? CountOf(snapshot, selection, from) - limit : null));
+                    selection.IsEverything ? CountOf(snapshot, selection, item.Key) : null));
             }
 
             items.Add(item);
@@ -212,9 +212,8 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
             Causes = [new StatusCause("ResourceVersionTooLarge", "Too large resource version", "")],
         });
 
-    private static long CountOf(CacheSnapshot snapshot, Selection selection, string from) => selection.Namespace.Length == 0
-        ? snapshot.Items.Count - ResourceCache.IndexOf(snapshot.Items, from)
-        : ResourceCache.Range(snapshot.Items, selection.Namespace, from).LongCount();
+    private static long CountOf(CacheSnapshot snapshot, Selection selection, string from) =>
+        ResourceCache.EndOf(snapshot.Items, selection.Namespace) - ResourceCache.IndexOf(snapshot.Items, from);
 
     // Continue tokens are relative to the list's namespace prefix, cache keys to the resource's prefix.
     private static string Relative(Selection selection, string key) =>

@@ -62,10 +62,39 @@ internal sealed class PatchEngine(Decoder decoder)
         }
 
         TypeSchema? schema = decoder.SchemaOf(definition);
-        JsonObject document = Apply(patch, current, schema, definition.Custom is not null);
-        JsonObject patched = decoder.Patched(document, schema, request, () => Shown(patch, document), patch.Strict);
+        bool isCustom = definition.Custom is not null;
+        JsonObject document = Apply(patch, current, schema, isCustom);
+
+        // The largest parts were decoded when they were stored. Unless the patch may touch them, a placeholder is decoded instead.
+        JsonNode? spec = !isCustom && Spares(patch, "\"spec\""u8) ? Exchange(document, "spec", new JsonObject()) : null;
+        JsonNode? managers = !isCustom && Spares(patch, "managedFields"u8)
+            ? Exchange(document.Object("metadata"), "managedFields", new JsonArray(new JsonObject())) : null;
+        JsonObject Whole(JsonObject part)
+        {
+            Exchange(part, "spec", spec);
+            Exchange(part.Object("metadata"), "managedFields", managers);
+            return part;
+        }
+
+        JsonObject patched = Whole(decoder.Patched(document, schema, request, () => Shown(patch, Whole(document)), patch.Strict));
         definition.Default?.Invoke(patched);
         return patched;
+    }
+
+    /// <summary>True if a merge patch certainly lacks the name, also in an escaped form.</summary>
+    private static bool Spares(Patch patch, ReadOnlySpan<byte> name) =>
+        patch.Type != PatchType.Json && patch.Body.AsSpan().IndexOf(name) < 0 && patch.Body.AsSpan().IndexOf("\\u"u8) < 0;
+
+    /// <summary>Replaces a field if it exists and the value is not null, and returns its former value.</summary>
+    private static JsonNode? Exchange(JsonObject? owner, string name, JsonNode? value)
+    {
+        JsonNode? former = owner?[name];
+        if (former is not null && value is not null)
+        {
+            owner![name] = value;
+        }
+
+        return former;
     }
 
     private JsonObject ProduceApplied(VerbRequest request, Patch patch, JsonObject config, JsonObject? current)

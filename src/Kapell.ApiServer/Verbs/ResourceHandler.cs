@@ -111,21 +111,22 @@ internal sealed class ResourceHandler(
         byte[] json = await ReadJsonAsync(context, request);
         ResourceDefinition definition = request.Definition;
         SubresourceDefinition? sub = request.Subresource;
-        JsonObject body = sub?.View is null
+        JsonObject Decode() => sub?.View is null
             ? decoder.Object(json, definition, request)
             : decoder.Object(json, sub.Kind, decoder.SchemaOf(sub.Kind), request);
+        JsonObject? unused = Decode();
         (StoredObject updated, bool created) = await registry.UpdateAsync(request, definition.CreateOnUpdate && sub is null, current =>
         {
+            (JsonObject body, unused) = (unused ?? Decode(), null); // each attempt changes its body
             if (sub?.Merge is { } merge && current is not null)
             {
                 CheckViewName(request, body);
-                merge(current, body.DeepClone().AsObject());
+                merge(current, body);
                 return current;
             }
 
-            JsonObject wanted = body.DeepClone().AsObject();
-            definition.Default?.Invoke(wanted);
-            return wanted;
+            definition.Default?.Invoke(body);
+            return body;
         });
         await AnswerAsync(context, request, created ? 201 : 200, Shown(request, updated, writer), format);
     }

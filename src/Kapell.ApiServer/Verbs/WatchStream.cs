@@ -96,14 +96,19 @@ internal sealed class WatchStream(
         long lastBookmark = started;
         List<CacheEvent> batch = [];
         CancellationToken retirement = retirementOf(selection.Definition);
+        CacheReader reader = new(cursor, selection.Topic);
+        using CancellationTokenRegistration cancelled = cancellation.Register(() => cache.Interrupt(reader));
+        using CancellationTokenRegistration retired = retirement.Register(() => cache.Interrupt(reader));
+        using ITimer timer = time.CreateTimer(_ => cache.Interrupt(reader), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         while (true)
         {
+            cancellation.ThrowIfCancellationRequested();
             batch.Clear();
             // Check retirement before reading events, so that the deletions of a retired resource's objects are already in the ring.
             bool isRetired = retirement.IsCancellationRequested;
             // Read the revision before the events, so that all events up to it are already in the ring.
             long progress = mirror.Of(selection.Definition).Revision;
-            if (!cache.TryRead(ref cursor, batch, EventsMax, out Task changed))
+            if (!cache.TryRead(reader, batch, EventsMax))
             {
                 // The watcher fell behind the ring, or the cache was reset: the client must relist.
                 events.Send("ERROR",
@@ -148,7 +153,8 @@ internal sealed class WatchStream(
                 return;
             }
 
-            await WaitAsync(changed, toBookmark < left ? toBookmark : left, retirement, cancellation);
+            timer.Change(Client.Waits.ForTimer(toBookmark < left ? toBookmark : left), Timeout.InfiniteTimeSpan);
+            await cache.WaitAsync(reader);
         }
     }
 
@@ -213,14 +219,5 @@ internal sealed class WatchStream(
             StoredObject gone = e.Type == ObjectEventType.Deleted ? e.Object : e.Previous!.At(e.Revision);
             events.Send("DELETED", gone.ViewFor(definition));
         }
-    }
-
-    private async Task WaitAsync(Task changed, TimeSpan atMost, CancellationToken retirement, CancellationToken cancellation)
-    {
-        using CancellationTokenSource done = CancellationTokenSource.CreateLinkedTokenSource(cancellation, retirement);
-        Task timer = Client.Waits.DelayAsync(time, atMost, done.Token);
-        await Task.WhenAny(changed, timer);
-        await done.CancelAsync();
-        cancellation.ThrowIfCancellationRequested();
     }
 }

@@ -26,6 +26,8 @@ public sealed class HttpsListener(
                 services.Configure<SocketTransportOptions>(static sockets => sockets.CreateBoundListenSocket = BindShared));
         }
 
+        // TLS and HTTP/2's framing run on the pool thread that reads or writes the socket; a thread switch would cost more than they do.
+        host.UseSockets(static sockets => sockets.UnsafePreferInlineScheduling = true);
         host.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
@@ -34,6 +36,7 @@ public sealed class HttpsListener(
             {
                 listen.Protocols = options.Http2 ? HttpProtocols.Http1AndHttp2 : HttpProtocols.Http1;
                 listen.UseHttps(new TlsHandshakeCallbackOptions { HandshakeTimeout = ServerTlsRules.HandshakeMax, OnConnection = Begin });
+                listen.Use(GatheredOutput.ServeAsync);
             });
         });
     }

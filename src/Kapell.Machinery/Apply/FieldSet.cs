@@ -1,10 +1,10 @@
-using System.Text.Json.Nodes;
+using System.Text.Json;
 
 namespace Kapell.Machinery.Apply;
 
 /// <summary>
 /// A set of field paths, stored as a tree. Each edge is a serialized path element: <c>f:name</c>, <c>k:{"name":"web"}</c>, <c>v:"x"</c>,
-/// <c>i:0</c>. Mutable, but the set operations return new sets that share no nodes.
+/// <c>i:0</c>. The results of set operations share nodes with their inputs, so change only a new set or a <see cref="Copy"/>.
 /// </summary>
 /// <remarks>Kubernetes: sigs.k8s.io/structured-merge-diff/fieldpath Set</remarks>
 internal sealed class FieldSet
@@ -12,26 +12,27 @@ internal sealed class FieldSet
     /// <summary>The nesting limit for FieldsV1 sent by a client, which bounds the recursion over a set.</summary>
     private const int DepthMax = 128;
 
-    private SortedDictionary<string, FieldSet>? _children;
+    private static readonly Dictionary<string, FieldSet> None = [];
+    private Dictionary<string, FieldSet> _children = None;
 
     /// <summary>True if the path that ends at this node is in the set.</summary>
     public bool Member { get; private set; }
 
-    /// <summary>True if the node's FieldsV1 has the key <c>"."</c>, which a leaf does not need. Set operations drop it.</summary>
+    /// <summary>True if the node's FieldsV1 has the key <c>"."</c>, which a leaf does not need. A copy lacks it.</summary>
     public bool HasDot { get; set; }
 
-    public bool IsEmpty => !Member && (_children is null || _children.Count == 0);
+    public bool IsEmpty => !Member && _children.Count == 0;
 
-    public IEnumerable<KeyValuePair<string, FieldSet>> Children => _children ?? [];
+    public bool IsLeaf => _children.Count == 0;
 
-    public FieldSet? Child(string element) => _children?.GetValueOrDefault(element);
+    public FieldSet? Child(string element) => _children.TryGetValue(element, out FieldSet? child) ? child : null;
 
     public void Insert(IReadOnlyList<string> path)
     {
         FieldSet node = this;
-        foreach (string element in path)
+        for (int i = 0; i < path.Count; i++)
         {
-            node = node.ChildOrNew(element);
+            node = node.ChildOrNew(path[i]);
         }
 
         node.Member = true;
@@ -58,19 +59,19 @@ internal sealed class FieldSet
     public FieldSet RecursiveDifference(FieldSet other)
     {
         FieldSet result = new() { Member = Member && !other.Member };
-        foreach ((string element, FieldSet child) in Children)
+        foreach ((string element, FieldSet child) in _children)
         {
             FieldSet? gone = other.Child(element);
             if (gone is not { Member: true })
             {
-                result.Attach(element, gone is null ? child.Copy() : child.RecursiveDifference(gone));
+                result.Attach(element, gone is null ? child : child.RecursiveDifference(gone));
             }
         }
 
         return result;
     }
 
-    public FieldSet Copy() => Combine(new FieldSet(), static (a, _) => a, keepLeft: true, keepRight: false);
+    public FieldSet Copy() => new() { Member = Member, _children = _children.ToDictionary(static c => c.Key, static c => c.Value.Copy()) };
 
     public bool SetEquals(FieldSet other) => Difference(other).IsEmpty && other.Difference(this).IsEmpty;
 
@@ -85,7 +86,7 @@ internal sealed class FieldSet
                 visit(path);
             }
 
-            foreach ((string element, FieldSet child) in node.Children)
+            foreach ((string element, FieldSet child) in node.Sorted())
             {
                 path.Add(element);
                 Walk(child);
@@ -97,69 +98,72 @@ internal sealed class FieldSet
     }
 
     /// <summary>Serializes the set as FieldsV1: <c>{"f:metadata":{"f:labels":{".":{},"f:app":{}}}}</c>.</summary>
-    public JsonObject ToJson()
-    {
-        JsonObject json = [];
-        if (Member && (HasDot || _children?.Count > 0))
-        {
-            json["."] = new JsonObject();
-        }
+    public byte[] ToJson() => JsonBytes.Of(this, static (set, writer) => set.Write(writer));
 
-        foreach ((string element, FieldSet child) in Children)
-        {
-            json[element] = child.ToJson();
-        }
-
-        return json;
-    }
-
-    /// <summary>Parses FieldsV1; null if it is malformed. Leaves and nodes with a <c>"."</c> key are members.</summary>
-    public static FieldSet? FromJson(JsonObject json)
+    /// <summary>Parses valid JSON as FieldsV1; null if it is malformed. Leaves and nodes with a <c>"."</c> key are members.</summary>
+    public static FieldSet? FromJson(ReadOnlySpan<byte> json)
     {
         FieldSet root = new();
-        return Read(root, json, 0) ? root : null;
+        Utf8JsonReader reader = new(json, new JsonReaderOptions { MaxDepth = JsonDepth.Inner });
+        return reader.Read() && root.Read(ref reader) ? root : null;
     }
 
-    private static bool Read(FieldSet node, JsonObject json, int depth)
+    private bool Read(ref Utf8JsonReader reader)
     {
-        if (depth > DepthMax)
+        bool isEmpty = true;
+        for (; reader.Read() && reader.TokenType == JsonTokenType.PropertyName; isEmpty = false)
         {
-            return false;
-        }
-
-        foreach ((string element, JsonNode? value) in json)
-        {
-            if (value is not JsonObject inner)
+            string element = reader.GetString()!;
+            if (!reader.Read() || reader.TokenType != JsonTokenType.StartObject)
             {
                 return false;
             }
 
             if (element == ".")
             {
-                node.Member = node.HasDot = true;
-                continue;
+                Member = HasDot = true;
+                reader.Skip();
             }
-
-            if (PathElements.Normalize(element) is not { } known)
-            {
-                return false;
-            }
-
-            FieldSet child = node.ChildOrNew(known);
-            child.Member |= inner.Count == 0;
-            if (!Read(child, inner, depth + 1))
+            else if (reader.CurrentDepth > DepthMax || PathElements.Normalize(element) is not { } known
+                || !ChildOrNew(known).Read(ref reader))
             {
                 return false;
             }
         }
 
+        Member |= isEmpty && reader.CurrentDepth > 0;
         return true;
+    }
+
+    private void Write(Utf8JsonWriter writer)
+    {
+        writer.WriteStartObject();
+        if (Member && (HasDot || !IsLeaf))
+        {
+            writer.WriteStartObject("."u8);
+            writer.WriteEndObject();
+        }
+
+        foreach ((string element, FieldSet child) in Sorted())
+        {
+            writer.WritePropertyName(element);
+            child.Write(writer);
+        }
+
+        writer.WriteEndObject();
+    }
+
+    private KeyValuePair<string, FieldSet>[] Sorted()
+    {
+        KeyValuePair<string, FieldSet>[] children = IsLeaf ? [] : [.. _children];
+        children.AsSpan().Sort(static (a, b) => string.CompareOrdinal(a.Key, b.Key));
+        return children;
     }
 
     private FieldSet Combine(FieldSet other, Func<bool, bool, bool> member, bool keepLeft, bool keepRight)
     {
         FieldSet result = new() { Member = member(Member, other.Member) };
-        foreach ((string element, FieldSet child) in Children)
+        foreach ((string element, FieldSet child) in _children)
         {
             FieldSet? twin = other.Child(element);
             if (twin is not null)
@@ -168,15 +172,15 @@ internal sealed class FieldSet
             }
             else if (keepLeft)
             {
-                result.Attach(element, child.Copy());
+                result.Attach(element, child);
             }
         }
 
-        foreach ((string element, FieldSet child) in keepRight ? other.Children : [])
+        foreach ((string element, FieldSet child) in keepRight ? other._children : None)
         {
             if (Child(element) is null)
             {
-                result.Attach(element, child.Copy());
+                result.Attach(element, child);
             }
         }
 
@@ -187,18 +191,11 @@ internal sealed class FieldSet
     {
         if (!child.IsEmpty)
         {
-            (_children ??= new SortedDictionary<string, FieldSet>(StringComparer.Ordinal))[element] = child;
+            OwnChildren()[element] = child;
         }
     }
 
-    private FieldSet ChildOrNew(string element)
-    {
-        _children ??= new SortedDictionary<string, FieldSet>(StringComparer.Ordinal);
-        if (!_children.TryGetValue(element, out FieldSet? child))
-        {
-            _children[element] = child = new FieldSet();
-        }
+    private FieldSet ChildOrNew(string element) => Child(element) ?? (OwnChildren()[element] = new FieldSet());
 
-        return child;
-    }
+    private Dictionary<string, FieldSet> OwnChildren() => _children == None ? _children = [] : _children;
 }

@@ -36,8 +36,7 @@ public static class ManagedFields
 
         TypedPlace root = new(schema.OpenValue, null);
         WholeValueOwners.Expand(entries, old, root);
-        Update(entries, WithoutManagedFields(old), WithoutManagedFields(@new), ManagerId.Of(manager, false, apiVersion, subresource),
-            apiVersion, now, schema);
+        Update(entries, old ?? [], @new, ManagerId.Of(manager, false, apiVersion, subresource), apiVersion, now, schema);
         WholeValueOwners.Exempt(entries, @new, root);
         entries.WriteTo(@new);
     }
@@ -45,10 +44,11 @@ public static class ManagedFields
     internal static void Update(
         ManagerEntries entries, JsonObject old, JsonObject @new, ManagerId self, string apiVersion, DateTimeOffset now, TypeSchema schema)
     {
-        Comparison comparison = TypedWalks.Compare(old, @new, new TypedPlace(schema.OpenValue, null));
+        FieldSet ignored = Ignored(self.Subresource, schema);
+        Comparison comparison = TypedWalks.Compare(old, @new, new TypedPlace(schema.OpenValue, null), skipsSpec: ignored == Spec);
         FieldSet changed = comparison.Changed;
         entries.TakeFromOthers(changed.Union(comparison.Removed), null);
-        FieldSet taken = changed.RecursiveDifference(Ignored(self.Subresource, schema)).Difference(Stripped);
+        FieldSet taken = changed.RecursiveDifference(ignored).Difference(Stripped);
         if (!taken.IsEmpty)
         {
             entries.All.TryGetValue(self, out ManagerEntry? before);

@@ -20,7 +20,11 @@ internal readonly record struct ManagerId(string Manager, bool Applied, string A
 }
 
 /// <summary>The fields that one manager owns, with the apiVersion and time of its last change.</summary>
-internal sealed record ManagerEntry(string ApiVersion, string? Time, FieldSet Set);
+internal sealed record ManagerEntry(string ApiVersion, string? Time, FieldSet Set)
+{
+    /// <summary>The set as it was read and its JSON, which is written back while the entry keeps that set.</summary>
+    public (FieldSet Set, JsonObject? Json) Read { get; init; }
+}
 
 /// <summary>An object's managedFields, indexed by manager. The collection is mutable; entries are replaced, never modified.</summary>
 /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/managedfields</remarks>
@@ -43,7 +47,7 @@ internal sealed class ManagerEntries
         JsonArray? liveList = live.Object("metadata").Array("managedFields");
         if (subresource.Length > 0)
         {
-            return Read(liveList) ?? new ManagerEntries();
+            return Read(liveList, keepsJson: true) ?? new ManagerEntries();
         }
 
         JsonArray? list = requested.Object("metadata").Array("managedFields");
@@ -57,7 +61,8 @@ internal sealed class ManagerEntries
     }
 
     /// <summary>Parses a managedFields list; null if an entry is malformed.</summary>
-    public static ManagerEntries? Read(JsonArray? list)
+    /// <param name="keepsJson">True only for a stored list; that of a client may not be in canonical form.</param>
+    public static ManagerEntries? Read(JsonArray? list, bool keepsJson = false)
     {
         ManagerEntries entries = new();
         foreach (JsonNode? node in list ?? [])
@@ -65,14 +70,17 @@ internal sealed class ManagerEntries
             string operation = node.Text("operation");
             string apiVersion = node.Text("apiVersion");
             if (operation is not ("Apply" or "Update") || apiVersion.Length == 0 || node.Text("fieldsType") != "FieldsV1"
-                || FieldSet.FromJson(node.Object("fieldsV1") ?? []) is not { } set)
+                || FieldSet.FromJson(JsonBytes.Of(node.Object("fieldsV1") ?? [])) is not { } set)
             {
                 return null;
             }
 
             ManagerId id = ManagerId.Of(node.Text("manager"), operation == "Apply", apiVersion, node.Text("subresource"));
             string time = node.Text("time");
-            entries.All[id] = new ManagerEntry(apiVersion, time.Length == 0 ? null : time, set);
+            entries.All[id] = new ManagerEntry(apiVersion, time.Length == 0 ? null : time, set)
+            {
+                Read = (set, keepsJson ? node.Object("fieldsV1") : null),
+            };
         }
 
         return entries;
@@ -82,7 +90,7 @@ internal sealed class ManagerEntries
     public void WriteTo(JsonObject obj)
     {
         JsonArray list = [];
-        IEnumerable<KeyValuePair<ManagerId, ManagerEntry>> sorted = All
+        IEnumerable<KeyValuePair<ManagerId, ManagerEntry>> sorted = All.Count == 1 ? All : All
             .OrderBy(e => e.Key.Applied ? 0 : 1)
             .ThenBy(e => e.Value.Time ?? "", StringComparer.Ordinal)
             .ThenBy(e => e.Key.Manager, StringComparer.Ordinal)
@@ -102,7 +110,8 @@ internal sealed class ManagerEntries
             }
 
             item["fieldsType"] = "FieldsV1";
-            item["fieldsV1"] = entry.Set.ToJson();
+            item["fieldsV1"] = entry.Set == entry.Read.Set && entry.Read.Json is { } json ? json.DeepClone()
+                : JsonBytes.ParseObject(entry.Set.ToJson());
             if (id.Subresource.Length > 0)
             {
                 item["subresource"] = id.Subresource;
@@ -132,7 +141,7 @@ internal sealed class ManagerEntries
         {
             if (id != self)
             {
-                Put(id, entry with { Set = entry.Set.Difference(lost) });
+                Put(id, entry.Set.Intersection(lost).IsEmpty ? entry : entry with { Set = entry.Set.Difference(lost) });
             }
         }
     }
@@ -152,6 +161,11 @@ internal sealed class ManagerEntries
 
     public void CapUpdaters()
     {
+        if (All.Count <= UpdatersMax)
+        {
+            return;
+        }
+
         ManagerId[] updaters = [.. All.Where(e => !e.Key.Applied)
             .OrderBy(e => e.Value.Time ?? "", StringComparer.Ordinal).ThenBy(e => e.Key.Manager, StringComparer.Ordinal)
             .Select(e => e.Key)];

@@ -22,6 +22,11 @@ internal static class PathElements
             return "v:" + Text(item);
         }
 
+        if (list.ListMapKeys is [string only] && (item as JsonObject)?[only].AsText() is { } text && IsPlain(only) && IsPlain(text))
+        {
+            return $"k:{{\"{only}\":\"{text}\"}}";
+        }
+
         JsonObject key = [];
         foreach (string name in list.ListMapKeys.Order(StringComparer.Ordinal))
         {
@@ -57,6 +62,7 @@ internal static class PathElements
             return element[0] switch
             {
                 'f' => element,
+                'k' when IsPlainKey(element) => element,
                 'i' => int.TryParse(element.AsSpan(2), out _) ? element : null,
                 'v' => "v:" + Text(JsonNode.Parse(element[2..])),
                 'k' => JsonNode.Parse(element[2..]) is JsonObject o
@@ -95,6 +101,13 @@ internal static class PathElements
 
         return text.ToString();
     }
+
+    /// <summary>True if JSON writes the text without escapes.</summary>
+    private static bool IsPlain(ReadOnlySpan<char> text) => !text.ContainsAnyExceptInRange('#', '~') && !text.Contains('\\');
+
+    /// <summary>True for a key of one plain string, such as <c>k:{"name":"web"}</c>, which is canonical as it is.</summary>
+    private static bool IsPlainKey(ReadOnlySpan<char> element) => element is [_, _, '{', '"', .. var inner, '"', '}']
+        && inner.IndexOf("\":\"") is >= 0 and int colon && IsPlain(inner[..colon]) && IsPlain(inner[(colon + 3)..]);
 
     private static string Text(JsonNode? node) => node is null ? "null" : Encoding.UTF8.GetString(JsonBytes.Of(node));
 }

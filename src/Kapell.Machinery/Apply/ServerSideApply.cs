@@ -175,7 +175,7 @@ public static class ServerSideApply
         public JsonObject Merged()
         {
             JsonObject merged = TypedWalks.Merge(live, config, _root);
-            if (_last is null || _last.IsEmpty)
+            if (_last is null || _last.Difference(_claimed).IsEmpty)
             {
                 return merged;
             }

@@ -6,6 +6,11 @@ namespace Kapell.Machinery.Apply;
 internal sealed record Comparison(FieldSet Added, FieldSet Modified, FieldSet Removed)
 {
     public FieldSet Changed => Added.Union(Modified);
+
+    /// <summary>True for a write to the status, which cannot change the spec whatever its body says.</summary>
+    public bool SkipsSpec { get; init; }
+
+    public bool Skips(List<string> path) => path is ["f:metadata", "f:managedFields"] || (SkipsSpec && path is ["f:spec"]);
 }
 
 /// <summary>
@@ -15,6 +20,8 @@ internal sealed record Comparison(FieldSet Added, FieldSet Modified, FieldSet Re
 /// <remarks>Kubernetes: sigs.k8s.io/structured-merge-diff/typed ToFieldSet, Compare, Merge, RemoveItems</remarks>
 internal static class TypedWalks
 {
+    private static readonly JsonObject NoFields = [];
+
     /// <summary>Returns the field paths that an applied configuration sets.</summary>
     public static FieldSet ToFieldSet(JsonNode? value, TypedPlace root)
     {
@@ -23,9 +30,9 @@ internal static class TypedWalks
         return set;
     }
 
-    public static Comparison Compare(JsonObject before, JsonObject after, TypedPlace root)
+    public static Comparison Compare(JsonObject before, JsonObject after, TypedPlace root, bool skipsSpec = false)
     {
-        Comparison result = new(new FieldSet(), new FieldSet(), new FieldSet());
+        Comparison result = new(new FieldSet(), new FieldSet(), new FieldSet()) { SkipsSpec = skipsSpec };
         Compare(before, after, root, [], result);
         return result;
     }
@@ -95,7 +102,7 @@ internal static class TypedWalks
 
     private static void Compare(JsonNode? before, JsonNode? after, TypedPlace place, List<string> path, Comparison result)
     {
-        if (before is null && after is null)
+        if ((before is null && after is null) || result.Skips(path))
         {
             return;
         }
@@ -145,7 +152,7 @@ internal static class TypedWalks
         }
         else
         {
-            CompareFields(before as JsonObject ?? [], after as JsonObject ?? [], place, path, result);
+            CompareFields(before as JsonObject ?? NoFields, after as JsonObject ?? NoFields, place, path, result);
         }
 
         // An added or removed list, map or object is recorded as a path itself, in addition to its contents.

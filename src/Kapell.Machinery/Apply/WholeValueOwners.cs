@@ -23,7 +23,18 @@ internal static class WholeValueOwners
         });
 
     /// <summary>Exempts the leaves of entries that are about to be written from later migration.</summary>
-    public static void Exempt(ManagerEntries entries, JsonObject result, TypedPlace root) =>
+    public static void Exempt(ManagerEntries entries, JsonObject result, TypedPlace root)
+    {
+        if (root.Value.Type is not { IsCustom: true })
+        {
+            return;
+        }
+
+        foreach ((ManagerId id, ManagerEntry entry) in entries.All.ToArray())
+        {
+            entries.All[id] = entry with { Set = entry.Set.Copy() };
+        }
+
         Visit(entries, result, root, static (owners, value, place) =>
         {
             if (value is not null || !place.AllowsNull)
@@ -31,6 +42,7 @@ internal static class WholeValueOwners
                 Array.ForEach(owners, static owner => owner.HasDot = true);
             }
         });
+    }
 
     /// <summary>Visits each free-form value that all its owners record as a leaf.</summary>
     private static void Visit(ManagerEntries entries, JsonObject? live, TypedPlace root, Action<FieldSet[], JsonNode?, TypedPlace> visit)
@@ -49,7 +61,7 @@ internal static class WholeValueOwners
             return;
         }
 
-        if (place.IsFreeForm && owners.All(static o => o.Member && !o.Children.Any()))
+        if (place.IsFreeForm && owners.All(static o => o.Member && o.IsLeaf))
         {
             visit(owners, live, place);
             return;

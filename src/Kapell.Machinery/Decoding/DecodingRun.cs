@@ -16,7 +16,7 @@ namespace Kapell.Machinery.Decoding;
 internal sealed class DecodingRun(bool keepsZeros)
 {
     private readonly List<string> _names = [];
-    private readonly List<string> _strictPath = [];
+    private readonly List<(string? Name, int Index)> _strictPath = [];
     private string _struct = "";
 
     public string? Fault { get; private set; }
@@ -60,9 +60,9 @@ internal sealed class DecodingRun(bool keepsZeros)
         string outer = _struct;
         while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
         {
-            string name = reader.GetString()!;
+            FieldSchema? field = reader.ValueIsEscaped ? type.Field(reader.GetString()!) : type.Field(reader.ValueSpan);
+            string name = field?.Name ?? reader.GetString()!;
             reader.Read();
-            FieldSchema? field = type.Field(name);
             if (field is null)
             {
                 Strict("unknown field", name);
@@ -77,7 +77,7 @@ internal sealed class DecodingRun(bool keepsZeros)
 
             _struct = type.GoName;
             _names.Add(name);
-            _strictPath.Add(_strictPath.Count == 0 ? name : "." + name);
+            _strictPath.Add((name, 0));
             bool isOmitted = !keepsZeros && ZeroFields.IsAt(ref reader, field);
             JsonNode? value = Value(ref reader, field.Value, field.Required || EmptyCounts(type.GoName, name));
             _strictPath.RemoveAt(_strictPath.Count - 1);
@@ -112,7 +112,7 @@ internal sealed class DecodingRun(bool keepsZeros)
                 Strict("duplicate field", name);
             }
 
-            _strictPath.Add(_strictPath.Count == 0 ? name : "." + name);
+            _strictPath.Add((name, 0));
             result[name] = Value(ref reader, items, required: true) ?? Zero(items);
             _strictPath.RemoveAt(_strictPath.Count - 1);
         }
@@ -126,7 +126,7 @@ internal sealed class DecodingRun(bool keepsZeros)
         ValueSchema items = schema.Items!;
         while (reader.Read() && reader.TokenType != JsonTokenType.EndArray)
         {
-            _strictPath.Add($"[{result.Count}]");
+            _strictPath.Add((null, result.Count));
             result.Add(Value(ref reader, items, required: true) ?? Zero(items));
             _strictPath.RemoveAt(_strictPath.Count - 1);
         }
@@ -296,7 +296,8 @@ internal sealed class DecodingRun(bool keepsZeros)
     {
         if (StrictErrors.Count < ObjectDecoder.StrictErrorsMax)
         {
-            string path = string.Concat(_strictPath);
+            string path = string.Concat(
+                _strictPath.Select(static (p, i) => p.Name is null ? $"[{p.Index}]" : i == 0 ? p.Name : "." + p.Name));
             string text = $"{what} {GoQuote.Of(path.Length == 0 ? name : path + "." + name)}";
             if (!StrictErrors.Contains(text))
             {

@@ -10,8 +10,6 @@ namespace Kapell.Machinery.Decoding;
 /// </summary>
 internal static class ZeroFields
 {
-    private const int NameMax = 128; // longer than any field's name
-
     /// <summary>True if the reader is at a zero that the field omits.</summary>
     public static bool IsAt(ref Utf8JsonReader reader, FieldSchema field) => Omits(field) && reader.TokenType switch
     {
@@ -21,11 +19,28 @@ internal static class ZeroFields
         _ => false,
     };
 
-    /// <summary>True if the object has such a zero at any depth. Allocates nothing.</summary>
-    public static bool AreIn(ReadOnlySpan<byte> json, TypeSchema type)
+    /// <summary>True if a valid JSON value has such a zero at any depth. Allocates nothing.</summary>
+    public static bool AreIn(ReadOnlySpan<byte> json, ValueSchema schema)
     {
-        Utf8JsonReader reader = new(json, new JsonReaderOptions { MaxDepth = JsonDepth.Inner });
-        return reader.Read() && AreIn(ref reader, type.OpenValue, stackalloc char[NameMax]);
+        if (schema is { Type: null, Items: null }
+            || (json.IndexOf("false"u8) < 0 && json.IndexOf("\"\""u8) < 0 && json.IndexOf(":0"u8) < 0 && json.IndexOf(" 0"u8) < 0))
+        {
+            return false;
+        }
+
+        for (RawJson members = new(json); members.MoveNext();)
+        {
+            ReadOnlySpan<byte> value = members.Value;
+            bool isZero = value is [(byte)'f', ..] or [(byte)'0'] or [(byte)'"', _];
+            if (isZero ? schema.Type?.Field(members.Name) is { } field && Omits(field)
+                : value[0] is (byte)'{' or (byte)'[' && (schema.Type?.Field(members.Name)?.Value ?? schema.Items) is { } inner
+                    && AreIn(value, inner))
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 
     /// <returns>True if a field was dropped.</returns>
@@ -62,32 +77,4 @@ internal static class ZeroFields
         Wire: { ByPointer: false, ZeroShown: false },
         Value.Kind: ValueKind.Text or ValueKind.Bytes or ValueKind.Boolean or ValueKind.Int32 or ValueKind.Int64,
     };
-
-    /// <summary>Reads to the end of the value at the reader's position, or to its first zero.</summary>
-    private static bool AreIn(ref Utf8JsonReader reader, ValueSchema? schema, scoped Span<char> name)
-    {
-        TypeSchema? type = reader.TokenType == JsonTokenType.StartObject ? schema?.Type : null;
-        if (reader.TokenType is not (JsonTokenType.StartObject or JsonTokenType.StartArray) || (type is null && schema?.Items is null))
-        {
-            reader.Skip();
-            return false;
-        }
-
-        while (reader.Read() && reader.TokenType is not (JsonTokenType.EndObject or JsonTokenType.EndArray))
-        {
-            FieldSchema? field = null;
-            if (reader.TokenType == JsonTokenType.PropertyName)
-            {
-                field = reader.ValueSpan.Length <= NameMax ? type?.Field(name[..reader.CopyString(name)]) : null;
-                reader.Read();
-            }
-
-            if ((field is not null && IsAt(ref reader, field)) || AreIn(ref reader, field?.Value ?? schema!.Items, name))
-            {
-                return true;
-            }
-        }
-
-        return false;
-    }
 }

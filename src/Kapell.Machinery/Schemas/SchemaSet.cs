@@ -1,4 +1,4 @@
-using System.Collections.Frozen;
+using System.Text;
 using System.Text.Json;
 
 namespace Kapell.Machinery.Schemas;
@@ -10,49 +10,51 @@ public sealed class SchemaSet
     /// <summary>The schema of an object without fields, where only its presence matters.</summary>
     private static readonly TypeSchema Empty = new("empty", "", atomic: false, null, []);
 
-    private FrozenDictionary<string, TypeSchema> _types = FrozenDictionary<string, TypeSchema>.Empty;
-    private FrozenDictionary<GroupVersionKind, TypeSchema> _kinds = FrozenDictionary<GroupVersionKind, TypeSchema>.Empty;
+    // A type is read at its first use: most clusters use a small part of them.
+    private readonly Dictionary<string, Lazy<TypeSchema>> _types = new(StringComparer.Ordinal);
+    private readonly Dictionary<GroupVersionKind, Lazy<TypeSchema>> _kinds = [];
 
     private SchemaSet()
     {
     }
 
     /// <summary>The types by OpenAPI name, such as <c>io.k8s.api.core.v1.Pod</c>.</summary>
-    public IReadOnlyDictionary<string, TypeSchema> Types => _types;
+    public IReadOnlyDictionary<string, TypeSchema> Types => field ??= _types.ToDictionary(static t => t.Key, static t => t.Value.Value);
 
     /// <summary>Reads a schema document of the form <c>{"types": {...}}</c>.</summary>
     /// <exception cref="JsonException">The document is malformed.</exception>
     public static SchemaSet Read(ReadOnlyMemory<byte> utf8)
     {
         SchemaSet set = new();
-        using JsonDocument document = JsonDocument.Parse(utf8);
-        Dictionary<string, TypeSchema> types = new(StringComparer.Ordinal);
-        foreach (JsonProperty type in document.RootElement.GetProperty("types").EnumerateObject())
+        RawJson.Validate(utf8.Span);
+        for (RawJson types = new(RawJson.From(utf8.Span, "types"u8)); types.MoveNext();)
         {
-            types[type.Name] = set.ReadType(type.Name, type.Value);
+            (string name, byte[] json) = (Encoding.UTF8.GetString(types.Name), types.Value.ToArray());
+            string Text(ReadOnlySpan<byte> key) => RawJson.Text(RawJson.From(json, key));
+            GroupVersionKind? kind = Text("kind"u8) is { Length: > 0 } named ? new(Text("group"u8), Text("version"u8), named) : null;
+            set._types[name] = new(() => set.ReadType(name, kind, new KubeObject(json).Root));
+            if (kind is not null)
+            {
+                set._kinds[kind.Value] = set._types[name];
+            }
         }
 
-        set._types = types.ToFrozenDictionary(StringComparer.Ordinal);
-        set._kinds = types.Values.Where(t => t.Kind is not null).ToFrozenDictionary(t => t.Kind!.Value);
         return set;
     }
 
     /// <summary>Returns the type with the given OpenAPI name.</summary>
     /// <exception cref="KeyNotFoundException">No such type.</exception>
-    public TypeSchema Get(string name) =>
-        _types.TryGetValue(name, out TypeSchema? type) ? type : throw new KeyNotFoundException($"no type {name} in the embedded schema");
+    public TypeSchema Get(string name) => Find(name) ?? throw new KeyNotFoundException($"no type {name} in the embedded schema");
 
     /// <summary>Returns the type with the given OpenAPI name, or null.</summary>
-    public TypeSchema? Find(string name) => _types.GetValueOrDefault(name);
+    public TypeSchema? Find(string name) => _types.GetValueOrDefault(name)?.Value;
 
     /// <summary>Returns the type of a group, version and kind, or null.</summary>
-    public TypeSchema? Find(GroupVersionKind kind) => _kinds.GetValueOrDefault(kind);
+    public TypeSchema? Find(GroupVersionKind kind) => _kinds.GetValueOrDefault(kind)?.Value;
 
-    private TypeSchema ReadType(string name, JsonElement type)
+    private TypeSchema ReadType(string name, GroupVersionKind? kind, JsonElement type)
     {
         string package = string.Join('.', name.Split('.')[..^1]);
-        GroupVersionKind? kind = type.Has("kind") ? new GroupVersionKind(type.Text("group"), type.Text("version"), type.Text("kind"))
-            : null;
         FieldSchema[] fields = [.. type.GetProperty("fields").EnumerateObject().Select(f => ReadField(f.Name, f.Value, package))];
         return new TypeSchema(name, type.Text("description"), type.Bool("atomic"), kind, fields);
     }

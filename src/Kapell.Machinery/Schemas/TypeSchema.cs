@@ -1,4 +1,4 @@
-using System.Collections.Frozen;
+using System.Text;
 
 namespace Kapell.Machinery.Schemas;
 
@@ -6,7 +6,7 @@ namespace Kapell.Machinery.Schemas;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class TypeSchema
 {
-    private readonly FrozenDictionary<string, FieldSchema> _byName;
+    private readonly Dictionary<string, FieldSchema> _byName;
 
     internal TypeSchema(string name, string description, bool atomic, GroupVersionKind? kind, IReadOnlyList<FieldSchema> fields)
     {
@@ -16,8 +16,7 @@ public sealed class TypeSchema
         Atomic = atomic;
         Kind = kind;
         Fields = fields;
-        _byName = fields.ToFrozenDictionary(f => f.Name, StringComparer.Ordinal);
-        Wire = WireNode.Of(fields);
+        _byName = fields.ToDictionary(f => f.Name, StringComparer.Ordinal);
         OpenValue = new ValueSchema(ValueKind.Object, null, () => this, GoName);
     }
 
@@ -46,7 +45,7 @@ public sealed class TypeSchema
     public IReadOnlyList<FieldSchema> Fields { get; }
 
     /// <summary>The fields by their protobuf numbers; empty when the type has no protobuf form.</summary>
-    internal WireNode Wire { get; }
+    internal WireNode Wire => field ??= WireNode.Of(Fields);
 
     /// <summary>The schema of a value that is an object of this type.</summary>
     public ValueSchema OpenValue { get; }
@@ -54,12 +53,17 @@ public sealed class TypeSchema
     /// <summary>Returns the field with the given case-sensitive name, or null.</summary>
     public FieldSchema? Field(string name) => _byName.GetValueOrDefault(name);
 
+    internal FieldSchema? Field(ReadOnlySpan<byte> name)
+    {
 #if NET9_0_OR_GREATER
-    internal FieldSchema? Field(ReadOnlySpan<char> name) =>
-        _byName.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(name, out FieldSchema? field) ? field : null;
-#else
-    internal FieldSchema? Field(ReadOnlySpan<char> name) => Field(name.ToString());
+        Span<char> text = stackalloc char[64];
+        if (Encoding.UTF8.TryGetChars(name, text, out int length))
+        {
+            return _byName.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(text[..length], out FieldSchema? found) ? found : null;
+        }
 #endif
+        return Field(Encoding.UTF8.GetString(name));
+    }
 
     /// <inheritdoc/>
     public override string ToString() => Name;

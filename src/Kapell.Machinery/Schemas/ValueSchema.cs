@@ -83,7 +83,7 @@ public sealed class ValueSchema
     public ValueSchema? Items { get; }
 
     /// <summary>The type of an object, or of a raw value that may hold an object of a known type; otherwise null.</summary>
-    public TypeSchema? Type => _type?.Invoke();
+    public TypeSchema? Type => field ??= _type?.Invoke();
 
     /// <summary>The Go type's name as decoding errors print it: <c>int32</c>, <c>v1.PullPolicy</c>, <c>[]v1.Container</c>.</summary>
     public string GoName { get; }

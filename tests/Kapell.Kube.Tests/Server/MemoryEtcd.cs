@@ -40,7 +40,7 @@ internal sealed class MemoryEtcd : IEtcdClient
     }
 
     /// <summary>The delay before each change reaches a watcher.</summary>
-    public TimeSpan WatchLag { get; init; }
+    public TimeSpan WatchLag { get; set; }
 
     /// <summary>
     /// A hook that is called with <c>read:KEY</c> or <c>write:KEY</c> before each call. It may throw, or write to the store.
@@ -59,7 +59,13 @@ internal sealed class MemoryEtcd : IEtcdClient
 
     public Task<EtcdTxnResult> TxnAsync(EtcdTxn txn, CancellationToken cancel)
     {
-        Before?.Invoke("write:" + (txn.Compare.Count > 0 ? Text(txn.Compare[0].Key) : ""));
+        foreach (string call in txn is { Compare: [], Success: [EtcdGet, ..] }
+            ? txn.Success.OfType<EtcdGet>().Select(static get => "read:" + Text(get.Range.Key))
+            : ["write:" + (txn.Compare.Count > 0 ? Text(txn.Compare[0].Key) : "")])
+        {
+            Before?.Invoke(call);
+        }
+
         Interlocked.Increment(ref _requests);
         TaskCompletionSource? changed = null;
         EtcdTxnResult result;

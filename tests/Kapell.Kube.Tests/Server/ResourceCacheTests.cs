@@ -17,7 +17,7 @@ public sealed class ResourceCacheTests
         Write(cache, 1, 60_000, TimeSpan.FromMilliseconds(1));
         long cursor = cache.CursorAfter(10);
         List<CacheEvent> events = [];
-        Assert.True(cache.TryRead(ref cursor, events, int.MaxValue, out _));
+        Assert.True(cache.TryRead(new CacheReader(cursor, ""), events, int.MaxValue));
         Assert.Equal(Enumerable.Range(11, 59_990).Select(static i => (long)i), events.Select(static e => e.Revision));
     }
 
@@ -30,7 +30,7 @@ public sealed class ResourceCacheTests
         Assert.True(Assert.Throws<StatusException>(() => cache.CursorAfter(10_500)).IsGone);
         long cursor = cache.CursorAfter(10_990);
         List<CacheEvent> events = [];
-        Assert.True(cache.TryRead(ref cursor, events, int.MaxValue, out _));
+        Assert.True(cache.TryRead(new CacheReader(cursor, ""), events, int.MaxValue));
         Assert.Equal(10, events.Count);
     }
 
@@ -46,7 +46,7 @@ public sealed class ResourceCacheTests
         Assert.True(Assert.Throws<StatusException>(() => cache.CursorAfter(9_000)).IsGone);
         long cursor = cache.CursorAfter(9_990);
         List<CacheEvent> events = [];
-        Assert.True(cache.TryRead(ref cursor, events, int.MaxValue, out _));
+        Assert.True(cache.TryRead(new CacheReader(cursor, ""), events, int.MaxValue));
         Assert.Equal(10, events.Count);
     }
 
@@ -62,6 +62,41 @@ public sealed class ResourceCacheTests
         Assert.Null(cache.Paged(8));
         _time.Advance(TimeSpan.FromMinutes(2));
         Assert.Null(cache.Paged(7));
+    }
+
+    [Fact]
+    public void A_watcher_of_one_node_sleeps_through_other_changes_without_falling_behind()
+    {
+        ResourceCache cache = new(_time, 0);
+        CacheReader reader = new(cache.CursorAfter(0), "n1");
+        Task waiting = cache.WaitAsync(reader);
+        Write(cache, 1, 1000, TimeSpan.FromSeconds(1));
+        Assert.False(waiting.IsCompleted);
+        cache.Put(StoredObject.Read("default/p", """{"metadata":{},"spec":{"nodeName":"n1"}}"""u8, 1001));
+        List<CacheEvent> events = [];
+        Assert.True(waiting.IsCompleted && cache.TryRead(reader, events, int.MaxValue));
+        Assert.Equal(1001, Assert.Single(events).Revision);
+
+        cache.Interrupt(reader);
+        Assert.True(cache.WaitAsync(reader).IsCompleted);
+        waiting = cache.WaitAsync(reader);
+        cache.Reset([], 2000);
+        Assert.Equal((true, false), (waiting.IsCompleted, cache.TryRead(reader, events, int.MaxValue)));
+    }
+
+    [Fact]
+    public void A_crowd_of_watchers_gets_a_burst_of_events_together()
+    {
+        ResourceCache cache = new(_time, 0);
+        Write(cache, 1, 1, TimeSpan.Zero);
+        CacheReader[] readers = [.. Enumerable.Range(0, 40).Select(_ => new CacheReader(cache.CursorAfter(1), ""))];
+        Task[] waiting = [.. readers.Select(cache.WaitAsync)];
+        Write(cache, 2, 3, TimeSpan.FromMilliseconds(1));
+        Assert.DoesNotContain(waiting, static w => w.IsCompleted);
+        _time.Advance(TimeSpan.FromMilliseconds(10));
+        List<CacheEvent> events = [];
+        Assert.True(waiting.All(static w => w.IsCompleted) && readers.All(r => cache.TryRead(r, events, int.MaxValue)));
+        Assert.Equal(40 * 3, events.Count);
     }
 
     private void Write(ResourceCache cache, long from, int count, TimeSpan apart)

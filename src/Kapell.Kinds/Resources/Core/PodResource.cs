@@ -91,7 +91,7 @@ internal static class PodResource
         DisabledPodFields.Clear(pod);
         PodLevelResources.Default(pod.Object("spec"));
         pod.ObjectOrNew("metadata")["generation"] = 1L;
-        JsonObject status = new() { ["phase"] = "Pending", ["qosClass"] = QosClasses.Of(KubeObject.From(pod).Spec).ToString() };
+        JsonObject status = new() { ["phase"] = "Pending", ["qosClass"] = QosOf(pod).ToString() };
         if (pod.Object("spec").HasItems("schedulingGates"))
         {
             status["conditions"] = new JsonArray(new JsonObject
@@ -106,6 +106,16 @@ internal static class PodResource
         }
 
         pod["status"] = status;
+    }
+
+    /// <summary>Computes the QoS class from a copy of only the resources, which is much smaller than the pod.</summary>
+    private static QosClass QosOf(JsonObject pod)
+    {
+        static JsonObject ResourcesOf(JsonObject? owner) => new() { ["resources"] = owner?["resources"]?.DeepClone() };
+        JsonObject? spec = pod.Object("spec");
+        JsonObject slim = ResourcesOf(spec);
+        slim["containers"] = new JsonArray([.. spec.Items("containers").Concat(spec.Items("initContainers")).Select(ResourcesOf)]);
+        return QosClasses.Of(KubeObject.From(slim).Root);
     }
 
     private static void PrepareForUpdate(JsonObject updated, JsonObject old, RequestFacts facts)
@@ -190,7 +200,7 @@ internal static class PodResource
 
         List<FieldError> errors = PodValidation.Pod(updated);
         PodLevelResources.Validate(errors, updated.Object("spec") ?? [], FieldPath.New("spec"));
-        if (errors.Count == 0 && QosClasses.Of(KubeObject.From(updated).Spec) != QosClasses.Of(KubeObject.From(old).Spec))
+        if (errors.Count == 0 && QosOf(updated) != QosOf(old))
         {
             errors.Add(FieldError.Invalid(FieldPath.New("spec"), old.Object("status").Text("qosClass"),
                 "Pod QOS Class may not change as a result of resizing"));

@@ -1,0 +1,16 @@
+namespace Kapell.ApiServer.Storage;
+
+/// <summary>A watcher's position in a <see cref="ResourceCache"/>. Only that cache uses the properties, under its lock.</summary>
+/// <param name="topic">A <see cref="Selection.Topic"/>. Changes of other objects do not wake the reader.</param>
+internal sealed class CacheReader(long cursor, string topic)
+{
+    public long Cursor { get; set; } = cursor;
+
+    public string Topic => topic;
+
+    /// <summary>Set while the reader waits.</summary>
+    public TaskCompletionSource? Signal { get; set; }
+
+    /// <summary>True if the next wait is to end at once.</summary>
+    public bool IsInterrupted { get; set; }
+}
