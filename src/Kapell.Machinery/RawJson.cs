@@ -66,7 +66,14 @@ internal ref struct RawJson
 
         Utf8JsonReader reader = new(json);
         reader.Read();
-        return reader.GetString()!;
+        try
+        {
+            return reader.GetString()!;
+        }
+        catch (InvalidOperationException)
+        {
+            return Encoding.UTF8.GetString(text); // half a surrogate pair is valid JSON, but no string: it keeps its escapes
+        }
     }
 
     /// <summary>Returns a string two levels down, such as <c>spec.nodeName</c>; empty if absent.</summary>

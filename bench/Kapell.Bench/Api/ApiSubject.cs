@@ -138,7 +138,9 @@ internal sealed class ApiSubject(Func<string, string> programOf, CancellationTok
 #pragma warning disable CA5359 // The servers are this program's children, with self-signed certificates.
     private static HttpClient NewClient() => new(new SocketsHttpHandler
     {
-        UseProxy = false, EnableMultipleHttp2Connections = true, InitialHttp2StreamWindowSize = 4 << 20,
+        UseProxy = false,
+        EnableMultipleHttp2Connections = true,
+        InitialHttp2StreamWindowSize = 4 << 20,
         SslOptions = { RemoteCertificateValidationCallback = static (_, _, _, _) => true },
     });
 #pragma warning restore CA5359

@@ -61,7 +61,7 @@ internal static class ApiServerBuilder
         {
             client = parts.Traces is { } traces ? new TracedStore(client, traces) : client;
             return new EtcdStorage(client, options.EtcdPrefix, new LeaseManager(client, time, options.LeaseReuseSeconds), options.EventTtl,
-                storageMetrics, seals, writers);
+                storageMetrics, time, seals, writers);
         }
 
         EtcdStorage storage = Open(etcd);

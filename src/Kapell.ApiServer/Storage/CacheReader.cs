@@ -4,6 +4,9 @@ namespace Kapell.ApiServer.Storage;
 /// <param name="topic">A <see cref="Selection.Topic"/>. Changes of other objects do not wake the reader.</param>
 internal sealed class CacheReader(long cursor, string topic)
 {
+    /// <summary>The topic of authorizers and admission, which every change wakes first and without delay. No name has a slash.</summary>
+    public const string OwnTopic = "/";
+
     public long Cursor { get; set; } = cursor;
 
     public string Topic => topic;

@@ -15,11 +15,10 @@ namespace Kapell.ApiServer.Storage;
 /// </summary>
 /// <remarks>Kubernetes: apiserver/pkg/storage/etcd3/store.go</remarks>
 internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager leases, TimeSpan? eventTtl, StorageMetrics metrics,
-    StorageEncryption? seals = null,
-    WriterLog? writers = null)
+    TimeProvider time, StorageEncryption? seals = null, WriterLog? writers = null)
 {
     private readonly string _prefix = "/" + prefix.Trim('/') + "/";
-    private readonly ReadBatcher _reads = new(etcd);
+    private readonly ReadBatcher _reads = new(etcd, time);
     private long _lastWrite;
 
     /// <summary>The revision of this server's own newest write.</summary>
@@ -306,7 +305,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
             try
             {
                 TimeSpan? life = definition.StorageKey == "events" ? eventTtl : definition.TimeToLive;
-                lease = life is { } time && time > TimeSpan.Zero ? await Of(definition).Leases.GetAsync(time, cancellation) : 0;
+                lease = life is { } ttl && ttl > TimeSpan.Zero ? await Of(definition).Leases.GetAsync(ttl, cancellation) : 0;
             }
             catch (EtcdException e)
             {

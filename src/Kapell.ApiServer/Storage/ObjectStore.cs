@@ -116,7 +116,7 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
     {
         ResourceCache cache = mirror.For(resource);
         Selection selection = new(resource, ns, LabelSelector.Everything, FieldSelector.Everything);
-        CacheReader reader = new(cache.CursorAfter(long.Parse(resourceVersion)), "");
+        CacheReader reader = new(cache.CursorAfter(long.Parse(resourceVersion)), CacheReader.OwnTopic);
         using CancellationTokenRegistration cancelled = cancellation.Register(() => cache.Interrupt(reader));
         List<CacheEvent> batch = [];
         while (true)

@@ -6,18 +6,23 @@ namespace Kapell.ApiServer.Storage;
 /// Sends the reads of single keys that arrive while one is under way as one read-only transaction. No read joins a call that was sent
 /// before it arrived, so all stay linearizable.
 /// </summary>
-internal sealed class ReadBatcher(IEtcdClient etcd)
+internal sealed class ReadBatcher(IEtcdClient etcd, TimeProvider time)
 {
     private const int BatchMax = 32; // a quarter of etcd's default --max-txn-ops
+
+    /// <summary>New reads do not wait for a call of this age: its member may be lost, and the client may have found another.</summary>
+    private static readonly TimeSpan Stalled = TimeSpan.FromMilliseconds(100);
     private readonly Lock _gate = new(); // guards the fields below
     private Batch? _next;
     private int _calls;
+    private long _sentAt;
 
     /// <exception cref="EtcdException">The store did not answer.</exception>
     public async Task<EtcdRangeResult> ReadAsync(EtcdRange range, CancellationToken cancellation)
     {
         Batch? batch = null;
         int place = 0;
+        bool sends;
         lock (_gate)
         {
             if (_calls > 0)
@@ -27,16 +32,24 @@ internal sealed class ReadBatcher(IEtcdClient etcd)
                 batch.Reads.Add(new EtcdGet(range));
             }
 
-            if (batch is null || place == BatchMax - 1)
+            sends = batch is null || place == BatchMax - 1 || time.GetElapsedTime(_sentAt) > Stalled;
+            if (sends)
             {
-                (_next, _calls) = (null, _calls + 1);
+                (_next, _calls, _sentAt) = (null, _calls + 1, time.GetTimestamp());
             }
         }
 
         if (batch is not null)
         {
-            _ = place == BatchMax - 1 ? SendAsync(batch) : null;
-            return (await batch.Answer.Task.WaitAsync(cancellation)).Reads[place];
+            _ = sends ? SendAsync(batch) : null;
+            try
+            {
+                return (await batch.Answer.Task.WaitAsync(cancellation)).Reads[place];
+            }
+            catch (EtcdException e) when (e.Kind == EtcdErrorKind.NoSpace)
+            {
+                return await etcd.RangeAsync(range, cancellation); // older releases of etcd refuse any transaction beyond their quota
+            }
         }
 
         try
@@ -55,7 +68,7 @@ internal sealed class ReadBatcher(IEtcdClient etcd)
         lock (_gate)
         {
             (batch, _next) = (_next, null);
-            _calls -= batch is null ? 1 : 0;
+            (_calls, _sentAt) = batch is null ? (_calls - 1, _sentAt) : (_calls, time.GetTimestamp());
         }
 
         _ = batch is null ? null : SendAsync(batch);

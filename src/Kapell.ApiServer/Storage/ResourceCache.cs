@@ -343,6 +343,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
             Resize(_ring.Length / 2);
         }
 
+        Wake(CacheReader.OwnTopic);
         if (_waiting[""].Count < CrowdMin || time.GetElapsedTime(_wokenAt) >= CrowdPace)
         {
             WakeWithoutTopic();

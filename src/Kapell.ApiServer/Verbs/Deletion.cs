@@ -29,6 +29,7 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
         Task<StoredObject?> ReadAsync() => storage.GetAsync(definition, request.Namespace, request.Name, request.Cancel);
         StoredObject? current = cached ?? await ReadAsync();
         async Task<bool> ReplaceIfStaleAsync() => current == cached && (current = await ReadAsync())?.Revision != cached!.Revision;
+        string? admittedUid = null; // a retry skips admission, or a slow webhook would lose every race against updates
         while (true)
         {
             if (current is null)
@@ -42,7 +43,9 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
             try
             {
                 CheckPreconditions(definition, view, obj, options.Preconditions);
-                await AdmitAsync(request, obj);
+                string uid = ObjectMeta.Of(obj).Text("uid");
+                await (uid == admittedUid ? Task.CompletedTask : AdmitAsync(request, obj));
+                admittedUid = current == cached ? null : uid;
                 plan = Decide(definition, obj, options, request.Now);
             }
             catch (StatusException)

@@ -15,7 +15,7 @@ public class KubeObjectTests
     [InlineData("""{"metadata":{"labels":{"managedFields":"mine"},"name":"a"}}""",
         """{"metadata":{"labels":{"managedFields":"mine"},"name":"a"}}""")]
     [InlineData("""{"metadata":{"labels":{"managedFields":"mine"},"managed\u0046ields":[]}}""",
-        """{"metadata":{"labels":{"managedFields":"mine"},"managed\u0046ields":[]}}""")]
+        """{"metadata":{"labels":{"managedFields":"mine"}}}""")]
     public void Managed_fields_can_be_left_out(string json, string without)
     {
         KubeObject obj = new(Encoding.UTF8.GetBytes(json));

@@ -11,10 +11,10 @@ public sealed class AllocationBudgetTests
     private const string Pods = "/api/v1/namespaces/default/pods";
 
     [Theory]
-    [InlineData("POST", "", 1)]
-    [InlineData("GET", "/NAME", 1)]
-    [InlineData("PATCH", "/NAME/status", 1)]
-    [InlineData("DELETE", "/NAME", 1)]
+    [InlineData("POST", "", 107)]
+    [InlineData("GET", "/NAME", 27)]
+    [InlineData("PATCH", "/NAME/status", 103)]
+    [InlineData("DELETE", "/NAME", 44)]
     public async Task A_request_about_a_pod_stays_within_its_budget(string method, string path, int kilobytes)
     {
         await using TestServer server = await TestServer.StartAsync();

@@ -1,6 +1,7 @@
 using System.Text;
 using Kapell.ApiServer.Storage;
 using Kapell.Etcd.Client;
+using Microsoft.Extensions.Time.Testing;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
@@ -16,7 +17,7 @@ public sealed class ShortcutTests
         await using MemoryEtcd store = new();
         byte[][] keys = [.. Enumerable.Range(0, 40).Select(static i => Encoding.UTF8.GetBytes($"k{i}"))];
         await store.TxnAsync(new EtcdTxn([], [.. keys.Select(static k => new EtcdPut(k, k))], []), CancellationToken.None);
-        ReadBatcher batcher = new(store);
+        ReadBatcher batcher = new(store, new FakeTimeProvider());
         Task<EtcdRangeResult>[] later = [];
         store.Before = _ =>
         {
