@@ -53,6 +53,7 @@ internal sealed class ApiServiceController(
         {
             while (true)
             {
+                stopping.ThrowIfCancellationRequested(); // a cancelled pause ends at once, and WhenAny does not throw
                 await LookAsync(stopping);
                 TimeSpan pause = _apis.Values.Any(static a => a.Resources is null) && next < Period ? next : Period;
                 next = pause * 2;
