@@ -47,7 +47,7 @@ internal sealed class Selection
     /// <summary>The name that the field selector requires, or null.</summary>
     public string? Name => _name;
 
-    /// <summary>The name, or else the pods' node, that all selected objects have; empty if there is none.</summary>
+    /// <summary>The <c>metadata.name</c> that the field selector requires, or else a pod's <c>spec.nodeName</c>; or empty.</summary>
     public string Topic => _name ?? (_definition.StorageKey == "pods" ? _fields.ExactValue("spec.nodeName") : null) ?? "";
 
     /// <summary>True if the label and field selectors are both empty.</summary>

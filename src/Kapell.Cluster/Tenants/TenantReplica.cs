@@ -154,7 +154,7 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
                     return why;
                 }
 
-                // The former process on this claim has ended, so nobody need wait for its lease.
+                // Revoke the election lease of this replica's previous process, so that the failover does not wait for its TTL.
                 await Task.WhenAll((await store.GetPrefixAsync(Election + "/", ending)).Where(e => e.ValueText() == role.Options.NodeName)
                     .Select(e => store.LeaseRevokeAsync(e.Lease, ending)));
                 return null;

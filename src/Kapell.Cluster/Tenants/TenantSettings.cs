@@ -17,7 +17,7 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
     /// <summary>The ranges differ from those of <c>kapell up</c>, because a node may be a pod of such a cluster.</summary>
     public const string PodRange = "172.28.0.0/16", ServiceRange = "172.29.0.0/16";
 
-    /// <summary>This replica's number, from 0.</summary>
+    /// <summary>The zero-based index of the pod among the cluster's replicas.</summary>
     public int Replica { get; init; }
 
     /// <summary>The pod's IP, for the other replicas.</summary>
