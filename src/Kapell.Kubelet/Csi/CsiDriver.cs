@@ -1,3 +1,4 @@
+using Grpc.Core;
 using Grpc.Net.Client;
 using Kapell.Kubelet.Csi.V1;
 using Ability = Kapell.Kubelet.Csi.V1.NodeServiceCapability.Types.RPC.Types.Type;
@@ -33,8 +34,17 @@ internal sealed class CsiDriver : IDisposable
     /// <summary>True if the driver applies the pod's fsGroup itself (VOLUME_MOUNT_GROUP).</summary>
     public bool SetsGroup => _abilities.Contains(Ability.VolumeMountGroup);
 
+    /// <summary>True if the driver distinguishes ReadWriteOncePod from ReadWriteOnce (SINGLE_NODE_MULTI_WRITER).</summary>
+    public bool CountsWriters => _abilities.Contains(Ability.SingleNodeMultiWriter);
+
+    public static string Describe(RpcException error) => $"rpc error: code = {error.StatusCode} desc = {error.Status.Detail}";
+
+    /// <summary>True if the call has failed for certain; false if the driver may still be at it.</summary>
+    public static bool IsFinal(RpcException error) => error.StatusCode is not (StatusCode.Cancelled or StatusCode.DeadlineExceeded
+        or StatusCode.Unavailable or StatusCode.ResourceExhausted or StatusCode.Aborted) && error.Status.DebugException is null;
+
     /// <param name="channel">Owned by the returned driver; disposed if connecting fails.</param>
-    /// <exception cref="Grpc.Core.RpcException">The driver does not respond.</exception>
+    /// <exception cref="RpcException">The driver does not respond.</exception>
     public static async Task<CsiDriver> ConnectAsync(string name, GrpcChannel channel, CancellationToken cancellation)
     {
         try

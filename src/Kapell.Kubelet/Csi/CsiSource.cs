@@ -17,6 +17,11 @@ internal sealed record CsiSource(string Name, string Driver, string Handle, Json
 {
     public bool IsEphemeral => Volume is null;
 
+    public bool IsBlock => Volume?.Spec.Text("volumeMode") == "Block";
+
+    /// <summary>True if the pod names its claim with <c>readOnly</c>.</summary>
+    public bool IsClaimedToRead { get; init; }
+
     public string FileSystem => Spec.Text("fsType");
 
     public static CsiSource OfVolume(KubeObject volume, KubeObject claim)
@@ -32,15 +37,17 @@ internal sealed record CsiSource(string Name, string Driver, string Handle, Json
         return new CsiSource(name, csi.Text("driver"), handle, csi, ["ReadWriteOnce"], [], null, null);
     }
 
-    public VolumeCapability Capability(string group)
+    public VolumeCapability Capability(CsiDriver driver, string group)
     {
         VolumeCapability.Types.MountVolume mount = new() { FsType = FileSystem, VolumeMountGroup = group };
         mount.MountFlags.AddRange(MountOptions);
         AccessMode mode = AccessModes.Contains("ReadWriteMany") ? AccessMode.MultiNodeMultiWriter
             : AccessModes.Contains("ReadOnlyMany")
             ? AccessModes.Contains("ReadWriteOnce") ? AccessMode.MultiNodeSingleWriter : AccessMode.MultiNodeReaderOnly
-            : AccessMode.SingleNodeWriter;
-        return new VolumeCapability { Mount = mount, AccessMode = new VolumeCapability.Types.AccessMode { Mode = mode } };
+            : !driver.CountsWriters ? AccessMode.SingleNodeWriter
+            : AccessModes.Contains("ReadWriteOncePod") ? AccessMode.SingleNodeSingleWriter : AccessMode.SingleNodeMultiWriter;
+        VolumeCapability.Types.AccessMode access = new() { Mode = mode };
+        return IsBlock ? new() { Block = new(), AccessMode = access } : new() { Mount = mount, AccessMode = access };
     }
 
     private static string[] Texts(JsonElement spec, string field) => [.. spec.Items(field).Select(static m => m.GetString() ?? "")];

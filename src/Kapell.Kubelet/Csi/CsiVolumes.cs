@@ -20,20 +20,21 @@ namespace Kapell.Kubelet.Csi;
 /// <remarks>Kubernetes: pkg/volume/csi</remarks>
 [SupportedOSPlatform("linux")]
 internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IObjectSource objects, TokenCache tokens,
-    VolumeOwnership ownership, KubeClient? client)
+    VolumeOwnership ownership, KubeClient? client, KubeletEvents events, TimeProvider time)
 {
     private const string DataFile = "vol_data.json"; // upstream's file name, so that its kubelet can take over the node
     private const string UnpublishedFile = "vol_data.unpublished.json"; // DataFile, renamed between unpublishing and unstaging
     private const string TokensKey = "csi.storage.k8s.io/serviceAccount.tokens";
     private static readonly GroupVersionResource Attachments = new("storage.k8s.io", "v1", "volumeattachments");
+    private static readonly TimeSpan OperationTimeout = TimeSpan.FromMinutes(2);
+    private readonly VolumeTurns _turns = new();
     private readonly System.Collections.Concurrent.ConcurrentDictionary<string, bool> _published = new(StringComparer.Ordinal);
 
-    /// <returns>The volume's mount path on the host.</returns>
+    /// <returns>The path of the volume's mount or device on the host.</returns>
     /// <exception cref="VolumeException">The driver is not registered or returned an error; the caller retries.</exception>
     public async Task<string> SetUpAsync(Pod pod, CsiSource source, CancellationToken cancellation)
     {
-        CsiDriver driver = drivers.Find(source.Driver)
-            ?? throw new VolumeException($"kubernetes.io/csi: driver name {source.Driver} not found in the list of registered CSI drivers");
+        CsiDriver driver = DriverOf(source.Driver);
         JsonElement rules = (await objects.GetAsync(CsiDrivers.Objects, "", source.Driver, cancellation))?.Spec ?? default;
         if (source.IsEphemeral && !rules.Items("volumeLifecycleModes").Any(static m => m.GetString() == "Ephemeral"))
         {
@@ -41,55 +42,28 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
                 $"volume mode \"Ephemeral\" not supported by driver {source.Driver} (no CSIDriver object, or it does not list the mode)");
         }
 
-        string folder = Path.Combine(options.PodDir(pod.Uid), "volumes", "kubernetes.io~csi", source.Name),
-            target = Path.Combine(folder, "mount");
-        try
+        CsiPaths paths = CsiPaths.Of(options, pod.Uid, source.Name, source.Driver, source.Handle, source.IsBlock);
+        if (!_published.ContainsKey(paths.Target) || rules.Bool("requiresRepublish"))
         {
-            bool wasPublished = _published.ContainsKey(target);
-            if (!wasPublished || rules.Bool("requiresRepublish"))
+            await InTurnAsync(driver, source.Handle, limit => PublishAsync(pod, source, driver, rules, paths, limit), cancellation);
+            _published[paths.Target] = true;
+        }
+
+        if (client is not null && driver.Expands && source.Claim is { } claim && ClaimExpansion.IsDue(claim))
+        {
+            try
             {
-                await PublishAsync(pod, source, driver, rules, folder, target, cancellation);
-                _published[target] = true;
+                await InTurnAsync(driver, source.Handle, limit => GrowAsync(client, pod, source, driver, paths, limit), cancellation);
             }
-
-            if (wasPublished)
+            catch (Exception e) when (e is VolumeException or StatusException)
             {
-                await GrowAsync(source, driver, target, cancellation);
+                // The volume works at its old size, and the next refresh tries again.
+                events.Warning(pod, "VolumeResizeFailed",
+                    NodePaths.Hide($"MountVolume.NodeExpandVolume failed for volume \"{source.Name}\" : {e.Message}", options));
             }
-
-            return target;
-        }
-        catch (RpcException e) when (!cancellation.IsCancellationRequested)
-        {
-            throw new VolumeException($"rpc error: code = {e.StatusCode} desc = {e.Status.Detail}");
-        }
-    }
-
-    /// <summary>Expands the file system (NodeExpandVolume) if the claim has the condition FileSystemResizePending.</summary>
-    private async Task GrowAsync(CsiSource source, CsiDriver driver, string target, CancellationToken cancellation)
-    {
-        const string Pending = "FileSystemResizePending";
-        if (client is null || !driver.Expands || source.Claim is not { } claim
-            || !claim.Status.Items("conditions").Any(static c => c.Text("type") == Pending)
-            || !Quantity.TryParse(source.Volume!.Spec.Get("capacity").Text("storage"), out Quantity size))
-        {
-            return;
         }
 
-        await driver.Node.NodeExpandVolumeAsync(new NodeExpandVolumeRequest
-        {
-            VolumeId = source.Handle, VolumePath = PluginPaths.ForDriver(options.RootDir, target),
-            CapacityRange = new CapacityRange { RequiredBytes = size.Value },
-            StagingTargetPath = driver.Stages ? PluginPaths.ForDriver(options.RootDir, StageOf(source.Driver, source.Handle)) : "",
-            VolumeCapability = source.Capability(""),
-        }, cancellationToken: cancellation);
-        JsonObject json = claim.ToNode();
-        JsonObject status = json["status"]!.AsObject(); // not null: the status holds the condition checked above
-        status["capacity"] = new JsonObject { ["storage"] = size.ToString() };
-        status["conditions"] = new JsonArray(
-            [.. status["conditions"]!.AsArray().Where(static c => c.Text("type") is not (Pending or "Resizing"))
-                .Select(static c => c!.DeepClone())]);
-        await client.UpdateStatusAsync(Resources.PersistentVolumeClaims, claim.Key, json, cancellation);
+        return paths.Target;
     }
 
     /// <summary>Unpublishes all CSI volumes of a terminated pod, and unstages those that no other pod uses.</summary>
@@ -101,36 +75,8 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         foreach (string record in Records(uid))
         {
             JsonObject data = Read(record);
-            string folder = Path.GetDirectoryName(record)!, unpublished = Path.Combine(folder, UnpublishedFile); // not null: a file's path
-            string name = data.Text("driverName"), handle = data.Text("volumeHandle"), target = Path.Combine(folder, "mount");
-            CsiDriver driver = drivers.Find(name)
-                ?? throw new VolumeException($"kubernetes.io/csi: driver name {name} not found in the list of registered CSI drivers");
-            try
-            {
-                if (record != unpublished)
-                {
-                    await driver.Node.NodeUnpublishVolumeAsync(
-                        new NodeUnpublishVolumeRequest { VolumeId = handle, TargetPath = PluginPaths.ForDriver(options.RootDir, target) },
-                        cancellationToken: cancellation);
-                    UnsyncedFile.Rename(record, unpublished);
-                    _published.TryRemove(target, out _);
-                }
-
-                if (driver.Stages && !data.Bool("ephemeral") && !Volumes(publishedOnly: true).Contains((name, handle)))
-                {
-                    string stage = StageOf(name, handle);
-                    await driver.Node.NodeUnstageVolumeAsync(
-                        new NodeUnstageVolumeRequest { VolumeId = handle,
-                            StagingTargetPath = PluginPaths.ForDriver(options.RootDir, stage) }, cancellationToken: cancellation);
-                    RemoveIfEmpty(stage);
-                }
-
-                File.Delete(unpublished);
-            }
-            catch (RpcException e) when (!cancellation.IsCancellationRequested)
-            {
-                throw new VolumeException($"rpc error: code = {e.StatusCode} desc = {e.Status.Detail}");
-            }
+            CsiDriver driver = DriverOf(data.Text("driverName"));
+            await InTurnAsync(driver, data.Text("volumeHandle"), limit => ReleaseAsync(uid, record, data, driver, limit), cancellation);
         }
     }
 
@@ -140,11 +86,25 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
     private IReadOnlyList<(string Driver, string Handle)> Volumes(bool publishedOnly) => !Directory.Exists(options.PodsDir) ? [] :
     [
         .. Directory.EnumerateDirectories(options.PodsDir).SelectMany(p => Records(Path.GetFileName(p)))
-            .Where(r => !publishedOnly || Path.GetFileName(r) == DataFile).Select(Read).Where(static d => !d.Bool("ephemeral"))
+            .Where(r => !publishedOnly || Path.GetFileName(r) == DataFile).Select(Read)
+            .Where(static d => d.Count > 0 && !IsEphemeral(d))
             .Select(static d => (d.Text("driverName"), d.Text("volumeHandle"))).Distinct(),
     ];
 
-    private static JsonObject Read(string record) => JsonNode.Parse(File.ReadAllBytes(record)) as JsonObject ?? [];
+    private static bool IsEphemeral(JsonObject record) => record.Text("volumeLifecycleMode") == "Ephemeral";
+
+    /// <returns>Nothing if another pod's worker has removed the record meanwhile.</returns>
+    private static JsonObject Read(string record)
+    {
+        try
+        {
+            return JsonNode.Parse(File.ReadAllBytes(record)) as JsonObject ?? [];
+        }
+        catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
+        {
+            return Path.GetFileName(record) == DataFile ? Read(record[..^DataFile.Length] + UnpublishedFile) : [];
+        }
+    }
 
     private static void RemoveIfEmpty(string folder)
     {
@@ -157,67 +117,173 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
     /// <summary>The paths of the vol_data files of the pod's CSI volumes that are not completely torn down.</summary>
     private IEnumerable<string> Records(string uid)
     {
-        string all = Path.Combine(options.PodDir(uid), "volumes", "kubernetes.io~csi");
+        string all = CsiPaths.AllOf(options, uid);
         return !Directory.Exists(all) ? [] : [.. Directory.EnumerateDirectories(all)
             .Select(static f => Array.Find([Path.Combine(f, DataFile), Path.Combine(f, UnpublishedFile)], File.Exists)).OfType<string>()];
     }
 
-    private string StageOf(string driver, string handle) => Path.Combine(
-        options.RootDir, "plugins", "kubernetes.io", "csi", driver,
-        Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(handle))), "globalmount");
+    private CsiDriver DriverOf(string name) => drivers.Find(name)
+        ?? throw new VolumeException($"kubernetes.io/csi: driver name {name} not found in the list of registered CSI drivers");
 
-    private async Task PublishAsync(Pod pod, CsiSource source, CsiDriver driver, JsonElement rules, string folder, string target,
+    private string ForDriver(string path) => PluginPaths.ForDriver(options.RootDir, path);
+
+    // Without turns, the worker of an ending pod could unstage the volume that its successor has just staged.
+    private Task InTurnAsync(CsiDriver driver, string handle, Func<CancellationToken, Task> operation, CancellationToken cancellation) =>
+        _turns.RunAsync($"{driver.Name}^{handle}", async () =>
+        {
+            using CancellationTokenSource late = new(OperationTimeout, time);
+            using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, late.Token);
+            try
+            {
+                await operation(either.Token);
+            }
+            catch (Exception e) when (e is RpcException or OperationCanceledException && !cancellation.IsCancellationRequested)
+            {
+                throw new VolumeException(late.IsCancellationRequested
+                    ? $"the driver {driver.Name} did not answer within {OperationTimeout.TotalSeconds:0} s"
+                    : e is RpcException refusal ? CsiDriver.Describe(refusal) : e.Message);
+            }
+        }, cancellation);
+
+    private async Task ReleaseAsync(string uid, string record, JsonObject data, CsiDriver driver, CancellationToken cancellation)
+    {
+        string handle = data.Text("volumeHandle"), name = Path.GetFileName(Path.GetDirectoryName(record))!; // not null: a file's path
+        CsiPaths paths = CsiPaths.Of(options, uid, name, driver.Name, handle, data.Text("volumeMode") == "Block");
+        string unpublished = Path.Combine(paths.Folder, UnpublishedFile);
+        if (record != unpublished)
+        {
+            await driver.Node.NodeUnpublishVolumeAsync(
+                new NodeUnpublishVolumeRequest { VolumeId = handle, TargetPath = ForDriver(paths.Target) },
+                cancellationToken: cancellation);
+            UnsyncedFile.Rename(record, unpublished);
+            _published.TryRemove(paths.Target, out _);
+            RemoveIfEmpty(Path.GetDirectoryName(paths.Target)!);
+        }
+
+        if (driver.Stages && !IsEphemeral(data) && !Volumes(publishedOnly: true).Contains((driver.Name, handle)))
+        {
+            await driver.Node.NodeUnstageVolumeAsync(
+                new NodeUnstageVolumeRequest { VolumeId = handle, StagingTargetPath = ForDriver(paths.Stage) },
+                cancellationToken: cancellation);
+            RemoveIfEmpty(paths.Stage);
+        }
+
+        File.Delete(unpublished);
+    }
+
+    private async Task GrowAsync(
+        KubeClient api, Pod pod, CsiSource source, CsiDriver driver, CsiPaths paths, CancellationToken cancellation)
+    {
+        // Read both afresh: another pod may have had its turn, and a cached volume may still have its old size.
+        KubeObject claim = await api.GetAsync(Resources.PersistentVolumeClaims, source.Claim!.Key, cancellation);
+        KubeObject volume = await api.GetAsync(Resources.PersistentVolumes, source.Volume!.Key, cancellation);
+        if (!ClaimExpansion.IsDue(claim) || !Quantity.TryParse(volume.Spec.Get("capacity").Text("storage"), out Quantity size))
+        {
+            return;
+        }
+
+        async Task WriteAsync(JsonObject? json) =>
+            claim = json is null ? claim : await api.UpdateStatusAsync(Resources.PersistentVolumeClaims, claim.Key, json, cancellation);
+        NodeExpandVolumeRequest request = new()
+        {
+            VolumeId = source.Handle, VolumePath = ForDriver(paths.Target), StagingTargetPath = driver.Stages ? ForDriver(paths.Stage) : "",
+            CapacityRange = new CapacityRange { RequiredBytes = size.Value }, VolumeCapability = source.Capability(driver, ""),
+        };
+        await SecretAsync(request.Secrets, source.Spec.Get("nodeExpandSecretRef"), pod, cancellation);
+        await WriteAsync(ClaimExpansion.Begun(claim));
+        try
+        {
+            await driver.Node.NodeExpandVolumeAsync(request, cancellationToken: cancellation);
+        }
+        catch (RpcException e) when (CsiDriver.IsFinal(e))
+        {
+            await WriteAsync(ClaimExpansion.Failed(claim, e, time.GetUtcNow()));
+            throw;
+        }
+
+        await WriteAsync(ClaimExpansion.Finished(claim, size));
+        events.Normal(pod, "FileSystemResizeSuccessful", $"MountVolume.NodeExpandVolume succeeded for volume \"{source.Name}\"");
+    }
+
+    private async Task PublishAsync(Pod pod, CsiSource source, CsiDriver driver, JsonElement rules, CsiPaths paths,
         CancellationToken cancellation)
     {
         string attachment = "csi-"
             + Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(source.Handle + source.Driver + options.NodeName)));
         JsonElement attached = source.IsEphemeral || (rules.ValueKind == JsonValueKind.Object && !rules.Bool("attachRequired")) ? default
             : await AttachedAsync(source, attachment, cancellation);
-        Directory.CreateDirectory(folder);
-        // Record the volume before calling the driver, so that teardown also finds a partly mounted one.
-        DurableFile.Write(Path.Combine(folder, DataFile), JsonBytes.Of(new JsonObject
+        MapField<string, string> stageSecrets = [];
+        await SecretAsync(stageSecrets, driver.Stages ? source.Spec.Get("nodeStageSecretRef") : default, pod, cancellation);
+        string record = Path.Combine(paths.Folder, DataFile);
+        bool isFirstTry = !File.Exists(record);
+        Directory.CreateDirectory(paths.Folder);
+        // Record the volume before calling the driver, so that teardown also finds a partly mounted one. Upstream reads only strings.
+        DurableFile.Write(record, JsonBytes.Of(new JsonObject
         {
             ["attachmentID"] = attachment, ["driverName"] = source.Driver, ["nodeName"] = options.NodeName, ["specVolID"] = source.Name,
-            ["volumeHandle"] = source.Handle,
-            ["volumeLifecycleMode"] = source.IsEphemeral ? "Ephemeral" : "Persistent", ["ephemeral"] = source.IsEphemeral,
+            ["volumeHandle"] = source.Handle, ["volumeMode"] = source.IsBlock ? "Block" : "Filesystem",
+            ["volumeLifecycleMode"] = source.IsEphemeral ? "Ephemeral" : "Persistent",
         }));
 
         JsonElement context = pod.Spec.Get("securityContext");
-        int? group = context.Has("fsGroup") ? (int)context.Long("fsGroup") : null;
-        VolumeCapability capability = source.Capability(
+        int? group = !source.IsBlock && context.Has("fsGroup") ? (int)context.Long("fsGroup") : null;
+        VolumeCapability capability = source.Capability(driver,
             driver.SetsGroup && group is { } gid ? gid.ToString(System.Globalization.CultureInfo.InvariantCulture) : "");
         string stage = "";
         if (driver.Stages && !source.IsEphemeral)
         {
-            stage = StageOf(source.Driver, source.Handle);
-            Directory.CreateDirectory(stage);
-            NodeStageVolumeRequest request = new() { VolumeId = source.Handle,
-                StagingTargetPath = PluginPaths.ForDriver(options.RootDir, stage), VolumeCapability = capability };
+            Directory.CreateDirectory(paths.Stage);
+            stage = ForDriver(paths.Stage);
+            NodeStageVolumeRequest request = new() { VolumeId = source.Handle, StagingTargetPath = stage, VolumeCapability = capability };
             Fill(request.PublishContext, attached);
             Fill(request.VolumeContext, source.Spec.Get("volumeAttributes"));
-            await SecretAsync(request.Secrets, source.Spec.Get("nodeStageSecretRef"), pod, cancellation);
-            await driver.Node.NodeStageVolumeAsync(request, cancellationToken: cancellation);
+            request.Secrets.Add(stageSecrets);
+            try
+            {
+                await RepeatAsync(MountTable.IsMountPoint(paths.Stage),
+                    driver.Node.NodeStageVolumeAsync(request, cancellationToken: cancellation));
+            }
+            catch (RpcException e) when (isFirstTry && CsiDriver.IsFinal(e))
+            {
+                File.Delete(record); // Nothing is to be undone, and a driver that refuses to undo it would keep the pod from ending.
+                throw;
+            }
         }
 
+        Directory.CreateDirectory(Path.GetDirectoryName(paths.Target)!);
         NodePublishVolumeRequest publish = new()
         {
-            VolumeId = source.Handle, TargetPath = PluginPaths.ForDriver(options.RootDir, target),
-            StagingTargetPath = stage.Length > 0 ? PluginPaths.ForDriver(options.RootDir, stage) : "",
-            VolumeCapability = capability, Readonly = source.Spec.Bool("readOnly"),
+            VolumeId = source.Handle, TargetPath = ForDriver(paths.Target), StagingTargetPath = stage,
+            VolumeCapability = capability, Readonly = source.Spec.Bool("readOnly") || source.IsClaimedToRead,
         };
         Fill(publish.PublishContext, attached);
         Fill(publish.VolumeContext, source.Spec.Get("volumeAttributes"));
         await AddPodAsync(publish, pod, source, rules, cancellation);
         await SecretAsync(publish.Secrets, source.Spec.Get("nodePublishSecretRef"), pod, cancellation);
-        await driver.Node.NodePublishVolumeAsync(publish, cancellationToken: cancellation);
-        if (!driver.SetsGroup && !publish.Readonly && NeedsGroup(rules.Text("fsGroupPolicy"), source))
+        await RepeatAsync(MountTable.IsMountPoint(paths.Target),
+            driver.Node.NodePublishVolumeAsync(publish, cancellationToken: cancellation));
+        if (group is not null && !driver.SetsGroup && !publish.Readonly && NeedsGroup(rules.Text("fsGroupPolicy"), source))
         {
-            ownership.Take(pod, source.Name, target, source.Volume);
+            ownership.Take(pod, source.Name, paths.Target, source.Volume);
         }
     }
 
-    private static bool NeedsGroup(string policy, CsiSource source) =>
-        policy == "File" || (policy != "None" && source.FileSystem.Length > 0 && source.AccessModes.Contains("ReadWriteOnce"));
+    // A volume stays as it is if an earlier release of the kubelet has mounted it with other arguments.
+    private static async Task RepeatAsync<T>(bool isMounted, AsyncUnaryCall<T> call)
+    {
+        try
+        {
+            await call;
+        }
+        catch (RpcException e) when (isMounted && e.StatusCode == StatusCode.AlreadyExists)
+        {
+            // The mount works.
+        }
+    }
+
+    private static bool NeedsGroup(string policy, CsiSource source) => policy == "File"
+        || (policy != "None" && source.FileSystem.Length > 0
+            && source.AccessModes.Any(static m => m is "ReadWriteOnce" or "ReadWriteOncePod"));
 
     /// <summary>Returns the publish context (attachmentMetadata) from the volume's VolumeAttachment.</summary>
     private async Task<JsonElement> AttachedAsync(CsiSource source, string attachment, CancellationToken cancellation)

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
@@ -32,14 +33,44 @@ internal sealed partial class HostFiles : IHostFiles
         }
 
         string[] arguments = ["-t", type, .. options.Count > 0 ? (string[])["-o", string.Join(',', options)] : [], "--", source, target];
-        ProcessStartInfo start = new("mount", arguments) { RedirectStandardError = true, RedirectStandardInput = true };
-        using Process process = Process.Start(start)!;
-        process.StandardInput.Close();
-        string said = await process.StandardError.ReadToEndAsync(cancellation);
-        await process.WaitForExitAsync(cancellation);
-        if (process.ExitCode != 0)
+        if (await RunAsync("mount", arguments, cancellation) is { ExitCode: not 0 } failed)
         {
-            throw new IOException($"mount of {source} failed with {process.ExitCode}: {said.Trim()}");
+            throw new IOException($"mount of {source} failed with {failed.ExitCode}: {failed.Error.Trim()}");
+        }
+    }
+
+    public async Task FormatIfBlankAsync(string device, string type)
+    {
+        const int NothingFound = 2, SignatureBytes = 1 << 20;
+        ProcessResult probe = await RunAsync("blkid", ["--probe", "--no-part-details", device], CancellationToken.None);
+        if (probe.ExitCode == 0)
+        {
+            return;
+        }
+
+        if (probe.ExitCode != NothingFound || probe.Error.Length > 0)
+        {
+            throw new IOException($"cannot tell whether {device} is blank: blkid failed with {probe.ExitCode}: {probe.Error.Trim()}");
+        }
+
+        // blkid also finds nothing after a read error, in a damaged file system, and in a database's raw data.
+        byte[] start = new byte[SignatureBytes];
+        await using (FileStream content = File.OpenRead(device))
+        {
+            await content.ReadExactlyAsync(start);
+        }
+
+        if (start.AsSpan().ContainsAnyExcept((byte)0))
+        {
+            throw new IOException($"{device} has data, but no known file system; if nobody needs that data, run mkfs.{type} on it");
+        }
+
+        // mkfs is never interrupted, because half a file system is neither blank nor usable.
+        string[] arguments = !type.All(char.IsAsciiLetterOrDigit) ? throw new IOException($"fsType \"{type}\" is no file system")
+            : type is "ext3" or "ext4" ? ["-m0", device] : [device];
+        if (await RunAsync("mkfs." + type, arguments, CancellationToken.None) is { ExitCode: not 0 } failed)
+        {
+            throw new IOException($"mkfs.{type} of {device} failed with {failed.ExitCode}: {failed.Error.Trim()}");
         }
     }
 
@@ -75,6 +106,19 @@ internal sealed partial class HostFiles : IHostFiles
     }
 
     public void ChangeOwner(SafeFileHandle file, int user, int group) => FileCalls.ChangeOwner(file, user, group);
+
+    private static async Task<ProcessResult> RunAsync(string name, string[] arguments, CancellationToken cancellation)
+    {
+        try
+        {
+            using Process process = ChildProcess.Start(name, arguments);
+            return await ChildProcess.FinishAsync(process, "", cancellation);
+        }
+        catch (Win32Exception e)
+        {
+            throw new IOException($"cannot run {name}: {e.Message}");
+        }
+    }
 
     [LibraryImport("libc", EntryPoint = "mount", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Mount(string source, string target, string type, nuint flags, string data);

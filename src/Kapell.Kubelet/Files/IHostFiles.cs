@@ -12,6 +12,10 @@ internal interface IHostFiles
     /// <exception cref="IOException">The mount failed; the message includes the program's stderr.</exception>
     Task MountAsync(string type, string source, string target, IReadOnlyList<string> options, CancellationToken cancellation);
 
+    /// <summary>Creates a file system on a device that begins with zeros, and has no signature of a RAID or the like.</summary>
+    /// <exception cref="IOException">The device cannot be examined or has unknown data, or mkfs failed.</exception>
+    Task FormatIfBlankAsync(string device, string type);
+
     /// <summary>Bind-mounts an open file or directory at the target.</summary>
     void Bind(SafeFileHandle source, string target);
 

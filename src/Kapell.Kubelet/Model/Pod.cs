@@ -163,5 +163,9 @@ internal sealed class Pod
 
     public IEnumerable<JsonElement> ImageVolumes => Spec.Items("volumes").Where(static v => v.Has("image"));
 
+    /// <summary>True if a container lists the volume in that field: <c>volumeMounts</c> or <c>volumeDevices</c>.</summary>
+    public bool Names(JsonElement volume, string field) =>
+        AllContainers.Any(c => c.Json.Items(field).Any(m => m.Text("name") == volume.Text("name")));
+
     public ContainerSpec? Find(string container) => AllContainers.FirstOrDefault(c => c.Name == container);
 }

@@ -40,12 +40,12 @@ internal static class PodServicesFactory
         DeviceDrivers deviceDrivers = new(options.NodeName, client, host.ConnectPlugin, time);
         ClaimedDevices devices = new(options.PodsDir, deviceDrivers,
             (key, cancellation) => objects.GetAsync(Claims, key.Namespace, key.Name, cancellation));
-        CsiVolumes driven = new(options, drivers, objects, tokens, ownership, client);
+        CsiVolumes driven = new(options, drivers, objects, tokens, ownership, client, events, time);
         NfsVolumes nfs = new(options, files);
         VolumePayloads payloads = new(objects, tokens, new TrustBundles(client, time),
             new PodCertificates(client, options.NodeName, events, time), options, Allocatable);
         VolumeManager volumes = new(options, payloads,
-            new ClaimedVolumes(objects, ownership, driven, nfs) { LocalPathDir = options.LocalPathDir }, driven, nfs, files, meters, time);
+            new ClaimedVolumes(objects, new LocalVolumes(options, files, ownership), driven, nfs), driven, nfs, files, meters, time);
         RuntimeAbilities features = new();
         RuntimeHandlers runtimeHandlers = new(objects);
         VolumeMounts mounts = new(new SubPaths(files, options), features, runtimeHandlers, log)

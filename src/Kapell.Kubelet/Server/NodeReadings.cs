@@ -32,7 +32,7 @@ internal sealed class NodeReadings(PodServices services, Func<IEnumerable<PodWor
         {
             string name = volume.Text("name");
             string claim = volume.Has("ephemeral") ? $"{worker.Pod.Name}-{name}" : volume.Get("persistentVolumeClaim").Text("claimName");
-            return claim.Length > 0 && worker.VolumePaths.TryGetValue(name, out string? path)
+            return claim.Length > 0 && worker.Pod.Names(volume, "volumeMounts") && worker.VolumePaths.TryGetValue(name, out string? path)
                 && await _disks.ReadAsync(path, cancellation) is { } usage
                 ? new ClaimUsage(worker.Pod, name, claim, usage) : null;
         }

@@ -71,6 +71,8 @@ public sealed class SimulatedNode : NodeHost
         public Task MountAsync(string type, string source, string target, IReadOnlyList<string> options, CancellationToken cancellation) =>
             Task.CompletedTask;
 
+        public Task FormatIfBlankAsync(string device, string type) => Task.CompletedTask;
+
         public void Bind(SafeFileHandle source, string target)
         {
             // No real container reads the target, so no bind mount is needed.

@@ -18,7 +18,7 @@ internal sealed class SubPaths(IHostFiles files, KubeletOptions options)
     private const int TypeMask = 0xF000;
     private const int FolderType = 0x4000;
     private const int LinkType = 0xA000;
-    private const UnixFileMode Permissions = (UnixFileMode)0x1FF | UnixFileMode.SetGroup;
+    private const UnixFileMode Permissions = (UnixFileMode)0x1FF | UnixFileMode.SetGroup | UnixFileMode.StickyBit;
 
     /// <param name="mayCreate">Whether to create missing directories, with the volume's own permissions.</param>
     /// <returns>A host path with the subPath bind-mounted on it, which no container can redirect.</returns>

@@ -66,6 +66,17 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
         return mounts;
     }
 
+    /// <summary>Builds a container's devices from its volumeDevices.</summary>
+    public static IEnumerable<Device> DevicesOf(Pod pod, ContainerSpec spec, IReadOnlyDictionary<string, string> volumes) =>
+        spec.Json.Items("volumeDevices").Select(device => new Device
+        {
+            ContainerPath = device.Text("devicePath") is ['/', ..] path ? path
+                : throw new StartException(ConfigError, $"devicePath \"{device.Text("devicePath")}\" must be an absolute path"),
+            HostPath = volumes.GetValueOrDefault(device.Text("name")) ?? throw new StartException(ConfigError,
+                $"cannot find volume \"{device.Text("name")}\" to pass into container \"{spec.Name}\""),
+            Permissions = IsClaimedToRead(pod, device.Text("name")) ? "r" : "mrw",
+        });
+
     // Kubernetes: pkg/kubelet/kubelet_pods.go resolveRecursiveReadOnly
     private static bool IsRecursive(JsonElement mount, string name, bool supported) => mount.Text("recursiveReadOnly") switch
     {

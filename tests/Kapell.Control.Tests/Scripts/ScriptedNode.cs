@@ -100,6 +100,8 @@ internal sealed class ScriptedNode : NodeHost, ICgroups, IHostFiles
         return Task.CompletedTask;
     }
 
+    public Task FormatIfBlankAsync(string device, string type) => throw new NotSupportedException("a script has no devices");
+
     public void Bind(SafeFileHandle source, string target) => Detail("mounts", $"bind {PathOf(source)} {target}");
 
     public void UnmountAll(string path) => Detail("mounts", "unmount " + path);

@@ -27,7 +27,10 @@ public sealed class CsiTests
             """{"metadata":{"name":"c","uid":"c-uid"},"spec":{"volumeName":"v"},"status":{"phase":"Bound"}}""");
         kubelet.Objects.Set(Resources.Secrets, "key", """{"metadata":{"name":"key"},"data":{"password":"b3Blbg=="}}""");
         Pod pod = PodFixtures.Pod(
-            """{"containers":[{"name":"a","image":"busybox"}],"volumes":[{"name":"data","persistentVolumeClaim":{"claimName":"c"}}]}""");
+            """
+            {"containers":[{"name":"a","image":"busybox","volumeMounts":[{"name":"data","mountPath":"/data"}]}],
+             "volumes":[{"name":"data","persistentVolumeClaim":{"claimName":"c"}}]}
+            """);
 
         VolumeException waits = await Assert.ThrowsAsync<VolumeException>(() => SetUpAsync(kubelet, pod));
         Assert.Contains("volume attachment of disk-7 is not there yet", waits.Message, StringComparison.Ordinal);

@@ -26,6 +26,29 @@ public sealed class HostFilesTests : IDisposable
     }
 
     [Fact]
+    public async Task Only_a_readable_disk_without_a_signature_is_formatted()
+    {
+        Assert.SkipUnless(CanMount("rw"), "needs the right to mount");
+        string disk = Path.Combine(_folder, "image");
+        await Assert.ThrowsAnyAsync<IOException>(() => _files.FormatIfBlankAsync(disk, "ext4"));
+        byte[] blank = new byte[4 << 20], partitioned = [.. blank];
+        (partitioned[450], partitioned[454], partitioned[458], partitioned[510], partitioned[511]) = (0x83, 8, 64, 0x55, 0xAA);
+        async Task<byte[]> FormattedAsync(byte[] content)
+        {
+            File.WriteAllBytes(disk, content);
+            await _files.FormatIfBlankAsync(disk, "ext4");
+            return File.ReadAllBytes(disk);
+        }
+
+        byte[] formatted = await FormattedAsync(blank);
+        Assert.Equal(0xEF53, BitConverter.ToUInt16(formatted, 1080)); // the magic number of ext4
+        Assert.True((await FormattedAsync(formatted)).SequenceEqual(formatted), "a file system stays");
+        Assert.True((await FormattedAsync(partitioned)).SequenceEqual(partitioned), "a partition table stays");
+        formatted[1080] = 0;
+        Assert.Contains("has data", (await Assert.ThrowsAsync<IOException>(() => FormattedAsync(formatted))).Message);
+    }
+
+    [Fact]
     public void A_pods_folder_is_unmounted_and_deleted_without_the_files_of_its_subPath()
     {
         Assert.SkipUnless(CanMount("rw"), "needs the right to mount");

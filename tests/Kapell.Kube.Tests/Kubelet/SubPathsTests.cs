@@ -118,6 +118,8 @@ public sealed class SubPathsTests : IDisposable
         public Task MountAsync(string type, string source, string target, IReadOnlyList<string> options, CancellationToken cancellation) =>
             throw new NotSupportedException();
 
+        public Task FormatIfBlankAsync(string device, string type) => throw new NotSupportedException();
+
         public void UnmountAll(string path)
         {
             // The fake mounts nothing, so there is nothing to unmount.

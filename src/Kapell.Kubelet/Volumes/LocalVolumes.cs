@@ -1,0 +1,66 @@
+using System.Runtime.Versioning;
+using System.Text.Json;
+using Kapell.Kubelet.Files;
+using Kapell.Kubelet.LocalPath;
+using Kapell.Kubelet.Model;
+using Kapell.Machinery;
+using Kapell.Storage;
+
+namespace Kapell.Kubelet.Volumes;
+
+/// <summary>Sets up <c>local</c> volumes: a folder, a raw block device, or the file system on a device.</summary>
+/// <remarks>Kubernetes: pkg/volume/local</remarks>
+[SupportedOSPlatform("linux")]
+internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, VolumeOwnership ownership)
+{
+    private const int BlockDevice = 0x6000; // S_IFBLK
+    private readonly VolumeTurns _turns = new();
+
+    /// <returns>The path of the folder or device on the host.</returns>
+    public async Task<string> SetUpAsync(Pod pod, KubeObject volume, bool isReadOnly, CancellationToken cancellation)
+    {
+        JsonElement local = volume.Spec.Get("local");
+        string path = LocalPathName.FolderOf(volume, options.LocalPathDir) ?? local.Text("path");
+        string? device = Native.FileType(path) == BlockDevice ? MountTable.RealPath(path) : null;
+        if (volume.Spec.Text("volumeMode") == "Block")
+        {
+            return device ?? throw new VolumeException($"path \"{path}\" is no block device");
+        }
+
+        if (device is not null)
+        {
+            // The kernel gives all mounts of a device one file system, so each pod has its own mount.
+            path = Path.Combine(options.PodDir(pod.Uid), "volumes", "kubernetes.io~local-volume", volume.Name);
+            await _turns.RunAsync(device, () => MountAsync(volume, device, path, isReadOnly, cancellation), cancellation);
+        }
+        else if (!Directory.Exists(path))
+        {
+            throw new VolumeException($"path \"{path}\" does not exist");
+        }
+
+        if (!isReadOnly)
+        {
+            ownership.Take(pod, volume.Name, path, volume);
+        }
+
+        return path;
+    }
+
+    private async Task MountAsync(KubeObject volume, string device, string folder, bool isReadOnly, CancellationToken cancellation)
+    {
+        Directory.CreateDirectory(folder);
+        if (MountTable.IsMountPoint(folder))
+        {
+            return;
+        }
+
+        string type = volume.Spec.Get("local").Text("fsType");
+        string[] flags = [.. volume.Spec.Items("mountOptions").Select(static o => o.GetString() ?? "")];
+        if (!isReadOnly && !flags.SelectMany(static f => f.Split(',')).Contains("ro"))
+        {
+            await files.FormatIfBlankAsync(device, type.Length > 0 ? type : "ext4");
+        }
+
+        await files.MountAsync(type.Length > 0 ? type : "auto", device, folder, flags, cancellation);
+    }
+}
