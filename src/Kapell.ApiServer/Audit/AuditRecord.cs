@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
+using Kapell.Machinery.Protobuf;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Audit;
@@ -113,8 +114,9 @@ internal sealed class AuditRecord
         {
             if (body.Length > 0)
             {
-                JsonObject json = RequestBodies.ParseForeign(
-                    RequestBodies.ToJson(body, field == "requestObject" ? RequestBodies.MediaType(_context.Request) : "application/json"));
+                string type = field == "requestObject" ? RequestBodies.MediaType(_context.Request)
+                    : body.AsSpan().StartsWith(ProtobufEnvelope.Magic) ? ProtobufEnvelope.MediaType : "application/json";
+                JsonObject json = RequestBodies.ParseForeign(RequestBodies.ToJson(body, type));
                 if (_decision.OmitManagedFields)
                 {
                     (json["metadata"] as JsonObject)?.Remove("managedFields");

@@ -1,3 +1,4 @@
+using System.Globalization;
 using Kapell.Machinery;
 using Kapell.Machinery.Protobuf;
 using Microsoft.AspNetCore.Http;
@@ -25,10 +26,7 @@ internal sealed record OutputFormat(bool Yaml, Transform Transform, string Versi
 
     public string ContentType => Protobuf ? ProtobufEnvelope.MediaType : Yaml ? "application/yaml" : "application/json";
 
-    /// <summary>
-    /// Negotiates the format. Objects are stored as JSON and need no conversion, so protobuf is chosen only for a client that accepts
-    /// nothing else.
-    /// </summary>
+    /// <summary>Chooses the first format of the client's that can be served.</summary>
     /// <param name="hasProtobuf">True if the kind has a protobuf encoding. PartialObjectMetadata always has one.</param>
     /// <exception cref="StatusException">406: no accepted media type is supported.</exception>
     public static OutputFormat Negotiate(HttpRequest request, Func<Transform, string, bool> allowed, bool hasProtobuf = false)
@@ -40,8 +38,8 @@ internal sealed record OutputFormat(bool Yaml, Transform Transform, string Versi
             return new OutputFormat(false, Transform.None, "", pretty);
         }
 
-        OutputFormat? protobuf = null;
-        foreach (string clause in accept.Split(','))
+        string[] clauses = accept.Split(',');
+        foreach (string clause in accept.Contains("q=", StringComparison.Ordinal) ? [.. clauses.OrderByDescending(Quality)] : clauses)
         {
             if (!TryClause(clause, pretty, out OutputFormat format)
                 || (format.Transform != Transform.None && !allowed(format.Transform, format.Version)))
@@ -51,19 +49,17 @@ internal sealed record OutputFormat(bool Yaml, Transform Transform, string Versi
 
             if (!format.Protobuf)
             {
-                // Keep an earlier protobuf clause if this JSON clause requests another transform, such as the whole object.
-                return protobuf is not null && protobuf.Transform != format.Transform ? protobuf : format;
+                return format;
             }
 
             if (format.Transform is Transform.PartialMetadata or Transform.PartialMetadataList
                 || (format.Transform == Transform.None && hasProtobuf))
             {
-                protobuf ??= format with { Pretty = false };
+                return format with { Pretty = false };
             }
         }
 
-        return protobuf
-            ?? throw new StatusException(Status.NotAcceptable(hasProtobuf ? $"{Accepted}, {ProtobufEnvelope.MediaType}" : Accepted));
+        throw new StatusException(Status.NotAcceptable(hasProtobuf ? $"{Accepted}, {ProtobufEnvelope.MediaType}" : Accepted));
     }
 
     /// <summary>The format of error responses: JSON, unless the client prefers YAML or accepts only protobuf.</summary>
@@ -73,6 +69,10 @@ internal sealed record OutputFormat(bool Yaml, Transform Transform, string Versi
         {
             Protobuf = request.Headers.Accept == ProtobufEnvelope.MediaType,
         };
+
+    private static double Quality(string clause) =>
+        clause.Split(';', StringSplitOptions.TrimEntries).FirstOrDefault(static p => p is ['q', '=', ..]) is { } given
+            && double.TryParse(given.AsSpan(2), CultureInfo.InvariantCulture, out double quality) ? quality : 1;
 
     private static bool TryClause(string clause, bool pretty, out OutputFormat format)
     {

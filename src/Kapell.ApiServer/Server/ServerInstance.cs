@@ -1,5 +1,6 @@
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Storage;
+using Kapell.ApiServer.Verbs;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Machinery;
@@ -22,7 +23,11 @@ internal sealed class ServerInstance(
 
     /// <summary>Trims old events from the watch caches.</summary>
     /// <returns>The number of dropped events.</returns>
-    public long ForgetOldChanges() => mirror.Trim();
+    public long ForgetOldChanges()
+    {
+        RecentEncodings.Forget();
+        return mirror.Trim();
+    }
 
     /// <param name="stopping">Ends the long-running requests.</param>
     public Task HandleAsync(HttpContext context, CancellationToken stopping) =>

@@ -98,13 +98,26 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
             case Transform.PartialMetadataList:
                 Partial(to, item);
                 break;
-            case Transform.None when definition.Custom is null && !format.Protobuf:
+            case Transform.None when definition.Custom is null:
                 WithoutKind(to, item.Json);
                 break;
             default:
                 to.Write(item.Json);
                 break;
         }
+    }
+
+    /// <summary>Encodes an item of a list in protobuf. The result is valid until the encoder's next use.</summary>
+    public ReadOnlyMemory<byte> ListItem(ProtobufEncoder encoder, PooledBuffer scratch, StoredObject stored)
+    {
+        if (format.Transform == Transform.None)
+        {
+            return RecentEncodings.Of(stored.ViewFor(definition), null, encoder);
+        }
+
+        scratch.Clear();
+        ListItem(scratch, stored);
+        return encoder.ListItem(scratch.Written);
     }
 
     /// <summary>The object of a BOOKMARK event, which carries only the resourceVersion and the initial-events-end annotation.</summary>

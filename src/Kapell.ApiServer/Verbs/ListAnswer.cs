@@ -55,19 +55,13 @@ internal static class ListAnswer
         await answer.EndAsync(cancellation);
     }
 
-    // Protobuf needs the length first. Each item is encoded twice, to measure and to send, so that the list is never in memory.
+    // Protobuf needs the length first. A huge list is encoded twice, to measure and to send, so that it is never in memory.
     private static async Task WriteProtobufAsync(
         StreamedAnswer answer, ItemWriter writer, IReadOnlyList<StoredObject> items, JsonObject head, CancellationToken cancellation)
     {
         ProtobufEncoder encoder = new(BuiltinSchemas.Set);
         using PooledBuffer json = new(4096);
-        ReadOnlyMemory<byte> Encode(StoredObject stored)
-        {
-            json.Clear();
-            writer.ListItem(json, stored);
-            return encoder.ListItem(json.Written);
-        }
-
+        ReadOnlyMemory<byte> Encode(StoredObject stored) => writer.ListItem(encoder, json, stored);
         long itemBytes = items.Sum(item => (long)Encode(item).Length);
         answer.Buffer.Write(encoder.ListHead(JsonBytes.Of(head), itemBytes).Span);
         foreach (StoredObject item in items)

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Text;
+using Kapell.ApiServer.Http;
 using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Storage;
 using Kapell.Machinery.Protobuf;
@@ -23,7 +24,8 @@ internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool i
     {
         if (_protobuf is not null)
         {
-            Send(type, writer.One(item));
+            SendMessage(writer.Format.Transform == Transform.None ? RecentEncodings.Of(item, type, _protobuf)
+                : _protobuf.WatchEvent(type, writer.One(item)));
             return;
         }
 
@@ -43,7 +45,13 @@ internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool i
             return;
         }
 
-        ReadOnlyMemory<byte> message = _protobuf.WatchEvent(type, json);
+        SendMessage(_protobuf.WatchEvent(type, json));
+    }
+
+    public void SendBookmark(long revision, bool initialEventsEnd) => Send("BOOKMARK", writer.Bookmark(revision, initialEventsEnd));
+
+    private void SendMessage(ReadOnlyMemory<byte> message)
+    {
         if (!isFramed)
         {
             BinaryPrimitives.WriteInt32BigEndian(output.Buffer.GetSpan(sizeof(int)), message.Length);
@@ -53,8 +61,6 @@ internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool i
         output.Buffer.Write(message.Span);
         output.EndEvent();
     }
-
-    public void SendBookmark(long revision, bool initialEventsEnd) => Send("BOOKMARK", writer.Bookmark(revision, initialEventsEnd));
 
     private void BeginLine(string type)
     {

@@ -50,6 +50,7 @@ internal static class DiscoveryMessages
         Texts(wire, 7, resource, "categories");
         wire.Text(8, resource.Text("group"));
         wire.Text(9, resource.Text("version"));
+        wire.Text(10, resource.Text("storageVersionHash"));
     }
 
     private static void Pair(WireWriter wire, JsonElement json, string first, string second)

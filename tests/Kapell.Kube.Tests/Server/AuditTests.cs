@@ -22,12 +22,15 @@ public sealed class AuditTests : IDisposable
 
     public void Dispose() => _folder.Delete(recursive: true);
 
-    [Fact]
-    public async Task Requests_that_the_policy_names_are_logged_with_their_user_and_without_secret_data()
+    [Theory]
+    [InlineData("application/json")]
+    [InlineData("application/vnd.kubernetes.protobuf")]
+    public async Task Requests_that_the_policy_names_are_logged_with_their_user_and_without_secret_data(string accept)
     {
         await using TestServer server = await StartAsync();
         (await server.Post("/api/v1/namespaces/default/secrets", """{"metadata":{"name":"s"},"data":{"k":"aGlkZGVu"}}""")).Is(201);
-        (await server.Post("/api/v1/namespaces/default/configmaps", """{"metadata":{"name":"c"},"data":{"k":"v"}}""")).Is(201);
+        (await server.Post("/api/v1/namespaces/default/configmaps", """{"metadata":{"name":"c"},"data":{"k":"v"}}""",
+            ("Accept", accept))).Is(201);
         (await server.Post("/api/v1/namespaces/default/configmaps", """{"metadata":{"name":"no"}}""",
             ("Authorization", "Bearer alice"))).Is(403);
         (await server.Get("/api/v1/namespaces/default/secrets/s")).Is(200);

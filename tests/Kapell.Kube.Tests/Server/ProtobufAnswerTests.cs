@@ -60,10 +60,12 @@ public class ProtobufAnswerTests
     }
 
     [Theory]
-    [InlineData(ProtobufEnvelope.MediaType + ", application/json", 200, "application/json")]
+    [InlineData(ProtobufEnvelope.MediaType + ", application/json", 200, ProtobufEnvelope.MediaType)]
+    [InlineData(ProtobufEnvelope.MediaType + ";q=0.5, application/json", 200, "application/json")]
+    [InlineData("application/json, " + ProtobufEnvelope.MediaType, 200, "application/json")]
     [InlineData(ProtobufEnvelope.MediaType + ";as=PartialObjectMetadataList;g=meta.k8s.io;v=v1, */*", 200, ProtobufEnvelope.MediaType)]
     [InlineData(ProtobufEnvelope.MediaType + ";as=Table;g=meta.k8s.io;v=v1", 406, "application/json")]
-    public async Task Json_is_preferred_and_tables_have_no_protobuf_form(string accept, int code, string type)
+    public async Task The_clients_order_decides_and_tables_have_no_protobuf_form(string accept, int code, string type)
     {
         await using TestServer server = await TestServer.StartAsync();
         (await server.Post(Maps, """{"metadata":{"name":"a"}}""")).Is(201);
