@@ -4,6 +4,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text.Json.Nodes;
 using Kapell.Consul.Text;
+using Kapell.Etcd.Rpc.Polling;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
@@ -22,6 +23,7 @@ internal sealed class ApiPort(IPortRules rules, bool isIndented, TimeProvider ti
 {
     private const int LineBytesMax = 32 << 10, Backlog = 4096;
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromMilliseconds(300);
+    private readonly PolledSockets _sockets = new(time);
     private WebApplication? _application;
 
     /// <exception cref="IOException">An address is in use, or is not this machine's.</exception>
@@ -46,6 +48,11 @@ internal sealed class ApiPort(IPortRules rules, bool isIndented, TimeProvider ti
                 });
             }
         });
+        if (tls is null) // Checking a client's certificate may block.
+        {
+            _sockets.AddTo(builder.Services);
+        }
+
         _application = builder.Build();
         _application.Run(ServeAsync);
         try
@@ -66,6 +73,8 @@ internal sealed class ApiPort(IPortRules rules, bool isIndented, TimeProvider ti
             await _application.StopAsync(drained.Token);
             await _application.DisposeAsync();
         }
+
+        _sockets.Dispose();
     }
 
     /// <summary>Returns the token of a request: from the parameter, X-Consul-Token or a bearer header. Null if it has none.</summary>
@@ -163,8 +172,17 @@ internal sealed class ApiPort(IPortRules rules, bool isIndented, TimeProvider ti
             call = call with { Body = await ReadBodyAsync(context.Request, bytesMax, setting) };
         }
 
+        if (!IsQuick(call))
+        {
+            await PolledSockets.LeaveLoop();
+        }
+
         return await rules.HandleAsync(call, cancellation);
     }
+
+    /// <summary>True for a call about one key. Other calls may write files, run filters or read whole tables.</summary>
+    private static bool IsQuick(Call call) =>
+        call.Path.StartsWith("kv/", StringComparison.Ordinal) && !call.Has("recurse") && !call.Has("keys");
 
     /// <summary>Leaves the process's signals to the command.</summary>
     private sealed class CommandLifetime : IHostLifetime

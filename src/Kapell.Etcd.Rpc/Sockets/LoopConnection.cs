@@ -15,7 +15,7 @@ namespace Kapell.Etcd.Rpc.Sockets;
 /// connections, but sees none of its bytes.
 /// </summary>
 [SupportedOSPlatform("linux")]
-internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
+internal sealed class LoopConnection : ConnectionContext, IHttp2Transport, ILoopSocket
 {
     // Reads from one connection before the loop serves the others.
     private const int ReadsMax = 4;
@@ -109,7 +109,6 @@ internal sealed class LoopConnection : ConnectionContext, IHttp2Transport
         }
     });
 
-    /// <summary>Handles epoll events. Runs on the loop's thread.</summary>
     public void Happened(uint events)
     {
         if ((events & (Native.Out | Native.Error | Native.HangUp)) != 0)

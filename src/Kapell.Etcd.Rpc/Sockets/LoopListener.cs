@@ -35,13 +35,17 @@ internal sealed class LoopTransport(IOptions<SocketTransportOptions> options, IL
 
     public bool CanBind(EndPoint endpoint) => plain(endpoint);
 
-    public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default)
+    public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
+        new(new LoopListener(Listen(endpoint, options.Value), _loops, options.Value, logs, time));
+
+    public static Socket Listen(EndPoint endpoint, SocketTransportOptions options)
     {
         Socket? socket = null;
         try
         {
-            socket = options.Value.CreateBoundListenSocket(endpoint);
-            socket.Listen(options.Value.Backlog);
+            socket = options.CreateBoundListenSocket(endpoint);
+            socket.Listen(options.Backlog);
+            return socket;
         }
         catch (SocketException e)
         {
@@ -53,8 +57,6 @@ internal sealed class LoopTransport(IOptions<SocketTransportOptions> options, IL
 
             throw;
         }
-
-        return ValueTask.FromResult<IConnectionListener>(new LoopListener(socket, _loops, options.Value, logs, time));
     }
 
     public void Dispose() => Array.ForEach(_loops, static l => l.Dispose());

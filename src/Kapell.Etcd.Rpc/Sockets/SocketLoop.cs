@@ -25,7 +25,7 @@ internal sealed class SocketLoop : IDisposable
     private readonly SafeFileHandle _wake = Native.CreateEvent(); // Stays open until the last possible signal.
     private readonly Lock _late = new(); // Serializes work that is queued after the loop has stopped.
     private readonly ConcurrentQueue<Action> _asked = new();
-    private readonly Dictionary<int, LoopConnection> _connections = [];
+    private readonly Dictionary<int, ILoopSocket> _connections = [];
     private readonly byte[] _events = GC.AllocateUninitializedArray<byte>(EventsMax * Native.EventBytes, pinned: true);
     private readonly Thread _thread;
     private readonly TimeProvider _time;
@@ -66,7 +66,7 @@ internal sealed class SocketLoop : IDisposable
     /// <summary>Routes the socket's events to the connection. Call on the loop's thread.</summary>
     /// <returns>The key for <see cref="Remove"/>.</returns>
     /// <exception cref="IOException">The loop has stopped, or epoll refused the socket.</exception>
-    public int Add(LoopConnection connection, SafeHandle socket)
+    public int Add(ILoopSocket connection, SafeHandle socket)
     {
         if (_hasEnded)
         {
@@ -98,7 +98,10 @@ internal sealed class SocketLoop : IDisposable
     public void Dispose()
     {
         Ask(() => _stops = true);
-        _thread.Join();
+        if (Thread.CurrentThread != _thread)
+        {
+            _thread.Join();
+        }
     }
 
     private void Run()
@@ -117,7 +120,7 @@ internal sealed class SocketLoop : IDisposable
                     {
                         Native.Reset(_wake);
                     }
-                    else if (_connections.TryGetValue(key, out LoopConnection? connection))
+                    else if (_connections.TryGetValue(key, out ILoopSocket? connection))
                     {
                         connection.Happened(events);
                     }
@@ -131,7 +134,7 @@ internal sealed class SocketLoop : IDisposable
             }
         }
 
-        foreach (LoopConnection connection in _connections.Values)
+        foreach (ILoopSocket connection in _connections.Values)
         {
             connection.Abort();
         }

@@ -3,6 +3,8 @@ using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Text;
+using Kapell.Base;
+using Kapell.Etcd.Rpc.Polling;
 using Kapell.Machinery;
 using Kapell.Network.Gateways;
 
@@ -15,12 +17,14 @@ internal sealed class BackendClients : IDisposable
     private readonly ConcurrentDictionary<BackendTls, HttpMessageInvoker> _verifying = [];
     private readonly Func<ObjectKey, KubeObject?> _services;
 
-    public BackendClients(Func<ObjectKey, KubeObject?> services)
+    public BackendClients(Func<ObjectKey, KubeObject?> services, TimeProvider time)
     {
-        _services = services;
+        (_services, Sockets) = (services, new PolledSockets(time));
         (Pods, ExternalNames, Authentication) =
-            (Create(null, verifies: false), Create(ConnectAsync, verifies: false), Create(ConnectAsync, verifies: true));
+            (Create(ConnectToPodAsync, verifies: false), Create(ConnectAsync, verifies: false), Create(ConnectAsync, verifies: true));
     }
+
+    public PolledSockets Sockets { get; }
 
     /// <summary>For a Service's endpoints. As in ingress-nginx, a backend's certificate is not verified.</summary>
     public HttpMessageInvoker Pods { get; }
@@ -48,7 +52,8 @@ internal sealed class BackendClients : IDisposable
         return _verifying.GetOrAdd(tls, static t => Create((context, cancellation) => ShakeHandsAsync(t, context, cancellation), true));
     }
 
-    public void Dispose() => Array.ForEach([Pods, ExternalNames, Authentication, .. _verifying.Values], static c => c.Dispose());
+    public void Dispose() =>
+        Array.ForEach<IDisposable>([Pods, ExternalNames, Authentication, .. _verifying.Values, Sockets], static c => c.Dispose());
 
     private static HttpMessageInvoker Create(
         Func<SocketsHttpConnectionContext, CancellationToken, ValueTask<Stream>>? connect, bool verifies) => new(new SocketsHttpHandler
@@ -89,6 +94,14 @@ internal sealed class BackendClients : IDisposable
         address = address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address;
         return IPAddress.IsLoopback(address) || address.IsIPv6LinkLocal || address.Equals(IPAddress.IPv6Any)
             || address.GetAddressBytes() is [0, _, _, _] or [169, 254, _, _];
+    }
+
+    // A TLS client builds the server's certificate chain, which may block, so it stays off the polling threads.
+    private ValueTask<Stream> ConnectToPodAsync(SocketsHttpConnectionContext context, CancellationToken cancellation)
+    {
+        IPEndPoint pod = new(IPAddress.Parse(context.DnsEndPoint.Host), context.DnsEndPoint.Port);
+        return Platform.IsLinux && context.InitialRequestMessage.RequestUri?.Scheme == "http" ? Sockets.ConnectAsync(pod, cancellation)
+            : OpenAsync([pod.Address], pod.Port, cancellation);
     }
 
     private async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken cancellation)

@@ -48,7 +48,7 @@ public static class IngressCommand
             InformerFactory informers = new(client, time, new Prng(seed), logs);
             using IngressCertificates certificates = new(time);
             EventRecorder events = new(client, "kapell-ingress", Environment.MachineName, time, log);
-            using BackendClients clients = new(informers.For(Resources.Services).Get);
+            using BackendClients clients = new(informers.For(Resources.Services).Get, time);
             using IngressGate gate = new(https.Value, clients, time);
             IngressController? controller = null;
             using IngressForwarder forwarder = new(clients, gate, () => controller!.Table, time);
@@ -64,6 +64,7 @@ public static class IngressCommand
                     new(new IPEndPoint(address, number), isTls ? certificates : null, PlainClient.Before(forwarder.HandleAsync), time)
                     {
                         Router = router,
+                        Clients = clients,
                     },
             };
             await ComponentCommand.RunPartsAsync(stopping, informers.RunAsync, events.RunAsync, controller.RunAsync);

@@ -1,4 +1,7 @@
 using System.Net;
+using Kapell.Base;
+using Kapell.Etcd.Rpc.Polling;
+using Kapell.Network.Direct;
 using Kapell.Network.Gateways;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
@@ -22,18 +25,26 @@ internal sealed class IngressForwarder : IDisposable
     private readonly Func<IngressTable> _table;
     private readonly RequestMirror _mirror;
     private readonly TimeProvider _time;
+    private readonly DirectClient? _direct;
     private uint _turn;
 
     public IngressForwarder(BackendClients clients, IngressGate gate, Func<IngressTable> table, TimeProvider time)
     {
         (_clients, _gate, _table, _time, _mirror) = (clients, gate, table, time, new RequestMirror(clients, time));
         _forwarder = _yarp.GetRequiredService<IHttpForwarder>();
+        _direct = Platform.IsLinux ? new DirectClient(clients.Sockets, time) : null;
     }
 
     public async Task HandleAsync(HttpContext context)
     {
+        IngressTable table = _table();
+        if (table.HasPatterns(context.Request))
+        {
+            await PolledSockets.LeaveLoop();
+        }
+
         SentTarget sent = SentTarget.Of(context);
-        IngressBackend? backend = _table().Find(context, sent);
+        IngressBackend? backend = table.Find(context, sent);
         SentTarget target = backend?.TargetOf(context.Request, sent) ?? sent;
 
         // Backends end a path at # or skip blanks in it, and .. would leave the prefix of a rewrite: each could pass another rule's guard.
@@ -133,10 +144,22 @@ internal sealed class IngressForwarder : IDisposable
         };
         int count = backend.Endpoints.Count, stuck = backend.Tuning.Sticky?.Find(context.Request, backend.Endpoints) ?? -1;
         int first = stuck >= 0 ? stuck : (int)(Interlocked.Increment(ref _turn) % (uint)count);
-        int tries = context.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody == false ? Math.Min(TriesMax, count) : 1;
-        for (int i = 0; i < tries; i++)
+        bool hasNoBody = context.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody == false;
+        using RequestHead? head = hasNoBody && !isUpgrade ? DirectRequest.Of(context, backend, target) : null;
+        ReadOnlyMemory<byte> direct = head?.Finish() ?? default;
+        for (int i = 0; i < (hasNoBody ? Math.Min(TriesMax, count) : 1); i++)
         {
             EndPoint endpoint = backend.Endpoints[(first + i) % count];
+            if (Platform.IsLinux && !direct.IsEmpty && endpoint is IPEndPoint pod)
+            {
+                if (await _direct!.SendAsync(context, direct, pod, config.ActivityTimeout.Value))
+                {
+                    return;
+                }
+
+                continue;
+            }
+
             string? cookie = stuck < 0 || i > 0 ? backend.Tuning.Sticky?.SetCookie(endpoint, context.Request.IsHttps) : null;
             context.Response.StatusCode = StatusCodes.Status200OK; // the forwarder refuses a response that an earlier try has set
             ForwarderError error = await _forwarder.SendAsync(context, backend.ServerOf(endpoint), _clients.For(backend, endpoint), config,
@@ -162,7 +185,7 @@ internal sealed class IngressForwarder : IDisposable
             await base.TransformRequestAsync(context, request, destinationPrefix, cancellation);
             IngressTuning tuning = backend.Tuning;
             request.RequestUri = new Uri(destinationPrefix + target.Path + target.Query, Verbatim);
-            ForwardedHeaders.Set(request, "Host", tuning.Host ?? (tuning.PassesHost ? context.Request.Host.Value : null));
+            ForwardedHeaders.Set(request, "Host", tuning.Host ?? (tuning.PassesHost ? context.Request.Headers.Host.ToString() : null));
             ForwardedHeaders.Set(context, request);
             if (tuning.ForwardedPrefix is { } prefix)
             {

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using System.Text;
+using Kapell.Etcd.Rpc.Polling;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Network.Ingress;
@@ -95,6 +96,7 @@ internal sealed class IngressGate(int securePort, BackendClients clients, TimePr
             return true;
         }
 
+        await PolledSockets.LeaveLoop();
         await _hashing.WaitAsync(cancellation);
         try
         {

@@ -32,6 +32,9 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
     /// <summary>Adds the Gateways' certificates and TLS passthrough to a port for TLS.</summary>
     public TlsRouter? Router { get; init; }
 
+    /// <summary>The clients whose threads also serve this port.</summary>
+    public BackendClients? Clients { get; init; }
+
     public bool IsTls => certificates is not null;
 
     public bool IsOpen => _open is not null;
@@ -71,9 +74,6 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.Logging.ClearProviders();
-
-        // A request stays on the pool thread that read it, because a thread switch costs more than forwarding does.
-        builder.WebHost.UseSockets(static s => (s.UnsafePreferInlineScheduling, s.WaitForDataBeforeAllocatingBuffer) = (true, false));
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().ConfigureKestrel(k =>
         {
             (k.AddServerHeader, k.AllowAlternateSchemes) = (false, true);
@@ -90,6 +90,7 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
                         new TlsHandshakeCallbackOptions { HandshakeTimeout = ServerTlsRules.HandshakeMax, OnConnection = Greet });
             });
         });
+        Clients?.Sockets.AddTo(builder.Services);
         WebApplication application = builder.Build();
         application.Run(context =>
         {

@@ -23,6 +23,7 @@ internal sealed class IngressTable
     private readonly HashSet<(KubeObject Ingress, string Message)> _ignored = [];
     private readonly Dictionary<ObjectKey, List<GuardedRoute>> _guarded = []; // by backend service
     private readonly List<PathRule> _defaults = [];
+    private readonly HashSet<string> _hostsWithPatterns;
 
     /// <param name="ingresses">The Ingresses, oldest first. The oldest wins a conflict.</param>
     /// <param name="backend">Resolves a namespace and a service reference (port by number or name) to its endpoints.</param>
@@ -97,6 +98,7 @@ internal sealed class IngressTable
 
         _hosts = rules.GroupBy(static r => r.Host.ToLowerInvariant(), static r => r.Rule)
             .ToDictionary(static g => g.Key, static g => new PathIndex(g), StringComparer.Ordinal);
+        _hostsWithPatterns = [.. _hosts.Where(static h => h.Value.HasPatterns).Select(static h => h.Key)];
         IReadOnlyList<IngressGuard> GuardsOf(string host, KubeObject target) =>
             [.. closers[(target.Namespace, host)].Select(static c => c.Guard).Append(OfService(target)).OfType<IngressGuard>()];
         Routes = plan is null ? null : new RouteTable(plan, backend, GuardsOf);
@@ -116,6 +118,10 @@ internal sealed class IngressTable
 
     /// <summary>The Ingresses with routes that are closed because a restriction cannot be enforced, each with the reason.</summary>
     public IReadOnlyCollection<(KubeObject Ingress, string Message)> Closed => _closed;
+
+    /// <summary>True if finding the request's backend may take long, because an Ingress's regular expressions can backtrack.</summary>
+    public bool HasPatterns(HttpRequest request) =>
+        _hostsWithPatterns.Count > 0 && _hostsWithPatterns.Overlaps(Hostnames.Covering(request.Host.Host));
 
     /// <summary>Returns the backend of the Ingresses' matching rule, else the default backend, else null.</summary>
     /// <param name="path">The decoded path without dot segments.</param>

@@ -54,6 +54,8 @@ internal sealed class PathIndex
         _longest = sorted.Max(static r => r.Prefix?.Length) ?? 0;
     }
 
+    public bool HasPatterns => _patterns.Length > 0;
+
     /// <param name="admits">Tests a rule's namespace; null admits all.</param>
     public PathRule? Find(string path, HttpRequest? request, Predicate<string>? admits)
     {

@@ -140,7 +140,7 @@ public sealed class IngressGuardTests
         DefaultHttpContext context = new() { Connection = { RemoteIpAddress = IPAddress.Parse("::ffff:192.0.2.7") } };
         context.Request.Host = new HostString(host);
         context.Request.Headers.Authorization = "Basic " + Convert.ToBase64String(Encoding.UTF8.GetBytes(login));
-        using BackendClients clients = new(static _ => null);
+        using BackendClients clients = new(static _ => null, TimeProvider.System);
         using IngressGate gate = new(443, clients, TimeProvider.System);
         return (await gate.RefusalAsync(context, table.Find(host, path)!.Guards))?.Code ?? 200;
     }

@@ -16,7 +16,7 @@ public sealed class IngressTrafficTests : IAsyncLifetime
     private const string Nginx = "nginx.ingress.kubernetes.io/";
     private static readonly IPEndPoint Anywhere = new(IPAddress.Loopback, 0);
     private readonly IngressCertificates _certificates = new(TimeProvider.System);
-    private readonly BackendClients _clients = new(static _ => YamlObject.Of("spec: {clusterIP: 127.0.0.1}"));
+    private readonly BackendClients _clients = new(static _ => YamlObject.Of("spec: {clusterIP: 127.0.0.1}"), TimeProvider.System);
     private readonly IngressGate _gate;
     private readonly IngressForwarder _forwarder;
     private readonly IngressPort _ingress, _plain, _second, _secure;
@@ -26,7 +26,7 @@ public sealed class IngressTrafficTests : IAsyncLifetime
     {
         _gate = new IngressGate(443, _clients, TimeProvider.System);
         _forwarder = new IngressForwarder(_clients, _gate, () => _table!, TimeProvider.System);
-        _ingress = new IngressPort(Anywhere, null, _forwarder.HandleAsync, TimeProvider.System);
+        _ingress = new IngressPort(Anywhere, null, _forwarder.HandleAsync, TimeProvider.System) { Clients = _clients };
         (_plain, _second) = (new(Anywhere, null, EchoAsync, TimeProvider.System), new(Anywhere, null, EchoAsync, TimeProvider.System));
         _secure = new IngressPort(Anywhere, _certificates, EchoAsync, TimeProvider.System);
     }

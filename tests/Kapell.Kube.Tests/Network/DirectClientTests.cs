@@ -1,0 +1,164 @@
+using System.Net;
+using Kapell.Machinery;
+using Kapell.Network.Direct;
+using Kapell.Network.Ingress;
+using Microsoft.AspNetCore.Http;
+using Xunit;
+
+namespace Kapell.Kube.Tests.Network;
+
+/// <summary>The ingress's own client, which sends GET and HEAD. OPTIONS goes through YARP, and serves for comparison.</summary>
+public sealed class DirectClientTests : IAsyncLifetime
+{
+    private const string Ok = "HTTP/1.1 200 OK|", Chunked = Ok + "Transfer-Encoding: chunked||", Plain = Ok + "Content-Length: 2||ab";
+    private readonly BackendClients _clients = new(static _ => null, TimeProvider.System);
+    private readonly HttpClient _client = new(new SocketsHttpHandler { UseProxy = false, UseCookies = false });
+    private readonly IngressGate _gate;
+    private readonly IngressForwarder _forwarder;
+    private readonly IngressPort _ingress;
+    private IngressTable? _table;
+
+    public DirectClientTests()
+    {
+        _gate = new IngressGate(0, _clients, TimeProvider.System);
+        _forwarder = new IngressForwarder(_clients, _gate, () => _table!, TimeProvider.System);
+        _ingress = new IngressPort(new(IPAddress.Loopback, 0), null, _forwarder.HandleAsync, TimeProvider.System) { Clients = _clients };
+    }
+
+    private static CancellationToken Cancel => TestContext.Current.CancellationToken;
+
+    private string Url => $"http://127.0.0.1:{_ingress.Number}/a?b";
+
+    public async ValueTask InitializeAsync() => Assert.Null(await _ingress.OpenAsync(Cancel));
+
+    public async ValueTask DisposeAsync()
+    {
+        await _ingress.DisposeAsync();
+        Array.ForEach<IDisposable>([_client, _clients, _forwarder, _gate], static d => d.Dispose());
+    }
+
+    [Theory]
+    [InlineData("GET", Plain, "200 ab", 1)]
+    [InlineData("GET", Chunked + "1;x=y|a|1|b|0|Sum: 1||", "200 ab", 1)]
+    [InlineData("GET", "HTTP/1.1 103 Early Hints|Content-Length: 9||" + Plain, "200 ab", 1)]
+    [InlineData("GET", "HTTP/1.1 304||", "304 ", 1)]
+    [InlineData("GET", "HTTP/1.0 200 OK\nA: b\n\nab$", "200 ab", 2)]
+    [InlineData("GET", Ok + "Connection: close|Content-Length: 2||ab", "200 ab", 2)]
+    [InlineData("GET", Plain + "HTTP/1.1 403 No||", "200 ab", 2)]
+    [InlineData("GET", Ok + "Content-Length: 1|Transfer-Encoding: chunked||2|ab|0||", "200 ab", 2)]
+    [InlineData("GET", "HTTP/1.1 204 Empty|Content-Length: 2||", "204 ", 2)]
+    [InlineData("HEAD", Plain, "200 ", 2)]
+    [InlineData("GET", Ok + "Content-Length: 1|Content-Length: 2||ab", "502 ", 2)]
+    [InlineData("GET", Ok + "Content-Length: +2||ab", "502 ", 2)]
+    [InlineData("GET", Ok + "A: b\rc||", "502 ", 2)]
+    [InlineData("GET", Chunked + "ffffffffffffffff|", "502 ", 2)]
+    [InlineData("GET", "SSH-2.0|", "502 ", 2)]
+    [InlineData("GET", "$", "502 ", 2)]
+    public async Task A_connection_is_used_again_only_after_a_clear_end(string method, string answer, string expected, int connections)
+    {
+        using ScriptedBackend backend = Route(_ => answer);
+        Assert.Equal((expected, expected, connections), (await AskAsync(method), await AskAsync(method), backend.Connections));
+    }
+
+    [Theory]
+    [InlineData(Chunked + "1|a|$")]
+    [InlineData(Chunked + "1|ab|0||")]
+    [InlineData(Ok + "Content-Length: 2||a$")]
+    public async Task A_body_that_breaks_off_never_looks_whole(string answer)
+    {
+        using ScriptedBackend backend = Route(_ => answer);
+        await Assert.ThrowsAsync<HttpRequestException>(() => AskAsync("GET"));
+        await Assert.ThrowsAsync<HttpRequestException>(() => AskAsync("GET", version: 0));
+    }
+
+    [Fact]
+    public async Task A_flood_of_headers_is_refused()
+    {
+        using ScriptedBackend backend = Route(static _ => Ok + string.Concat(Enumerable.Repeat("a:b|", 20_000)) + "|$");
+        Assert.Equal("502 ", await AskAsync("GET"));
+    }
+
+    [Fact]
+    public async Task A_request_is_repeated_if_the_backend_closes_its_idle_connection()
+    {
+        using ScriptedBackend backend = Route(static earlier => earlier == 0 ? Plain : "$");
+        Assert.Equal(("200 ab", "200 ab", 3), (await AskAsync("GET"), await AskAsync("GET"), backend.Requests.Count));
+    }
+
+    [Fact]
+    public async Task A_silent_backend_gives_504_and_a_missing_one_502()
+    {
+        using (Route(static _ => "", "nginx.ingress.kubernetes.io/proxy-read-timeout: '1'"))
+        {
+            Assert.Equal("504 ", await AskAsync("GET"));
+        }
+
+        Assert.Equal(("502 ", "502 "), (await AskAsync("GET"), await AskAsync("OPTIONS")));
+    }
+
+    [Theory]
+    [InlineData("GET", 1)]
+    [InlineData("GET", 2)]
+    [InlineData("OPTIONS", 1)]
+    public async Task Large_responses_arrive_whole_side_by_side(string method, int version)
+    {
+        string body = string.Join(' ', Enumerable.Range(0, 1_000_000));
+        using ScriptedBackend backend = Route(_ => $"{Ok}Long: {body[..20_000]}.|Content-Length: {body.Length}||{body}");
+        _client.DefaultRequestHeaders.ConnectionClose = true;
+        string[] answers = await Task.WhenAll(Enumerable.Range(0, 4).Select(_ => AskAsync(method, version)));
+        Assert.Equal(4, answers.Count(answer => answer == "200 " + body));
+    }
+
+    [Fact]
+    public async Task Both_ways_pass_the_same_headers()
+    {
+        string[] names = [.. HeaderRules.HopByHop.Except(["Connection", "Transfer-Encoding"]), "X-Real-IP", "x-forwarded-for", "Cookie"];
+        using ScriptedBackend backend =
+            Route(_ => $"{Ok}Date: a|Empty:|Folded: a| b|Set-Cookie: a|Set-Cookie: b|{string.Join(": 1|", names)}: 1|Content-Length: 0||");
+        Array.ForEach(names, name => _client.DefaultRequestHeaders.TryAddWithoutValidation(name, "1"));
+        async Task<string> SeenAsync(HttpMethod method)
+        {
+            using HttpRequestMessage request = new(method, Url);
+            using HttpResponseMessage response = await _client.SendAsync(request, Cancel);
+            return string.Join('\n', [.. backend.Requests.Last().Skip(1).Order(), .. response.Headers.ToString().Split('\n').Order()]);
+        }
+
+        Assert.Equal(await SeenAsync(HttpMethod.Options), await SeenAsync(HttpMethod.Get));
+    }
+
+    [Fact]
+    public async Task A_response_may_be_cut_into_packets_anywhere()
+    {
+        using Trickle backend = new([.. "HTTP/1.1 200 OK\r\nA: b\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n0\r\nC: d\r\n\r\n"u8]);
+        using MemoryStream body = new();
+        HttpResponse response = new DefaultHttpContext { Response = { Body = body } }.Response;
+        Assert.True(await new ResponseRelay(backend, static () => { }).RelayAsync(response, isHead: false, Cancel));
+        Assert.Equal(("b", "6162"), (response.Headers["A"].ToString(), Convert.ToHexString(body.ToArray())));
+    }
+
+    private ScriptedBackend Route(Func<int, string> answer, string annotations = "")
+    {
+        ScriptedBackend backend = new(answer);
+        KubeObject ingress = YamlObject.Of(
+            $"{{metadata: {{name: web, annotations: {{{annotations}}}}}, spec: {{defaultBackend: {{service: {{name: web}}}}}}}}");
+        _table = new([ingress], (_, _) => new("", [new IPEndPoint(IPAddress.Loopback, backend.Port)]), static _ => null, static _ => null);
+        return backend;
+    }
+
+    private async Task<string> AskAsync(string method, int version = 1)
+    {
+        using HttpRequestMessage request = new(new HttpMethod(method), Url)
+        {
+            Version = version == 2 ? HttpVersion.Version20 : new Version(1, version),
+            VersionPolicy = HttpVersionPolicy.RequestVersionExact,
+        };
+        using HttpResponseMessage response = await _client.SendAsync(request, Cancel);
+        return $"{(int)response.StatusCode} {await response.Content.ReadAsStringAsync(Cancel)}";
+    }
+
+    private sealed class Trickle(byte[] bytes) : MemoryStream(bytes)
+    {
+        public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
+            base.ReadAsync(buffer[..1], cancellationToken);
+    }
+}
