@@ -29,9 +29,11 @@ public static class ComponentCommand
     public static async Task RunPartsAsync(CancellationToken stopping, params IReadOnlyList<Func<CancellationToken, Task>> parts)
     {
         using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        List<Task> running = [];
         try
         {
-            await await Task.WhenAny(parts.Select(p => p(ending.Token)));
+            running.AddRange(parts.Select(p => p(ending.Token)));
+            await await Task.WhenAny(running);
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
@@ -39,7 +41,9 @@ public static class ComponentCommand
         }
         finally
         {
+            // The caller disposes what the parts use. Their errors from now on only follow from the stop.
             await ending.CancelAsync();
+            await Task.WhenAll(running).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 }
