@@ -120,6 +120,8 @@ internal sealed class ClusterHost : IAsyncDisposable
     {
         _role.Nodes?.HandOverNames();
         await _duties.DisposeAsync();
+        _role.Api.Dispose();
+        _role.Store.Dispose();
         await _role.Parts.DisposeAsync();
         if (_stopsPods && _role.Nodes is { } nodes)
         {
@@ -173,9 +175,9 @@ internal sealed class ClusterHost : IAsyncDisposable
     /// </summary>
     private async Task FollowUpgradeAsync(CancellationToken stopping)
     {
-        using KubeClient client = _role.Connect();
         ProgramFolder programs = new(_layout, _time);
-        if (UpgradeOrder.Parse(await new ApiSteps(client, _layout, _time).UpgradeOrderAsync(stopping)) is not { } order)
+        if (UpgradeOrder.Parse(await _role.Api.UseAsync(api => new ApiSteps(api, _layout, _time).UpgradeOrderAsync(stopping)))
+            is not { } order)
         {
             programs.DeleteOld();
             return;
@@ -186,6 +188,7 @@ internal sealed class ClusterHost : IAsyncDisposable
             return;
         }
 
+        using KubeClient client = _role.Connect();
         async Task PerformAsync(HostStep step, CancellationToken token)
         {
             switch (step)

@@ -1,6 +1,8 @@
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Servers;
+using Kapell.Etcd.Client;
 
 namespace Kapell.Cluster;
 
@@ -25,6 +27,13 @@ internal abstract class MachineRole(ClusterOptions options, TimeProvider time, T
 
     /// <summary>The runtime below the node; null until a worker knows its cluster's settings.</summary>
     public IClusterNodes? Nodes { get; protected set; }
+
+    /// <summary>The client of <see cref="Connect"/> for duties. The host disposes it.</summary>
+    public KeptClient<KubeClient> Api => LazyInitializer.EnsureInitialized(ref field, () => new(Layout, Connect));
+
+    /// <summary>The client of this machine's own member for duties. The host disposes it.</summary>
+    public KeptClient<EtcdClient> Store { get; } = new(new ClusterLayout(options.DataDir),
+        new StoreMembers(new ClusterLayout(options.DataDir), options.EtcdPort, time).ConnectToOwn);
 
     /// <summary>The ports that must be free, each with its flag.</summary>
     public abstract IEnumerable<(string Flag, int Port)> Ports { get; }

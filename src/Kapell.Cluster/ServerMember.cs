@@ -37,6 +37,7 @@ internal sealed class ServerMember
         _life = new ServerLife(_mark?.Text is null ? null : _mark.File, role.Options.ReadyTimeout);
         _runner = new OperationRunner(role.Options, role.Time, line => (_isUp ? role.Parts.Say : (Action<string>)SayWhileStarting)(line))
         {
+            Members = new StoreMembers(role.Layout, role.Options.EtcdPort, role.Time) { Own = role.Store },
             Member = State,
             PeerUrl = () => role.Plan.PeerUrl,
             PerformHostStep = PerformAsync,

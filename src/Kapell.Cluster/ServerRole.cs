@@ -81,6 +81,7 @@ internal sealed class ServerRole : MachineRole
             {
                 BackupKeeper backups = new(Layout, Options.NodeName, Options.EtcdPort, Parts.Say, Time)
                 {
+                    Store = Store,
                     WithVolumes = Options.BackupVolumes,
                     OpenBucket = Options.OpenBucket,
                 };

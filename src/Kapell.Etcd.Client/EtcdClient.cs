@@ -33,6 +33,9 @@ public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
 
     internal TimeProvider Time => _time;
 
+    /// <summary>The connection in use, for calls that this class lacks.</summary>
+    internal EtcdConnections.Connection Connection => _connections.Current;
+
     /// <inheritdoc/>
     public async Task<EtcdRangeResult> RangeAsync(EtcdRange range, CancellationToken cancel)
     {

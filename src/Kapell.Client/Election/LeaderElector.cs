@@ -147,6 +147,11 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
     {
         try
         {
+            if (IsLeader && LastFailure is null && await TryRenewUnreadAsync(cancellation).OffContext())
+            {
+                return true;
+            }
+
             KubeObject? lease = await GetOrNullAsync(cancellation).OffContext();
             if (lease is null)
             {
@@ -175,6 +180,20 @@ public sealed class LeaderElector(KubeClient client, LeaderElectionOptions optio
                 Log.LeaseFailed(log, _key.ToString(), ExceptionText.Of(e));
             }
 
+            return false;
+        }
+    }
+
+    /// <summary>Renews without reading first, as client-go does. The write fails if anybody else has changed the lease.</summary>
+    private async Task<bool> TryRenewUnreadAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            Observe(await client.UpdateAsync(Resources.Leases, _key, Record(_observed, out _), cancellation).OffContext());
+            return true;
+        }
+        catch (StatusException e) when (e.IsConflict || e.IsNotFound)
+        {
             return false;
         }
     }

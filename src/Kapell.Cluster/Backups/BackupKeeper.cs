@@ -1,4 +1,6 @@
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Servers;
+using Kapell.Etcd.Client;
 using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
@@ -23,6 +25,9 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     private Attempt _copy = new("", time.GetTimestamp(), TimeSpan.Zero, null);
     private volatile Attempt? _ended; // of the backup whose log cannot be extended
     private BackupLogWriter? _log;
+
+    /// <summary>See <see cref="StoreMembers.Own"/>.</summary>
+    public KeptClient<EtcdClient>? Store { get; init; }
 
     /// <summary>The period of the backups.</summary>
     public TimeSpan Every { get; init; } = TimeSpan.FromHours(6);
@@ -175,7 +180,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         BackupExpiry expiry = new(layout, time);
         byte[] head = SealedFile.HeadOf(backup);
         bool hasFormerPhrase = expiry.IsOurs(head) && !SealedFile.Opens(head, BackupPhrase.Ensure(layout));
-        return hasFormerPhrase ? null : new BackupLogWriter(layout, backup, etcdPort, time);
+        return hasFormerPhrase ? null : new BackupLogWriter(layout, backup, new(layout, etcdPort, time) { Own = Store }, time);
     }
 
     private async Task SaveAsync(CancellationToken stopping)

@@ -19,17 +19,15 @@ internal sealed class BackupLogWriter
 
     private readonly ClusterLayout _layout;
     private readonly StoreMembers _members;
-    private readonly int _etcdPort;
     private readonly TimeProvider _time;
     private readonly BackupLog _log;
     private readonly ClusterState _state;
     private long _revision;
 
     /// <exception cref="InvalidDataException">The backup or its log is damaged, or has an earlier recovery phrase.</exception>
-    public BackupLogWriter(ClusterLayout layout, string backup, int etcdPort, TimeProvider time)
+    public BackupLogWriter(ClusterLayout layout, string backup, StoreMembers members, TimeProvider time)
     {
-        (_layout, _etcdPort, _time, Backup) = (layout, etcdPort, time, backup);
-        _members = new StoreMembers(layout, etcdPort, time);
+        (_layout, _members, _time, Backup) = (layout, members, time, backup);
         string phrase = BackupPhrase.Ensure(layout);
         (BackupFacts facts, _state) = ClusterBackup.ReadHead(backup, phrase);
         _log = new BackupLog(backup, phrase);
@@ -50,7 +48,7 @@ internal sealed class BackupLogWriter
     public async Task<bool> ExtendAsync(CancellationToken stopping)
     {
         string refused = $"the change log of {Path.GetFileName(Backup)} is not extended";
-        StoreProgress own = await StoreProgress.ReadAsync(_members, _etcdPort, _time, stopping);
+        StoreProgress own = await StoreProgress.ReadAsync(_members, _time, stopping);
         DateTimeOffset now = own.ConfirmedAt ?? throw StoreProgress.Stale(refused);
 
         // Read the keys after the status: every secret up to that revision is encrypted with a key that this server already has.
@@ -63,7 +61,9 @@ internal sealed class BackupLogWriter
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(late.Token, stopping);
         try
         {
-            await CopyAsync(own, now, either.Token);
+            // A learner serves no watch. A record is written even without changes: a restore reaches only up to the last one.
+            Append(now, own.Revision, own.Revision == _revision ? [] : await _members.UseAsync(
+                own.IsLearner ? _members.Known : [_members.LocalUrl], store => CopyAsync(store, own, now, either.Token)));
         }
         catch (EtcdException e) when (e.Kind == EtcdErrorKind.Compacted)
         {
@@ -80,34 +80,30 @@ internal sealed class BackupLogWriter
     /// <summary>
     /// Reads the changes with one short watch, in a few large batches. A long-lived watch would wake this process for every write.
     /// </summary>
-    private async Task CopyAsync(StoreProgress own, DateTimeOffset now, CancellationToken cancellation)
+    /// <returns>The changes that are not yet appended.</returns>
+    private async Task<Dictionary<string, byte[]?>> CopyAsync(
+        EtcdClient store, StoreProgress own, DateTimeOffset now, CancellationToken cancellation)
     {
         Dictionary<string, byte[]?> changes = new(StringComparer.Ordinal);
-        if (own.Revision > _revision)
+        await using IEtcdWatch watch = store.Watch(ReadOnlyMemory<byte>.Empty, _revision + 1, progressNotify: false);
+        long bytes = 0;
+        await foreach (EtcdWatchBatch batch in watch.ReadAllAsync(cancellation))
         {
-            // A learner serves no watch.
-            await using EtcdClient store = new(_members.Options(own.IsLearner ? _members.Known : [$"https://127.0.0.1:{_etcdPort}"]),
-                _time);
-            await using IEtcdWatch watch = store.Watch(ReadOnlyMemory<byte>.Empty, _revision + 1, progressNotify: false);
-            long bytes = 0;
-            await foreach (EtcdWatchBatch batch in watch.ReadAllAsync(cancellation))
+            bytes += batch.Events.Where(e => e.Entry.ModRevision <= own.Revision).Sum(e => Add(changes, e));
+            if (batch.Revision >= own.Revision)
             {
-                bytes += batch.Events.Where(e => e.Entry.ModRevision <= own.Revision).Sum(e => Add(changes, e));
-                if (batch.Revision >= own.Revision)
-                {
-                    break;
-                }
+                break;
+            }
 
-                if (bytes > RecordBytes)
-                {
-                    Append(now, batch.Revision, changes);
-                    changes.Clear();
-                    bytes = 0;
-                }
+            if (bytes > RecordBytes)
+            {
+                Append(now, batch.Revision, changes);
+                changes.Clear();
+                bytes = 0;
             }
         }
 
-        Append(now, own.Revision, changes); // even without changes: a restore reaches only up to the last record
+        return changes;
     }
 
     /// <returns>The bytes added.</returns>

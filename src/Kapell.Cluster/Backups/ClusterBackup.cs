@@ -122,7 +122,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         }
 
         StoreMembers members = new(layout, etcdPort, time);
-        StoreProgress own = await StoreProgress.ReadAsync(members, etcdPort, time, stopping);
+        StoreProgress own = await StoreProgress.ReadAsync(members, time, stopping);
         DateTimeOffset at = own.ConfirmedAt ?? StaleTime?.Invoke() ?? throw StoreProgress.Stale("no backup was saved");
         using FileDraft draft = new(file);
         string cidr = File.Exists(layout.PodNetworkFile) ? (await File.ReadAllTextAsync(layout.PodNetworkFile, stopping)).Trim() : "";

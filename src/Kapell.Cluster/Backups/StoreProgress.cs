@@ -20,17 +20,17 @@ internal sealed record StoreProgress(long Revision, bool IsLearner, DateTimeOffs
         "kapell status shows the servers; kapell backup save FILE saves the store as it is");
 
     /// <exception cref="UpException">The store does not answer.</exception>
-    public static async Task<StoreProgress> ReadAsync(StoreMembers members, int port, TimeProvider time, CancellationToken stopping)
+    public static async Task<StoreProgress> ReadAsync(StoreMembers members, TimeProvider time, CancellationToken stopping)
     {
         async Task<EtcdStatus> OwnAsync() => await members.OwnStatusAsync(stopping)
             ?? throw new UpException("this server's store does not answer", "kapell status shows why");
         EtcdStatus own = await OwnAsync();
 
         // A learner serves no linearizable read, so it asks the other members and waits until it has their revision.
-        foreach (string url in own.IsLearner ? members.Known : [$"https://127.0.0.1:{port}"])
+        foreach (string url in own.IsLearner ? members.Known : [members.LocalUrl])
         {
             long began = time.GetTimestamp();
-            if (await NewestAsync(members.Options([url]), time, stopping) is not { } newest)
+            if (await NewestAsync(members, url, stopping) is not { } newest)
             {
                 continue;
             }
@@ -53,12 +53,11 @@ internal sealed record StoreProgress(long Revision, bool IsLearner, DateTimeOffs
     }
 
     /// <summary>Reads the revision linearizably; null if the member has no quorum.</summary>
-    private static async Task<long?> NewestAsync(EtcdClientOptions member, TimeProvider time, CancellationToken stopping)
+    private static async Task<long?> NewestAsync(StoreMembers members, string url, CancellationToken stopping)
     {
-        await using EtcdClient store = new(member, time);
         try
         {
-            return (await store.RangeAsync(new EtcdRange("/"u8.ToArray()), stopping)).Revision;
+            return (await members.UseAsync([url], store => store.RangeAsync(new EtcdRange("/"u8.ToArray()), stopping))).Revision;
         }
         catch (EtcdException)
         {

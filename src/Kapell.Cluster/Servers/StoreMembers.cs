@@ -18,6 +18,9 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
 
     public string LocalUrl { get; } = $"https://127.0.0.1:{port}";
 
+    /// <summary>Null connects for each call.</summary>
+    public KeptClient<EtcdClient>? Own { get; init; }
+
     /// <summary>The client URLs of all members as last seen, this one's included.</summary>
     public IReadOnlyList<string> Known => [.. layout.Record.Read().Servers.Select(static s => s.Url)];
 
@@ -28,7 +31,23 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
         KeyFile = layout.PkiFile("apiserver-etcd-client.key"),
     };
 
-    public Task<EtcdStatus?> OwnStatusAsync(CancellationToken stopping) => EtcdStatus.ReadAsync(Options([LocalUrl]), time, stopping);
+    public EtcdClient ConnectToOwn() => new(Options([LocalUrl]), time);
+
+    /// <summary>Runs calls on a client of these endpoints.</summary>
+    public async Task<T> UseAsync<T>(IReadOnlyList<string> endpoints, Func<EtcdClient, Task<T>> use)
+    {
+        if (Own is not null && endpoints is [var only] && only == LocalUrl)
+        {
+            return await Own.UseAsync(use);
+        }
+
+        await using EtcdClient store = new(Options(endpoints), time);
+        return await use(store);
+    }
+
+    /// <returns>Null if the member does not answer.</returns>
+    public Task<EtcdStatus?> OwnStatusAsync(CancellationToken stopping) =>
+        TryAsync(LocalUrl, async store => EtcdStatus.Of(await StatusAsync(store, stopping)), stopping);
 
     /// <summary>Asks the given servers, and then those that their answers name.</summary>
     /// <param name="running">This server's name if its member runs; otherwise null.</param>
@@ -51,50 +70,8 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
     }
 
     /// <returns>Null if the member does not answer.</returns>
-    public async Task<MemberAnswer?> AskAsync(KnownServer server, CancellationToken stopping)
-    {
-        using EtcdConnections connections = new(Options([server.Url]));
-        Etcd.Protocol.Cluster.ClusterClient cluster = new(connections.Current.Channel);
-        async Task<MemberListResponse?> ListAsync(bool isLinearizable)
-        {
-            try
-            {
-                return await cluster.MemberListAsync(new MemberListRequest { Linearizable = isLinearizable }, Call(stopping));
-            }
-            catch (RpcException) when (isLinearizable && !stopping.IsCancellationRequested)
-            {
-                return null; // the member has no quorum, or does not follow its leader
-            }
-        }
-
-        try
-        {
-            StatusResponse status =
-                await new Maintenance.MaintenanceClient(connections.Current.Channel).StatusAsync(new StatusRequest(), Call(stopping));
-            MemberListResponse? current = status.IsLearner || status.Leader == 0 ? null : await ListAsync(isLinearizable: true);
-            MemberListResponse? list = current ?? (status.IsLearner ? null : await ListAsync(isLinearizable: false));
-
-            // After the linearizable read, the member's own copy of the notes is current too.
-            RangeResponse notes = await connections.Current.Kv.RangeAsync(new RangeRequest
-            {
-                Key = KeyOf(""), RangeEnd = ByteString.CopyFrom(EtcdRange.Prefix(KeyOf("").Memory).End.Span), Serializable = true,
-            }, Call(stopping));
-            return new MemberAnswer(server.Url, server.Name, status.Header.ClusterId, status.Header.MemberId)
-            {
-                IsLearner = status.IsLearner, Leads = status.Leader == status.Header.MemberId, HasQuorum = current is not null,
-                Term = status.RaftTerm, Revision = notes.Header.Revision,
-                Members = [.. list?.Members.Select(static m =>
-                    new StoreMember(m.ID, m.Name, m.IsLearner, m.PeerURLs.FirstOrDefault() ?? "", m.ClientURLs.FirstOrDefault() ?? ""))
-                    ?? []],
-                Notes = notes.Kvs.ToDictionary(static kv => kv.Key.ToStringUtf8()[Notes.Prefix.Length..],
-                    static kv => new StoreNote(kv.Value.ToStringUtf8(), kv.ModRevision)),
-            };
-        }
-        catch (RpcException) when (!stopping.IsCancellationRequested)
-        {
-            return null;
-        }
-    }
+    public Task<MemberAnswer?> AskAsync(KnownServer server, CancellationToken stopping) =>
+        TryAsync(server.Url, store => ReadAnswerAsync(store, server, stopping), stopping);
 
     /// <summary>Returns the servers whose etcd client port accepts a TCP connection.</summary>
     public async Task<IReadOnlyList<KnownServer>> ListeningAsync(IEnumerable<KnownServer> servers, CancellationToken stopping) =>
@@ -131,6 +108,57 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
     }
 
     private static ByteString KeyOf(string note) => ByteString.CopyFromUtf8(Notes.Prefix + note);
+
+    private async Task<T?> TryAsync<T>(string url, Func<EtcdClient, Task<T>> ask, CancellationToken stopping) where T : class
+    {
+        try
+        {
+            return await UseAsync([url], ask);
+        }
+        catch (RpcException) when (!stopping.IsCancellationRequested)
+        {
+            return null;
+        }
+    }
+
+    private async Task<StatusResponse> StatusAsync(EtcdClient store, CancellationToken stopping) =>
+        await new Maintenance.MaintenanceClient(store.Connection.Channel).StatusAsync(new StatusRequest(), Call(stopping));
+
+    private async Task<MemberAnswer> ReadAnswerAsync(EtcdClient store, KnownServer server, CancellationToken stopping)
+    {
+        Etcd.Protocol.Cluster.ClusterClient cluster = new(store.Connection.Channel);
+        async Task<MemberListResponse?> ListAsync(bool isLinearizable)
+        {
+            try
+            {
+                return await cluster.MemberListAsync(new MemberListRequest { Linearizable = isLinearizable }, Call(stopping));
+            }
+            catch (RpcException) when (isLinearizable && !stopping.IsCancellationRequested)
+            {
+                return null; // the member has no quorum, or does not follow its leader
+            }
+        }
+
+        StatusResponse status = await StatusAsync(store, stopping);
+        MemberListResponse? current = status.IsLearner || status.Leader == 0 ? null : await ListAsync(isLinearizable: true);
+        MemberListResponse? list = current ?? (status.IsLearner ? null : await ListAsync(isLinearizable: false));
+
+        // After the linearizable read, the member's own copy of the notes is current too.
+        RangeResponse notes = await store.Connection.Kv.RangeAsync(new RangeRequest
+        {
+            Key = KeyOf(""), RangeEnd = ByteString.CopyFrom(EtcdRange.Prefix(KeyOf("").Memory).End.Span), Serializable = true,
+        }, Call(stopping));
+        return new MemberAnswer(server.Url, server.Name, status.Header.ClusterId, status.Header.MemberId)
+        {
+            IsLearner = status.IsLearner, Leads = status.Leader == status.Header.MemberId, HasQuorum = current is not null,
+            Term = status.RaftTerm, Revision = notes.Header.Revision,
+            Members = [.. list?.Members.Select(static m =>
+                new StoreMember(m.ID, m.Name, m.IsLearner, m.PeerURLs.FirstOrDefault() ?? "", m.ClientURLs.FirstOrDefault() ?? ""))
+                ?? []],
+            Notes = notes.Kvs.ToDictionary(static kv => kv.Key.ToStringUtf8()[Notes.Prefix.Length..],
+                static kv => new StoreNote(kv.Value.ToStringUtf8(), kv.ModRevision)),
+        };
+    }
 
     private async Task WriteAsync(WriteNotes write, CancellationToken stopping)
     {

@@ -9,9 +9,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Hosting;
 using Kapell.Cluster.Joining;
 using Kapell.Cluster.Objects;
-using Kapell.Cluster.Servers;
 using Kapell.Core.Schedules;
-using Kapell.Etcd.Client;
 using Kapell.Etcd.Protocol;
 using Kapell.Machinery;
 using Kapell.Storage.Backups;
@@ -49,6 +47,7 @@ internal sealed class TenantHost : IDisposable
         string nameInBucket = $"{settings.Spec.Text("volume")}-{settings.Replica}";
         _backups = new BackupKeeper(Layout, nameInBucket, settings.Ports.Store, _role.Parts.Say, time)
         {
+            Store = _role.Store,
             Every = TimeSpan.FromHours(settings.Spec.Get("backup").Long("everyHours")),
             OpenBucket = saved => _egress.OpenBucket(new Uri(saved[IBucket.Place]), "backup"),
             LogBytesMax = Quantity.Parse(settings.Spec.Text("storage")).Value / 8,
@@ -229,10 +228,8 @@ internal sealed class TenantHost : IDisposable
 
     private async Task<IEnumerable<string>> AlarmsAsync(CancellationToken cancellation)
     {
-        StoreMembers members = new(Layout, _settings.Ports.Store, _time);
-        using EtcdConnections connections = new(members.Options([members.LocalUrl]));
-        Maintenance.MaintenanceClient store = new(connections.Current.Channel);
-        StatusResponse status = await store.StatusAsync(new StatusRequest(), cancellationToken: cancellation);
+        StatusResponse status = await _role.Store.UseAsync(async store => await new Maintenance.MaintenanceClient(store.Connection.Channel)
+            .StatusAsync(new StatusRequest(), cancellationToken: cancellation));
         return status.Errors.Select(static e => "the store refuses writes: " + e.Trim()
             + (e.Contains("NOSPACE", StringComparison.Ordinal) ? "; delete objects, or raise spec.memory" : ""));
     }
@@ -249,11 +246,10 @@ internal sealed class TenantHost : IDisposable
             return new TenantState(await _replica.WhyNotAsync(cancellation), string.Join('\n', faults), "", "", []) { IsStandby = true };
         }
 
-        using KubeClient client = _role.Connect();
         try
         {
             // A consistent list shows that both the API server and the store serve.
-            wake = NextRun((await client.ListAsync(Resources.CronJobs, "", cancellation)).Items, _time.GetUtcNow());
+            wake = NextRun((await _role.Api.UseAsync(api => api.ListAsync(Resources.CronJobs, "", cancellation))).Items, _time.GetUtcNow());
             faults.AddRange(await AlarmsAsync(cancellation));
         }
         catch (Exception e) when (e is StatusException || Polling.IsTransient(e, cancellation))
