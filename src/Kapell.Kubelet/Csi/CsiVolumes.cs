@@ -30,6 +30,9 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
     private readonly VolumeTurns _turns = new();
     private readonly System.Collections.Concurrent.ConcurrentDictionary<string, bool> _published = new(StringComparer.Ordinal);
 
+    /// <summary>The folder for the records of volumes that no pod uses, but that their driver has failed to unstage.</summary>
+    private string StillStaged => Path.Combine(options.RootDir, "csi-unstaging");
+
     /// <returns>The path of the volume's mount or device on the host.</returns>
     /// <exception cref="VolumeException">The driver is not registered or returned an error; the caller retries.</exception>
     public async Task<string> SetUpAsync(Pod pod, CsiSource source, CancellationToken cancellation)
@@ -68,7 +71,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
 
     /// <summary>Unpublishes all CSI volumes of a terminated pod, and unstages those that no other pod uses.</summary>
     /// <exception cref="VolumeException">
-    /// A driver is unavailable or returned an error: the volume stays mounted, and the pod is not deleted.
+    /// A driver is unavailable or fails to unpublish: the volume stays mounted, and the pod is not deleted.
     /// </exception>
     public async Task TearDownAsync(string uid, CancellationToken cancellation)
     {
@@ -80,13 +83,29 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         }
     }
 
+    /// <summary>Tries again to unstage the volumes that have outlived their pods. Each failure is an event of the node.</summary>
+    public Task UnstageLeftoversAsync(CancellationToken cancellation) => Task.WhenAll(Leftovers().Select(async record =>
+    {
+        JsonObject data = [];
+        try
+        {
+            data = Read(record);
+            CsiDriver driver = DriverOf(data.Text("driverName"));
+            await InTurnAsync(driver, data.Text("volumeHandle"), limit => UnstageAsync(record, data, driver, limit), cancellation);
+        }
+        catch (Exception e) when (!cancellation.IsCancellationRequested)
+        {
+            ReportStaged(data.Count > 0 ? data.Text("specVolID") : Path.GetFileName(record), e.Message);
+        }
+    }));
+
     /// <summary>The driver name and volume handle of each persistent CSI volume in use on this node.</summary>
     public IReadOnlyList<(string Driver, string Handle)> InUse() => Volumes(publishedOnly: false);
 
     private IReadOnlyList<(string Driver, string Handle)> Volumes(bool publishedOnly) => !Directory.Exists(options.PodsDir) ? [] :
     [
         .. Directory.EnumerateDirectories(options.PodsDir).SelectMany(p => Records(Path.GetFileName(p)))
-            .Where(r => !publishedOnly || Path.GetFileName(r) == DataFile).Select(Read)
+            .Where(r => !publishedOnly || Path.GetFileName(r) == DataFile).Concat(publishedOnly ? [] : Leftovers()).Select(Read)
             .Where(static d => d.Count > 0 && !IsEphemeral(d))
             .Select(static d => (d.Text("driverName"), d.Text("volumeHandle"))).Distinct(),
     ];
@@ -121,6 +140,13 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         return !Directory.Exists(all) ? [] : [.. Directory.EnumerateDirectories(all)
             .Select(static f => Array.Find([Path.Combine(f, DataFile), Path.Combine(f, UnpublishedFile)], File.Exists)).OfType<string>()];
     }
+
+    // Lazy, so that a record which moves here while the pods' records are read is not missed.
+    private IEnumerable<string> Leftovers() =>
+        Enumerable.Repeat(StillStaged, 1).Where(Directory.Exists).SelectMany(static folder => Directory.GetFiles(folder, "*.json"));
+
+    private void ReportStaged(string volume, string why) =>
+        events.Node("Warning", "FailedUnMount", NodePaths.Hide($"UnmountDevice failed for volume \"{volume}\" : {why}", options));
 
     private CsiDriver DriverOf(string name) => drivers.Find(name)
         ?? throw new VolumeException($"kubernetes.io/csi: driver name {name} not found in the list of registered CSI drivers");
@@ -160,6 +186,26 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
             RemoveIfEmpty(Path.GetDirectoryName(paths.Target)!);
         }
 
+        try
+        {
+            await UnstageAsync(unpublished, data, driver, cancellation);
+        }
+        catch (RpcException e)
+        {
+            // The pod ends, so that its successor can start. The volume stays in use, so that it is not detached.
+            byte[] content = JsonBytes.Of(data);
+            Directory.CreateDirectory(StillStaged);
+            DurableFile.Write(Path.Combine(StillStaged, Convert.ToHexStringLower(SHA256.HashData(content)) + ".json"), content);
+            File.Delete(unpublished);
+            ReportStaged(name, CsiDriver.Describe(e));
+        }
+    }
+
+    /// <summary>Unstages a volume unless a pod uses it, and deletes the record.</summary>
+    private async Task UnstageAsync(string record, JsonObject data, CsiDriver driver, CancellationToken cancellation)
+    {
+        string handle = data.Text("volumeHandle");
+        CsiPaths paths = CsiPaths.Of(options, "", data.Text("specVolID"), driver.Name, handle, data.Text("volumeMode") == "Block");
         if (driver.Stages && !IsEphemeral(data) && !Volumes(publishedOnly: true).Contains((driver.Name, handle)))
         {
             await driver.Node.NodeUnstageVolumeAsync(
@@ -168,7 +214,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
             RemoveIfEmpty(paths.Stage);
         }
 
-        File.Delete(unpublished);
+        File.Delete(record);
     }
 
     private async Task GrowAsync(

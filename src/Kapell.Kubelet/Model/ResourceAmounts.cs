@@ -73,4 +73,11 @@ internal static class ResourceAmounts
     /// <summary>Truncates an amount to a long, saturating at the type's limits.</summary>
     public static long Whole(decimal amount) =>
         amount >= long.MaxValue ? long.MaxValue : amount <= long.MinValue ? long.MinValue : (long)amount;
+
+    /// <summary>True if two <c>resources</c> differ in a request or limit of CPU or memory.</summary>
+    public static bool NeedResize(JsonElement applied, JsonElement wanted)
+    {
+        bool Differs(string part, string name) => Of(applied.Get(part), name) != Of(wanted.Get(part), name);
+        return Differs("requests", "cpu") || Differs("limits", "cpu") || Differs("requests", "memory") || Differs("limits", "memory");
+    }
 }

@@ -27,6 +27,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
     private readonly Lock _lock = new();
     private CancellationToken _stopping;
     private DateTimeOffset _leftoversAt;
+    private Task _unstaging = Task.CompletedTask;
     private DateTimeOffset _usageAt;
     private long? _relistedAt;
 
@@ -78,6 +79,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
         }
 
         await Task.WhenAll(_workers.Values.Select(w => w.Task));
+        await Task.WhenAny(_unstaging);
     }
 
     private void Observe(KubeObject copy)
@@ -182,6 +184,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
         {
             _usageAt = now;
             LookAtUsage();
+            _unstaging = _unstaging.IsCompleted ? services.CsiVolumes.UnstageLeftoversAsync(stopping) : _unstaging;
         }
 
         if ((pods is null || pods.HasSynced) && now - _leftoversAt > LeftoversEvery)

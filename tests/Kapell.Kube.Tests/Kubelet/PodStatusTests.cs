@@ -33,6 +33,20 @@ public sealed class PodStatusTests
     }
 
     [Fact]
+    public void A_resize_is_in_progress_until_the_container_has_its_resources()
+    {
+        Pod pod = Simple(extra: ""","resources":{"limits":{"cpu":"2"}}""");
+        JsonObject With(string cpu, JsonObject previous) => PodStatusBuilder.Build(pod, Inputs(Runtime(Running("a"))) with
+        {
+            Resources = new Dictionary<string, JsonElement> { ["a-id"] = JsonElement.Parse($$$"""{"limits":{"cpu":"{{{cpu}}}"}}""") },
+            Previous = JsonElement.Parse(previous.ToJsonString()),
+        });
+        JsonObject during = With("1", []);
+        Assert.Equal("True", Condition(during, "PodResizeInProgress", "status"));
+        Assert.Equal("delete", Condition(With("2", With("2", during)), "PodResizeInProgress", "$patch"));
+    }
+
+    [Fact]
     public void A_pod_without_containers_yet_is_pending_and_says_what_it_waits_for()
     {
         JsonObject status = Build(WithInit(), RuntimePod.Nothing);

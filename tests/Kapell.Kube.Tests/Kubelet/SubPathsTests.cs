@@ -54,11 +54,11 @@ public sealed class SubPathsTests : IDisposable
     }
 
     [Fact]
-    public void A_created_folder_has_the_volumes_mode_but_not_its_sticky_bit()
+    public void A_created_folder_has_the_volumes_mode_with_its_sticky_bit()
     {
         File.SetUnixFileMode(In("volume"), (UnixFileMode)0x5FF | UnixFileMode.StickyBit); // 2777 and sticky
         Mount("fresh");
-        Assert.Equal((UnixFileMode)0x5FF, File.GetUnixFileMode(In("volume/fresh")));
+        Assert.Equal((UnixFileMode)0x5FF | UnixFileMode.StickyBit, File.GetUnixFileMode(In("volume/fresh")));
     }
 
     /// <summary>

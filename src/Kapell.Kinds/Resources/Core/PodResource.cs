@@ -206,8 +206,18 @@ internal static class PodResource
                 "Pod QOS Class may not change as a result of resizing"));
         }
 
+        errors.AddRange(RemovedResources(updated.Object("spec"), old.Object("spec")));
         return errors;
     }
+
+    private static IEnumerable<FieldError> RemovedResources(JsonObject? spec, JsonObject? old) =>
+        from list in (string[])["initContainers", "containers"]
+        from pair in spec.Items(list).Zip(old.Items(list)).Index()
+        from part in (string[])["requests", "limits"]
+        where pair.Item.Second.Object("resources").Object(part)?.Any(r => !pair.Item.First.Object("resources").Object(part).Has(r.Key))
+            == true
+        select FieldError.Forbidden(FieldPath.New("spec").Child(list).Index(pair.Index).Child("resources").Child(part),
+            $"resource {part} cannot be removed");
 
     private static bool HaveSameNames(JsonObject? spec, JsonObject? other, string list) =>
         spec.Items(list).Select(static c => c.Text("name")).ToHashSet().SetEquals(other.Items(list).Select(static c => c.Text("name")));
