@@ -16,7 +16,7 @@ internal sealed class PolledStream : Stream, ILoopSocket
     private const int ReadsInARowMax = 16, DrainsMax = 16;
     private readonly Socket _socket;
     private readonly SocketLoop _loop;
-    private readonly Readiness _readable = new(), _writable = new();
+    private readonly Readiness _readable = new(), _writable = new(), _batchEnd = new();
     private Action? _closed;
     private volatile bool _hasHungUp, _isAborted; // Edge-triggered epoll reports a hang-up once, so nobody may wait after it.
     private bool _mayHaveBytes, _resets;
@@ -87,6 +87,12 @@ internal sealed class PolledStream : Stream, ILoopSocket
 
     public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
     {
+        // Sends in a burst wake their receivers less often, and find the kernel's code in the processor's cache.
+        if (WorkBatch.TakesFlush(_batchEnd))
+        {
+            await _batchEnd.WaitAsync();
+        }
+
         while (!buffer.IsEmpty)
         {
             ThrowIfEnded(cancellationToken);

@@ -3,7 +3,7 @@ using System.Threading.Tasks.Sources;
 namespace Kapell.Etcd.Rpc.Polling;
 
 /// <summary>An auto-reset event for one waiter, which continues on the thread that sets it. Waiting allocates nothing.</summary>
-internal sealed class Readiness : IValueTaskSource
+internal sealed class Readiness : IValueTaskSource, IDeferred
 {
     private const int Unset = 0, IsSet = 1, Awaited = 2;
     private ManualResetValueTaskSourceCore<bool> _wait;
@@ -39,6 +39,8 @@ internal sealed class Readiness : IValueTaskSource
 
     public CancellationTokenRegistration SetBy(CancellationToken token) =>
         token.UnsafeRegister(static r => ((Readiness)r!).SetSoon(), this);
+
+    void IDeferred.Run() => Set();
 
     void IValueTaskSource.GetResult(short token) => _wait.GetResult(token);
 

@@ -47,6 +47,11 @@ internal sealed class ResponseRelay(Stream backend, Action progressed)
         else
         {
             _closes |= _isChunked == _length.HasValue;
+            if (_length is null && _start == _end)
+            {
+                await to.BodyWriter.FlushAsync(cancellation); // A stream's first bytes may be far off.
+            }
+
             await (_isChunked ? RelayChunksAsync(to, cancellation) : RelayBytesAsync(to, _length, cancellation));
         }
 

@@ -10,8 +10,8 @@ internal static class DirectRequest
     public static RequestHead? Of(HttpContext context, IngressBackend backend, SentTarget target)
     {
         HttpRequest request = context.Request;
-        string? host = request.Headers.Host;
-        if (request.Method is not ("GET" or "HEAD") || request.ContentLength > 0 || string.IsNullOrEmpty(host)
+        string host = request.Headers.Host.ToString();
+        if (request.Method is not ("GET" or "HEAD") || request.ContentLength > 0 || host.Length == 0
             || backend.Transport != (false, false) || backend.Tls is not null || backend.Filters?.RequestHeaders.Count > 0
             || backend.Rule?.Timeout is not null || context.Response.Headers.Count > 0
             || backend.Tuning is not { Sticky: null, ForwardedPrefix: null, PassesHost: true })

@@ -20,7 +20,7 @@ internal static class ForwardedHeaders
         string? client = context.Connection.RemoteIpAddress?.ToString();
         set(request, "X-Forwarded-For", client);
         set(request, "X-Real-IP", client);
-        set(request, "X-Forwarded-Host", context.Request.Headers.Host);
+        set(request, "X-Forwarded-Host", context.Request.Headers.Host.ToString());
         set(request, "X-Forwarded-Proto", context.Request.Scheme);
         set(request, "X-Forwarded-Port", context.Connection.LocalPort.ToString(CultureInfo.InvariantCulture));
     }

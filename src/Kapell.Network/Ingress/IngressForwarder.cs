@@ -73,6 +73,9 @@ internal sealed class IngressForwarder : IDisposable
     private static bool IsUpgrade(HttpContext context) => context.Features.Get<IHttpUpgradeFeature>()?.IsUpgradableRequest == true
         || context.Features.Get<IHttpExtendedConnectFeature>()?.IsExtendedConnect == true;
 
+    private static bool WasNotSent(HttpContext context) =>
+        context.GetForwarderErrorFeature()?.Exception is HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError };
+
     /// <summary>Changes the headers of the response, whether the backend or the ingress gives it.</summary>
     private static void ChangeResponse(HttpContext context, IngressBackend backend) => context.Response.OnStarting(() =>
     {
@@ -145,6 +148,12 @@ internal sealed class IngressForwarder : IDisposable
         int count = backend.Endpoints.Count, stuck = backend.Tuning.Sticky?.Find(context.Request, backend.Endpoints) ?? -1;
         int first = stuck >= 0 ? stuck : (int)(Interlocked.Increment(ref _turn) % (uint)count);
         bool hasNoBody = context.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody == false;
+        bool isRepeatable = isUpgrade || context.Request.Method is "GET" or "HEAD" or "OPTIONS" or "TRACE";
+        if (hasNoBody && !isRepeatable)
+        {
+            context.Request.ContentLength = 0; // HttpClient repeats a request without content if the backend closes the connection.
+        }
+
         using RequestHead? head = hasNoBody && !isUpgrade ? DirectRequest.Of(context, backend, target) : null;
         ReadOnlyMemory<byte> direct = head?.Finish() ?? default;
         for (int i = 0; i < (hasNoBody ? Math.Min(TriesMax, count) : 1); i++)
@@ -170,7 +179,7 @@ internal sealed class IngressForwarder : IDisposable
                 return;
             }
 
-            if (error != ForwarderError.Request || context.Response.HasStarted)
+            if (error != ForwarderError.Request || context.Response.HasStarted || !(isRepeatable || WasNotSent(context)))
             {
                 return;
             }
@@ -205,6 +214,11 @@ internal sealed class IngressForwarder : IDisposable
             if (cookie is not null && response is not null)
             {
                 context.Response.Headers.Append("Set-Cookie", cookie);
+            }
+
+            if (context.Response.ContentType?.StartsWith("text/event-stream", StringComparison.OrdinalIgnoreCase) == true)
+            {
+                await context.Response.Body.FlushAsync(cancellation); // The first event may be far off.
             }
 
             return hasBody;

@@ -72,6 +72,24 @@ public sealed class DirectClientTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_request_that_changes_something_is_sent_once()
+    {
+        using ScriptedBackend backend = Route(static _ => "$", endpoints: 3);
+        Assert.Equal(("502 ", 1), (await AskAsync("DELETE"), backend.Requests.Count));
+    }
+
+    [Theory]
+    [InlineData("GET")]
+    [InlineData("OPTIONS")]
+    public async Task The_head_of_a_quiet_stream_is_passed_at_once(string method)
+    {
+        using ScriptedBackend backend = Route(static _ => Ok + "Content-Type: text/event-stream|Transfer-Encoding: chunked||");
+        using HttpRequestMessage request = new(new HttpMethod(method), Url);
+        using HttpResponseMessage response = await _client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, Cancel);
+        Assert.Equal(HttpStatusCode.OK, response.StatusCode);
+    }
+
+    [Fact]
     public async Task A_flood_of_headers_is_refused()
     {
         using ScriptedBackend backend = Route(static _ => Ok + string.Concat(Enumerable.Repeat("a:b|", 20_000)) + "|$");
@@ -120,7 +138,8 @@ public sealed class DirectClientTests : IAsyncLifetime
         {
             using HttpRequestMessage request = new(method, Url);
             using HttpResponseMessage response = await _client.SendAsync(request, Cancel);
-            return string.Join('\n', [.. backend.Requests.Last().Skip(1).Order(), .. response.Headers.ToString().Split('\n').Order()]);
+            string headers = response.Headers.ToString().Replace("  ", "", StringComparison.Ordinal); // a fold may become several blanks
+            return string.Join('\n', [.. backend.Requests.Last().Skip(1).Order(), .. headers.Split('\n').Order()]);
         }
 
         Assert.Equal(await SeenAsync(HttpMethod.Options), await SeenAsync(HttpMethod.Get));
@@ -136,12 +155,13 @@ public sealed class DirectClientTests : IAsyncLifetime
         Assert.Equal(("b", "6162"), (response.Headers["A"].ToString(), Convert.ToHexString(body.ToArray())));
     }
 
-    private ScriptedBackend Route(Func<int, string> answer, string annotations = "")
+    private ScriptedBackend Route(Func<int, string> answer, string annotations = "", int endpoints = 1)
     {
         ScriptedBackend backend = new(answer);
         KubeObject ingress = YamlObject.Of(
             $"{{metadata: {{name: web, annotations: {{{annotations}}}}}, spec: {{defaultBackend: {{service: {{name: web}}}}}}}}");
-        _table = new([ingress], (_, _) => new("", [new IPEndPoint(IPAddress.Loopback, backend.Port)]), static _ => null, static _ => null);
+        EndPoint[] pods = [.. Enumerable.Repeat(new IPEndPoint(IPAddress.Loopback, backend.Port), endpoints)];
+        _table = new([ingress], (_, _) => new("", pods), static _ => null, static _ => null);
         return backend;
     }
 
