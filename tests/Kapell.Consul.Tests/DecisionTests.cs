@@ -9,6 +9,25 @@ namespace Kapell.Consul.Tests;
 /// <summary>The parts that decide, stepped without an agent.</summary>
 public sealed class DecisionTests
 {
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_renamed_agent_loses_its_former_node(bool isBackQuickly)
+    {
+        MemberStatus former = isBackQuickly ? MemberStatus.Alive : MemberStatus.Failed;
+        (Draft draft, Member one) = (new(State.Empty, default), new("id", "one", "192.0.2.1", 8301, 0, "", former));
+        draft.SetMember(one with { ID = "other", Name = "lost", Status = MemberStatus.Failed }, "dc1");
+        draft.SetMember(one, "dc1");
+        draft.SetMember(one with { Name = "two", Status = MemberStatus.Alive }, "dc1");
+        if (isBackQuickly)
+        {
+            draft.SetMember(one with { Status = MemberStatus.Failed }, "dc1");
+        }
+
+        Assert.Equal(["lost", "two"], draft.State.Members().Select(static m => m.Name));
+        Assert.Null(draft.State[Keys.Node("one")]);
+    }
+
     [Fact]
     public void A_stalled_leader_ends_no_session_and_a_new_leader_starts_every_TTL_again()
     {

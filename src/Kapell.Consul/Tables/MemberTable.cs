@@ -24,6 +24,21 @@ internal static class MemberTable
 
     public static void SetMember(this Draft draft, Member member, string datacenter)
     {
+        bool isNews = draft.State.Get<Member>(Keys.Member(member.Name))?.Status != member.Status;
+        draft.Write(member, datacenter);
+
+        // An agent that was renamed has failed under its former name, and lives under the new one.
+        Member[] same = isNews && member.ID.Length > 0
+            ? [.. draft.State.Members().Where(m => (m.ID, m.StoreMember) == (member.ID, member.StoreMember))] : [];
+        foreach (Member former in same.Where(m => m.Status == MemberStatus.Failed && same.Any(static s => s.Status == MemberStatus.Alive)))
+        {
+            draft.DeleteNode(former.Name);
+            draft.Delete(Keys.Member(former.Name));
+        }
+    }
+
+    private static void Write(this Draft draft, Member member, string datacenter)
+    {
         draft.PutRecord(Keys.Member(member.Name), member);
         if (member.Status == MemberStatus.Left)
         {

@@ -8,6 +8,11 @@ namespace Kapell.Consul.Text;
 /// <summary>Builds the JSON of responses.</summary>
 internal static class Json
 {
+    private const int KeptBytesMax = 64 << 10;
+
+    [ThreadStatic]
+    private static ArrayBufferWriter<byte>? _spare;
+
     public static JsonArray Array(IEnumerable<JsonNode?> items) => new([.. items]);
 
     public static JsonArray Array(IEnumerable<string> texts) => Array(texts.Select(static t => (JsonNode?)t));
@@ -30,7 +35,9 @@ internal static class Json
 
     public static byte[] Bytes(Action<Utf8JsonWriter> write, bool isIndented = false)
     {
-        ArrayBufferWriter<byte> bytes = new();
+        ArrayBufferWriter<byte> bytes = _spare ?? new();
+        _spare = null; // `write` may call this method too.
+        bytes.ResetWrittenCount();
         using (Utf8JsonWriter json = new(
             bytes, new JsonWriterOptions { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, Indented = isIndented, IndentSize = 4 }))
         {
@@ -38,6 +45,7 @@ internal static class Json
         }
 
         bytes.Write(isIndented ? "\n"u8 : []);
+        _spare = bytes.Capacity <= KeptBytesMax ? bytes : null;
         return bytes.WrittenSpan.ToArray();
     }
 }
