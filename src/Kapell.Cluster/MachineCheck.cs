@@ -1,6 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
+using Kapell.Base;
 using Kapell.Cluster.DataFolder;
+using Kapell.Kubelet.Files;
 
 namespace Kapell.Cluster;
 
@@ -58,8 +60,15 @@ internal static class MachineCheck
     /// <exception cref="UpException">A port is in use. The message names the process and the port's flag.</exception>
     public static void Ports(IEnumerable<(string Flag, int Port)> ports)
     {
+        Dictionary<int, string> seen = [];
         foreach ((string flag, int port) in ports.Where(p => p.Port != 0))
         {
+            if (port is < 0 or > IPEndPoint.MaxPort || !seen.TryAdd(port, flag))
+            {
+                throw new UpException(seen.TryGetValue(port, out string? other) ? $"{other} and {flag} both name the port {port}"
+                    : $"{flag} is {port}, but a port is a number up to {IPEndPoint.MaxPort}", $"choose another port with {flag}");
+            }
+
             using Socket probe = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
             // On Windows, SO_REUSEADDR would bind a port that is in use.
             probe.SetSocketOption(SocketOptionLevel.Socket,
@@ -73,6 +82,20 @@ internal static class MachineCheck
                 string holder = HostFacts.HolderOf(port);
                 throw new UpException($"port {port} is taken{(holder.Length > 0 ? " by " + holder : "")}",
                     $"stop it, or choose another port with {flag}");
+            }
+        }
+    }
+
+    /// <exception cref="UpException">Root would write files that the user who runs the cluster could not use.</exception>
+    public static void RefuseRootInUsersFolder(ClusterLayout layout)
+    {
+        if (Platform.IsLinux && Environment.IsPrivilegedProcess)
+        {
+            using FileStream ready = File.OpenRead(layout.ReadyFile);
+            if (FileCalls.UserOf(ready.SafeFileHandle) is not 0 and var user)
+            {
+                throw new UpException($"the cluster in {layout.DataDir} runs as the user {user}, who could not use root's files",
+                    "the same command as that user, without sudo");
             }
         }
     }

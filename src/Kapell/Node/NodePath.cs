@@ -22,9 +22,13 @@ internal static partial class NodePath
         if (Platform.IsLinux && Last(layout) is { } last && !Directory.Exists(last.DataDir) && NodeCleaner.HasPods(last))
         {
             throw new UpException($"{layout.DataDir} was moved from {last.DataDir}, and its containers still run",
-                "move it back, run kapell down, and move it again");
+                "move it back or restore its link, run kapell down, and move it again");
         }
     }
+
+    /// <summary>True if containers of the folder's node run. Only root sees them.</summary>
+    public static bool HasPods(ClusterLayout layout) => Platform.IsLinux && Environment.IsPrivilegedProcess && Last(layout) is { } last
+        && (last.DataDir == layout.DataDir || !Directory.Exists(last.DataDir)) && NodeCleaner.HasPods(last);
 
     /// <summary>Reads the path from containerd's configuration, which every release has written.</summary>
     private static ClusterLayout? Last(ClusterLayout layout)

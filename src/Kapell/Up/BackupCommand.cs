@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Settings;
+using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.S3;
@@ -68,6 +69,7 @@ internal static class BackupCommand
                 return 0;
             case ["copy-to", string url]:
                 JsonNode server = await InviteCommand.RunningAsync(layout, stopping);
+                MachineCheck.RefuseRootInUsersFolder(layout);
                 Dictionary<string, string> settings = BackupSource.SettingsOf(BackupSource.UrlOf(url)
                     ?? throw new FlagException($"\"{url}\" is not the URL of a bucket: write it like https://HOST/BUCKET/FOLDER"));
                 if (lockDays.Value > 0)
@@ -95,7 +97,12 @@ internal static class BackupCommand
         TextWriter output, CancellationToken stopping)
     {
         JsonNode server = await InviteCommand.RunningAsync(layout, stopping);
-        Directory.CreateDirectory(layout.Backups);
+        if (named is null || Path.GetDirectoryName(Path.GetFullPath(named)) == layout.Backups)
+        {
+            MachineCheck.RefuseRootInUsersFolder(layout);
+            Directory.CreateDirectory(layout.Backups);
+        }
+
         string file = Path.GetFullPath(named ?? Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow())));
 
         // A survivor's store is worth saving before a recovery, but not under a name that dates it as current.

@@ -54,8 +54,10 @@ internal static class DownCommand
             output.WriteLine($"no kapell runs on {layout.DataDir}");
         }
 
-        if (Platform.IsLinux && !keep.Value && !NodeChoice.HasSimulatedNode(layout))
+        if (Platform.IsLinux && !keep.Value && !NodeChoice.HasSimulatedNode(layout)
+            && (Environment.IsPrivilegedProcess || Directory.GetDirectories(layout.DataDir, "containerd").Length > 0))
         {
+            NodePath.RefuseIfMovedWhileRunning(layout);
             layout = NodeCleaner.AsStarted(layout);
             if (!now.Value)
             {

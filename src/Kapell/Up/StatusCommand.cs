@@ -73,8 +73,9 @@ internal static class StatusCommand
         (bool valid, IReadOnlyList<string> dates) = CertificateDates.Read(layout, time);
         if (InstanceLock.Holder(layout) is not { } pid)
         {
-            output.WriteLine($"no kapell runs on {layout.DataDir}\n  next: kapell {(File.Exists(layout.JoinedFile) ? "join" : "up")} "
-                + $"--data-dir {layout.DataDir}");
+            output.WriteLine($"no kapell runs on {layout.DataDir}"
+                + (NodePath.HasPods(layout) ? ", but its containers do; kapell down stops them" : "")
+                + $"\n  next: kapell {(File.Exists(layout.JoinedFile) ? "join" : "up")} --data-dir {layout.DataDir}");
             return 3;
         }
 
