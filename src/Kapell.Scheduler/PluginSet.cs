@@ -96,6 +96,7 @@ internal sealed record PluginSet(IReadOnlyList<IFilterPlugin> Filters, IReadOnly
             "VolumeRestrictions" => new VolumeRestrictionsPlugin(claims),
             "VolumeZone" => new VolumeZonePlugin(claims, volumes),
             "VolumeBinding" => new VolumeBindingPlugin(claims, volumes, from.Await(Resources.StorageClasses),
+                new StorageCapacities(from.CsiDrivers, from.Capacities),
                 new VolumeBindingWait(from.Client, claims, set.VolumeBindTimeout, from.Time)),
             "NodeVolumeLimits" => new NodeVolumeLimitsPlugin(
                 new VolumeSources(from.Await(CsiNodes), from.Await(Attachments), claims, volumes, from.Await(Resources.StorageClasses),

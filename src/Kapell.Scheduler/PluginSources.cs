@@ -30,6 +30,8 @@ internal sealed class PluginSources(KubeClient client, InformerFactory informers
     /// </summary>
     public OptionalInformer CsiDrivers { get; } = new(new("storage.k8s.io", "v1", "csidrivers"), client, informers, time);
 
+    public OptionalInformer Capacities { get; } = new(new("storage.k8s.io", "v1", "csistoragecapacities"), client, informers, time);
+
     public OptionalInformer PodGroups { get; } = new(Resources.PodGroups, client, informers, time);
 
     /// <summary>The in-flight device allocations, shared by all profiles.</summary>
@@ -45,6 +47,7 @@ internal sealed class PluginSources(KubeClient client, InformerFactory informers
     public async Task DiscoverAsync(CancellationToken stopping)
     {
         await CsiDrivers.ProbeAsync(stopping);
+        await Capacities.ProbeAsync(stopping);
         HasDevices = await DeviceApi.IsServedAsync(client, time, stopping);
         if (HasDevices)
         {

@@ -67,7 +67,7 @@ internal sealed class SchedulerEventHandlers(
         }
 
         OptionalInformer[] optional = sources.HasDevices ? [sources.CsiDrivers, sources.TaintRules] : [sources.CsiDrivers];
-        foreach (OptionalInformer informer in optional)
+        foreach (OptionalInformer informer in optional.Append(sources.Capacities))
         {
             ClusterChange change = new() { Resource = informer.Resource };
             inbox.Start(FollowAsync(informer, InformerHandler.ForAll(_ => inbox.Post(() => queue.Notice(change, Now)))));

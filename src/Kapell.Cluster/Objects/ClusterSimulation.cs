@@ -19,7 +19,7 @@ internal static class ClusterSimulation
     [
         "read core nodes,pods,services,namespaces,replicationcontrollers,persistentvolumes,persistentvolumeclaims",
         "read apps replicasets,statefulsets,daemonsets",
-        "read policy poddisruptionbudgets", "read storage.k8s.io storageclasses,csinodes,csidrivers,volumeattachments",
+        "read policy poddisruptionbudgets", "read storage.k8s.io storageclasses,csinodes,csidrivers,csistoragecapacities,volumeattachments",
         "read resource.k8s.io resourceclaims,resourceslices,deviceclasses,devicetaintrules",
         "patch core nodes", "create core pods/eviction", "create,patch core configmaps", "create,patch,update core,events.k8s.io events",
     ];

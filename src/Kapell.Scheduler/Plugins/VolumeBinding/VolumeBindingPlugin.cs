@@ -8,7 +8,8 @@ namespace Kapell.Scheduler.Plugins.VolumeBinding;
 
 /// <summary>Restricts a pod to nodes where its volumes are accessible or can be provisioned.</summary>
 /// <remarks>Kubernetes: pkg/scheduler/framework/plugins/volumebinding</remarks>
-internal sealed class VolumeBindingPlugin(Informer claims, Informer volumes, Informer classes, VolumeBindingWait wait)
+internal sealed class VolumeBindingPlugin(
+    Informer claims, Informer volumes, Informer classes, StorageCapacities capacities, VolumeBindingWait wait)
     : IFilterPlugin, IReservePlugin
 {
     private const string NoProvisioner = "kubernetes.io/no-provisioner";
@@ -106,8 +107,10 @@ internal sealed class VolumeBindingPlugin(Informer claims, Informer volumes, Inf
         string chosen = claim.Annotations.GetValueOrDefault(VolumeAnnotations.SelectedNode, "");
         bool isMade = storageClass!.Root.Text("provisioner") != NoProvisioner && (chosen.Length == 0 || chosen == node.Name)
             && IsAllowed(storageClass, node);
-        return isMade || VolumeMatch.Best(claim, volumes.List(), node) is not null ? FilterResult.Fits
-            : FilterResult.Never("node(s) didn't find available persistent volumes to bind");
+        return (isMade && capacities.HasRoom(claim, storageClass, node)) || VolumeMatch.Best(claim, volumes.List(), node) is not null
+            ? FilterResult.Fits
+            : FilterResult.Never(
+                isMade ? "node(s) did not have enough free storage" : "node(s) didn't find available persistent volumes to bind");
     }
 
     private static bool IsAllowed(KubeObject storageClass, KubeObject node)
