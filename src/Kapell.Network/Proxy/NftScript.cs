@@ -214,6 +214,10 @@ internal sealed class NftScript(ProxyOptions options)
               type filter hook prerouting priority -105; policy accept;
               ct state new {{address}} vmap @{{NftNames.GuardedIps}}
             }
+            chain guard_output {
+              type filter hook output priority -105; policy accept;
+              ct state new {{address}} vmap @{{NftNames.GuardedIps}}
+            }
             chain closed {
               {{address}} vmap @{{NftNames.ClosedIps}}
               {{onNode}} {{port}} vmap @{{NftNames.ClosedPorts}}
