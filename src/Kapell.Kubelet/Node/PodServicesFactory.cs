@@ -45,7 +45,8 @@ internal static class PodServicesFactory
         VolumePayloads payloads = new(objects, tokens, new TrustBundles(client, time),
             new PodCertificates(client, options.NodeName, events, time), options, Allocatable);
         VolumeManager volumes = new(options, payloads,
-            new ClaimedVolumes(objects, new LocalVolumes(options, files, ownership), driven, nfs), driven, nfs, files, meters, time);
+            new ClaimedVolumes(objects, new ExclusiveVolumes(options), new LocalVolumes(options, files, ownership), driven, nfs),
+            driven, nfs, files, meters, time);
         RuntimeAbilities features = new();
         RuntimeHandlers runtimeHandlers = new(objects);
         VolumeMounts mounts = new(new SubPaths(files, options), features, runtimeHandlers, log)
