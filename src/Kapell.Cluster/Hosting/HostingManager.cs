@@ -78,7 +78,8 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
             _running = running;
             await _informers.WaitForSyncAsync(running);
             ClusterRouter router = new(name => HostedCluster.KeyOf(name) is { } key ? Find(key)?.Tenant.Door : null, _settings, _time);
-            await await Task.WhenAny(new ReconcilerHost<ObjectKey>(this, _queue, _log).RunAsync(Workers, running), serve(router, running));
+            await ComponentCommand.RunPartsAsync(running,
+                ending => new ReconcilerHost<ObjectKey>(this, _queue, _log).RunAsync(Workers, ending), ending => serve(router, ending));
         });
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)

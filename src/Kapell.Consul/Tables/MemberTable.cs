@@ -29,7 +29,8 @@ internal static class MemberTable
 
         // An agent that was renamed has failed under its former name, and lives under the new one.
         Member[] same = isNews && member.ID.Length > 0
-            ? [.. draft.State.Members().Where(m => (m.ID, m.StoreMember) == (member.ID, member.StoreMember))] : [];
+            ? [.. draft.State.Members()
+                .Where(m => (m.ID, m.StoreMember, m.StorePort) == (member.ID, member.StoreMember, member.StorePort))] : [];
         foreach (Member former in same.Where(m => m.Status == MemberStatus.Failed && same.Any(static s => s.Status == MemberStatus.Alive)))
         {
             draft.DeleteNode(former.Name);

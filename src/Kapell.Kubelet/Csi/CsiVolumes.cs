@@ -335,7 +335,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
     private async Task<JsonElement> AttachedAsync(CsiSource source, string attachment, CancellationToken cancellation)
     {
         KubeObject? found = await objects.GetAsync(Attachments, "", attachment, cancellation);
-        return found?.Status.Bool("attached") == true
+        return found is { IsDeleting: false } && found.Status.Bool("attached") // "attached" stays true during a detach
             ? found.Status.Get("attachmentMetadata")
             : throw new VolumeException(
                 $"volume attachment of {source.Handle} is not there "

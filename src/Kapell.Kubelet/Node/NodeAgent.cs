@@ -191,6 +191,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
         {
             _leftoversAt = now;
             await RemoveLeftoversAsync(all, stopping);
+            _leftoversAt = services.Time.GetUtcNow(); // A driver may have taken longer than the period.
         }
     }
 

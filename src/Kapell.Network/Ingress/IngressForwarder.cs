@@ -73,8 +73,8 @@ internal sealed class IngressForwarder : IDisposable
     private static bool IsUpgrade(HttpContext context) => context.Features.Get<IHttpUpgradeFeature>()?.IsUpgradableRequest == true
         || context.Features.Get<IHttpExtendedConnectFeature>()?.IsExtendedConnect == true;
 
-    private static bool WasNotSent(HttpContext context) =>
-        context.GetForwarderErrorFeature()?.Exception is HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError };
+    private static bool WasNotSent(HttpContext context) => context.GetForwarderErrorFeature()?.Exception
+        is HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.SecureConnectionError };
 
     /// <summary>Changes the headers of the response, whether the backend or the ingress gives it.</summary>
     private static void ChangeResponse(HttpContext context, IngressBackend backend) => context.Response.OnStarting(() =>
@@ -148,7 +148,7 @@ internal sealed class IngressForwarder : IDisposable
         int count = backend.Endpoints.Count, stuck = backend.Tuning.Sticky?.Find(context.Request, backend.Endpoints) ?? -1;
         int first = stuck >= 0 ? stuck : (int)(Interlocked.Increment(ref _turn) % (uint)count);
         bool hasNoBody = context.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody == false;
-        bool isRepeatable = isUpgrade || context.Request.Method is "GET" or "HEAD" or "OPTIONS" or "TRACE";
+        bool isRepeatable = context.Request.Method is "GET" or "HEAD" or "OPTIONS" or "TRACE" or "CONNECT";
         if (hasNoBody && !isRepeatable)
         {
             context.Request.ContentLength = 0; // HttpClient repeats a request without content if the backend closes the connection.
