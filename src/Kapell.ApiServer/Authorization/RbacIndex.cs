@@ -207,8 +207,10 @@ internal sealed class RbacIndex
             ImmutableDictionary<Subject, ImmutableArray<Grant>>.Builder index = BySubject.ToBuilder();
             foreach (Subject subject in binding.Subjects)
             {
-                Grant grant = new(binding, subject);
-                index[subject] = index.TryGetValue(subject, out ImmutableArray<Grant> there) ? there.Add(grant) : [grant];
+                // Sorted by name, so that answers do not depend on the order in which bindings arrive.
+                ImmutableArray<Grant> there = index.TryGetValue(subject, out ImmutableArray<Grant> known) ? known : [];
+                index[subject] = there.Insert(
+                    there.Count(g => string.CompareOrdinal(g.Binding.Key.Name, binding.Key.Name) < 0), new Grant(binding, subject));
             }
 
             return this with { Bindings = Bindings.SetItem(binding.Key, binding), BySubject = index.ToImmutable() };

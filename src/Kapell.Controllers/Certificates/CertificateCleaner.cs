@@ -17,7 +17,7 @@ namespace Kapell.Controllers.Certificates;
 /// <remarks>Kubernetes: pkg/controller/certificates/cleaner</remarks>
 internal sealed class CertificateCleaner(ControllerContext context) : IController
 {
-    private static readonly TimeSpan Period = TimeSpan.FromHours(1);
+    private static readonly TimeSpan Period = TimeSpan.FromHours(1), RetryAfter = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan Decided = TimeSpan.FromHours(1);
     private static readonly TimeSpan Pending = TimeSpan.FromHours(24);
     private readonly KubeClient _client = context.ClientFor("certificate-controller");
@@ -31,6 +31,7 @@ internal sealed class CertificateCleaner(ControllerContext context) : IControlle
         await _requests.WaitForSyncAsync(cancellation);
         while (true)
         {
+            TimeSpan pause = Period;
             foreach (KubeObject csr in _requests.List().Where(r => IsOver(r, context.Time.GetUtcNow())))
             {
                 try
@@ -40,11 +41,12 @@ internal sealed class CertificateCleaner(ControllerContext context) : IControlle
                 }
                 catch (Exception e) when (!cancellation.IsCancellationRequested)
                 {
+                    pause = RetryAfter; // After a suspend, the token has expired and is renewed in a moment.
                     Log.Trouble(_log, "certificatesigningrequest-cleaner-controller", $"{csr.Name}: {ExceptionText.Of(e)}");
                 }
             }
 
-            await context.Time.DelayAsync(Period, cancellation);
+            await context.Time.DelayAsync(pause, cancellation);
         }
     }
 
