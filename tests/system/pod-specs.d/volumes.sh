@@ -84,7 +84,7 @@ check "the projected downward API: fields, resources and modes" has_fields proje
 writes() {
   contains "$(inside "$1" 'cd /v; stat -c "%n %a" disk memory; stat -fc "%n %T" memory; for in in disk memory; do for mode in 644 666 777; do
     echo text >$in/$mode; chmod $mode $in/$mode; echo "$(stat -c "%n %a %u" $in/$mode) $(cat $in/$mode)"; done; done' a)" \
-    {disk,memory}" 777" "memory tmpfs" {disk,memory}/{"644 644","666 666","777 777"}" $2 text"
+    "disk 777" "memory 1777" "memory tmpfs" {disk,memory}/{"644 644","666 666","777 777"}" $2 text"
 }
 check "emptyDir on disk and in memory, as root" writes root 0
 check "emptyDir on disk and in memory, as another user" writes user 1000
