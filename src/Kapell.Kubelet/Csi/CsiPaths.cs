@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Kapell.Kubelet.Csi;
 
-/// <summary>Where a driver stages a volume for the node, and publishes it for a pod. Drivers rely on upstream's layout.</summary>
+/// <summary>The staging path and a pod's target path of a CSI volume. Drivers rely on upstream's layout.</summary>
 /// <param name="Folder">The folder of the pod's record of the volume.</param>
 internal sealed record CsiPaths(string Folder, string Stage, string Target)
 {

@@ -153,7 +153,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
 
     private string ForDriver(string path) => PluginPaths.ForDriver(options.RootDir, path);
 
-    // Without turns, the worker of an ending pod could unstage the volume that its successor has just staged.
+    // Calls for one volume run one at a time, or a terminating pod could unstage the volume that its successor has just staged.
     private Task InTurnAsync(CsiDriver driver, string handle, Func<CancellationToken, Task> operation, CancellationToken cancellation) =>
         _turns.RunAsync($"{driver.Name}^{handle}", async () =>
         {

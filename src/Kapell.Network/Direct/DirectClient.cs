@@ -10,13 +10,13 @@ namespace Kapell.Network.Direct;
 [SupportedOSPlatform("linux")]
 internal sealed class DirectClient(PolledSockets sockets, TimeProvider time)
 {
-    // An idle connection is no longer taken well before it is closed, so that its timer cannot hit a request.
+    // ReuseFor is shorter than CloseAfter, so that the idle timer cannot close a connection that a request has just taken.
     private static readonly TimeSpan ReuseFor = TimeSpan.FromSeconds(25), CloseAfter = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5);
     private readonly Lock _lock = new(); // guards _idle
     private readonly Dictionary<IPEndPoint, LinkedList<Connection>> _idle = [];
 
-    /// <summary>Relays the backend's response. If there is none, sets 502 or 504; if it breaks off, so does the client's.</summary>
+    /// <summary>Relays the backend's response. A missing response gives 502 or 504, and a truncated one aborts the request.</summary>
     /// <returns>False if the backend has given no answer, and another may be asked.</returns>
     public async ValueTask<bool> SendAsync(HttpContext context, ReadOnlyMemory<byte> request, IPEndPoint backend, TimeSpan idleTimeout)
     {
