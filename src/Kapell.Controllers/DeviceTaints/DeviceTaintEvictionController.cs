@@ -55,7 +55,7 @@ internal sealed class DeviceTaintEvictionController : IReconciler<TaintWork>
         _rules.AddHandler(InformerHandler.ForAll(rule =>
         {
             AddClaims(_claims.List().Where(c => TaintedDevices.Evicts(rule) && TaintedDevices.Affects(rule, c)));
-            _queue.Add(new TaintWork(true, rule.Key));
+            _queue.AddAfter(new TaintWork(true, rule.Key), StatusDelay);
         }));
     }
 
