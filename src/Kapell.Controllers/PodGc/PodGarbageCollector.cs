@@ -65,7 +65,7 @@ internal sealed class PodGarbageCollector(ControllerContext context) : IControll
         }
 
         // The out-of-service taint declares that a node is shut down, so no kubelet will finish terminating its pods (KEP-2268).
-        HashSet<string> off = [.. _nodes.List().Where(IsOutOfService).Select(static n => n.Name)];
+        HashSet<string> off = [.. _nodes.List().Where(NodeView.IsOutOfService).Select(static n => n.Name)];
         foreach (KubeObject pod in pods.Where(p => p.IsDeleting && off.Contains(p.NodeName())))
         {
             await RemoveAsync(pod, "PodGC: node has the out-of-service taint", cancellation);
@@ -76,9 +76,6 @@ internal sealed class PodGarbageCollector(ControllerContext context) : IControll
             await RemoveAsync(pod, null, cancellation);
         }
     }
-
-    private static bool IsOutOfService(KubeObject node) => node.Condition("Ready").Text("status") != "True"
-        && node.Spec.Items("taints").Any(static t => t.Text("key") == "node.kubernetes.io/out-of-service");
 
     /// <summary>The oldest terminated pods above the threshold. Pure.</summary>
     internal static IReadOnlyList<KubeObject> Terminated(IReadOnlyList<KubeObject> pods, int threshold)

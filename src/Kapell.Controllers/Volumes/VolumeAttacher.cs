@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client;
+using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
 using Kapell.Controllers.Running;
@@ -21,9 +22,16 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
 {
     private const string ByNode = "node"; // this pod index is shared with other controllers
     private const string CsiPrefix = "kubernetes.io/csi/";
-    private static readonly GroupVersionResource Attachments = new("storage.k8s.io", "v1", "volumeattachments");
+    private static readonly GroupVersionResource Attachments = AttachmentHolders.Attachments;
     private static readonly GroupVersionResource Drivers = new("storage.k8s.io", "v1", "csidrivers");
-    private static readonly TimeSpan Again = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan Again = TimeSpan.FromSeconds(5), AttachMax = TimeSpan.FromMinutes(2);
+
+    /// <summary>A pod can end before its node has reported the volume in use. After so long, a mount that remains is reported.</summary>
+    private static readonly TimeSpan UnmountWait = TimeSpan.FromSeconds(30);
+    private readonly Dictionary<string, LastingFacts> _factsByNode = new(StringComparer.Ordinal);
+    private readonly AttachmentHolders _holders;
+    private readonly EventRecorder _events;
+    private readonly TimeProvider _time;
     private readonly KubeClient _client;
     private readonly Informer _pods, _nodes, _claims, _volumes, _attachments, _drivers;
 
@@ -36,6 +44,9 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
         _volumes = context.Informers.For(Resources.PersistentVolumes);
         _attachments = context.Informers.For(Attachments);
         _drivers = context.Informers.For(Drivers);
+        _holders = new AttachmentHolders(_attachments, _volumes, _client);
+        _events = context.RecorderFor("attachdetach-controller", _client);
+        _time = context.Time;
         void AddNode(string name)
         {
             if (name.Length > 0)
@@ -51,7 +62,7 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
             OnAdded = p => AddNode(p.NodeName()), OnDeleted = p => AddNode(p.NodeName()),
             OnUpdated = (old, now) =>
             {
-                if (old.NodeName() != now.NodeName())
+                if (old.NodeName() != now.NodeName() || old.IsFinished() != now.IsFinished())
                 {
                     AddNode(now.NodeName());
                 }
@@ -61,7 +72,7 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
         {
             // A node may have registered again, or lists a volume that was detached while no controller ran.
             OnAdded = n => AddNode(Listed(n).Count > 0 || _attachments.Store.ByIndex(ByNode, n.Name).Any() ? n.Name : ""),
-            OnUpdated = (old, now) => AddNode(Listed(old).SetEquals(Listed(now)) ? "" : now.Name),
+            OnUpdated = (old, now) => AddNode(Listed(old).SetEquals(Listed(now)) && InUse(old).SetEquals(InUse(now)) ? "" : now.Name),
         });
         _attachments.AddHandler(InformerHandler.ForAll(a => AddNode(a.Spec.Text("nodeName"))));
     }
@@ -72,15 +83,74 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
     {
         WorkQueue<ObjectKey> queue = context.Queue();
         VolumeAttacher c = new(context, queue);
-        return new QueueController<ObjectKey>(c, queue, 2, [c._pods, c._nodes, c._claims, c._volumes, c._attachments, c._drivers],
+
+        // One worker, because nodes compete for volumes.
+        return new QueueController<ObjectKey>(c, queue, 1, [c._pods, c._nodes, c._claims, c._volumes, c._attachments, c._drivers],
             context.LogFor(c.Name));
     }
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
     {
-        Dictionary<string, KubeObject> wanted = new(StringComparer.Ordinal);
+        LastingFacts facts = new(_time, _factsByNode.GetValueOrDefault(key.Name));
+        Dictionary<string, KubeObject> there = _attachments.Store.ByIndex(ByNode, key.Name)
+            .Where(static a => a.Name.StartsWith("csi-", StringComparison.Ordinal)).ToDictionary(static a => a.Name);
+        HashSet<string> wanted = [];
         bool isWaiting = false;
-        foreach (KubeObject pod in _pods.Store.ByIndex(ByNode, key.Name))
+        foreach (IGrouping<string, Use> uses in UsesOn(key.Name, ref isWaiting).GroupBy(use => NameOf(use.Volume, key.Name)))
+        {
+            KubeObject? attachment = there.GetValueOrDefault(uses.Key);
+            wanted.Add(uses.Key);
+            if (attachment?.Status.Bool("attached") != true)
+            {
+                isWaiting = true;
+                Warn(uses, facts, attachment is null ? await AttachAsync(uses.Key, uses.First().Volume, key.Name, cancellation)
+                    : ProblemOf(attachment, facts.Note($"attaching {attachment.Uid}")));
+            }
+        }
+
+        isWaiting |= !await ReleaseAsync(_nodes.Get(key), [.. there.Values], wanted, facts, cancellation);
+        _factsByNode.Remove(key.Name);
+        if (!facts.IsEmpty)
+        {
+            _factsByNode[key.Name] = facts;
+        }
+
+        return isWaiting ? ReconcileResult.After(Again) : ReconcileResult.Done;
+    }
+
+    private static string Failed(string volume, string why) => $"AttachVolume.Attach failed for volume \"{volume}\" : {why}";
+
+    private static string? ProblemOf(KubeObject attachment, TimeSpan age)
+    {
+        string volume = AttachmentHolders.VolumeOf(attachment), driver = attachment.Spec.Text("attacher");
+        return attachment.Status.Get("attachError").Text("message") is { Length: > 0 } error ? Failed(volume, error)
+            : age >= AttachMax ? Failed(volume, $"the attacher of the driver {driver} does not answer; is it running?") : null;
+    }
+
+    /// <summary>Tells each pod once.</summary>
+    private void Warn(IEnumerable<Use> uses, LastingFacts facts, string? problem)
+    {
+        if (problem is null)
+        {
+            return;
+        }
+
+        foreach (KubeObject pod in uses.Select(static use => use.Pod))
+        {
+            facts.Note(pod.Uid + problem);
+            if (!facts.HeldBefore(pod.Uid + problem))
+            {
+                _events.Warning(pod, "FailedAttachVolume", problem);
+            }
+        }
+    }
+
+    /// <summary>Lists the volumes of a node's unfinished pods whose drivers attach them.</summary>
+    /// <param name="isWaiting">Set if a claim has no volume yet.</param>
+    private List<Use> UsesOn(string node, ref bool isWaiting)
+    {
+        List<Use> uses = [];
+        foreach (KubeObject pod in _pods.Store.ByIndex(ByNode, node).Where(static p => !p.IsFinished()))
         {
             foreach (PodReference reference in PodReferences.Of(pod).Where(static r => r.Resource == "persistentvolumeclaims"))
             {
@@ -89,22 +159,35 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
                 isWaiting |= volume is null;
                 if (volume is not null && volume.Spec.Has("csi") && NeedsAttaching(volume.Spec.Get("csi").Text("driver")))
                 {
-                    wanted[NameOf(volume, key.Name)] = volume;
+                    uses.Add(new Use(pod, volume));
                 }
             }
         }
 
-        KubeObject[] there = [.. _attachments.Store.ByIndex(ByNode, key.Name)
-            .Where(static a => a.Name.StartsWith("csi-", StringComparison.Ordinal))];
-        foreach ((string name, KubeObject volume) in wanted.Where(w => there.All(a => a.Name != w.Key)))
+        return uses;
+    }
+
+    /// <summary>Detaches the volumes that are not wanted, and lists the others in the node's status.</summary>
+    /// <returns>False if one must stay, because the node may not have unmounted it.</returns>
+    private async Task<bool> ReleaseAsync(
+        KubeObject? node, KubeObject[] there, HashSet<string> wanted, LastingFacts facts, CancellationToken cancellation)
+    {
+        HashSet<string> mounted = node is null ? [] : InUse(node);
+        foreach (KubeObject attachment in there.Where(a => mounted.Contains(UniqueName(a))))
         {
-            await AttachAsync(name, volume, key.Name, cancellation);
+            facts.Note($"mounted {attachment.Uid}");
         }
 
-        KubeObject? node = _nodes.Get(key);
-        HashSet<string> mounted = [.. node?.Status.Items("volumesInUse").Select(static v => v.GetString() ?? "") ?? []];
-        KubeObject[] unwanted = [.. there.Where(a => !wanted.ContainsKey(a.Name) && !a.IsDeleting)];
-        KubeObject[] unused = [.. unwanted.Where(a => !mounted.Contains(UniqueName(a)))];
+        // An attachment may have been created before its CSIDriver said that it needs none.
+        bool MayDetach(KubeObject a) => (mounted.Contains(UniqueName(a)), a.Status.Bool("attached")) switch
+        {
+            (true, true) => false,
+            (true, false) => !NeedsAttaching(a.Spec.Text("attacher")),
+            (false, true) => facts.HeldBefore($"mounted {a.Uid}") || facts.Note($"unwanted {a.Uid}") >= UnmountWait,
+            (false, false) => true,
+        };
+        KubeObject[] unwanted = [.. there.Where(a => !wanted.Contains(a.Name) && !a.IsDeleting)];
+        KubeObject[] unused = node is null || node.IsOutOfService() ? unwanted : [.. unwanted.Where(MayDetach)];
 
         // A volume leaves the list before it is detached, so that the kubelet does not mount it meanwhile.
         if (node is not null)
@@ -116,18 +199,21 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
 
         foreach (KubeObject attachment in unused)
         {
+            facts.Note($"mounted {attachment.Uid}"); // A cache that still has it must not get it listed again.
             await DetachAsync(attachment, cancellation);
         }
 
-        return isWaiting || unused.Length < unwanted.Length ? ReconcileResult.After(Again) : ReconcileResult.Done;
+        return unused.Length == unwanted.Length;
     }
+
+    private static HashSet<string> InUse(KubeObject node) => [.. node.Status.Items("volumesInUse").Select(static v => v.GetString() ?? "")];
 
     private static HashSet<string> Listed(KubeObject node) => [.. node.Status.Items("volumesAttached").Select(static v => v.Text("name"))];
 
     /// <summary>Returns the name by which a node's status knows an attachment's volume.</summary>
     private string UniqueName(KubeObject attachment)
     {
-        KubeObject? volume = _volumes.Get(new ObjectKey("", attachment.Spec.Get("source").Text("persistentVolumeName")));
+        KubeObject? volume = _volumes.Get(new ObjectKey("", AttachmentHolders.VolumeOf(attachment)));
         return $"{CsiPrefix}{attachment.Spec.Text("attacher")}^{volume?.Spec.Get("csi").Text("volumeHandle")}";
     }
 
@@ -161,8 +247,16 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
     private bool NeedsAttaching(string driver) =>
         _drivers.Get(new ObjectKey("", driver)) is not { } rules || rules.Spec.Bool("attachRequired");
 
-    private async Task AttachAsync(string name, KubeObject volume, string node, CancellationToken cancellation)
+    /// <returns>Null, or why the volume cannot be attached now.</returns>
+    private async Task<string?> AttachAsync(string name, KubeObject volume, string node, CancellationToken cancellation)
     {
+        if (await _holders.ReserveAsync(volume, name, node, cancellation) is { } holder)
+        {
+            return $"Multi-Attach error for volume \"{volume.Name}\": it is attached to node {holder.Spec.Text("nodeName")} until "
+                + (holder.IsDeleting ? $"its driver has detached it; see kubectl describe volumeattachment {holder.Name}"
+                : "its pods there have ended; if that node is shut down, give it the taint node.kubernetes.io/out-of-service:NoExecute");
+        }
+
         try
         {
             await _client.CreateAsync(Attachments, "", new JsonObject
@@ -179,6 +273,12 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
         {
             // The VolumeAttachment exists but is not in the cache yet.
         }
+        catch (StatusException e)
+        {
+            return Failed(volume.Name, e.Message);
+        }
+
+        return null;
     }
 
     private async Task DetachAsync(KubeObject attachment, CancellationToken cancellation)
@@ -192,4 +292,6 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
             // The VolumeAttachment was already deleted or recreated.
         }
     }
+
+    private sealed record Use(KubeObject Pod, KubeObject Volume);
 }
