@@ -31,8 +31,15 @@ internal sealed class PodStatusWriter(KubeClient client, TimeProvider time)
             ["type"] = "PodScheduled", ["status"] = "False", ["reason"] = "Unschedulable", ["message"] = why, ["lastProbeTime"] = null,
             ["lastTransitionTime"] = KubeTime.Format(time.GetUtcNow()),
         };
-        await PatchAsync(pod, new JsonObject { ["nominatedNodeName"] = node.Length > 0 ? node : null,
-            ["conditions"] = new JsonArray(condition) }, stopping);
+        try
+        {
+            await PatchAsync(pod, new JsonObject { ["nominatedNodeName"] = node.Length > 0 ? node : null,
+                ["conditions"] = new JsonArray(condition) }, stopping);
+        }
+        catch (StatusException e) when (e.Code == 422 && e.Message.Contains("already bound", StringComparison.Ordinal))
+        {
+            // The victims left so quickly that the next attempt has bound the pod.
+        }
     }
 
     /// <summary>Clears the nominated node of a pod that was displaced by one of higher priority.</summary>
