@@ -197,7 +197,8 @@ internal sealed class NftScript(ProxyOptions options)
             }
             chain output {
               type nat hook output priority -100; policy accept;
-              jump from_cluster
+              {{_markRule}} jump from_cluster
+              meta mark set meta mark and 0x{{~_mark:x}}
               jump services
             }
             chain postrouting {

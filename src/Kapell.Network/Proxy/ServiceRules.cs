@@ -125,7 +125,7 @@ internal sealed class ServiceRules
             [.. endpoints.Select(e => e.Backend)];
 
         // With externalTrafficPolicy Local, external traffic keeps its source address and stays on the node. In-cluster traffic may use any
-        // endpoint.
+        // endpoint: a pod keeps its address, and the chain "output" masquerades the node's own traffic.
         private void LeadExternal(Lookup lookup, Lookup near, string key, Backend[] cluster, Backend[] local)
         {
             if (!of.IsExternalLocal)
@@ -137,7 +137,7 @@ internal sealed class ServiceRules
             Lead(lookup, key, local, masquerade: false, whenNone: "drop");
             if (cluster.Length > 0)
             {
-                Lead(near, key, cluster, masquerade: true);
+                Lead(near, key, cluster, of._masqueradeAll);
             }
         }
 

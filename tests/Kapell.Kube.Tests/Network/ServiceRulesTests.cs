@@ -74,7 +74,7 @@ public sealed class ServiceRulesTests
         ServicePart local = ServiceRules.Of(Service("type: NodePort, externalTrafficPolicy: Local"), [Slice(endpoints)], Node);
         Assert.Equal("goto ports_pick_1", Value(local, "ports", "tcp . 30080"));
         Assert.Equal("10.244.0.2 . 8080", Value(local, "ports_0", "tcp . 30080"));
-        Assert.Equal("goto near_ports_pick_2_masq", Value(local, "near_ports", "tcp . 30080"));
+        Assert.Equal("goto near_ports_pick_2", Value(local, "near_ports", "tcp . 30080"));
 
         ServicePart none = ServiceRules.Of(Service("type: NodePort, externalTrafficPolicy: Local"), [Slice(endpoints[1])], Node);
         Assert.Equal("drop", Value(none, "closed_ports", "tcp . 30080"));
