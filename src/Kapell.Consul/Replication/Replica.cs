@@ -2,6 +2,7 @@ using Grpc.Core;
 using Kapell.Consul.Tables;
 using Kapell.Etcd.Client;
 using Kapell.Etcd.Client.Members;
+using Kapell.Etcd.Rpc.Shortcut;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Consul.Replication;
@@ -24,7 +25,8 @@ internal sealed class Replica : IDisposable
     /// <param name="prepare">The first write of each term.</param>
     public Replica(EtcdClientOptions options, Waiters waiters, string datacenter, Action<Draft> prepare, TimeProvider time, ILogger log)
     {
-        (_store, _datacenter, _prepare, _time, _log) = (new EtcdClient(options, time), datacenter, prepare, time, log);
+        (_datacenter, _prepare, _time, _log) = (datacenter, prepare, time, log);
+        _store = new EtcdClient(options with { Shortcut = (member, tls) => new UnaryShortcut(member, tls, time) }, time);
         Members = new ClusterAccess(options with { CallTimeout = TimeSpan.FromSeconds(3) }, time);
         (_waiters, Holder) = (waiters, new MirrorHolder(_store, waiters, time));
     }
