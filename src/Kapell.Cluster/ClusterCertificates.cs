@@ -9,7 +9,12 @@ namespace Kapell.Cluster;
 internal sealed class ClusterCertificates(ClusterOptions options, ClusterLayout layout, string nodeAddress, IReadOnlyList<string> moreNodes,
     TimeProvider time)
 {
-    private readonly ClusterPki _pki = new(layout, time, options.Durable) { VirtualIp = options.VirtualIp, MoreNames = options.TlsNames };
+    private readonly ClusterPki _pki = new(layout, time, options.Durable)
+    {
+        VirtualIp = options.VirtualIp,
+        MoreNames = options.TlsNames,
+        SignsTokensWithEcdsa = options.IsHosted,
+    };
     private readonly string _server = $"https://127.0.0.1:{options.SecurePort}";
 
     /// <returns>The names of the certificates and keys that were issued; renewals have their reason in parentheses.</returns>

@@ -140,12 +140,15 @@ internal sealed class ServerRole : MachineRole
         await Parts.StepAsync("API server", () => Server.UntilAsync(async c =>
             await c.TryGetAsync("/readyz", stopping) is (false, var text) ? text : await AccessBindings.EnsureAsync(c, stopping),
             stopping));
-        duties.Start(new Duty("joins", "ServerNotAdmitted", TimeSpan.FromMilliseconds(100),
-            new ServerAdmission(Layout, Connect, Time, Parts.Say, _member.ExpectServer).WatchAsync)
+        if (!Options.IsHosted || Standby is not null)
         {
-            RetryAfter = TimeSpan.FromSeconds(
-                1)
-        });
+            ServerAdmission admission = new(Layout, Connect, Time, Parts.Say, _member.ExpectServer);
+            duties.Start(new Duty("joins", "ServerNotAdmitted", TimeSpan.FromMilliseconds(100), admission.WatchAsync)
+            {
+                RetryAfter = TimeSpan.FromSeconds(1),
+            });
+        }
+
         if (_nodes.Gateway(range) is not null)
         {
             await TakeNodeAsync(isNetworkKnown, network, runtime.Value, stopping);

@@ -26,6 +26,9 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
     /// <summary>The user's further names and addresses of the API server.</summary>
     public IReadOnlyList<string> MoreNames { get; init; } = [];
 
+    /// <summary>True makes a new token key P-256. An RSA key is slow to generate, but more outside verifiers accept it.</summary>
+    public bool SignsTokensWithEcdsa { get; init; }
+
     /// <param name="nodeAddress">The node's address, or one of each IP family with a comma between.</param>
     /// <param name="moreNodes">The names of the nodes after the first.</param>
     /// <returns>The names of the certificates and keys that were issued; renewals have their reason in parentheses.</returns>
@@ -105,19 +108,8 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
             return;
         }
 
-        using RSA key = RSA.Create(2048);
-        try
-        {
-            if (!isNew)
-            {
-                key.ImportFromPem(File.ReadAllText(keyFile));
-            }
-        }
-        catch (Exception e) when (e is CryptographicException or ArgumentException)
-        {
-            throw new UpException($"{keyFile} cannot be read: {e.Message}",
-                "put it back from a copy, or remove it: a new one is made, and pods get new tokens");
-        }
+        using AsymmetricAlgorithm key = !isNew ? ReadTokenKey(keyFile)
+            : SignsTokensWithEcdsa ? ECDsa.Create(ECCurve.NamedCurves.nistP256) : RSA.Create(2048);
 
         // Write the public key first, so that tokens signed by the private key can always be verified.
         WritePublic("sa.pub", key.ExportSubjectPublicKeyInfoPem() + "\n" + earlier);
@@ -127,6 +119,28 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         }
 
         made.Add(isNew ? "sa.key" : "sa.pub");
+    }
+
+    private static AsymmetricAlgorithm ReadTokenKey(string file)
+    {
+        (string pem, string? fault) = (File.ReadAllText(file), null);
+        foreach (Func<AsymmetricAlgorithm> create in (Func<AsymmetricAlgorithm>[])[RSA.Create, ECDsa.Create])
+        {
+            AsymmetricAlgorithm key = create();
+            try
+            {
+                key.ImportFromPem(pem);
+                return key;
+            }
+            catch (Exception e) when (e is CryptographicException or ArgumentException)
+            {
+                key.Dispose();
+                fault ??= e.Message;
+            }
+        }
+
+        throw new UpException($"{file} cannot be read: {fault}",
+            "put it back from a copy, or remove it: a new one is made, and pods get new tokens");
     }
 
     /// <summary>

@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
@@ -62,6 +63,17 @@ public sealed class ClusterPkiTests : IDisposable
         Assert.EndsWith(before, both, StringComparison.Ordinal);
         Assert.Equal(2 * before.Length, both.Length);
         Assert.Empty(Ensure());
+    }
+
+    [Fact]
+    public void The_lost_public_key_of_an_ECDSA_token_key_is_written_again()
+    {
+        new ClusterPki(_layout, _time) { SignsTokensWithEcdsa = true }.Ensure("n1", Address, Service);
+        File.Delete(_layout.PkiFile("sa.pub"));
+        Assert.Equal(["sa.pub"], Ensure());
+        using ECDsa key = ECDsa.Create();
+        key.ImportFromPem(File.ReadAllText(_layout.PkiFile("sa.key")));
+        Assert.Equal(key.ExportSubjectPublicKeyInfoPem() + "\n", File.ReadAllText(_layout.PkiFile("sa.pub")));
     }
 
     [Fact]
