@@ -21,6 +21,15 @@ find_program() {
   is_current "$program" "$stamp" || compile "$stamp" building built build "$root/src/Kapell/Kapell.csproj"
 }
 
+# roomy COMMAND...: runs a build. With 12 GB of free memory, its compilers collect garbage rarely: by default that is a quarter of their time.
+roomy() {
+  if awk '/^MemAvailable:/ { free = $2 } END { exit free < 12000000 }' /proc/meminfo 2>/dev/null && [ "$(nproc)" -le 8 ]; then
+    DOTNET_GCgen0size=10000000 DOTNET_gcConcurrent=0 DOTNET_GCDynamicAdaptationMode=0 "$@" # hexadecimal: 256 MiB for each processor
+  else
+    "$@"
+  fi
+}
+
 # compile STAMP DOING DONE DOTNET-ARGUMENTS: runs dotnet and reports progress on stderr (a timer on a terminal, else a line at the start and
 # the end). STAMP gets the build's start time. On failure it prints the output and returns 1.
 # Analyzers are off, because they would double the time; ./test runs them. All projects share one compiler server, whatever the environment
@@ -37,7 +46,7 @@ compile() {
   fi
   touch "$log.stamp"
   # NuGet's audit asks the package source for known vulnerabilities, and fails without a network.
-  if ! dotnet "$@" -c Release -v q --nologo -clp:ErrorsOnly -p:RunAnalyzers=false -p:UseSharedCompilation=true -p:NuGetAudit=false >"$log" 2>&1; then
+  if ! roomy dotnet "$@" -c Release -v q --nologo -clp:ErrorsOnly -p:RunAnalyzers=false -p:UseSharedCompilation=true -p:NuGetAudit=false >"$log" 2>&1; then
     kill $ticker; wait $ticker 2>/dev/null || true
     clear_line; echo 'kapell: the build failed:' >&2; cat "$log" >&2; rm -f "$log" "$log.stamp"; return 1
   fi

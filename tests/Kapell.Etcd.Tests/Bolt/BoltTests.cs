@@ -33,8 +33,8 @@ public sealed class BoltTests
             {
                 List<(byte[], byte[])> read = [];
                 Assert.True(reader.Visit(name, (k, v) => read.Add((k.ToArray(), v.ToArray()))));
-                Assert.Equal(pairs.Keys, read.Select(p => p.Item1));
-                Assert.Equal(pairs.Values, read.Select(p => p.Item2));
+                Assert.Equal(pairs.Keys.Select(Convert.ToHexString), read.Select(p => Convert.ToHexString(p.Item1)));
+                Assert.True(pairs.Values.Zip(read).All(p => p.First.AsSpan().SequenceEqual(p.Second.Item2)), $"a value of {name} differs");
             }
 
             Assert.False(reader.Visit("not there", (_, _) => { }));

@@ -90,7 +90,8 @@ public sealed class QuorumModelTests
                 Assert.Empty(next.Learners.Intersect(next.Voters));
                 Assert.Empty(next.Learners.Intersect(next.VotersOutgoing));
                 Assert.All(next.LearnersNext, m => Assert.Contains(m, next.VotersOutgoing));
-                Assert.All(Deciding(conf), before => Assert.All(Deciding(next), after => Assert.NotEqual(0, before & after)));
+                int[] quorums = [.. Deciding(next)];
+                Assert.DoesNotContain(Deciding(conf), before => Array.Exists(quorums, after => (before & after) == 0));
                 conf = next;
             }
         }
