@@ -59,7 +59,7 @@ internal sealed class CrdController(IObjectStore store, CatalogueSource catalogu
                     await SettleAsync(other, stopping);
                 }
             }
-            else
+            else if (!IsOutdated(crd))
             {
                 _known[crd.Name] = crd.ToNode();
                 Serve();
@@ -67,6 +67,12 @@ internal sealed class CrdController(IObjectStore store, CatalogueSource catalogu
             }
         }
     }
+
+    /// <summary>
+    /// True for a change that came before this controller's own last write. It may lack Established, and would end the resource's watches.
+    /// </summary>
+    private bool IsOutdated(KubeObject crd) => _known.TryGetValue(crd.Name, out JsonObject? known)
+        && long.TryParse(known.Object("metadata").Text("resourceVersion"), out long revision) && long.Parse(crd.ResourceVersion) < revision;
 
     private void Serve()
     {
