@@ -26,8 +26,8 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
     private static readonly GroupVersionResource Drivers = new("storage.k8s.io", "v1", "csidrivers");
     private static readonly TimeSpan Again = TimeSpan.FromSeconds(5), AttachMax = TimeSpan.FromMinutes(2);
 
-    /// <summary>A pod can end before its node has reported the volume in use. After so long, a mount that remains is reported.</summary>
-    private static readonly TimeSpan UnmountWait = TimeSpan.FromSeconds(30);
+    /// <summary>A pod can end before its node has reported the volume in use. After so long, the node has, or is not ready.</summary>
+    private static readonly TimeSpan UnmountWait = TimeSpan.FromMinutes(1);
     private readonly Dictionary<string, LastingFacts> _factsByNode = new(StringComparer.Ordinal);
     private readonly AttachmentHolders _holders;
     private readonly EventRecorder _events;
@@ -105,6 +105,15 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
                 isWaiting = true;
                 Warn(uses, facts, attachment is null ? await AttachAsync(uses.Key, uses.First().Volume, key.Name, cancellation)
                     : ProblemOf(attachment, facts.Note($"attaching {attachment.Uid}")));
+                continue;
+            }
+
+            // A node can report the unmount before the end of the pod. That report counts unless another pod has come since.
+            string users = $"used {attachment.Uid} by {string.Join(' ', uses.Select(static u => u.Pod.Uid).Order(StringComparer.Ordinal))}";
+            facts.Note(users);
+            if (facts.HeldBefore(users) && facts.HeldBefore($"mounted {attachment.Uid}"))
+            {
+                facts.Note($"mounted {attachment.Uid}");
             }
         }
 
@@ -183,7 +192,8 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
         {
             (true, true) => false,
             (true, false) => !NeedsAttaching(a.Spec.Text("attacher")),
-            (false, true) => facts.HeldBefore($"mounted {a.Uid}") || facts.Note($"unwanted {a.Uid}") >= UnmountWait,
+            (false, true) => facts.HeldBefore($"mounted {a.Uid}")
+                || (node?.IsReady() == true && facts.Note($"unwanted {a.Uid}") >= UnmountWait),
             (false, false) => true,
         };
         KubeObject[] unwanted = [.. there.Where(a => !wanted.Contains(a.Name) && !a.IsDeleting)];

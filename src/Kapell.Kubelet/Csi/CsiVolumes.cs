@@ -18,9 +18,10 @@ namespace Kapell.Kubelet.Csi;
 
 /// <summary>Stages and publishes CSI volumes for pods, and unpublishes and unstages them afterwards.</summary>
 /// <remarks>Kubernetes: pkg/volume/csi</remarks>
+/// <param name="useChanged">Has the node report <see cref="InUse"/> at once, which keeps a volume attached.</param>
 [SupportedOSPlatform("linux")]
 internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IObjectSource objects, TokenCache tokens,
-    VolumeOwnership ownership, KubeClient? client, KubeletEvents events, TimeProvider time)
+    VolumeOwnership ownership, KubeClient? client, KubeletEvents events, Action useChanged, TimeProvider time)
 {
     private const string DataFile = "vol_data.json"; // upstream's file name, so that its kubelet can take over the node
     private const string UnpublishedFile = "vol_data.unpublished.json"; // DataFile, renamed between unpublishing and unstaging
@@ -215,6 +216,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         }
 
         File.Delete(record);
+        useChanged();
     }
 
     private async Task GrowAsync(
@@ -270,6 +272,10 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
             ["volumeHandle"] = source.Handle, ["volumeMode"] = source.IsBlock ? "Block" : "Filesystem",
             ["volumeLifecycleMode"] = source.IsEphemeral ? "Ephemeral" : "Persistent",
         }));
+        if (isFirstTry)
+        {
+            useChanged();
+        }
 
         JsonElement context = pod.Spec.Get("securityContext");
         int? group = !source.IsBlock && context.Has("fsGroup") ? (int)context.Long("fsGroup") : null;

@@ -40,7 +40,8 @@ internal static class PodServicesFactory
         DeviceDrivers deviceDrivers = new(options.NodeName, client, host.ConnectPlugin, time);
         ClaimedDevices devices = new(options.PodsDir, deviceDrivers,
             (key, cancellation) => objects.GetAsync(Claims, key.Namespace, key.Name, cancellation));
-        CsiVolumes driven = new(options, drivers, objects, tokens, ownership, client, events, time);
+        ChangeSignal changed = new();
+        CsiVolumes driven = new(options, drivers, objects, tokens, ownership, client, events, changed.Raise, time);
         NfsVolumes nfs = new(options, files);
         VolumePayloads payloads = new(objects, tokens, new TrustBundles(client, time),
             new PodCertificates(client, options.NodeName, events, time), options, Allocatable);
@@ -58,7 +59,6 @@ internal static class PodServicesFactory
             new HostPrograms(options.CredentialProviderDir, time), time, log);
         ImagePuller images = new(cri, events, objects, providers, options, time);
         ICgroups cgroups = host.Cgroups(options, time);
-        ChangeSignal changed = new();
         DevicePluginSet plugins = new(options.RootDir, host.ConnectPlugin, changed, time, log);
         PodAllocations allocations = new(options, new NodeInventory(options.Allocation, host.Topology(machine)), plugins, cri, log);
         return new PodServices
