@@ -68,6 +68,7 @@ internal static class Operators
                     ("_/_", double x, double y) => x / y,
                     ("_+_", string x, string y) => x + y,
                     ("_+_", byte[] x, byte[] y) => (byte[])[.. x, .. y],
+                    ("_+_", KeyedList x, IReadOnlyList<object?> y) => x.Merge(y),
                     ("_+_", IReadOnlyList<object?> x, IReadOnlyList<object?> y) => (object?[])[.. x, .. y],
                     ("_+_", TimeSpan x, TimeSpan y) => Bounded(x + y),
                     ("_-_", TimeSpan x, TimeSpan y) => Bounded(x - y),

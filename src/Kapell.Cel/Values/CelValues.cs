@@ -18,6 +18,8 @@ internal static class CelValues
                 return CompareNumbers(a, b) == 0;
             case (byte[] x, byte[] y):
                 return x.AsSpan().SequenceEqual(y);
+            case (KeyedList x, IReadOnlyList<object?> y):
+                return x.HasSameItems(y);
             case (IReadOnlyList<object?> x, IReadOnlyList<object?> y):
                 return x.Count == y.Count && x.Zip(y).All(p => Same(p.First, p.Second));
             case (CelMap x, CelMap y):

@@ -28,6 +28,8 @@ public static class JsonValues
                 return null;
             case JsonObject map:
                 return new JsonMap(map, schema);
+            case JsonArray list when schema is { ListType: "set" or "map" }:
+                return new KeyedList(new JsonList(list, schema.Items), schema.ListType == "map" ? schema.ListMapKeys : null);
             case JsonArray list:
                 return new JsonList(list, schema?.Items);
             default:
