@@ -82,18 +82,11 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
         ComponentFlags =
         [
             .. Closed.ComponentFlags, new("apiserver", "bind-address", BindAddress),
-            .. !IsReplicated ? Alone : [new("etcd", "listen-client-urls", UrlOf(BindAddress, Ports.Store))],
+            .. !IsReplicated ? (ComponentFlag[])[] : [new("etcd", "listen-client-urls", UrlOf(BindAddress, Ports.Store))],
             .. Simulated is not { } nodes ? (ComponentFlag[])[] : [new("simulated-nodes", "node-group", nodes.Name),
                 new("simulated-nodes", "node-cpu", nodes.Cpu), new("simulated-nodes", "node-memory", nodes.Memory)],
         ],
     };
-
-    /// <summary>A single member has no peers to time or to follow, and each tick would wake an idle process.</summary>
-    private static ComponentFlag[] Alone =>
-    [
-        new("etcd", "heartbeat-interval", "1000"), new("etcd", "election-timeout", "5000"),
-        new("apiserver", "etcd-follow-members", "false"),
-    ];
 
     /// <summary>Moves options to a data folder, with its ranges: a fork of an ordinary cluster keeps the original's.</summary>
     public static ClusterOptions In(ClusterLayout layout, ClusterOptions options) => options with
