@@ -20,7 +20,6 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
     private const int StorePort = 2379;
     private const string Inside = "/var/lib/kapell/";
     private static readonly string[] StoreFiles = ["etcd-ca.crt", "apiserver-etcd-client.crt", "apiserver-etcd-client.key"];
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
     private readonly SortedDictionary<string, LoopbackForwarder> _stores = new(StringComparer.Ordinal); // by machine
     private LoopbackForwarder? _api;
     private LabProcess? _balancer;
@@ -110,11 +109,11 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
     }
 
     /// <summary>Reads the status of a machine's store member; null if it does not answer.</summary>
-    public async Task<EtcdStatus?> MemberAsync(string machine, CancellationToken cancellation) =>
+    public async Task<EtcdStatus?> MemberAsync(string machine, TimeSpan patience, CancellationToken cancellation) =>
         !_stores.TryGetValue(machine, out LoopbackForwarder? store) ? null
         : await EtcdStatus.ReadAsync(new EtcdClientOptions
         {
-            Endpoints = [UrlOf(store)], CallTimeout = Patience, CaFile = PathOf(StoreFiles[0]), CertFile = PathOf(StoreFiles[1]),
+            Endpoints = [UrlOf(store)], CallTimeout = patience, CaFile = PathOf(StoreFiles[0]), CertFile = PathOf(StoreFiles[1]),
             KeyFile = PathOf(StoreFiles[2]),
         }, time, cancellation);
 
@@ -154,19 +153,19 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
     }
 
     /// <summary>Returns each Node's name and whether it is Ready; empty if no API server answers.</summary>
-    public async Task<Dictionary<string, bool>> NodesAsync(CancellationToken cancellation)
+    public async Task<Dictionary<string, bool>> NodesAsync(TimeSpan patience, CancellationToken cancellation)
     {
         if (_api is null)
         {
             return [];
         }
 
-        using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        patience.CancelAfter(Patience);
+        using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        late.CancelAfter(patience);
         using KubeClient api = new(Kubeconfig.LoadRestConfig(PathOf("kubeconfig")), time);
         try
         {
-            KubeList nodes = await api.ListAsync(Resources.Nodes, "", patience.Token);
+            KubeList nodes = await api.ListAsync(Resources.Nodes, "", late.Token);
             return nodes.Items.ToDictionary(
                 static n => n.Name, static n => n.Status.Items("conditions")
                     .Any(static c => c.Text("type") == "Ready" && c.Text("status") == "True"), StringComparer.Ordinal);

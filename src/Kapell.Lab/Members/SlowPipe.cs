@@ -41,10 +41,10 @@ internal static class SlowPipe
     {
         await foreach ((long read, TimeSpan delay, byte[] bytes) in waiting.ReadAllAsync(cancellation))
         {
-            // Chunks stay in order, even if a later chunk has a shorter delay.
-            if (delay > TimeSpan.Zero && delay - time.GetElapsedTime(read) is var rest && rest > TimeSpan.Zero)
+            // Chunks stay in order, even if a later chunk has a shorter delay. Timers follow a coarse clock, and may fire early.
+            while (delay > TimeSpan.Zero && delay - time.GetElapsedTime(read) is var rest && rest > TimeSpan.Zero)
             {
-                await Task.Delay(rest, time, cancellation);
+                await Task.Delay(TimeSpan.FromMilliseconds(Math.Ceiling(rest.TotalMilliseconds)), time, cancellation);
             }
 
             await to.WriteAsync(bytes, cancellation);
