@@ -155,7 +155,7 @@ internal sealed class CronJobController : IReconciler<ObjectKey>
             return null;
         }
 
-        TimeSpan? wait = schedule.Next(now, zone) is { } next ? next - now + AfterTime : null;
+        TimeSpan? wait = CronJobPlan.Upcoming(cron, due, schedule, zone, now) is { } next ? next - now + AfterTime : null;
         if (due.ManyMissed)
         {
             _events.Warning(cron, "TooManyMissedTimes",

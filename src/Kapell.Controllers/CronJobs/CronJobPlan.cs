@@ -21,7 +21,7 @@ internal static class CronJobPlan
     /// <exception cref="FormatException">Two scheduled times are less than a second apart.</exception>
     public static DueTime Due(KubeObject cron, CronSchedule schedule, Zone zone, DateTimeOffset now)
     {
-        DateTimeOffset earliest = Times.TryParse(cron.Status.Text("lastScheduleTime"), out DateTimeOffset last) ? last : cron.Created();
+        DateTimeOffset earliest = LastRun(cron);
         bool limited = cron.Spec.Has("startingDeadlineSeconds");
         if (limited && now.PlusSeconds(-cron.Spec.Long("startingDeadlineSeconds")) is var bound && bound > earliest)
         {
@@ -47,6 +47,11 @@ internal static class CronJobPlan
         bool many = (now - first).TotalSeconds / between > MissedMany && !limited;
         return new DueTime(Newest(schedule, zone, first, now, between), many);
     }
+
+    /// <summary>Returns the first scheduled time after now. The interval of <c>@every</c> counts from the last run, not from now.</summary>
+    public static DateTimeOffset? Upcoming(KubeObject cron, DueTime due, CronSchedule schedule, Zone zone, DateTimeOffset now) =>
+        (due.At ?? LastRun(cron)) is var last && last < now && schedule.Next(last, zone) is { } next && next > now ? next
+        : schedule.Next(now, zone);
 
     public static string JobName(KubeObject cron, DateTimeOffset at) =>
         cron.Name + "-" + (at.ToUnixTimeSeconds() / 60).ToString(CultureInfo.InvariantCulture);
@@ -88,6 +93,9 @@ internal static class CronJobPlan
 
         return surplus;
     }
+
+    private static DateTimeOffset LastRun(KubeObject cron) =>
+        Times.TryParse(cron.Status.Text("lastScheduleTime"), out DateTimeOffset last) ? last : cron.Created();
 
     // Searches backwards from now with doubling steps, so that a long outage does not iterate over every missed time.
     private static DateTimeOffset Newest(CronSchedule schedule, Zone zone, DateTimeOffset first, DateTimeOffset now, double between)

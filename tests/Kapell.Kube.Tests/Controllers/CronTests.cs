@@ -28,6 +28,16 @@ public sealed class CronTests
         Assert.NotNull(CronJobPlan.Due(Cron("\"startingDeadlineSeconds\":180"), CronSchedule.Parse("0 5 * * *"), Zone.Utc, now).At);
     }
 
+    [Theory]
+    [InlineData("00:50", "01:00")]
+    [InlineData("01:10", "02:00")]
+    public void A_controller_that_starts_within_an_interval_waits_only_for_its_rest(string started, string expected)
+    {
+        (DateTimeOffset now, CronSchedule hourly) = (DateTimeOffset.Parse($"2026-01-01T{started}:00Z"), CronSchedule.Parse("@every 1h"));
+        DueTime due = CronJobPlan.Due(Cron(), hourly, Zone.Utc, now);
+        Assert.Equal(DateTimeOffset.Parse($"2026-01-01T{expected}:00Z"), CronJobPlan.Upcoming(Cron(), due, hourly, Zone.Utc, now));
+    }
+
     [Fact]
     public void A_job_is_named_after_its_minute() =>
         Assert.Equal("c-29454300", CronJobPlan.JobName(Cron(), DateTimeOffset.Parse("2026-01-01T09:00:00Z")));
