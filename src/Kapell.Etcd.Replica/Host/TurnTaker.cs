@@ -57,7 +57,12 @@ internal sealed class TurnTaker : IDeferred, IDisposable
     /// <summary>For tests: true if the inbox is empty and the dedicated thread is waiting.</summary>
     public bool IsResting => _thread.ThreadState.HasFlag(ThreadState.WaitSleepJoin) && _inbox.IsEmpty;
 
-    public void Start() => _thread.Start();
+    /// <summary>Starts the thread with a first round, which replays the log without waiting for a tick.</summary>
+    public void Start()
+    {
+        AskForRound();
+        _thread.Start();
+    }
 
     public async Task StopAsync()
     {
@@ -220,7 +225,15 @@ internal sealed class TurnTaker : IDeferred, IDisposable
 
     private void LookAtClock()
     {
-        if (_clock.Left() == TimeSpan.Zero && Interlocked.Exchange(ref _isLookDue, 1) == 0)
+        if (_clock.Left() == TimeSpan.Zero)
+        {
+            AskForRound();
+        }
+    }
+
+    private void AskForRound()
+    {
+        if (Interlocked.Exchange(ref _isLookDue, 1) == 0)
         {
             Interlocked.Increment(ref _queued);
             _inbox.Enqueue(ClockMark.Instance);

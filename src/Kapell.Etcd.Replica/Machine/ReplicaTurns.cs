@@ -170,6 +170,7 @@ public sealed class ReplicaTurns : IReplicaWaiters
         while (_replica.Raft.HasReady)
         {
             Handle(_replica.TakeReady());
+            CampaignIfAlone();
         }
     }
 

@@ -38,13 +38,7 @@ public sealed class ReplicaHostTests : IAsyncLifetime
         LoadedReplica loaded = ReplicaLoader.Load(_disk, settings, new Prng(5));
         _host = new ReplicaHost(loaded, _disk, settings, 1000, _time, new Prng(6), NullLogger.Instance);
         _host.Start();
-        while (!_host.Ready.IsCompleted)
-        {
-            UntilOthersRest(); // or a running write would appear to take a whole tick
-            _time.Advance(Tick);
-            await _host.Shared.OwnAsync(static _ => true, TestContext.Current.CancellationToken);
-        }
-
+        await _host.Ready.WaitAsync(TimeSpan.FromMinutes(1), TestContext.Current.CancellationToken); // a lone member needs no tick
         await PutAsync("first");
     }
 
