@@ -25,6 +25,7 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
     public async Task<(IReadOnlyList<StoredObject> Items, long Revision)> ListStoredAsync(ResourceDefinition resource, string ns,
         CancellationToken cancellation)
     {
+        await mirror.Of(resource).WaitForAsync(1, Timeout.InfiniteTimeSpan, cancellation); // or the start would load every object twice
         long current = await storage.Of(resource).CurrentRevisionAsync(cancellation);
         if (await mirror.Of(resource).WaitForAsync(current, FreshnessWait, cancellation))
         {

@@ -16,7 +16,7 @@ namespace Kapell.ApiServer.Storage;
 /// </summary>
 internal sealed class StoreMirror
 {
-    private const int PageSize = 1000;
+    private const int PageSize = 1000, PagesAtOnce = 3;
 
     /// <summary>
     /// How long to wait for a watch event before requesting a progress notification. Writes outside the prefix raise etcd's revision
@@ -32,7 +32,7 @@ internal sealed class StoreMirror
     private readonly ConcurrentDictionary<string, ResourceCache> _byKey = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, ResourceCache>.AlternateLookup<ReadOnlySpan<char>> _bySpan;
 
-    // Guards _progress.
+    // Guards _progress, and additions to the caches' unreadable keys.
     private readonly Lock _lock = new();
     private TaskCompletionSource _progress = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _revision;
@@ -134,7 +134,7 @@ internal sealed class StoreMirror
 
     private async Task<long> LoadAsync(CancellationToken stopping)
     {
-        Dictionary<ResourceCache, List<StoredObject>> loaded = [];
+        List<Task<List<(ResourceCache Cache, StoredObject Item)>>> pages = [];
         byte[] prefix = Encoding.UTF8.GetBytes(_storage.Prefix);
         EtcdRange page = EtcdRange.Prefix(prefix) with { Limit = PageSize };
         long revision = 0;
@@ -143,40 +143,53 @@ internal sealed class StoreMirror
             cache.Unreadable = cache.Unreadable.Clear();
         }
 
-        while (true)
+        try
         {
-            EtcdRangeResult result = await _storage.Etcd.RangeAsync(page, stopping);
-            revision = revision == 0 ? result.Revision : revision;
-            await _storage.PrepareAsync(result.Entries, isPatient: true, stopping);
-            foreach (EtcdEntry entry in result.Entries)
+            while (true)
             {
-                if (Locate(entry, out string storageKey, out string key) is { } cache
-                    && ReadOrSkip(cache, storageKey, key, entry) is { } stored)
+                EtcdRangeResult result = await _storage.Etcd.RangeAsync(page, stopping);
+                revision = revision == 0 ? result.Revision : revision;
+                await _storage.PrepareAsync(result.Entries, isPatient: true, stopping);
+                if (!result.More || result.Entries.Count == 0)
                 {
-                    if (!loaded.TryGetValue(cache, out List<StoredObject>? items))
-                    {
-                        loaded.Add(cache, items = []);
-                    }
-
-                    items.Add(stored);
+                    pages.Add(Task.FromResult(Decode(result.Entries)));
+                    break;
                 }
-            }
 
-            if (!result.More || result.Entries.Count == 0)
-            {
-                break;
+                // Other threads decode while the next page is fetched.
+                await (pages.Count < PagesAtOnce ? Task.CompletedTask : pages[^PagesAtOnce]);
+                pages.Add(Task.Run(() => Decode(result.Entries), CancellationToken.None));
+                page = page with { Key = (byte[])[.. result.Entries[^1].Key.Span, 0], Revision = revision };
             }
-
-            page = page with { Key = (byte[])[.. result.Entries[^1].Key.Span, 0], Revision = revision };
+        }
+        finally
+        {
+            await Task.WhenAll(pages); // no page of a failed load may mark keys as unreadable during the next
         }
 
+        ILookup<ResourceCache, StoredObject> loaded = pages.SelectMany(static p => p.Result)
+            .ToLookup(static o => o.Cache, static o => o.Item);
         foreach (ResourceCache cache in _byKey.Values)
         {
-            cache.Reset(loaded.GetValueOrDefault(cache, []), revision);
+            cache.Reset([.. loaded[cache]], revision);
         }
 
         Advance(revision);
         return revision;
+    }
+
+    private List<(ResourceCache Cache, StoredObject Item)> Decode(IReadOnlyList<EtcdEntry> entries)
+    {
+        List<(ResourceCache, StoredObject)> items = new(entries.Count);
+        foreach (EtcdEntry entry in entries)
+        {
+            if (Locate(entry, out string storageKey, out string key) is { } cache && ReadOrSkip(cache, storageKey, key, entry) is { } item)
+            {
+                items.Add((cache, item));
+            }
+        }
+
+        return items;
     }
 
     private async Task FollowAsync(long from, CancellationToken stopping)
@@ -276,7 +289,11 @@ internal sealed class StoreMirror
         catch (Exception e) when (e is JsonException or CryptographicException)
         {
             StoreLog.Unreadable(_log, $"{storageKey}/{key}", e.Message);
-            cache.Unreadable = cache.Unreadable.SetItem(key, e.Message);
+            lock (_lock)
+            {
+                cache.Unreadable = cache.Unreadable.SetItem(key, e.Message);
+            }
+
             return null;
         }
     }
