@@ -13,7 +13,7 @@ namespace Kapell.Controllers.ReplicaSets;
 /// <remarks>Kubernetes: pkg/controller/replicaset, pkg/controller/replication</remarks>
 internal sealed class ReplicaSetController : IReconciler<ObjectKey>
 {
-    private const int BurstReplicas = 500;
+    private const int BurstReplicas = 500, LargeReplicas = 200;
     private readonly ReplicaKind _kind;
     private readonly KubeClient _client;
     private readonly Informer _replicaSets;
@@ -220,7 +220,7 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
         if (OwnerOf(pod) is { } rs)
         {
             _expectations.CreationObserved(rs.Key);
-            _queue.Add(rs.Key);
+            Recount(rs, pod);
         }
         else if (Owners.ControllerOf(pod) is null)
         {
@@ -246,7 +246,7 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
 
         if (now is not null)
         {
-            _queue.Add(now.Key);
+            Recount(now, pod);
             long minReady = now.Spec.Long("minReadySeconds");
             if (minReady > 0 && !old.IsReady() && pod.IsReady())
             {
@@ -257,6 +257,22 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
         else if (Owners.ControllerOf(pod) is null)
         {
             AddMatching(pod);
+        }
+    }
+
+    /// <summary>
+    /// Queues a ReplicaSet for a change of its pod. Each sync reads all pods and writes a status, so a large set collects changes for a
+    /// millisecond per replica, up to a second. A pod that has ended is replaced at once.
+    /// </summary>
+    private void Recount(KubeObject rs, KubeObject pod)
+    {
+        if (rs.Spec.Long("replicas", 1) is >= LargeReplicas and var replicas && !pod.IsFinished())
+        {
+            _queue.AddAfter(rs.Key, TimeSpan.FromMilliseconds(Math.Min(replicas, 1000)));
+        }
+        else
+        {
+            _queue.Add(rs.Key);
         }
     }
 

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.PodTopologySpread;
@@ -11,6 +12,7 @@ internal sealed class SpreadScore(PodKinds kinds, SpreadEligibility eligibility)
     private const string Host = "kubernetes.io/hostname";
     private const long Ignored = -1;
     private const int Nowhere = -1;
+    private readonly Dictionary<NodeInfo, int> _summed = [];
     private NodeInfo[] _nodes = [];
     private long[] _crowds = [];
     private int _next;
@@ -75,18 +77,31 @@ internal sealed class SpreadScore(PodKinds kinds, SpreadEligibility eligibility)
         }
     }
 
-    private static void AddHosts(SpreadConstraint constraint, PodKind[] matching, NodeInfo[] nodes, double[] crowds)
+    private void AddHosts(SpreadConstraint constraint, PodKind[] matching, NodeInfo[] nodes, double[] crowds)
     {
-        IReadOnlyDictionary<NodeInfo, int> pods = matching.Length == 1 ? matching[0].Nodes
-            : matching.SelectMany(static k => k.Nodes).GroupBy(static n => n.Key, static n => n.Value).ToDictionary(static g => g.Key,
-                static g => g.Sum());
+        IReadOnlyDictionary<NodeInfo, int> pods = matching.Length == 1 ? matching[0].Nodes : Summed(matching);
+        double weight = WeightOf(nodes.Length);
         for (int i = 0; i < nodes.Length; i++)
         {
             if (nodes[i].Place(Host) is not null)
             {
-                crowds[i] += Crowd(constraint, pods.GetValueOrDefault(nodes[i]), nodes.Length);
+                crowds[i] += Crowd(constraint, pods.GetValueOrDefault(nodes[i]), weight);
             }
         }
+    }
+
+    private Dictionary<NodeInfo, int> Summed(PodKind[] matching)
+    {
+        _summed.Clear();
+        foreach (PodKind kind in matching)
+        {
+            foreach ((NodeInfo node, int pods) in kind.Nodes)
+            {
+                CollectionsMarshal.GetValueRefOrAddDefault(_summed, node, out _) += pods;
+            }
+        }
+
+        return _summed;
     }
 
     private void AddPlaces(PodInfo pod, SpreadConstraint constraint, PodKind[] matching, NodeInfo[] nodes, double[] crowds,
@@ -119,9 +134,10 @@ internal sealed class SpreadScore(PodKinds kinds, SpreadEligibility eligibility)
             }
         }
 
+        double weight = WeightOf(counts.Length);
         for (int i = 0; i < nodes.Length; i++)
         {
-            crowds[i] += places[i] == Nowhere ? 0 : Crowd(constraint, counts[places[i]], counts.Length);
+            crowds[i] += places[i] == Nowhere ? 0 : Crowd(constraint, counts[places[i]], weight);
         }
     }
 
@@ -131,7 +147,9 @@ internal sealed class SpreadScore(PodKinds kinds, SpreadEligibility eligibility)
             && eligibility.Counts(pod, constraint, n.Key))
             .Select(n => KeyValuePair.Create(n.Key.Place(constraint.TopologyKey) ?? "", (long)n.Value));
 
-    /// <summary>The score of one domain. Its pod count is weighted by ln(domains + 2).</summary>
-    private static double Crowd(SpreadConstraint constraint, long pods, int places) =>
-        (pods * double.LogP1(places + 1)) + (constraint.MaxSkew - 1);
+    /// <summary>The weight of a pod: ln(domains + 2).</summary>
+    private static double WeightOf(int places) => double.LogP1(places + 1);
+
+    /// <summary>The score of one domain.</summary>
+    private static double Crowd(SpreadConstraint constraint, long pods, double weight) => (pods * weight) + (constraint.MaxSkew - 1);
 }
