@@ -5,11 +5,10 @@ using Kapell.Machinery;
 
 namespace Kapell.Cluster;
 
-/// <summary>Waits for this machine's API server, and for nodes to register with it.</summary>
-/// <param name="throwIfEnded">Throws if a component has exited, which ends the wait early.</param>
-internal sealed class ApiServerWait(ClusterOptions options, ClusterLayout layout, Action throwIfEnded, TimeProvider time)
+/// <summary>Waits for this machine's API server, and for nodes to register with it. A component that exits ends the wait.</summary>
+internal sealed class ApiServerWait(ServerRole role)
 {
-    public Polling Polling { get; } = new(time, options.ReadyTimeout) { Interval = Interval(options) };
+    public Polling Polling { get; } = new(role.Time, role.Options.ReadyTimeout) { Interval = Interval(role.Options) };
 
     /// <summary>The polling interval, which is shorter for test clusters.</summary>
     public static TimeSpan Interval(ClusterOptions options) => TimeSpan.FromMilliseconds(options.Durable ? 25 : 5);
@@ -19,52 +18,46 @@ internal sealed class ApiServerWait(ClusterOptions options, ClusterLayout layout
     /// <returns>The URL of the API server.</returns>
     public async Task<string> UntilAsync(Func<ClusterClient, Task<string?>> attempt, CancellationToken stopping)
     {
-        using ClusterClient client = new(layout, "ca", "super-admin", options.SecurePort);
-        await UntilAsync("apiserver is not ready", "apiserver", () => attempt(client), stopping);
-        return $"https://127.0.0.1:{options.SecurePort}";
+        await UntilAsync("apiserver is not ready", "apiserver", () => role.Setup.UseAsync(attempt), stopping);
+        return $"https://127.0.0.1:{role.Options.SecurePort}";
     }
 
     /// <summary>Repeats requests as administrator until they succeed.</summary>
-    public async Task AsAdministratorAsync(Func<KubeClient, Task> requests, CancellationToken stopping)
-    {
-        using KubeClient client = ClusterRequests.AsAdministrator(layout, options.SecurePort, time);
-        await UntilAsync("apiserver does not answer", "apiserver", async () =>
+    public Task AsAdministratorAsync(Func<KubeClient, Task> requests, CancellationToken stopping) =>
+        UntilAsync("apiserver does not answer", "apiserver", () => role.Api.UseAsync<string?>(async client =>
         {
             await requests(client);
             return null;
-        }, stopping);
-    }
+        }), stopping);
 
     /// <returns>The node's container runtime.</returns>
     public async Task<string> NodeReadyAsync(string name, NodeReadiness readiness, CancellationToken stopping)
     {
-        using KubeClient client = ClusterRequests.AsAdministrator(layout, options.SecurePort, time);
         KubeObject? node = null;
-        await UntilAsync($"node {name} is not Ready", "kubelet", async () =>
+        await UntilAsync($"node {name} is not Ready", "kubelet", () => role.Api.UseAsync(async client =>
             readiness.WhyNot(node = await client.FindAsync(Resources.Nodes, new ObjectKey("", name), stopping)) is { } why ? why
             // The first pod also needs the default service account, which a controller creates shortly after the namespace.
             : await client.FindAsync(Resources.ServiceAccounts, new ObjectKey("default", "default"), stopping) is null
-                ? "the service account default/default is missing; see controller-manager.log" : null, stopping);
+                ? "the service account default/default is missing; see controller-manager.log" : null), stopping);
         return NodeReadiness.Describe(node!);
     }
 
     /// <summary>Waits for a number of nodes. Each new node resets the timeout, because thousands take minutes to register.</summary>
     public async Task NodesAsync(int wanted, CancellationToken stopping)
     {
-        using ClusterClient client = new(layout, "ca", "super-admin", options.SecurePort);
         for (int there = 0; there < wanted;)
         {
             int before = there;
-            await time.DelayAsync(Polling.Interval, stopping);
-            await UntilAsync($"only {before} of {wanted} nodes registered, and no more", "simulated-nodes",
-                async () => (there = await ClusterSimulation.CountNodesAsync(client, stopping)) > before ? null : "", stopping);
+            await role.Time.DelayAsync(Polling.Interval, stopping);
+            await UntilAsync($"only {before} of {wanted} nodes registered, and no more", "simulated-nodes", () => role.Setup.UseAsync(
+                async client => (there = await ClusterSimulation.CountNodesAsync(client, stopping)) > before ? null : ""), stopping);
         }
     }
 
     private Task UntilAsync(string what, string component, Func<Task<string?>> attempt, CancellationToken stopping) =>
-        Polling.UntilAsync(what, "see " + Path.Combine(layout.Logs, component + ".log"), () =>
+        Polling.UntilAsync(what, "see " + Path.Combine(role.Layout.Logs, component + ".log"), () =>
         {
-            throwIfEnded();
+            role.Parts.ThrowIfEnded();
             return attempt();
         }, stopping);
 }

@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Hosting;
 using Kapell.Cluster.Manifests;
@@ -75,6 +76,12 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
             async c => (options.Runs("dns") ? await ClusterDns.EnsureAsync(c, options.ServiceCidr, nowhere, stopping) : null)
             ?? (options.Runs("local-path") ? await ClusterStorage.EnsureAsync(c, stopping) : null)
             ?? await JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
+
+        // Without a node to wait for, the first pod can come before a controller has created its account.
+        await server.UntilAsync(async c => await c.TryCreateAsync("/api/v1/namespaces/default/serviceaccounts", new JsonObject
+        {
+            ["apiVersion"] = "v1", ["kind"] = "ServiceAccount", ["metadata"] = new JsonObject { ["name"] = "default" },
+        }, stopping) is (false, var text) ? text : null, stopping);
         return "kapell invite adds one";
     }
 

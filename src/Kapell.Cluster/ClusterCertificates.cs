@@ -13,7 +13,7 @@ internal sealed class ClusterCertificates(ClusterOptions options, ClusterLayout 
     {
         VirtualIp = options.VirtualIp,
         MoreNames = options.TlsNames,
-        SignsTokensWithEcdsa = options.IsHosted,
+        IsHosted = options.IsHosted,
     };
     private readonly string _server = $"https://127.0.0.1:{options.SecurePort}";
 
@@ -24,6 +24,13 @@ internal sealed class ClusterCertificates(ClusterOptions options, ClusterLayout 
         Write(layout.Kubeconfig, "kubernetes-admin", "admin");
         Write(layout.ConfFile("scheduler.kubeconfig"), "system:kube-scheduler", "scheduler");
         Write(layout.ConfFile("controller-manager.kubeconfig"), "system:kube-controller-manager", "controller-manager");
+        Write(layout.ConfFile("simulated-nodes.kubeconfig"), ClusterUsers.SimulatedNodes, "simulated-nodes");
+        Write(layout.ConfFile("cluster-autoscaler.kubeconfig"), ClusterUsers.Autoscaler, "cluster-autoscaler");
+        if (options.IsHosted)
+        {
+            return made;
+        }
+
         Write(layout.ConfFile("kubelet.kubeconfig"), "system:node:" + options.NodeName, "kubelet-client");
         foreach (string other in moreNodes)
         {
@@ -36,8 +43,6 @@ internal sealed class ClusterCertificates(ClusterOptions options, ClusterLayout 
         Write(layout.ConfFile("loadbalancer.kubeconfig"), ClusterUsers.LoadBalancer, "loadbalancer");
         Write(layout.ConfFile("local-path.kubeconfig"), ClusterUsers.LocalPath, "local-path");
         Write(layout.ConfFile("story.kubeconfig"), ClusterUsers.Story, "story");
-        Write(layout.ConfFile("simulated-nodes.kubeconfig"), ClusterUsers.SimulatedNodes, "simulated-nodes");
-        Write(layout.ConfFile("cluster-autoscaler.kubeconfig"), ClusterUsers.Autoscaler, "cluster-autoscaler");
         if (options.HostingImage.Length > 0)
         {
             PrivateFile.Write(layout.ConfFile("hosting.kubeconfig"), Encoding.UTF8.GetBytes(KubeconfigOf(ClusterUsers.Hosting, [])));
@@ -50,5 +55,5 @@ internal sealed class ClusterCertificates(ClusterOptions options, ClusterLayout 
     public string KubeconfigOf(string user, IReadOnlyList<string> groups) => _pki.KubeconfigOf(user, groups, _server);
 
     private void Write(string path, string user, string certificate) =>
-        PrivateFile.Write(path, Encoding.UTF8.GetBytes(_pki.Kubeconfig(user, certificate, _server)), options.Durable);
+        PrivateFile.Write(path, Encoding.UTF8.GetBytes(_pki.Kubeconfig(user, certificate, _server)), options.Durable && !options.IsHosted);
 }

@@ -97,11 +97,16 @@ internal sealed class ClusterHost : IAsyncDisposable
     /// <exception cref="UpException">An essential component has exited, or this machine must not run any more.</exception>
     public async Task WaitAsync(CancellationToken stopping)
     {
+        // A hosted cluster's pod keeps its address and its program for life.
+        Duty[] ofMachine = _role.Options.IsHosted ? [] :
+        [
+            new("address", "AddressNotFollowed", MachineRole.Period, FollowAddressAsync),
+            new("upgrade", "UpgradeFailed", MachineRole.Period, FollowUpgradeAsync),
+        ];
         Duty[] shared =
         [
             new("parts", "ComponentFailed", MachineRole.Period, _role.Parts.SuperviseAsync) { Wake = _role.Parts.Changes },
-            new("address", "AddressNotFollowed", MachineRole.Period, FollowAddressAsync),
-            new("upgrade", "UpgradeFailed", MachineRole.Period, FollowUpgradeAsync),
+            .. ofMachine,
             new("certs", "CertificatesNotRenewed", TimeSpan.FromHours(1), _role.RenewAsync) { RetryAfter = TimeSpan.FromMinutes(10) },
         ];
         foreach (Duty duty in shared.Select(static d => d with { IsExclusive = true }).Concat(_role.Duties))
@@ -121,6 +126,7 @@ internal sealed class ClusterHost : IAsyncDisposable
         _role.Nodes?.HandOverNames();
         await _duties.DisposeAsync();
         _role.Api.Dispose();
+        _role.Setup.Dispose();
         _role.Store.Dispose();
         await _role.Parts.DisposeAsync();
         if (_stopsPods && _role.Nodes is { } nodes)

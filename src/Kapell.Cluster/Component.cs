@@ -8,6 +8,10 @@ namespace Kapell.Cluster;
 internal delegate Task<int> ComponentMain(
     IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping);
 
+/// <summary>The entry point of a component that reports when its port is open.</summary>
+internal delegate Task<int> ServerMain(IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output,
+    Action? listening, CancellationToken stopping);
+
 /// <summary>One component running inside this process, with its own log file and cancellation token.</summary>
 internal sealed partial class Component(
     string name, ComponentMain main, Func<IReadOnlyList<string>> args, ClusterLayout layout, LogLevel level, TimeProvider time,

@@ -71,7 +71,6 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
             $"--peer-cert-file={Pki("etcd-peer.crt")}", $"--peer-key-file={Pki("etcd-peer.key")}", "--peer-client-cert-auth",
             $"--peer-trusted-ca-file={Pki("etcd-ca.crt")}",
             $"--cipher-suites={string.Join(',', ServerTlsRules.Usual.Suites)}",
-            // A lone member becomes leader after one heartbeat.
             .. options.Durable ? Array.Empty<string>() : ["--unsafe-no-fsync", "--heartbeat-interval=20", "--election-timeout=200"],
         ]);
     }

@@ -9,7 +9,7 @@ namespace Kapell.Cluster;
 internal sealed class ComponentSupervisor(ClusterLayout layout, LogLevel level, TimeProvider time, TextWriter output,
     ILoggerFactory? copies = null) : IAsyncDisposable
 {
-    private static readonly TimeSpan RestartPause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan RestartPause = TimeSpan.FromSeconds(1), ListensWithin = TimeSpan.FromSeconds(3);
 
     /// <summary>The renew deadline of leader election. A component that ends sooner has another fault, such as a wrong flag.</summary>
     private static readonly TimeSpan LeaseLostAfter = TimeSpan.FromSeconds(10);
@@ -28,6 +28,18 @@ internal sealed class ComponentSupervisor(ClusterLayout layout, LogLevel level, 
         }
 
         Announce();
+    }
+
+    /// <summary>
+    /// Starts a component, and waits briefly for its port, because each refused connection takes CPU from its start. The caller must
+    /// still check that it serves.
+    /// </summary>
+    public async Task StartServerAsync(string name, ServerMain main, Func<IReadOnlyList<string>> args, CancellationToken stopping)
+    {
+        TaskCompletionSource listening = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        Start(name, (flags, clock, seed, logs, said, ending) =>
+            main(flags, clock, seed, logs, said, () => listening.TrySetResult(), ending), args);
+        await Task.WhenAny(listening.Task, Find(name)!.Completion, time.DelayAsync(ListensWithin, stopping));
     }
 
     /// <returns>Null if no component of this name was started.</returns>

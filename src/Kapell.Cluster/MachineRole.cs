@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 
@@ -30,6 +31,10 @@ internal abstract class MachineRole(ClusterOptions options, TimeProvider time, T
 
     /// <summary>The client of <see cref="Connect"/> for duties. The host disposes it.</summary>
     public KeptClient<KubeClient> Api => LazyInitializer.EnsureInitialized(ref field, () => new(Layout, Connect));
+
+    /// <summary>The client with which a server creates its own objects. The host disposes it.</summary>
+    public KeptClient<ClusterClient> Setup =>
+        LazyInitializer.EnsureInitialized(ref field, () => new(Layout, () => new(Layout, "ca", "super-admin", Options.SecurePort)));
 
     /// <summary>The client of this machine's own member for duties. The host disposes it.</summary>
     public KeptClient<EtcdClient> Store { get; } = new(new ClusterLayout(options.DataDir),

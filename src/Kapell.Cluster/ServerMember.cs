@@ -120,8 +120,9 @@ internal sealed class ServerMember
         switch (step)
         {
             case StartMember when _role.Parts.Find("etcd") is null:
-                _role.Parts.Start("etcd", Components.Etcd, () => _role.Plan.Etcd());
+                Task listening = _role.Parts.StartServerAsync("etcd", EtcdCommand.RunAndSignalAsync, () => _role.Plan.Etcd(), stopping);
                 _starting?.Invoke();
+                await listening;
                 break;
             case StartMember:
                 _role.Parts.Release(IsOfStore);

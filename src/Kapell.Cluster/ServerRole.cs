@@ -34,6 +34,9 @@ internal sealed class ServerRole : MachineRole
     /// <summary>Waits for this server's turn to run more than its store and duties; null if it need not wait.</summary>
     public Func<CancellationToken, Task>? Standby { get; set; }
 
+    /// <summary>Creates further objects before the controllers start, whose first lists would delay each request.</summary>
+    public Func<CancellationToken, Task>? Prepare { get; init; }
+
     public ClusterCertificates Certificates =>
         new(Options, Layout, Plan.NodeAddress, [.. _nodes.LocalNodes.Skip(1).Select(static s => s.Name)], Time);
 
@@ -45,7 +48,7 @@ internal sealed class ServerRole : MachineRole
     {
         get
         {
-            yield return new("store", "ServerDutyFailed", Period, FollowStoreAsync)
+            yield return new("store", "ServerDutyFailed", StaysAlone ? 30 * Period : Period, FollowStoreAsync)
             {
                 IsExclusive = true,
                 Wake = _member.Changes,
@@ -92,7 +95,10 @@ internal sealed class ServerRole : MachineRole
         }
     }
 
-    private ApiServerWait Server => new(Options, Layout, Parts.ThrowIfEnded, Time);
+    private ApiServerWait Server => new(this);
+
+    /// <summary>True for a hosted cluster's only replica: no server joins it, and its keys are never rotated.</summary>
+    private bool StaysAlone => Options.IsHosted && Standby is null;
 
     public override void CheckFolder()
     {
@@ -136,13 +142,16 @@ internal sealed class ServerRole : MachineRole
             await await Task.WhenAny(Standby(stopping), duties.Ended);
         }
 
-        Parts.Start("apiserver", Components.ApiServer, () => Plan.ApiServer());
-        await Parts.StepAsync("API server", () => Server.UntilAsync(async c =>
-            await c.TryGetAsync("/readyz", stopping) is (false, var text) ? text : await AccessBindings.EnsureAsync(c, stopping),
-            stopping));
-        if (!Options.IsHosted || Standby is not null)
+        await Parts.StepAsync("API server", async () =>
         {
-            ServerAdmission admission = new(Layout, Connect, Time, Parts.Say, _member.ExpectServer);
+            await Parts.StartServerAsync("apiserver", ApiServer.ApiServerCommand.RunAndSignalAsync, () => Plan.ApiServer(), stopping);
+            return await Server.UntilAsync(async c =>
+                await c.TryGetAsync("/readyz", stopping) is (false, var text) ? text : await AccessBindings.EnsureAsync(c, stopping),
+                stopping);
+        });
+        if (!StaysAlone)
+        {
+            ServerAdmission admission = new(Layout, Api, Time, Parts.Say, _member.ExpectServer);
             duties.Start(new Duty("joins", "ServerNotAdmitted", TimeSpan.FromMilliseconds(100), admission.WatchAsync)
             {
                 RetryAfter = TimeSpan.FromSeconds(1),
@@ -154,9 +163,16 @@ internal sealed class ServerRole : MachineRole
             await TakeNodeAsync(isNetworkKnown, network, runtime.Value, stopping);
         }
 
+        ClusterAddOns addOns = new(Options, Layout, Parts, Server, () => Plan, Time);
+        if (Options.HasNoNode)
+        {
+            await Parts.StepAsync("no node", () => addOns.PrepareWorkersAsync(stopping));
+        }
+
+        await (Prepare?.Invoke(stopping) ?? Task.CompletedTask);
         await StartControlPlaneAsync(stopping);
         await Parts.StepAsync("containerd and image registry", () => runtime.Value);
-        await StartNodesAsync(stopping);
+        await StartNodesAsync(addOns, stopping);
         if (_manifests is not null)
         {
             await Parts.StepAsync("manifests", () => ApplyAtStartAsync(_manifests, stopping));
@@ -281,9 +297,8 @@ internal sealed class ServerRole : MachineRole
         }
     }
 
-    private async Task StartNodesAsync(CancellationToken stopping)
+    private async Task StartNodesAsync(ClusterAddOns addOns, CancellationToken stopping)
     {
-        ClusterAddOns addOns = new(Options, Layout, Parts, Server, () => Plan, Time);
         if (_nodes.Gateway(Plan.PodRange) is { } gateway)
         {
             await Parts.StepAsync("services and their names", () => addOns.StartNetworkAsync(gateway, stopping));
@@ -315,11 +330,6 @@ internal sealed class ServerRole : MachineRole
         {
             await Parts.StepAsync($"node {node.Name}{(Options.Runs("cni") || !isReal ? " Ready" : "")}",
                 () => Server.NodeReadyAsync(node.Name, readiness, stopping));
-        }
-
-        if (Options.HasNoNode)
-        {
-            await Parts.StepAsync("no node", () => addOns.PrepareWorkersAsync(stopping));
         }
 
         if (Options.HostingImage.Length > 0)

@@ -41,7 +41,13 @@ public static class EtcdCommand
     /// <summary>Runs a member in a process with other components, using their logger factory. Returns the exit code.</summary>
     public static Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping) =>
-        RunAsync(args, null, time, new Prng(seed), _ => logs, (output, output), stopping);
+        RunAndSignalAsync(args, time, seed, logs, output, null, stopping);
+
+    /// <summary>Runs a member as <c>RunAsync</c> does, and calls <paramref name="listening"/> once its client port is open.</summary>
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    public static Task<int> RunAndSignalAsync(IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs,
+        TextWriter output, Action? listening, CancellationToken stopping) =>
+        RunAsync(args, null, time, new Prng(seed), _ => logs, (output, output), listening, stopping);
 
     /// <summary>Runs a member, gateway or gRPC proxy as the whole process, logging as its flags specify. Returns the exit code.</summary>
     public static async Task<int> RunAloneAsync(
@@ -60,7 +66,7 @@ public static class EtcdCommand
         {
             int code = await RunAsync(
                 args, Environment.GetEnvironmentVariables().Keys.Cast<string>(), time, new Prng(seed),
-                settings => logs = new EtcdLogs(settings, time, stdout, stderr), (stdout, stderr), stopping);
+                settings => logs = new EtcdLogs(settings, time, stdout, stderr), (stdout, stderr), null, stopping);
             return code == LogIsOutdated ? Failed : code;
         }
         finally
@@ -71,7 +77,7 @@ public static class EtcdCommand
 
     private static async Task<int> RunAsync(
         IReadOnlyList<string> args, IEnumerable<string>? variables, TimeProvider time, Prng prng, Func<LogSettings, ILoggerFactory> logging,
-        (TextWriter Out, TextWriter Error) console, CancellationToken stopping)
+        (TextWriter Out, TextWriter Error) console, Action? listening, CancellationToken stopping)
     {
         EtcdFlags flags = new();
         EtcdOptions options;
@@ -103,7 +109,7 @@ public static class EtcdCommand
 
         try
         {
-            int code = await ServeAsync(options, time, prng, logs, console.Error, stopping);
+            int code = await ServeAsync(options, time, prng, logs, console.Error, listening, stopping);
             ServerLog.Closed(logs.CreateLogger("etcd"), options.Name, options.DataDirectory);
             return code;
         }
@@ -139,14 +145,18 @@ public static class EtcdCommand
             options.Limits.QuotaBytes, "write-only");
     }
 
-    private static async Task<int> ServeAsync(
-        EtcdOptions options, TimeProvider time, Prng prng, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
+    private static async Task<int> ServeAsync(EtcdOptions options, TimeProvider time, Prng prng, ILoggerFactory logs, TextWriter output,
+        Action? listening, CancellationToken stopping)
     {
         ILogger logger = logs.CreateLogger("etcd");
         IDisk bare = options.UnsafeNoFsync ? new UnsyncedDisk(new FileDisk()) : new FileDisk();
         bare.CreateDirectory(options.DataDirectory);
         DiskReserve? reserve = options.UnsafeNoFsync ? null
-            : new DiskReserve(bare, options.DataDirectory, time, logger) { StepBytes = 2L * options.SegmentBytes };
+            : new DiskReserve(bare, options.DataDirectory, time, logger)
+            {
+                StepBytes = 2L * options.SegmentBytes,
+                LookEvery = TimeSpan.FromMilliseconds(Math.Clamp(options.ElectionMilliseconds, 1000, 5000)),
+            };
         IDisk disk = reserve is null ? bare : new ReservingDisk(bare, reserve.GiveUp);
         using DirectoryLock directoryLock = DirectoryLock.Acquire(options.DataDirectory);
         Announce(options, logger);
@@ -231,6 +241,7 @@ public static class EtcdCommand
         await using EtcdServer server = await EtcdServer.StartAsync(options, host, new PeerMetrics(transport, receiver), backups,
             snapshots, leader, rules, comparison, prng.Split(), logs, opened.Task, stopping);
         ServerLog.Serving(logger, string.Join(", ", options.ListenClientUrls));
+        listening?.Invoke();
         ComparisonLoop comparing = new(host.Client, host.Shared, new PeerComparison(host.Shared, transport, connected: true), comparison,
             options.ComparisonInterval, logger);
         AutoCompactor compactor = new(host.Client, host.Shared, options, logger);

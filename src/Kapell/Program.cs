@@ -49,6 +49,11 @@ internal static class Program
             Environment.SetEnvironmentVariable("DOTNET_SYSTEM_NET_SOCKETS_INLINE_COMPLETIONS", "1");
         }
 
+        if (command is "status" or "down" or "invite" or "remove" or "lab" or "tour")
+        {
+            SystemRoots.Skip(); // these verify servers only with the CAs of a data folder
+        }
+
         int code = await RunAsync(command, rest, output, Console.Error);
         await output.FlushAsync();
         return code;

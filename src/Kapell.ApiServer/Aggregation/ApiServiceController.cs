@@ -49,17 +49,23 @@ internal sealed class ApiServiceController(
             .GetAsyncEnumerator(own.Token);
         Task<bool> change = changes.MoveNextAsync().AsTask();
         TimeSpan next = FirstPeriod;
+        ResourceSet? registered = null; // the kinds at the last look; null once an APIService has changed
         try
         {
             while (true)
             {
                 stopping.ThrowIfCancellationRequested(); // a cancelled pause ends at once, and WhenAny does not throw
-                await LookAsync(stopping);
+                if (!_apis.IsEmpty || !ReferenceEquals(registered, catalogue.Current.Resources))
+                {
+                    registered = catalogue.Current.Resources;
+                    await LookAsync(stopping);
+                }
+
                 TimeSpan pause = _apis.Values.Any(static a => a.Resources is null) && next < Period ? next : Period;
                 next = pause * 2;
                 if (await Task.WhenAny(change, time.DelayAsync(pause, own.Token)) == change)
                 {
-                    next = FirstPeriod;
+                    (next, registered) = (FirstPeriod, null);
                     if (!await change)
                     {
                         return;

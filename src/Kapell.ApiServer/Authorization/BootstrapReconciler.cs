@@ -101,7 +101,7 @@ internal sealed class BootstrapReconciler(IObjectStore store, ResourceSet resour
                 changed = true;
             }
         }
-        else if (wanted["rules"] is not null)
+        else if (wanted["rules"] is { } rules && !JsonNode.DeepEquals(rules, current["rules"]))
         {
             changed |= AddRules(current, wanted);
         }

@@ -12,6 +12,7 @@ internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChang
 {
     private const long BusyBytes = 64 << 20;
     private const long WorthwhileBytes = 32 << 20;
+    private const long YoungBytes = 4 << 20;
 
     /// <summary>
     /// The number of trimmed watch events, each holding an object version, that justifies a collection. Under load, events are evicted one
@@ -19,7 +20,7 @@ internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChang
     /// </summary>
     private const long WorthwhileChanges = 500;
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(15);
-    private long _allocated;
+    private long _allocated, _allocatedAtSweep;
     private long _burst; // bytes allocated in busy intervals since the last release
     private long _kept;
 
@@ -40,10 +41,11 @@ internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChang
                     NativeHeap.Trim();
                     Released(Environment.WorkingSet);
                 }
-                else if (IsQuiet)
+                else if (IsQuiet && _allocated - _allocatedAtSweep > YoungBytes)
                 {
                     // Otherwise gen 0 grows to the size of the CPU cache, which can be 32 MiB or more, before it is collected.
                     GC.Collect(0, GCCollectionMode.Forced, blocking: true);
+                    _allocatedAtSweep = _allocated;
                 }
             }
         }

@@ -113,7 +113,7 @@ internal static class ApiServerBuilder
             await aggregation.RunAsync(stopping);
         }));
         readiness.Expect([.. parts.PostStartHooks.Select(h => h.Name), "bootstrap-controller"]);
-        Bootstrap bootstrap = new(context,
+        Bootstrap bootstrap = new(context, mirror,
             options is { KeepsEndpoints: true, AdvertiseAddress.Length: > 0 }
                 ? new ServerAddresses(etcd, options.EtcdPrefix, options.AdvertiseAddress) : null);
         AdmissionChain admission = new(parts.Admission);

@@ -14,8 +14,14 @@ namespace Kapell.ApiServer;
 public static class ApiServerCommand
 {
     /// <summary>Parses the flags and runs the API server until <paramref name="stopping"/> is cancelled. Returns the exit code.</summary>
-    public static async Task<int> RunAsync(
-        IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
+    public static Task<int> RunAsync(
+        IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping) =>
+        RunAndSignalAsync(args, time, seed, logs, output, null, stopping);
+
+    /// <summary>Runs the server as <see cref="RunAsync"/> does, and calls <paramref name="listening"/> once its port is open.</summary>
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    public static async Task<int> RunAndSignalAsync(IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs,
+        TextWriter output, Action? listening, CancellationToken stopping)
     {
         ApiServerFlags flags = new();
         ServerOptions options;
@@ -46,7 +52,11 @@ public static class ApiServerCommand
             options = WithAdvertiseAddress(options);
             EtcdClient etcd = ApiServerBuilder.Connect(options, options.EtcdServers, time);
             await using ApiServerHost host = new(options, etcd, time, seed, logs);
-            await host.RunAsync(() => output.Write(ServiceManager.Take().Ready("serving") is { } fault ? fault + "\n" : ""), stopping);
+            await host.RunAsync(() =>
+            {
+                output.Write(ServiceManager.Take().Ready("serving") is { } fault ? fault + "\n" : "");
+                listening?.Invoke();
+            }, stopping);
             return 0;
         }
         catch (FlagException e)

@@ -3,6 +3,7 @@ using System.Numerics;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
+using Kapell.ApiServer.Storage;
 using Kapell.Client;
 using Kapell.Core.Certificates;
 using Kapell.Etcd.Client;
@@ -13,12 +14,13 @@ namespace Kapell.ApiServer.Server;
 /// <summary>Creates the objects that every cluster has: four namespaces and the <c>kubernetes</c> service with its endpoints.</summary>
 /// <remarks>Kubernetes: pkg/controlplane/controller</remarks>
 /// <param name="servers">The live API servers. Null: the endpoints are managed externally.</param>
-internal sealed class Bootstrap(ServerContext context, ServerAddresses? servers)
+internal sealed class Bootstrap(ServerContext context, StoreMirror mirror, ServerAddresses? servers)
 {
     private static readonly string[] Namespaces = ["kube-system", "default", "kube-public", "kube-node-lease"];
     private const string TokenTracking = "kube-apiserver-legacy-service-account-token-tracking";
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan FarewellMax = TimeSpan.FromSeconds(2);
+    private (byte[] File, string[] Names)? _served;
 
     public async Task EnsureAsync(CancellationToken cancellation)
     {
@@ -52,13 +54,24 @@ internal sealed class Bootstrap(ServerContext context, ServerAddresses? servers)
 
         if (context.Options.TlsCertFile.Length > 0)
         {
-            using X509Certificate2 own = X509CertificateLoader.LoadCertificateFromFile(context.Options.TlsCertFile);
-            string[] names = [.. NamesOf(own)];
+            string[] names = ReadServedNames();
             await EnsureAsync("", "configmaps", ServedNames.Key, static () => new JsonObject
             {
                 ["metadata"] = new JsonObject { ["name"] = ServedNames.Key.Name, ["namespace"] = ServedNames.Key.Namespace },
             }, map => ServedNames.Add(map, names), cancellation);
         }
+    }
+
+    private string[] ReadServedNames()
+    {
+        byte[] file = File.ReadAllBytes(context.Options.TlsCertFile);
+        if (_served is not { } known || !file.AsSpan().SequenceEqual(known.File))
+        {
+            using X509Certificate2 own = X509CertificateLoader.LoadCertificate(file);
+            _served = known = (file, [.. NamesOf(own)]);
+        }
+
+        return known.Names;
     }
 
     private static IEnumerable<string> NamesOf(X509Certificate2 certificate) =>
@@ -179,14 +192,25 @@ internal sealed class Bootstrap(ServerContext context, ServerAddresses? servers)
             return;
         }
 
+        JsonObject Corrected(JsonObject current)
+        {
+            keep?.Invoke(current);
+            definition.Default?.Invoke(current);
+            return current;
+        }
+
+        // A stale cache delays a repair by one period.
+        if (mirror.For(definition).Get(key.ToString())?.ViewFor(definition) is { } cached
+            && (keep is null || JsonNode.DeepEquals(Corrected(cached.ToNode()), cached.ToNode())))
+        {
+            return;
+        }
+
         if (await context.Store.GetAsync(definition, key, cancellation) is null)
         {
-            JsonObject made = make();
-            keep?.Invoke(made);
-            definition.Default?.Invoke(made);
             try
             {
-                await context.Store.CreateAsync(definition, made, cancellation);
+                await context.Store.CreateAsync(definition, Corrected(make()), cancellation);
             }
             catch (StatusException e) when (e.IsAlreadyExists)
             {
@@ -199,12 +223,7 @@ internal sealed class Bootstrap(ServerContext context, ServerAddresses? servers)
 
         if (keep is not null)
         {
-            await context.Store.UpdateAsync(definition, key, null, current =>
-            {
-                keep(current);
-                definition.Default?.Invoke(current);
-                return current;
-            }, cancellation);
+            await context.Store.UpdateAsync(definition, key, null, Corrected, cancellation);
         }
     }
 }

@@ -16,7 +16,8 @@ internal sealed class Compactor(IEtcdClient etcd, TimeSpan interval, TimeProvide
     private const int MarksPerInterval = 4;
     private static readonly byte[] Key = Encoding.ASCII.GetBytes("compact_rev_key");
     private readonly Queue<long> _marks = new(); // one revision for each quarter of the last interval
-    private long _version;
+    private long _version, _lastMark;
+    private int _idleMarks; // consecutive marks with no other write between them
 
     public async Task RunAsync(CancellationToken stopping)
     {
@@ -40,6 +41,12 @@ internal sealed class Compactor(IEtcdClient etcd, TimeSpan interval, TimeProvide
     /// </summary>
     internal async Task MarkAsync(CancellationToken cancellation)
     {
+        // Once all other writes are compacted, a mark would only give the disk and the backups something to do.
+        if (_idleMarks >= MarksPerInterval && (await etcd.RangeAsync(new EtcdRange(Key), cancellation)).Revision == _lastMark)
+        {
+            return;
+        }
+
         long outdated = _marks.Count == MarksPerInterval ? _marks.Dequeue() : 0;
         byte[] value = Encoding.ASCII.GetBytes(outdated.ToString(CultureInfo.InvariantCulture));
         EtcdTxnResult result = await etcd.TxnAsync(
@@ -51,5 +58,7 @@ internal sealed class Compactor(IEtcdClient etcd, TimeSpan interval, TimeProvide
         {
             await etcd.CompactAsync(outdated, cancellation);
         }
+
+        (_idleMarks, _lastMark) = (result.Succeeded && result.Revision == _lastMark + 1 ? _idleMarks + 1 : 0, result.Revision);
     }
 }

@@ -44,7 +44,8 @@ internal sealed class WatchStream(
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, output.Gone);
         try
         {
-            await SendAllAsync(new WatchEvents(output, writer, isWebSocket), cache, selection, options, opened, lifetime, either.Token);
+            await SendAllAsync(new WatchEvents(output, writer, isWebSocket), cache, selection, options, opened, lifetime,
+                context.Connection.RemotePort, either.Token);
         }
         catch (OperationCanceledException) when (output.Gone.IsCancellationRequested && !cancellation.IsCancellationRequested)
         {
@@ -52,9 +53,17 @@ internal sealed class WatchStream(
         }
     }
 
+    /// <summary>
+    /// Aligns the bookmarks of one connection, so that its many idle watches wake each side once a minute. The client's port spreads the
+    /// connections over that minute.
+    /// </summary>
+    /// <param name="port">0 without a TCP connection.</param>
+    internal static TimeSpan UntilNextBookmark(TimeSpan now, int port) => port == 0 ? BookmarkEvery
+        : BookmarkEvery - TimeSpan.FromTicks((now + TimeSpan.FromMilliseconds(port * 7919L)).Ticks % BookmarkEvery.Ticks);
+
     private async Task SendAllAsync(
         WatchEvents events, ResourceCache cache, Selection selection, ListOptions options,
-        (List<StoredObject> Initial, long Cursor, long Revision, bool AnnounceEnd) opened, TimeSpan lifetime,
+        (List<StoredObject> Initial, long Cursor, long Revision, bool AnnounceEnd) opened, TimeSpan lifetime, int port,
         CancellationToken cancellation)
     {
         IWatchOutput output = events.Output;
@@ -76,7 +85,7 @@ internal sealed class WatchStream(
         }
 
         await output.FlushAsync(cancellation);
-        await FollowAsync(events, cache, opened.Cursor, opened.Revision, selection, options, lifetime, cancellation);
+        await FollowAsync(events, cache, opened.Cursor, opened.Revision, selection, options, lifetime, port, cancellation);
     }
 
     private Task<IWatchOutput> BeginAsync(HttpContext context, OutputFormat format, bool isWatchList, CancellationToken cancellation)
@@ -89,11 +98,11 @@ internal sealed class WatchStream(
 
     private async Task FollowAsync(
         WatchEvents events, ResourceCache cache, long cursor, long revision, Selection selection, ListOptions options, TimeSpan lifetime,
-        CancellationToken cancellation)
+        int port, CancellationToken cancellation)
     {
         IWatchOutput output = events.Output;
         long started = time.GetTimestamp();
-        long lastBookmark = started;
+        (long lastBookmark, TimeSpan pause) = (started, BookmarkEvery);
         List<CacheEvent> batch = [];
         CancellationToken retirement = retirementOf(selection.Definition);
         CacheReader reader = new(cursor, selection.Topic);
@@ -138,14 +147,14 @@ internal sealed class WatchStream(
 
             revision = Math.Max(revision, progress);
             TimeSpan left = lifetime - time.GetElapsedTime(started);
-            TimeSpan toBookmark = options.AllowWatchBookmarks ? BookmarkEvery - time.GetElapsedTime(lastBookmark) : left;
+            TimeSpan toBookmark = options.AllowWatchBookmarks ? pause - time.GetElapsedTime(lastBookmark) : left;
             bool ending = left <= TimeSpan.Zero || isRetired;
             if (options.AllowWatchBookmarks && (toBookmark <= TimeSpan.Zero || ending))
             {
                 events.SendBookmark(revision, initialEventsEnd: false);
                 lastBookmark = time.GetTimestamp();
+                toBookmark = pause = UntilNextBookmark(time.GetElapsedTime(0, lastBookmark), port);
                 await output.FlushAsync(cancellation);
-                toBookmark = BookmarkEvery;
             }
 
             if (ending)

@@ -69,6 +69,8 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
     {
         string name = cluster.Replicas[replica];
         bool copies = replica == 0 && !hasData && cluster.Object.Spec.Has("from");
+
+        // Hundreds of these pods share a machine, so their collector has no background thread, and a budget of 8 MiB (hexadecimal).
         string Container(string verb, string variables, string mounts) => $$"""
             {
               "name": "{{verb}}", "image": {{Text($"{settings.Repository}:{version}")}}, "imagePullPolicy": "IfNotPresent",
@@ -77,6 +79,7 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
               "env": [
                 {"name": "{{SettingsVariable}}", "value": {{Text(Settings)}} }, {"name": "{{ReplicaVariable}}", "value": "{{replica}}"},
                 {"name": "{{AddressVariable}}", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"} } },
+                {"name": "DOTNET_gcConcurrent", "value": "0"}, {"name": "DOTNET_GCgen0MaxBudget", "value": "800000"},
                 {"name": "HOME", "value": "/tmp"}{{variables}}
               ],
               "resources": {

@@ -26,8 +26,11 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
     /// <summary>The user's further names and addresses of the API server.</summary>
     public IReadOnlyList<string> MoreNames { get; init; } = [];
 
-    /// <summary>True makes a new token key P-256. An RSA key is slow to generate, but more outside verifiers accept it.</summary>
-    public bool SignsTokensWithEcdsa { get; init; }
+    /// <summary>
+    /// True for a control plane whose start a client waits for. It gets no certificates for a node's components. The others are not synced,
+    /// because each start reissues damaged ones. A new token key is P-256: RSA, which more outside verifiers accept, is slow to generate.
+    /// </summary>
+    public bool IsHosted { get; init; }
 
     /// <param name="nodeAddress">The node's address, or one of each IP family with a comma between.</param>
     /// <param name="moreNodes">The names of the nodes after the first.</param>
@@ -44,28 +47,19 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         string[] local = ["localhost", nodeName, "127.0.0.1", "::1", .. nodeAddress.Split(',')];
         string[] service = ["kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local",
             serviceAddress];
-        string node = "system:node:" + nodeName;
         EnsureLeaf(store, "etcd-server", new("etcd", [], CertificateUse.Server, local), made);
         EnsureLeaf(store, "etcd-peer", new("etcd", [], CertificateUse.Peer, local), made);
         EnsureStoreClient(store, made);
         string[] outside = VirtualIp.Length > 0 ? [VirtualIp, .. MoreNames] : [.. MoreNames];
         EnsureLeaf(cluster, "apiserver", new("kube-apiserver", [], CertificateUse.Server, [.. local, .. service, .. outside]), made);
         EnsureLeaf(cluster, "apiserver-kubelet-client", new(ClusterUsers.KubeletClient, [], CertificateUse.Client, []), made);
-        EnsureLeaf(cluster, "kubelet", new(node, ["system:nodes"], CertificateUse.Server, local), made);
-        EnsureLeaf(cluster, "kubelet-client", new(node, ["system:nodes"], CertificateUse.Client, []), made);
-        foreach (string other in moreNodes)
+        if (!IsHosted)
         {
-            EnsureLeaf(cluster, "kubelet-client-" + other, new("system:node:" + other, ["system:nodes"], CertificateUse.Client, []), made);
+            EnsureNode(cluster, nodeName, local, moreNodes, made);
         }
 
         EnsureLeaf(cluster, "scheduler", new("system:kube-scheduler", [], CertificateUse.Client, []), made);
         EnsureLeaf(cluster, "controller-manager", new("system:kube-controller-manager", [], CertificateUse.Client, []), made);
-        EnsureLeaf(cluster, "proxy", new("system:kube-proxy", [], CertificateUse.Client, []), made);
-        EnsureLeaf(cluster, "dns", new(ClusterUsers.Dns, [], CertificateUse.Client, []), made);
-        EnsureLeaf(cluster, "ingress", new(ClusterUsers.Ingress, [], CertificateUse.Client, []), made);
-        EnsureLeaf(cluster, "loadbalancer", new(ClusterUsers.LoadBalancer, [], CertificateUse.Client, []), made);
-        EnsureLeaf(cluster, "local-path", new(ClusterUsers.LocalPath, [], CertificateUse.Client, []), made);
-        EnsureLeaf(cluster, "story", new(ClusterUsers.Story, [], CertificateUse.Client, []), made);
         EnsureLeaf(cluster, "simulated-nodes", new(ClusterUsers.SimulatedNodes, [], CertificateUse.Client, []), made);
         EnsureLeaf(cluster, "cluster-autoscaler", new(ClusterUsers.Autoscaler, [], CertificateUse.Client, []), made);
         EnsureLeaf(cluster, "admin", new("kubernetes-admin", [ClusterUsers.Administrators], CertificateUse.Client, []), made);
@@ -92,6 +86,24 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         EnsureStoreClient(store, []);
     }
 
+    private void EnsureNode(AuthorityFiles cluster, string nodeName, string[] local, IEnumerable<string> moreNodes, List<string> made)
+    {
+        string node = "system:node:" + nodeName;
+        EnsureLeaf(cluster, "kubelet", new(node, ["system:nodes"], CertificateUse.Server, local), made);
+        EnsureLeaf(cluster, "kubelet-client", new(node, ["system:nodes"], CertificateUse.Client, []), made);
+        foreach (string other in moreNodes)
+        {
+            EnsureLeaf(cluster, "kubelet-client-" + other, new("system:node:" + other, ["system:nodes"], CertificateUse.Client, []), made);
+        }
+
+        EnsureLeaf(cluster, "proxy", new("system:kube-proxy", [], CertificateUse.Client, []), made);
+        EnsureLeaf(cluster, "dns", new(ClusterUsers.Dns, [], CertificateUse.Client, []), made);
+        EnsureLeaf(cluster, "ingress", new(ClusterUsers.Ingress, [], CertificateUse.Client, []), made);
+        EnsureLeaf(cluster, "loadbalancer", new(ClusterUsers.LoadBalancer, [], CertificateUse.Client, []), made);
+        EnsureLeaf(cluster, "local-path", new(ClusterUsers.LocalPath, [], CertificateUse.Client, []), made);
+        EnsureLeaf(cluster, "story", new(ClusterUsers.Story, [], CertificateUse.Client, []), made);
+    }
+
     private void EnsureStoreClient(AuthorityFiles store, List<string> made) =>
         EnsureLeaf(store, "apiserver-etcd-client", new("kube-apiserver-etcd-client", [], CertificateUse.Client, []), made);
 
@@ -109,7 +121,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         }
 
         using AsymmetricAlgorithm key = !isNew ? ReadTokenKey(keyFile)
-            : SignsTokensWithEcdsa ? ECDsa.Create(ECCurve.NamedCurves.nistP256) : RSA.Create(2048);
+            : IsHosted ? ECDsa.Create(ECCurve.NamedCurves.nistP256) : RSA.Create(2048);
 
         // Write the public key first, so that tokens signed by the private key can always be verified.
         WritePublic("sa.pub", key.ExportSubjectPublicKeyInfoPem() + "\n" + earlier);
@@ -280,8 +292,9 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         }
 
         (string certificate, string key) = authority.Issuer.Issue(facts);
-        PrivateFile.Write(layout.PkiFile(name + ".key"), Encoding.ASCII.GetBytes(key), durable);
-        WritePublic(name + ".crt", certificate + (facts.Use.HasFlag(CertificateUse.Server) ? authority.Link : ""));
+        PrivateFile.Write(layout.PkiFile(name + ".key"), Encoding.ASCII.GetBytes(key), durable && !IsHosted);
+        certificate += facts.Use.HasFlag(CertificateUse.Server) ? authority.Link : "";
+        PrivateFile.WritePublic(file, Encoding.ASCII.GetBytes(certificate), durable && !IsHosted);
         made.Add(name + why);
     }
 

@@ -11,7 +11,7 @@ namespace Kapell.Cluster.Servers;
 /// Runs on every server: gives the cluster's keys to machines that were invited as servers. See <see cref="ServerInvitation"/>.
 /// </summary>
 /// <param name="admitting">Called before a machine gets the keys.</param>
-internal sealed class ServerAdmission(ClusterLayout layout, Func<KubeClient> connect, TimeProvider time, Action<string> say,
+internal sealed class ServerAdmission(ClusterLayout layout, KeptClient<KubeClient> api, TimeProvider time, Action<string> say,
     Action admitting)
 {
     /// <summary>
@@ -19,9 +19,8 @@ internal sealed class ServerAdmission(ClusterLayout layout, Func<KubeClient> con
     /// </summary>
     private static readonly TimeSpan WatchMax = TimeSpan.FromSeconds(20);
 
-    public async Task WatchAsync(CancellationToken stopping)
+    public Task WatchAsync(CancellationToken stopping) => api.UseAsync(async client =>
     {
-        using KubeClient client = connect();
         await foreach (WatchEvent change in client.WatchAsync(Resources.CertificateSigningRequests, "",
             ListOptions.None with { FieldSelector = "spec.signerName=" + ServerInvitation.Signer, Timeout = WatchMax }, stopping))
         {
@@ -30,7 +29,9 @@ internal sealed class ServerAdmission(ClusterLayout layout, Func<KubeClient> con
                 await TryAnswerAsync(client, change.Object, stopping);
             }
         }
-    }
+
+        return true;
+    });
 
     /// <summary>Answers one request and reports a failure, so that a bad request does not block the others.</summary>
     private async Task TryAnswerAsync(KubeClient client, KubeObject request, CancellationToken stopping)

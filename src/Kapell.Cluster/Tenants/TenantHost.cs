@@ -41,6 +41,7 @@ internal sealed class TenantHost : IDisposable
         _role = new ServerRole(settings.Serving, new NoNodes(settings.Serving.BindAddress), time, output)
         {
             Backups = Bucket.Length > 0 ? [backup, copy] : [backup],
+            Prepare = PrepareAsync,
         };
         _replica = settings.IsReplicated ? new TenantReplica(settings, _role, time) : null;
         _role.Standby = _replica is null ? null : _replica.StandByAsync;
@@ -64,6 +65,10 @@ internal sealed class TenantHost : IDisposable
     }
 
     private ClusterLayout Layout => _settings.Layout;
+
+    private bool IsFork => File.Exists(TenantSettings.ForkFile(Layout));
+
+    private INodeProvider? Provider => _groups.HasAny ? _groups : _external;
 
     private string Bucket => _settings.Spec.Get("backup").Text("bucket");
 
@@ -122,7 +127,7 @@ internal sealed class TenantHost : IDisposable
         await using IAsyncDisposable? early = _replica is null ? null : await OpenPortAsync();
         await (_replica?.PrepareAsync(hasData, stopping) ?? Task.CompletedTask);
         await host.StartAsync(stopping);
-        await StartPartsAsync(stopping);
+        StartParts();
         _isActive = true;
         await using (early is null ? await OpenPortAsync() : null)
         {
@@ -134,24 +139,23 @@ internal sealed class TenantHost : IDisposable
         await (_replica is null ? SaveAllAsync(late.Token) : Task.CompletedTask);
     }
 
-    private async Task StartPartsAsync(CancellationToken stopping)
+    private async Task PrepareAsync(CancellationToken stopping) => await new ApiServerWait(_role).UntilAsync(async client =>
     {
-        bool isFork = File.Exists(TenantSettings.ForkFile(Layout));
-        INodeProvider? provider = _groups.HasAny ? _groups : _external;
+        await _invitation.PrepareAsync(client, new Uri($"https://{_role.Options.TlsNames[0]}"), stopping);
+        return IsFork || Provider is not null ? await ClusterSimulation.EnsureRightsAsync(client, stopping) : null;
+    }, stopping);
+
+    private void StartParts()
+    {
         _groups.Load(_replica?.Order.Nodes);
-        await new ApiServerWait(_role.Options, Layout, _role.Parts.ThrowIfEnded, _time).UntilAsync(async client =>
-        {
-            await _invitation.PrepareAsync(client, new Uri($"https://{_role.Options.TlsNames[0]}"), stopping);
-            return isFork || provider is not null ? await ClusterSimulation.EnsureRightsAsync(client, stopping) : null;
-        }, stopping);
         string KubeconfigOf(string user) => $"--kubeconfig={Layout.ConfFile(user + ".kubeconfig")}";
-        if (isFork)
+        if (IsFork)
         {
             _role.Parts.Start("copied-nodes", Components.SimulatedNodes, () => [KubeconfigOf("simulated-nodes"), "--copies"],
                 startsAgain: true);
         }
 
-        if (provider is not null)
+        if (Provider is { } provider)
         {
             _role.Parts.Start("cluster-autoscaler",
                 (args, time, seed, logs, output, ending) => AutoscalerCommand.RunAsync(provider, args, time, seed, logs, output, ending),

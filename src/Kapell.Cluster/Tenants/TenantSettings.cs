@@ -39,6 +39,9 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
 
     public bool IsReplicated => Spec.Long("replicas") > 1;
 
+    /// <summary>True if the spec names a bucket or a provider of nodes.</summary>
+    public bool CallsOutside => Spec.Get("backup").Has("bucket") || Spec.Get("from").Has("backup") || Spec.Has(ExternalGroups.Field);
+
     /// <summary>The address of the ports that the manager and the other replicas use.</summary>
     public string BindAddress { get; init; } = System.Net.Sockets.Socket.OSSupportsIPv6 ? "::" : "0.0.0.0";
 
@@ -71,6 +74,7 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
             new("apiserver", "only-tunnels", "true"), new("apiserver", "audit-log-maxsize", "10"),
             new("apiserver", "audit-log-maxbackup", "1"),
             new("etcd", "quota-backend-bytes", $"{QuotaBytes}"), new("etcd", "wal-segment-mib", "1"),
+            new("etcd", "enable-grpc-gateway", "false"),
         ],
     });
 
@@ -82,11 +86,18 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
         ComponentFlags =
         [
             .. Closed.ComponentFlags, new("apiserver", "bind-address", BindAddress),
-            .. !IsReplicated ? (ComponentFlag[])[] : [new("etcd", "listen-client-urls", UrlOf(BindAddress, Ports.Store))],
+            .. !IsReplicated ? Alone : [new("etcd", "listen-client-urls", UrlOf(BindAddress, Ports.Store))],
             .. Simulated is not { } nodes ? (ComponentFlag[])[] : [new("simulated-nodes", "node-group", nodes.Name),
                 new("simulated-nodes", "node-cpu", nodes.Cpu), new("simulated-nodes", "node-memory", nodes.Memory)],
         ],
     };
+
+    /// <summary>A single member has no peers to time or to follow, and each tick would wake an idle process.</summary>
+    private static ComponentFlag[] Alone =>
+    [
+        new("etcd", "heartbeat-interval", "1000"), new("etcd", "election-timeout", "5000"),
+        new("apiserver", "etcd-follow-members", "false"),
+    ];
 
     /// <summary>Moves options to a data folder, with its ranges: a fork of an ordinary cluster keeps the original's.</summary>
     public static ClusterOptions In(ClusterLayout layout, ClusterOptions options) => options with

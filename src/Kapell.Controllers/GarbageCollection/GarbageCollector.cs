@@ -17,6 +17,7 @@ namespace Kapell.Controllers.GarbageCollection;
 /// <remarks>Kubernetes: pkg/controller/garbagecollector</remarks>
 internal sealed class GarbageCollector : IController
 {
+    private const int QuietPeriods = 10;
     private static readonly TimeSpan DiscoveryPeriod = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan DiscoveryPause = TimeSpan.FromMilliseconds(100);
     private static readonly InformerOptions MetadataOnly = new() { MetadataOnly = true };
@@ -34,6 +35,7 @@ internal sealed class GarbageCollector : IController
     private readonly WorkQueue<string> _orphan;
     private readonly EventRecorder _events;
     private volatile TaskCompletionSource _definitionChanged = NewSignal();
+    private bool _isDiscoveryWhole;
 
     private GarbageCollector(ControllerContext context)
     {
@@ -151,19 +153,29 @@ internal sealed class GarbageCollector : IController
 
     private async Task RediscoverAsync(CancellationToken cancellation)
     {
-        while (true)
+        for (int quiet = 0; ; quiet++)
         {
             await _definitionChanged.Task.WaitAsync(DiscoveryPeriod, _time, cancellation)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellation.ThrowIfCancellationRequested();
-            _definitionChanged = NewSignal();
-            await _time.DelayAsync(DiscoveryPause, cancellation); // debounce: CRDs often change in bursts
-            await TryDiscoverAsync(cancellation);
+            lock (_gate)
+            {
+                quiet = _definitionChanged.Task.IsCompleted || _unserved.Count > 0 || !_isDiscoveryWhole ? 0 : quiet;
+            }
+
+            // One more discovery follows each change, for an API server that lags. Later ones are for upgraded servers only.
+            if (quiet <= 1 || quiet % QuietPeriods == 0)
+            {
+                _definitionChanged = NewSignal();
+                await _time.DelayAsync(DiscoveryPause, cancellation); // debounce: CRDs often change in bursts
+                await TryDiscoverAsync(cancellation);
+            }
         }
     }
 
     private async Task<bool> TryDiscoverAsync(CancellationToken cancellation)
     {
+        _isDiscoveryWhole = false;
         try
         {
             Discovered discovered = await Discovery.PreferredAsync(_client, cancellation);
@@ -177,6 +189,7 @@ internal sealed class GarbageCollector : IController
             if (discovered.Failures.Count == 0)
             {
                 Unmonitor([.. wanted.Select(r => r.Resource)]);
+                _isDiscoveryWhole = true;
             }
 
             lock (_gate)
@@ -199,9 +212,9 @@ internal sealed class GarbageCollector : IController
         if (_monitored.Add(r.Resource))
         {
             string apiVersion = r.Resource.ApiVersion;
-            if (r.Resource.Resource == "customresourcedefinitions")
+            if (r.Resource.Resource is "customresourcedefinitions" or "apiservices")
             {
-                // Rediscover when a CRD changes. Otherwise owners of a new kind would be unknown for up to 30 seconds.
+                // Rediscover at once. Otherwise owners of a new kind would be unknown for minutes.
                 _informers.For(r.Resource, MetadataOnly).AddHandler(InformerHandler.ForAll(_ => _definitionChanged.TrySetResult()));
             }
 

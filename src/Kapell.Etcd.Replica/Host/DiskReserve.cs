@@ -14,7 +14,6 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
 
     /// <summary>A disk that had no room for a reserve takes new keys again with this much free space.</summary>
     private const long SmallDiskFreeBytes = 8L << 20;
-    private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(1);
     private readonly Lock _lock = new(); // Guards the reserve file, _held and _hadNone.
     private readonly string _file = Path.Combine(directory, FileName);
     private long _held = HeldBefore(disk, directory);
@@ -27,6 +26,9 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
 
     /// <summary>The reserve is a multiple of this size: two steps for the log, and room for a checkpoint.</summary>
     public long StepBytes { get; init; } = 64L << 20;
+
+    /// <summary>The period in which the free space is checked. A write that finds no space does not wait for it.</summary>
+    internal TimeSpan LookEvery { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>True while the disk is treated as full and new keys are refused.</summary>
     public bool IsFull => _isFull;
@@ -52,7 +54,7 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
         }
     }
 
-    /// <summary>Calls <see cref="Look"/> every second until cancelled; I/O errors are logged.</summary>
+    /// <summary>Calls <see cref="Look"/> periodically until cancelled; I/O errors are logged.</summary>
     public async Task RunAsync(Func<long> liveBytes, CancellationToken stopping)
     {
         while (!stopping.IsCancellationRequested)

@@ -175,6 +175,11 @@ internal static class ClusterCommand
             Address = Variable(TenantObjects.AddressVariable),
             OpenBucket = (place, secret, transport) => new S3Bucket(S3Settings.Collect(place, secret), time, _ => transport),
         };
+        if (!settings.CallsOutside)
+        {
+            SystemRoots.Skip();
+        }
+
         bool isDone = false;
         await Foreground.RunAsync(async stopping =>
         {

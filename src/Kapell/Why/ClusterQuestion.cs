@@ -50,6 +50,11 @@ internal static class ClusterQuestion
         {
             RestConfig config = Load(file).WithUserAgent(agent) with { Timeout = AnswersWithin };
             server = config.Server.GetLeftPart(UriPartial.Authority);
+            if (config is { Authorities.Count: > 0, Proxy: null })
+            {
+                SystemRoots.Skip();
+            }
+
             using KubeClient client = new(config, time);
             await ask(client);
         }

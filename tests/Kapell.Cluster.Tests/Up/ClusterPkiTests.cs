@@ -66,11 +66,22 @@ public sealed class ClusterPkiTests : IDisposable
     }
 
     [Fact]
+    public void A_hosted_cluster_reissues_the_files_that_a_power_loss_has_emptied()
+    {
+        ClusterPki pki = new(_layout, _time) { IsHosted = true };
+        pki.Ensure("n1", Address, Service);
+        File.WriteAllBytes(_layout.PkiFile("apiserver.key"), []);
+        File.WriteAllBytes(_layout.PkiFile("scheduler.crt"), new byte[600]);
+        Assert.Equal(["apiserver (it was damaged)", "scheduler (it was damaged)"], pki.Ensure("n1", Address, Service));
+    }
+
+    [Fact]
     public void The_lost_public_key_of_an_ECDSA_token_key_is_written_again()
     {
-        new ClusterPki(_layout, _time) { SignsTokensWithEcdsa = true }.Ensure("n1", Address, Service);
+        ClusterPki pki = new(_layout, _time) { IsHosted = true };
+        pki.Ensure("n1", Address, Service);
         File.Delete(_layout.PkiFile("sa.pub"));
-        Assert.Equal(["sa.pub"], Ensure());
+        Assert.Equal(["sa.pub"], pki.Ensure("n1", Address, Service));
         using ECDsa key = ECDsa.Create();
         key.ImportFromPem(File.ReadAllText(_layout.PkiFile("sa.key")));
         Assert.Equal(key.ExportSubjectPublicKeyInfoPem() + "\n", File.ReadAllText(_layout.PkiFile("sa.pub")));

@@ -59,6 +59,24 @@ public sealed class CompactorTests
         Assert.True(store.Compacted > 0);
     }
 
+    [Fact]
+    public async Task An_idle_store_is_compacted_past_its_last_write_and_then_left_alone()
+    {
+        await using MemoryEtcd store = new();
+        Compactor compactor = New(store);
+        long written = await PutAsync(store);
+        for (int round = 0; round < 2; round++)
+        {
+            for (int quarter = 0; quarter < 20; quarter++)
+            {
+                await compactor.MarkAsync(Cancellation);
+            }
+
+            Assert.Equal(written + 1, store.Compacted);
+            Assert.Equal(written + 6, written = await PutAsync(store));
+        }
+    }
+
     private static Compactor New(MemoryEtcd store) => new(store, TimeSpan.FromMinutes(1), TimeProvider.System, NullLogger.Instance);
 
     private static async Task<long> PutAsync(MemoryEtcd store) =>
