@@ -77,11 +77,16 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
             ?? (options.Runs("local-path") ? await ClusterStorage.EnsureAsync(c, stopping) : null)
             ?? await JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
 
-        // Without a node to wait for, the first pod can come before a controller has created its account.
-        await server.UntilAsync(async c => await c.TryCreateAsync("/api/v1/namespaces/default/serviceaccounts", new JsonObject
+        // Without a node to wait for, the first pod can come before a controller has created its account. A user's policy may refuse the
+        // account, which must not stop the start: that controller retries, and reports it.
+        await server.UntilAsync(async client =>
         {
-            ["apiVersion"] = "v1", ["kind"] = "ServiceAccount", ["metadata"] = new JsonObject { ["name"] = "default" },
-        }, stopping) is (false, var text) ? text : null, stopping);
+            await client.TryCreateAsync("/api/v1/namespaces/default/serviceaccounts", new JsonObject
+            {
+                ["apiVersion"] = "v1", ["kind"] = "ServiceAccount", ["metadata"] = new JsonObject { ["name"] = "default" },
+            }, stopping);
+            return null;
+        }, stopping);
         return "kapell invite adds one";
     }
 

@@ -51,7 +51,7 @@ internal static class Program
 
         if (command is "status" or "down" or "invite" or "remove" or "lab" or "tour")
         {
-            SystemRoots.Skip(); // these verify servers only with the CAs of a data folder
+            SystemRoots.Skip(); // these commands verify servers only with the CAs of a data folder
         }
 
         int code = await RunAsync(command, rest, output, Console.Error);

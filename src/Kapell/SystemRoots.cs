@@ -11,7 +11,7 @@ namespace Kapell.Cli;
 internal static partial class SystemRoots
 {
     /// <summary>
-    /// Makes this process trust none of them. Call it before the first TLS connection. Child processes are not affected, and neither is
+    /// Makes this process trust no system CA. Call it before the first TLS connection. Child processes are not affected, and neither is
     /// another program that hosts this assembly.
     /// </summary>
     public static void Skip()

@@ -41,7 +41,7 @@ internal sealed class Compactor(IEtcdClient etcd, TimeSpan interval, TimeProvide
     /// </summary>
     internal async Task MarkAsync(CancellationToken cancellation)
     {
-        // Once all other writes are compacted, a mark would only give the disk and the backups something to do.
+        // Once all other writes are compacted, a mark would only cause an fsync.
         if (_idleMarks >= MarksPerInterval && (await etcd.RangeAsync(new EtcdRange(Key), cancellation)).Revision == _lastMark)
         {
             return;

@@ -43,6 +43,9 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     /// </summary>
     public long LogBytesMax { get; init; } = 1L << 30;
 
+    /// <summary>Size limit of all backups together; the oldest are deleted first, but never the newest two.</summary>
+    public long BytesMax { get; init; } = long.MaxValue;
+
     /// <summary>Lists this server's backups, the newest first.</summary>
     public static IReadOnlyList<FileInfo> List(ClusterLayout layout) => ClusterBackup.List(layout.Backups);
 
@@ -203,12 +206,19 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             File.Delete(PathOf(old));
         }
 
-        long bytes = 0;
+        (long bytes, long whole, int own) = (0, 0, 0);
         foreach (string backup in names.Select(PathOf).Where(File.Exists))
         {
             byte[] head = SealedFile.HeadOf(backup);
             expiry.Remember(head);
-            if (LogOf(new FileInfo(backup)) is { Exists: true } log && expiry.IsOurs(head) && (bytes += log.Length) > LogBytesMax)
+            bool counts = expiry.IsOurs(head) && ClusterBackup.TimeOf(Path.GetFileName(backup)) <= time.GetUtcNow();
+            (whole, own) = counts ? (whole + new FileInfo(backup).Length, own + 1) : (whole, own);
+            if (counts && whole > BytesMax && own > 2)
+            {
+                File.Delete(backup + BackupLog.Ending);
+                File.Delete(backup);
+            }
+            else if (LogOf(new FileInfo(backup)) is { Exists: true } log && expiry.IsOurs(head) && (bytes += log.Length) > LogBytesMax)
             {
                 log.Delete();
             }

@@ -10,12 +10,13 @@ namespace Kapell.Cluster.Hosting;
 internal sealed class Door(bool isAwake, Action changed, TimeProvider time)
 {
     public const int ConnectionsMax = 2000;
+    private static readonly TimeSpan LongAgo = TimeSpan.FromDays(365);
     private readonly Lock _gate = new(); // guards all fields
     private TaskCompletionSource<IPAddress> _open = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private TaskCompletionSource _asleep = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private (IPAddress? Address, TaskCompletionSource Replaced) _last = (null, new());
     private volatile bool _isAwake = isAwake;
-    private long _lastUse = time.GetTimestamp();
+    private long? _lastUse = time.GetTimestamp(); // null if only an upgrade has woken the cluster
     private int _connections;
 
     public bool IsAwake => _isAwake;
@@ -27,7 +28,7 @@ internal sealed class Door(bool isAwake, Action changed, TimeProvider time)
         {
             lock (_gate)
             {
-                return _connections > 0 ? TimeSpan.Zero : time.GetElapsedTime(_lastUse);
+                return _connections > 0 ? TimeSpan.Zero : _lastUse is { } last ? time.GetElapsedTime(last) : LongAgo;
             }
         }
     }
@@ -69,6 +70,19 @@ internal sealed class Door(bool isAwake, Action changed, TimeProvider time)
             {
                 _isAwake = true;
                 changed();
+            }
+        }
+    }
+
+    /// <summary>Wakes a sleeping cluster so that it counts as idle until a client comes.</summary>
+    public void WakeForUpgrade()
+    {
+        lock (_gate)
+        {
+            if (!_isAwake)
+            {
+                Wake();
+                _lastUse = null;
             }
         }
     }

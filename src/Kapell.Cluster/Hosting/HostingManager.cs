@@ -19,7 +19,8 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
     private const int Workers = 128; // each may wait for a control plane that hangs
     private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(20), Shortly = TimeSpan.FromSeconds(2),
         LookEvery = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan StartsWithin = TimeSpan.FromSeconds(10), ProvisionEvery = TimeSpan.FromDays(1);
+    private static readonly TimeSpan StartsWithin = TimeSpan.FromSeconds(10), ProvisionEvery = TimeSpan.FromDays(1),
+        ProvisionAwakeEvery = TimeSpan.FromMinutes(5);
 
     /// <summary>A cluster wakes this long before a CronJob's run, and does not fall asleep shortly before that.</summary>
     private static readonly TimeSpan WakeAhead = TimeSpan.FromSeconds(5);
@@ -36,6 +37,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
     private readonly TenantClient _calls;
     private readonly NodePods _nodes;
     private readonly EgressRelay _egress;
+    private readonly UpgradeTurns _upgrades;
     private CancellationToken _running;
 
     public HostingManager(KubeClient client, HostingSettings settings, TimeProvider time, ILoggerFactory logs)
@@ -49,7 +51,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         _pods.AddIndex(OwnerIndex, static p => p.Metadata.Items("ownerReferences").Select(static o => o.Text("uid")));
         _pods.AddHandler(InformerHandler.ForAll(
             p => _queue.Add(new ObjectKey(p.Namespace, p.Labels.GetValueOrDefault(HostedCluster.Label, "")))));
-        (_provisioning, _calls) = (new Provisioning(client, settings, time), new TenantClient(time));
+        (_provisioning, _calls, _upgrades) = (new Provisioning(client, settings, time), new TenantClient(time), new UpgradeTurns(time));
         _nodes = new NodePods(client, _pods, _provisioning, _calls, settings);
         _egress = new EgressRelay(async (space, cancellation) =>
             (await client.GetAsync(Resources.Namespaces, new ObjectKey("", space), cancellation))
@@ -96,12 +98,13 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         try
         {
             next = await StepAsync(cluster, tenant, cancellation);
+            tenant.Setbacks = 0;
         }
         catch (Exception e) when (e is HostingException or StatusException { Code: 400 or 403 or 422 })
         {
             bool isPassing = e is HostingException { IsPassing: true } || e.Message.Contains("serviceaccount \"", StringComparison.Ordinal);
             tenant.Report(cluster, isPassing ? Tenant.Starting : Tenant.Failed, e.Message);
-            next = isPassing ? Shortly / 4 : StartsWithin;
+            next = isPassing ? Least(Shortly / 8 * ++tenant.Setbacks, StartsWithin) : StartsWithin;
         }
 
         if (!tenant.Status.SameAs(cluster.Object.ToNode()["status"]))
@@ -145,9 +148,10 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
     /// <returns>The time until the next step.</returns>
     private async Task<TimeSpan> StepAsync(HostedCluster cluster, Tenant tenant, CancellationToken cancellation)
     {
+        await _nodes.RevokeAsync(cluster, tenant, cancellation);
         KubeObject?[] pods = [.. cluster.Replicas.Select(name => _pods.Get(cluster.Named(name)))];
         Array.ForEach([.. pods.OfType<KubeObject>()], pod => Provisioning.DemandOwn(cluster, pod));
-        if (tenant.Provisioned is not { } last || _time.GetElapsedTime(last.At) > ProvisionEvery
+        if (tenant.Provisioned is not { } last || _time.GetElapsedTime(last.At) > (tenant.Door.IsAwake ? ProvisionAwakeEvery : ProvisionEvery)
             || (pods.All(static p => p is null) && tenant.Door.IsAwake))
         {
             tenant.Provisioned = (await _provisioning.EnsureAsync(cluster, HasData(cluster, tenant), cancellation), _time.GetTimestamp());
@@ -161,18 +165,22 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         TenantState? state = await PublishAsync(cluster, tenant, replicas, faults, cancellation);
         (string version, TimeSpan? untilUpgrade) = ChooseVersion(cluster, tenant, replicas, faults);
         TimeSpan? untilJob = tenant.WakeAt - WakeAhead - _time.GetUtcNow();
-        bool isDue = untilJob <= TimeSpan.Zero || (tenant.Version.Length > 0 && version != tenant.Version);
         if (cluster.Object.Annotations.GetValueOrDefault(HostedCluster.SleepAnnotation, "") is var request
             && request != tenant.Status.Text("sleepRequest"))
         {
             tenant.Set("sleepRequest", request);
             tenant.Door.SleepIfIdle(request.Length > 0 ? TimeSpan.Zero : TimeSpan.MaxValue);
         }
-        else if (isDue)
+        else if (untilJob <= TimeSpan.Zero)
         {
             tenant.Door.Wake();
         }
-        else if (state is { NotReady: "", Faults: "", Nodes: [] } && !(untilJob < WakeAhead) && cluster.SleepAfter is { } idle
+        else if (tenant.Version.Length > 0 && version != tenant.Version)
+        {
+            tenant.Door.WakeForUpgrade();
+        }
+        else if (state is { Nodes: [] } && replicas.All(static r => r.State is { NotReady: "", Faults: "" })
+            && !(untilJob < WakeAhead) && cluster.SleepAfter is { } idle
             && tenant.Door.IdleFor >= idle && (!cluster.HasBucket || await TryCopyAsync(tenant, replicas, faults, cancellation)))
         {
             tenant.Door.SleepIfIdle(idle); // not with a fault: a full store could not start again
@@ -182,19 +190,23 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         {
             await Task.WhenAll(pods.OfType<KubeObject>().Select(pod => DeleteAsync(_client, pod, cancellation)));
             tenant.Report(cluster, Tenant.Sleeping, "the next connection wakes the cluster");
-            return Least(ProvisionEvery, untilJob, untilUpgrade);
+            return Least(_nodes.Of(tenant).Any() ? LookEvery : ProvisionEvery, untilJob, untilUpgrade);
         }
 
         await ReplacePodsAsync(cluster, tenant, replicas, version, cancellation);
         await CreatePodsAsync(cluster, tenant, replicas, version, cancellation);
+        string fault = string.Join('\n', faults.Concat(Replica.RisksOf(replicas)).Where(static f => f.Length > 0).Distinct());
+        if (state is not null || fault.Length > 0)
+        {
+            tenant.SetCondition(cluster, "Degraded", fault.Length > 0, fault.Length > 0 ? "Fault" : "NoFault", fault);
+        }
+
         if (state is null)
         {
             bool isStarting = order.Peers.Any(static p => p is not null) && _time.GetElapsedTime(tenant.StartedAt) < StartsWithin;
             return pods.Length > 1 ? Shortly / 4 : isStarting ? Soon : Shortly;
         }
 
-        string fault = string.Join('\n', faults.Concat(Replica.RisksOf(replicas)).Where(static f => f.Length > 0).Distinct());
-        tenant.SetCondition(cluster, "Degraded", fault.Length > 0, fault.Length > 0 ? "Fault" : "NoFault", fault);
         return state.NotReady.Length > 0 || pods.Length > 1 || cluster.NodeGroups.Any(static g => !g.IsSimulated) ? Shortly
             : Least(LookEvery, untilUpgrade,
                 cluster.SleepAfter - tenant.Door.IdleFor is var left && left < Shortly / 2 ? Shortly / 2 : left);
@@ -273,7 +285,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         }
     }
 
-    /// <returns>The version to run now, and the time until the window opens for another one.</returns>
+    /// <returns>The version to run now, and the time until another one may have its window or its turn.</returns>
     private (string Version, TimeSpan? UntilUpgrade) ChooseVersion(HostedCluster cluster, Tenant tenant, Replica[] replicas,
         List<string> faults)
     {
@@ -281,11 +293,20 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         try
         {
             TimeSpan wait = cluster.UntilWindow(_time.GetUtcNow());
+            if (tenant.Version == wanted)
+            {
+                _upgrades.Release(tenant.Uid);
+            }
 
             // An upgrade outlasts its window: the new version may have changed the data already.
-            bool hasBegun = replicas.Any(r => r.Version == wanted);
-            return wait == TimeSpan.Zero || hasBegun || tenant.Version.Length == 0 || tenant.Version == wanted ? (wanted, null)
-                : (tenant.Version, wait);
+            if (replicas.Any(r => r.Version == wanted) || tenant.Version.Length == 0 || tenant.Version == wanted)
+            {
+                return (wanted, null);
+            }
+
+            bool startsAnyway = tenant.Door.IsAwake && replicas.All(static r => r.Pod is null);
+            return wait > TimeSpan.Zero ? (tenant.Version, wait)
+                : startsAnyway || _upgrades.TryTake(tenant.Uid) ? (wanted, null) : (tenant.Version, 2 * Shortly);
         }
         catch (HostingException e) when (tenant.Version.Length > 0)
         {
@@ -370,6 +391,11 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
             if (Find(user.Key) is (_, Tenant source) && !(cluster.From.Has("at") && user.Status.Text("phase") == Tenant.Failed))
             {
                 source.Door.Wake();
+                if (!await source.Forks.WaitAsync(0, cancellation))
+                {
+                    throw new HostingException($"the Cluster {user.Name} saves its newest changes for other forks") { IsPassing = true };
+                }
+
                 try
                 {
                     await source.Door.Address.WaitAsync(StartsWithin, _time, cancellation);
@@ -382,6 +408,10 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
                     throw new HostingException($"the Cluster {user.Name} has not saved its newest changes yet; see its status"
                         + (e is HostingException ? $": {e.Message}" : ""))
                     { IsPassing = true };
+                }
+                finally
+                {
+                    source.Forks.Release();
                 }
             }
         }

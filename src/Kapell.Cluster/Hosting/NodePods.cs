@@ -24,14 +24,21 @@ internal sealed class NodePods(KubeClient client, Informer pods, Provisioning pr
     public IEnumerable<KubeObject> Of(Tenant tenant) =>
         pods.Store.ByIndex(HostingManager.OwnerIndex, tenant.Uid).Where(static p => p.Labels.ContainsKey(TenantObjects.NodeLabel));
 
+    /// <summary>Deletes the nodes once the namespace forbids them. A control plane that does not answer cannot prevent that.</summary>
+    public async Task RevokeAsync(HostedCluster cluster, Tenant tenant, CancellationToken cancellation)
+    {
+        if (Of(tenant).Any() && !await AreAllowedAsync(cluster, cancellation))
+        {
+            await Task.WhenAll(Of(tenant).Select(pod => HostingManager.DeleteAsync(client, pod, cancellation)));
+        }
+    }
+
     /// <returns>The first fault; null without one.</returns>
     public async Task<string?> FollowAsync(HostedCluster cluster, Tenant tenant, IPEndPoint address, TenantState state,
         CancellationToken cancellation)
     {
         TenantObjects objects = new(cluster, settings);
-        bool isRefused = cluster.NodeGroups.Any(static g => !g.IsSimulated)
-            && (await client.GetAsync(Resources.Namespaces, new ObjectKey("", cluster.Object.Namespace), cancellation))
-                .Labels.GetValueOrDefault(AllowLabel) != "allowed";
+        bool isRefused = cluster.NodeGroups.Any(static g => !g.IsSimulated) && !await AreAllowedAsync(cluster, cancellation);
         (NodeGroupSpec Group, string Node)[] wanted = isRefused ? [] : [.. Wanted(cluster.NodeGroups, state.Nodes)];
         KubeObject[] there = [.. Of(tenant)];
         foreach (KubeObject pod in there.Where(p => PodFacts.HasEnded(p) || wanted.All(w => objects.PodOfNode(w.Node) != p.Name)))
@@ -56,4 +63,8 @@ internal sealed class NodePods(KubeClient client, Informer pods, Provisioning pr
             : there.Where(static p => !p.IsDeleting).Select(static p => PodFacts.FaultOf(p) ?? PodFacts.Unschedulable(p))
                 .FirstOrDefault(static fault => fault is not null);
     }
+
+    private async Task<bool> AreAllowedAsync(HostedCluster cluster, CancellationToken cancellation) =>
+        (await client.GetAsync(Resources.Namespaces, new ObjectKey("", cluster.Object.Namespace), cancellation))
+            .Labels.GetValueOrDefault(AllowLabel) == "allowed";
 }

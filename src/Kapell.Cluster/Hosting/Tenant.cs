@@ -24,6 +24,12 @@ internal sealed class Tenant(KubeObject cluster, Action changed, TimeProvider ti
     /// <summary>The timestamp of the last pod's creation.</summary>
     public long StartedAt { get; set; }
 
+    /// <summary>The number of consecutive steps that an obstacle has ended.</summary>
+    public int Setbacks { get; set; }
+
+    /// <summary>Limits the workers that wait for this cluster's backup on behalf of its forks.</summary>
+    public SemaphoreSlim Forks { get; } = new(4);
+
     /// <summary>The UID of the pod that was last deleted for an update, which the informer may still show as running.</summary>
     public string Replaced { get; set; } = "";
 

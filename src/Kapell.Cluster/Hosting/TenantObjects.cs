@@ -70,7 +70,7 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
         string name = cluster.Replicas[replica];
         bool copies = replica == 0 && !hasData && cluster.Object.Spec.Has("from");
 
-        // Hundreds of these pods share a machine, so their collector has no background thread, and a budget of 8 MiB (hexadecimal).
+        // Hundreds of these pods share a machine, so their GC has no background thread, and a gen 0 budget of 0x800000 bytes.
         string Container(string verb, string variables, string mounts) => $$"""
             {
               "name": "{{verb}}", "image": {{Text($"{settings.Repository}:{version}")}}, "imagePullPolicy": "IfNotPresent",
@@ -101,6 +101,10 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
             : $$""", {"name": "source", "persistentVolumeClaim": {"claimName": {{Text(cluster.Source)}}, "readOnly": true} }""";
         string apart = cluster.Replicas.Length == 1 ? ""
             : $$"""{"weight": 100, "podAffinityTerm": {"labelSelector": {{Selector}}, "topologyKey": "kubernetes.io/hostname"} }""";
+        string near = source.Length == 0 ? "" : $$"""
+            {"weight": 100, "podAffinityTerm": {"labelSelector": {"matchLabels": {"{{VolumeLabel}}": {{Text(cluster.Source)}} } },
+              "topologyKey": "kubernetes.io/hostname"} }
+            """;
         JsonObject pod = New("v1", "Pod", name, $$"""
             {
               "automountServiceAccountToken": false, "enableServiceLinks": false,
@@ -108,7 +112,10 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
                 "runAsNonRoot": true, "runAsUser": {{user}}, "runAsGroup": {{user}}, "fsGroup": {{user}},
                 "fsGroupChangePolicy": "OnRootMismatch", "seccompProfile": {"type": "RuntimeDefault"}
               },
-              "affinity": {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{{apart}}]} },
+              "affinity": {
+                "podAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{{near}}]},
+                "podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{{apart}}]}
+              },
               "initContainers": [{{seed}}], "containers": [{{Container("run", "", "")}}],
               "volumes": [
                 {"name": "data", "persistentVolumeClaim": {"claimName": {{Text(name)}} } }, {"name": "tmp", "emptyDir": {} }{{source}}

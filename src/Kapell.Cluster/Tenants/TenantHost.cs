@@ -52,6 +52,7 @@ internal sealed class TenantHost : IDisposable
             Every = TimeSpan.FromHours(settings.Spec.Get("backup").Long("everyHours")),
             OpenBucket = saved => _egress.OpenBucket(new Uri(saved[IBucket.Place]), "backup"),
             LogBytesMax = Quantity.Parse(settings.Spec.Text("storage")).Value / 8,
+            BytesMax = Quantity.Parse(settings.Spec.Text("storage")).Value / 4,
         };
         _groups = new PodGroups([.. HostedCluster.GroupsOf(settings.Spec).Where(static g => !g.IsSimulated)], Layout, _role.Connect);
         _invitation = new Invitation(Layout, settings.Ports.Api, new NodeSettings
@@ -235,7 +236,7 @@ internal sealed class TenantHost : IDisposable
         StatusResponse status = await _role.Store.UseAsync(async store => await new Maintenance.MaintenanceClient(store.Connection.Channel)
             .StatusAsync(new StatusRequest(), cancellationToken: cancellation));
         return status.Errors.Select(static e => "the store refuses writes: " + e.Trim()
-            + (e.Contains("NOSPACE", StringComparison.Ordinal) ? "; delete objects, or raise spec.memory" : ""));
+            + (e.Contains("NOSPACE", StringComparison.Ordinal) ? "; delete objects, or raise spec.memory up to spec.storage" : ""));
     }
 
     private async Task<TenantState> ReadStateAsync(CancellationToken cancellation)

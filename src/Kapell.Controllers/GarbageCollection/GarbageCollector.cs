@@ -35,7 +35,7 @@ internal sealed class GarbageCollector : IController
     private readonly WorkQueue<string> _orphan;
     private readonly EventRecorder _events;
     private volatile TaskCompletionSource _definitionChanged = NewSignal();
-    private bool _isDiscoveryWhole;
+    private bool _seesAllChanges; // true if each new kind comes with an event
 
     private GarbageCollector(ControllerContext context)
     {
@@ -160,7 +160,7 @@ internal sealed class GarbageCollector : IController
             cancellation.ThrowIfCancellationRequested();
             lock (_gate)
             {
-                quiet = _definitionChanged.Task.IsCompleted || _unserved.Count > 0 || !_isDiscoveryWhole ? 0 : quiet;
+                quiet = _definitionChanged.Task.IsCompleted || _unserved.Count > 0 || !_seesAllChanges ? 0 : quiet;
             }
 
             // One more discovery follows each change, for an API server that lags. Later ones are for upgraded servers only.
@@ -175,7 +175,7 @@ internal sealed class GarbageCollector : IController
 
     private async Task<bool> TryDiscoverAsync(CancellationToken cancellation)
     {
-        _isDiscoveryWhole = false;
+        _seesAllChanges = false;
         try
         {
             Discovered discovered = await Discovery.PreferredAsync(_client, cancellation);
@@ -189,7 +189,11 @@ internal sealed class GarbageCollector : IController
             if (discovered.Failures.Count == 0)
             {
                 Unmonitor([.. wanted.Select(r => r.Resource)]);
-                _isDiscoveryWhole = true;
+
+                // An aggregated API can gain a kind without any change of an object.
+                _seesAllChanges = wanted.Any(r => r.Resource is { Group: "apiregistration.k8s.io", Resource: "apiservices" }
+                    && _informers.For(r.Resource, MetadataOnly).List()
+                        .All(static s => s.Labels.ContainsKey("kube-aggregator.kubernetes.io/automanaged")));
             }
 
             lock (_gate)

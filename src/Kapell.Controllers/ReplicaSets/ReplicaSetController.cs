@@ -95,9 +95,14 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
         // Kubernetes: pkg/controller/replicaset/replica_set.go
         long minReady = rs.Spec.Long("minReadySeconds");
         return minReady > 0 && (updated ?? rs).Status.Long("availableReplicas") < (updated ?? rs).Status.Long("readyReplicas")
-            ? ReconcileResult.After(BoundedTime.Seconds(minReady))
+            ? ReconcileResult.After(UntilAvailable(pods, minReady, _time.GetUtcNow()))
             : ReconcileResult.Done;
     }
+
+    /// <summary>The time until the next ready pod is available, with a second for truncated timestamps; at most minReadySeconds.</summary>
+    internal static TimeSpan UntilAvailable(IEnumerable<KubeObject> pods, long minReady, DateTimeOffset now) =>
+        pods.Where(static p => p.IsReady()).Select(p => p.ReadySince().PlusSeconds(minReady + 1) - now)
+            .Where(static left => left > TimeSpan.Zero).Append(BoundedTime.Seconds(minReady)).Min();
 
     private async Task<Exception?> ScaleAsync(KubeObject rs, List<KubeObject> pods, long wanted, CancellationToken cancellation)
     {

@@ -88,8 +88,8 @@ public sealed class ClusterLab : ILab
     public async Task<LabFacts> FactsAsync(CancellationToken cancellation)
     {
         // Without an injected fault, a late answer means a busy host, and must not show as a lost server.
-        FaultFacts[] faults = [.. _links.Describe(), .. All.SelectMany(static m => m.Faults())];
-        TimeSpan patience = TimeSpan.FromSeconds(faults is [] && All.All(static m => m.State == "running") ? 15 : 2);
+        FaultFacts[] Faults() => [.. _links.Describe(), .. All.SelectMany(static m => m.Faults())];
+        TimeSpan patience = TimeSpan.FromSeconds(Faults() is [] && All.All(static m => m.State == "running") ? 15 : 2);
         Task<Dictionary<string, bool>> nodes = _access.NodesAsync(patience, cancellation);
         (Machine Machine, EtcdStatus? Status)[] members = await Task.WhenAll(
             _servers.Select(async s => (s, s.State == "running" ? await _access.MemberAsync(s.Name, patience, cancellation) : null)));
@@ -108,7 +108,7 @@ public sealed class ClusterLab : ILab
             })],
             Store = StoreView.QuorumOf([.. alive.Where(static m => !m.Value.IsLearner).Select(static m => (m.Key, m.Value))], Voters,
                 _links),
-            Faults = faults,
+            Faults = Faults(),
         };
     }
 

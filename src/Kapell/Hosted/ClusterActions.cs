@@ -165,6 +165,12 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
     {
         KubeObject? cluster = purges ? await client.FindAsync(HostedCluster.Resource, new ObjectKey(space, name), Never)
             : await GetAsync(name);
+
+        // A copy that has never served holds nothing of its own. Its volume would hide the original from the next restore, and the
+        // original, which may have the same name, must survive the clean-up.
+        bool isFailedCopy = cluster is not null && cluster.Spec.Has("from") && !cluster.Status.Has("version")
+            && cluster.Status.Text("phase") == Tenant.Failed;
+        purges |= isFailedCopy;
         if (cluster is not null)
         {
             await client.DeleteAsync(HostedCluster.Resource, cluster.Key, new DeleteOptions { PreconditionUid = cluster.Uid }, Never);
@@ -179,11 +185,11 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
         }
 
         // Another Cluster may have taken a volume of this name over, or may not have copied it yet.
-        string[] used = [.. (await client.ListAsync(HostedCluster.Resource, space, Never)).Items.Where(c => c.Uid != cluster?.Uid)
-            .Select(static c => new HostedCluster(c))
-            .SelectMany(static c => c.Object.Status.Has("version") ? [c.Volume] : (string[])[c.Volume, c.Source])];
+        HostedCluster[] others = [.. (await client.ListAsync(HostedCluster.Resource, space, Never)).Items.Where(c => c.Uid != cluster?.Uid)
+            .Select(static c => new HostedCluster(c))];
+        string[] used = [.. others.SelectMany(static c => c.Object.Status.Has("version") ? [c.Volume] : (string[])[c.Volume, c.Source])];
         KubeObject[] volumes = [.. (await VolumesAsync(HostedCluster.Label))
-            .Where(v => v.Labels[HostedCluster.Label] == name
+            .Where(v => (!isFailedCopy && v.Labels[HostedCluster.Label] == name)
                 || (cluster is not null && VolumeOf(v) == new HostedCluster(cluster).Volume))];
         foreach (KubeObject claim in volumes)
         {
@@ -200,7 +206,9 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
             }
 
             await client.DeleteAsync(Resources.PersistentVolumeClaims, claim.Key, new DeleteOptions { PreconditionUid = claim.Uid }, Never);
-            output.WriteLine($"the volume {claim.Name} is deleted, with its backups and keys");
+            output.WriteLine($"the volume {claim.Name} is deleted, with its backups and keys"
+                + (Array.Find(others, c => c.Source == claim.Name && c.Object.Status.Text("phase") != Tenant.Sleeping) is { } fork
+                    ? $"; its disk is freed once the fork {fork.Name} has slept or restarted" : ""));
         }
 
         if (cluster is null && volumes.Length == 0)

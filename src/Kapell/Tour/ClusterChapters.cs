@@ -251,9 +251,9 @@ internal static class ClusterChapters
             Title = say["A managed control plane", "관리형 컨트롤 플레인"],
             Story = say[
                 "So far you have run the control plane yourself. Now this cluster runs another one as a pod, as a cloud does. Its node "
-                    + "group grows for a Deployment. Then that pod is deleted.",
+                    + "group grows for a Deployment. Then that pod is deleted, and the cluster is upgraded.",
                 "지금까지는 컨트롤 플레인을 직접 운영했습니다. 이제 클라우드처럼 이 클러스터가 다른 컨트롤 플레인을 파드로 실행합니다. "
-                    + "디플로이먼트에 맞춰 노드 그룹이 커지면 그 파드를 삭제합니다."],
+                    + "디플로이먼트에 맞춰 노드 그룹이 커지면 그 파드를 삭제하고, 클러스터를 업그레이드합니다."],
             Question = say["What must the hosted cluster's user do?", "호스팅 클러스터의 사용자는 무엇을 해야 할까요?"],
             Answers = say["restore a backup|fetch a new kubeconfig|*nothing", "백업을 복원한다|kubeconfig를 새로 받는다|*아무것도 하지 않는다"],
             Meaning = say[

@@ -58,6 +58,17 @@ internal static class ServerRuns
         await stage.InsistAsync($"{On} kubectl delete pod -l kapell.io/cluster=guest");
         stage.Check((await stage.InsistAsync($"{Guest} get deployments")).Says("web"),
             "a new pod serves the same objects to the same kubeconfig", "새 파드가 같은 kubeconfig에 같은 객체로 응답한다");
+        string image = Images.NodeImage.Reference; // a second tag stands for a newer release
+        foreach (string machine in (string[])["server", "node1"])
+        {
+            await stage.RunQuietlyAsync($"kapell lab exec {machine} sh -c 'ctr -a /run/kapell/*/containerd.sock -n k8s.io images tag "
+                + $"{image} {image.Split(':')[0]}:next'");
+        }
+
+        await stage.InsistAsync($"{On} kubectl patch cluster guest --type=merge -p 'spec: {{version: next}}'");
+        await stage.UntilAsync("upgrade", async () => (await stage.RunQuietlyAsync($"{On} kapell cluster list")).Says(" next "));
+        stage.Check((await stage.InsistAsync($"{Guest} get deployments")).Says("web"),
+            "so does the new version", "새 버전도 마찬가지다");
         await stage.RunQuietlyAsync($"{On} kapell cluster delete guest --purge");
     }
 

@@ -160,6 +160,48 @@ public sealed class ManagerTests : IAsyncLifetime
         Assert.Equal(Door.ConnectionsMax, Enumerable.Range(0, Door.ConnectionsMax + 1).Count(_ => door.TryEnter() is not null));
     }
 
+    [Fact]
+    public void A_cluster_that_an_upgrade_has_woken_sleeps_again_unless_a_client_came()
+    {
+        Door door = new(isAwake: false, static () => { }, new FakeTimeProvider());
+        door.WakeForUpgrade();
+        Assert.True(door.IsAwake);
+        door.SleepIfIdle(TimeSpan.FromHours(1));
+        Assert.False(door.IsAwake);
+        door.WakeForUpgrade();
+        _ = door.TryEnter();
+        door.Leave();
+        door.WakeForUpgrade();
+        door.SleepIfIdle(TimeSpan.FromHours(1));
+        Assert.True(door.IsAwake);
+    }
+
+    [Fact]
+    public void Few_clusters_are_upgraded_together_and_failed_upgrades_stop_no_other()
+    {
+        FakeTimeProvider time = new();
+        UpgradeTurns turns = new(time);
+        Assert.Equal(UpgradeTurns.TurnsMax, Enumerable.Range(0, 100).Count(i => turns.TryTake($"{i}")));
+        turns.Release("0");
+        Assert.Equal((true, true, false), (turns.TryTake("1"), turns.TryTake("98"), turns.TryTake("99")));
+        time.Advance(UpgradeTurns.Life);
+        Assert.True(turns.TryTake("99"));
+    }
+
+    [Fact]
+    public async Task A_forbidden_node_is_deleted_while_its_control_plane_does_not_answer()
+    {
+        await CreateAsync("a");
+        string uid = (await UntilAsync("a", Tenant.Starting)).Uid;
+        await Client.CreateAsync(Resources.Pods, "default", JsonNode.Parse($$"""
+            {"metadata": {"name": "node", "labels": {"{{HostedCluster.Label}}": "a", "{{TenantObjects.NodeLabel}}": "small-0"},
+              "ownerReferences": [{"apiVersion": "kapell.io/v1alpha1", "kind": "Cluster", "name": "a", "uid": "{{uid}}"}]},
+             "spec": {"containers": [{"name": "a", "image": "a"}]} }
+            """)!, None);
+        Assert.Null(await _cluster.UntilAsync(() => Client.FindAsync(Resources.Pods, new ObjectKey("default", "node"), None),
+            static pod => pod is null, None));
+    }
+
     private static string MessageOf(KubeObject cluster) => cluster.Status.Items("conditions").First().Text("message");
 
     private Task CreateAsync(string name, string spec = "{}") =>

@@ -157,6 +157,20 @@ public sealed class BackupKeeperTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Beyond_their_size_limit_only_the_newest_two_backups_stay()
+    {
+        BackupKeeper keeper = new(_layout, "one", _options.EtcdPort, Say, _clock) { BytesMax = 1 };
+        List<string> saved = [];
+        for (int day = 0; day < 4; day++)
+        {
+            await LookAsync(keeper, TimeSpan.FromDays(1));
+            saved.Insert(0, BackupKeeper.List(_layout)[0].Name);
+        }
+
+        Assert.Equal(saved[..2], BackupKeeper.List(_layout).Select(static f => f.Name));
+    }
+
+    [Fact]
     public async Task Only_this_clusters_backups_expire_also_after_a_new_phrase()
     {
         BackupKeeper keeper = Keeper();

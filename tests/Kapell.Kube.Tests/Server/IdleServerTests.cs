@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Kapell.ApiServer.Verbs;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
@@ -69,6 +70,18 @@ public sealed class IdleServerTests
         string[] lines = (await watch).Is(200).Text.Split('\n', StringSplitOptions.RemoveEmptyEntries);
         Assert.Equal(events, string.Join(' ', lines.Select(static l => (string?)JsonNode.Parse(l)!["type"])));
         Assert.False(other.IsCompleted);
+    }
+
+    [Fact]
+    public void The_bookmarks_of_one_connection_come_together_and_at_least_once_a_minute()
+    {
+        static double[] Moments(int port) => [.. Enumerable.Range(0, 120).Select(static s => TimeSpan.FromSeconds(s)).Select(now =>
+        {
+            TimeSpan wait = WatchStream.UntilNextBookmark(now, port);
+            Assert.InRange(wait, TimeSpan.FromTicks(1), TimeSpan.FromMinutes(1));
+            return (now + wait).TotalMilliseconds % 60_000;
+        }).Distinct()];
+        Assert.NotEqual(Assert.Single(Moments(40_000)), Assert.Single(Moments(40_002)));
     }
 
     /// <summary>Counts the store requests during one minute of the server's clock.</summary>

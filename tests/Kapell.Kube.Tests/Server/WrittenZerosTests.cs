@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json.Nodes;
+using Kapell.ApiServer.Storage;
 using Kapell.Etcd.Client;
 using Kapell.Machinery;
 using Xunit;
@@ -32,6 +33,14 @@ public sealed class WrittenZerosTests
         Assert.Contains("""{"name":"Accept","value":""}""", spec.ToJsonString(), StringComparison.Ordinal);
         (await server.Patch("/api/v1/namespaces/default/pods/a", Merge, """{"spec":{"hostIPC":false}}""")).Is(200);
     }
+
+    [Theory]
+    [InlineData("\"paused\":false")]
+    [InlineData("\"minReadySeconds\":0")]
+    [InlineData("\"minReadySeconds\":\n0 ")]
+    [InlineData("\"strategy\":{\"type\":\"\"}")]
+    public void A_stored_zero_is_found_at_every_offset(string zero) => Assert.All(Enumerable.Range(0, 40), blanks =>
+        Assert.NotNull(StoredZeros.Dropped("deployments", Encoding.UTF8.GetBytes("{\"spec\":{" + new string(' ', blanks) + zero + "}}"))));
 
     [Fact]
     public async Task An_applied_zero_takes_its_field_and_a_repeated_apply_writes_nothing()
