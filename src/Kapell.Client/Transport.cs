@@ -71,6 +71,11 @@ internal static class Transport
         }
     }
 
+    /// <summary>The silence after which a connection is pinged. As in client-go, a variable sets it, and 0 turns pings off.</summary>
+    private static TimeSpan PingDelay() =>
+        !ushort.TryParse(Environment.GetEnvironmentVariable("HTTP2_READ_IDLE_TIMEOUT_SECONDS"), out ushort seconds)
+            ? TimeSpan.FromSeconds(30) : seconds == 0 ? Timeout.InfiniteTimeSpan : TimeSpan.FromSeconds(seconds);
+
     /// <summary>
     /// Creates a handler that uses HTTP/2 if ALPN offers it, opens more connections at the stream limit, and pings the server.
     /// </summary>
@@ -81,7 +86,7 @@ internal static class Transport
         {
             SslOptions = Handshake(config), EnableMultipleHttp2Connections = true, AllowAutoRedirect = false, UseCookies = false,
             UseProxy = config.Proxy is not null, Proxy = config.Proxy is null ? null : ProxyAt(config.Proxy),
-            AutomaticDecompression = DecompressionMethods.None, KeepAlivePingDelay = TimeSpan.FromSeconds(30),
+            AutomaticDecompression = DecompressionMethods.None, KeepAlivePingDelay = PingDelay(),
             KeepAlivePingTimeout = TimeSpan.FromSeconds(15), KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
             ConnectTimeout = TimeSpan.FromSeconds(30),
             ConnectCallback = isNamed ? (context, cancel) => OpenNamedAsync(config, context, cancel) : ServerConnection.OpenAsync,

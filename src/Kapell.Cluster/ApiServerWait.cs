@@ -22,6 +22,10 @@ internal sealed class ApiServerWait(ServerRole role)
         return $"https://127.0.0.1:{role.Options.SecurePort}";
     }
 
+    /// <summary>Creates objects that the API server can serve without; see <see cref="PostponedSetup"/>.</summary>
+    public Task EnsureAsync(Func<ClusterClient, Task<string?>> attempt, CancellationToken stopping) =>
+        role.Options.IsHosted ? role.Postponed.TryAsync(() => role.Setup.UseAsync(attempt), stopping) : UntilAsync(attempt, stopping);
+
     /// <summary>Repeats requests as administrator until they succeed.</summary>
     public Task AsAdministratorAsync(Func<KubeClient, Task> requests, CancellationToken stopping) =>
         UntilAsync("apiserver does not answer", "apiserver", () => role.Api.UseAsync<string?>(async client =>
@@ -45,6 +49,13 @@ internal sealed class ApiServerWait(ServerRole role)
     /// <summary>Waits for a number of nodes. Each new node resets the timeout, because thousands take minutes to register.</summary>
     public async Task NodesAsync(int wanted, CancellationToken stopping)
     {
+        if (role.Options.IsHosted)
+        {
+            await EnsureAsync(async client => await ClusterSimulation.CountNodesAsync(client, stopping) is var count && count < wanted
+                ? $"only {count} of {wanted} nodes have registered" : null, stopping);
+            return;
+        }
+
         for (int there = 0; there < wanted;)
         {
             int before = there;

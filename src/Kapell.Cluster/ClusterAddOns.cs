@@ -72,7 +72,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
     {
         // Each worker answers the DNS service itself, so its endpoint is a reserved address.
         string nowhere = (options with { Disabled = ["cni"] }).GatewayOf(plan().PodRange);
-        await server.UntilAsync(
+        await server.EnsureAsync(
             async c => (options.Runs("dns") ? await ClusterDns.EnsureAsync(c, options.ServiceCidr, nowhere, stopping) : null)
             ?? (options.Runs("local-path") ? await ClusterStorage.EnsureAsync(c, stopping) : null)
             ?? await JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
@@ -113,7 +113,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
 
     public async Task<string> StartSimulatedNodesAsync(IReadOnlyList<LocalNode> seats, CancellationToken stopping)
     {
-        await server.UntilAsync(c => ClusterSimulation.EnsureAsync(c, stopping), stopping);
+        await server.EnsureAsync(c => ClusterSimulation.EnsureAsync(c, stopping), stopping);
         parts.Start("simulated-nodes", Components.SimulatedNodes, () => plan().SimulatedNodes(), startsAgain: true);
         if (options.SimulatedNodesMax > 0)
         {

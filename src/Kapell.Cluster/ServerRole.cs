@@ -23,6 +23,7 @@ internal sealed class ServerRole : MachineRole
         : base(options, time, output)
     {
         Nodes = _nodes = nodes;
+        Postponed = new PostponedSetup(time, ApiServerWait.Interval(options));
         _member = new ServerMember(this, () => Certificates.Ensure());
         _manifests = options.ApplyFolder.Length == 0 ? null
             : new ManifestFolder(options.ApplyFolder, () => new KubeClient(Kubeconfig.LoadRestConfig(Layout.Kubeconfig), time), time);
@@ -37,12 +38,14 @@ internal sealed class ServerRole : MachineRole
     /// <summary>Creates further objects before the controllers start, whose first lists would delay each request.</summary>
     public Func<CancellationToken, Task>? Prepare { get; init; }
 
+    public PostponedSetup Postponed { get; }
+
     public ClusterCertificates Certificates =>
         new(Options, Layout, Plan.NodeAddress, [.. _nodes.LocalNodes.Skip(1).Select(static s => s.Name)], Time);
 
     public override IEnumerable<(string Flag, int Port)> Ports => Options.Ports;
 
-    public override IEnumerable<Duty> Duties => Standby is null ? OwnDuties : [];
+    public override IEnumerable<Duty> Duties => Postponed.Duties.Concat(Standby is null ? OwnDuties : []);
 
     private IEnumerable<Duty> OwnDuties
     {

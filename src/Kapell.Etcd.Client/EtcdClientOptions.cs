@@ -42,6 +42,9 @@ public sealed record EtcdClientOptions
     /// <summary>The password of <see cref="User"/>. <see cref="ToString"/> leaves it out.</summary>
     public string Password { get; init; } = "";
 
+    /// <summary>False for a client whose calls all have deadlines, and that is replaced after a failure. It then has no timer.</summary>
+    internal bool SendsPings { get; init; } = true;
+
     /// <summary>Creates a cheaper way to an endpoint for calls on keys that need no headers. The client disposes it.</summary>
     internal Func<Uri, SslClientAuthenticationOptions, Interceptor>? Shortcut { get; init; }
 

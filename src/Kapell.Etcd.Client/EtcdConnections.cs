@@ -106,7 +106,7 @@ internal sealed class EtcdConnections : IDisposable
             {
                 ConnectTimeout = options.DialTimeout,
                 EnableMultipleHttp2Connections = true,
-                KeepAlivePingDelay = TimeSpan.FromSeconds(30),
+                KeepAlivePingDelay = options.SendsPings ? TimeSpan.FromSeconds(30) : Timeout.InfiniteTimeSpan,
                 KeepAlivePingTimeout = TimeSpan.FromSeconds(10),
                 PooledConnectionIdleTimeout = Timeout.InfiniteTimeSpan,
                 InitialHttp2StreamWindowSize = 1 << 20,

@@ -21,6 +21,7 @@ internal sealed class Bootstrap(ServerContext context, StoreMirror mirror, Serve
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan FarewellMax = TimeSpan.FromSeconds(2);
     private (byte[] File, string[] Names)? _served;
+    private bool _trustsCache; // only in the periodic rounds, where a stale cache delays a repair by one period
 
     public async Task EnsureAsync(CancellationToken cancellation)
     {
@@ -80,6 +81,7 @@ internal sealed class Bootstrap(ServerContext context, StoreMirror mirror, Serve
 
     public async Task KeepAsync(CancellationToken stopping)
     {
+        _trustsCache = true;
         while (true)
         {
             await context.Time.DelayAsync(Period, stopping);
@@ -102,6 +104,7 @@ internal sealed class Bootstrap(ServerContext context, StoreMirror mirror, Serve
             return;
         }
 
+        _trustsCache = false;
         using CancellationTokenSource limit = new(FarewellMax, context.Time);
         try
         {
@@ -199,8 +202,7 @@ internal sealed class Bootstrap(ServerContext context, StoreMirror mirror, Serve
             return current;
         }
 
-        // A stale cache delays a repair by one period.
-        if (mirror.For(definition).Get(key.ToString())?.ViewFor(definition) is { } cached
+        if (_trustsCache && mirror.For(definition).Get(key.ToString())?.ViewFor(definition) is { } cached
             && (keep is null || JsonNode.DeepEquals(Corrected(cached.ToNode()), cached.ToNode())))
         {
             return;

@@ -151,7 +151,8 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         await _nodes.RevokeAsync(cluster, tenant, cancellation);
         KubeObject?[] pods = [.. cluster.Replicas.Select(name => _pods.Get(cluster.Named(name)))];
         Array.ForEach([.. pods.OfType<KubeObject>()], pod => Provisioning.DemandOwn(cluster, pod));
-        if (tenant.Provisioned is not { } last || _time.GetElapsedTime(last.At) > (tenant.Door.IsAwake ? ProvisionAwakeEvery : ProvisionEvery)
+        if (tenant.Provisioned is not { } last
+            || _time.GetElapsedTime(last.At) > (tenant.Door.IsAwake ? ProvisionAwakeEvery : ProvisionEvery)
             || (pods.All(static p => p is null) && tenant.Door.IsAwake))
         {
             tenant.Provisioned = (await _provisioning.EnsureAsync(cluster, HasData(cluster, tenant), cancellation), _time.GetTimestamp());

@@ -21,9 +21,12 @@ internal sealed class Provisioning(KubeClient client, HostingSettings settings, 
     {
         if (!cluster.Owns(other))
         {
-            bool isFormer = other.Metadata.Items("ownerReferences").Any(o => o.Text("kind") == "Cluster" && o.Text("name") == cluster.Name);
+            string user = other.Metadata.Items("ownerReferences").FirstOrDefault(static o => o.Text("kind") == "Cluster").Text("name");
+            bool isFormer = user == cluster.Name;
             throw new HostingException($"the {other.Kind} {other.Name} belongs to "
-                + (isFormer ? "an earlier Cluster of this name, and is about to go" : "something else; delete it, or choose another name"))
+                + (isFormer ? "an earlier Cluster of this name, and is about to go"
+                    : user.Length > 0 ? $"the Cluster {user}; choose another volume, or fork that cluster"
+                    : "something else; delete it, or choose another name"))
             {
                 IsPassing = isFormer || other.IsDeleting,
             };

@@ -71,6 +71,7 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
         bool copies = replica == 0 && !hasData && cluster.Object.Spec.Has("from");
 
         // Hundreds of these pods share a machine, so their GC has no background thread, and a gen 0 budget of 0x800000 bytes.
+        // Their clients send no pings, because the API server is in the same process.
         string Container(string verb, string variables, string mounts) => $$"""
             {
               "name": "{{verb}}", "image": {{Text($"{settings.Repository}:{version}")}}, "imagePullPolicy": "IfNotPresent",
@@ -80,6 +81,7 @@ internal sealed class TenantObjects(HostedCluster cluster, HostingSettings setti
                 {"name": "{{SettingsVariable}}", "value": {{Text(Settings)}} }, {"name": "{{ReplicaVariable}}", "value": "{{replica}}"},
                 {"name": "{{AddressVariable}}", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"} } },
                 {"name": "DOTNET_gcConcurrent", "value": "0"}, {"name": "DOTNET_GCgen0MaxBudget", "value": "800000"},
+                {"name": "HTTP2_READ_IDLE_TIMEOUT_SECONDS", "value": "0"},
                 {"name": "HOME", "value": "/tmp"}{{variables}}
               ],
               "resources": {

@@ -20,6 +20,16 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
     private static readonly TimeSpan RenewBefore = TimeSpan.FromDays(120);
     private static readonly TimeSpan RenewAuthorityBefore = TimeSpan.FromDays(730); // longer than any certificate it issues
 
+    /// <summary>
+    /// The token key of all test clusters of this process, because generating one is a large part of a start. A token is still valid in
+    /// one cluster only: it names its account's UID.
+    /// </summary>
+    private static readonly Lazy<RSAParameters> SharedTokenKey = new(static () =>
+    {
+        using RSA key = RSA.Create(2048);
+        return key.ExportParameters(includePrivateParameters: true);
+    });
+
     /// <summary>The virtual IP to add to the API server's certificate; empty for none.</summary>
     public string VirtualIp { get; init; } = "";
 
@@ -121,7 +131,8 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         }
 
         using AsymmetricAlgorithm key = !isNew ? ReadTokenKey(keyFile)
-            : IsHosted ? ECDsa.Create(ECCurve.NamedCurves.nistP256) : RSA.Create(2048);
+            : IsHosted ? ECDsa.Create(ECCurve.NamedCurves.nistP256)
+            : durable ? RSA.Create(2048) : RSA.Create(SharedTokenKey.Value);
 
         // Write the public key first, so that tokens signed by the private key can always be verified.
         WritePublic("sa.pub", key.ExportSubjectPublicKeyInfoPem() + "\n" + earlier);

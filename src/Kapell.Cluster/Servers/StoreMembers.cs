@@ -31,7 +31,7 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
         KeyFile = layout.PkiFile("apiserver-etcd-client.key"),
     };
 
-    public EtcdClient ConnectToOwn() => new(Options([LocalUrl]), time);
+    public EtcdClient ConnectToOwn() => new(Options([LocalUrl]) with { SendsPings = false }, time);
 
     /// <summary>Runs calls on a client of these endpoints.</summary>
     public async Task<T> UseAsync<T>(IReadOnlyList<string> endpoints, Func<EtcdClient, Task<T>> use)

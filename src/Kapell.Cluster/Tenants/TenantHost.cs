@@ -140,7 +140,7 @@ internal sealed class TenantHost : IDisposable
         await (_replica is null ? SaveAllAsync(late.Token) : Task.CompletedTask);
     }
 
-    private async Task PrepareAsync(CancellationToken stopping) => await new ApiServerWait(_role).UntilAsync(async client =>
+    private Task PrepareAsync(CancellationToken stopping) => new ApiServerWait(_role).EnsureAsync(async client =>
     {
         await _invitation.PrepareAsync(client, new Uri($"https://{_role.Options.TlsNames[0]}"), stopping);
         return IsFork || Provider is not null ? await ClusterSimulation.EnsureRightsAsync(client, stopping) : null;

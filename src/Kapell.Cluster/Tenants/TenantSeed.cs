@@ -6,6 +6,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
+using Kapell.Cluster.Settings;
 using Kapell.Core.Tokens;
 using Kapell.Etcd.Client;
 using Kapell.Machinery;
@@ -25,6 +26,10 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
     private static readonly string[] Webhooks = ["/registry/validatingwebhookconfigurations/", "/registry/mutatingwebhookconfigurations/"];
     private static readonly GroupVersionResource ApiServices = new("apiregistration.k8s.io", "v1", "apiservices");
 
+    /// <summary>The original's policies must not prevent the deletion of its tokens. They apply again once the fork serves.</summary>
+    private static readonly ComponentFlag WithoutPolicies =
+        new("apiserver", "disable-admission-plugins", "ValidatingAdmissionPolicy,MutatingAdmissionPolicy");
+
     private JsonElement From => settings.Spec.Get("from");
 
     /// <param name="source">The folder at which the other cluster's claim is mounted.</param>
@@ -38,7 +43,13 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
         ClusterLayout draft = new(Path.Combine(settings.Volume, "draft"));
         FolderTree.Delete(draft.DataDir); // left by an interrupted start
         MachineCheck.Prepare(draft);
-        ClusterOptions options = settings.Closed with { ApiServerOnly = true, HasNoNode = false, KubeletPort = 0 };
+        ClusterOptions options = settings.Closed with
+        {
+            ApiServerOnly = true,
+            HasNoNode = false,
+            KubeletPort = 0,
+            ComponentFlags = [.. settings.Closed.ComponentFlags, WithoutPolicies],
+        };
         string phrase = BackupPhrase.Parse(settings.SecretOf("from", "KAPELL_RECOVERY_PHRASE") ?? sourcePhrase)
             ?? throw new UpException("the source's Secret has no recovery phrase", "see kubectl explain cluster.spec.from");
         DateTimeOffset? at = KubeTime.TryParse(From.Text("at"), out DateTimeOffset past) ? past

@@ -192,8 +192,7 @@ internal sealed class GarbageCollector : IController
 
                 // An aggregated API can gain a kind without any change of an object.
                 _seesAllChanges = wanted.Any(r => r.Resource is { Group: "apiregistration.k8s.io", Resource: "apiservices" }
-                    && _informers.For(r.Resource, MetadataOnly).List()
-                        .All(static s => s.Labels.ContainsKey("kube-aggregator.kubernetes.io/automanaged")));
+                    && _informers.For(r.Resource, MetadataOnly).List().All(IsLocalApi));
             }
 
             lock (_gate)
@@ -211,6 +210,9 @@ internal sealed class GarbageCollector : IController
         }
     }
 
+    /// <summary>True for an APIService that the API server keeps for its own groups and those of CRDs.</summary>
+    private static bool IsLocalApi(KubeObject service) => service.Labels.ContainsKey("kube-aggregator.kubernetes.io/automanaged");
+
     private void Monitor(ApiResource r)
     {
         if (_monitored.Add(r.Resource))
@@ -219,7 +221,13 @@ internal sealed class GarbageCollector : IController
             if (r.Resource.Resource is "customresourcedefinitions" or "apiservices")
             {
                 // Rediscover at once. Otherwise owners of a new kind would be unknown for minutes.
-                _informers.For(r.Resource, MetadataOnly).AddHandler(InformerHandler.ForAll(_ => _definitionChanged.TrySetResult()));
+                _informers.For(r.Resource, MetadataOnly).AddHandler(InformerHandler.ForAll(changed =>
+                {
+                    if (!IsLocalApi(changed))
+                    {
+                        _definitionChanged.TrySetResult();
+                    }
+                }));
             }
 
             _informers.For(r.Resource, MetadataOnly).AddHandler(new InformerHandler

@@ -61,7 +61,8 @@ internal static class ClusterQuestion
         catch (StatusException e)
         {
             throw new UpException(e.Message,
-                e.IsNotFound ? notFound : "check the kubeconfig's rights and that the cluster is up: kapell status");
+                e.IsNotFound ? notFound : e.IsAlreadyExists ? "choose another name"
+                : "check the kubeconfig's rights and that the cluster is up: kapell status");
         }
         catch (KubeconfigException e)
         {

@@ -100,6 +100,48 @@ public sealed class TenantTests
     }
 
     [Fact]
+    public async Task A_policy_that_denies_everything_stops_neither_a_fork_nor_its_start()
+    {
+        const string Group = """, "nodeGroups": [{"name": "a", "kind": "Simulated", "min": 1, "max": 1, "cpu": "1", "memory": "1Gi"}]""";
+        await using HostedTenant original = new(), fork = new("""{"volume": "a"}""", Group);
+        await original.StartAsync();
+        using KubeClient client = original.Connect();
+        await ApplyAsync(client, """
+            apiVersion: v1
+            kind: Secret
+            metadata: {name: token, annotations: {kubernetes.io/service-account.name: default}}
+            type: kubernetes.io/service-account-token
+            """);
+        await ApplyAsync(client, """
+            apiVersion: admissionregistration.k8s.io/v1
+            kind: ValidatingAdmissionPolicy
+            metadata: {name: all}
+            spec:
+              matchConstraints: {resourceRules: [{apiGroups: ["*"], apiVersions: ["*"], operations: ["*"], resources: ["*"]}]}
+              validations: [{expression: "false"}]
+            ---
+            apiVersion: admissionregistration.k8s.io/v1
+            kind: ValidatingAdmissionPolicyBinding
+            metadata: {name: all}
+            spec: {policyName: all, validationActions: [Deny]}
+            """);
+        await original.StopAsync();
+        await new TenantSeed(fork.Settings, TimeProvider.System, TextWriter.Null)
+            .RunAsync(original.Settings.Volume, original.Settings.Keys.Phrase, None);
+        await fork.StartAsync(hasData: true);
+        using KubeClient copy = fork.Connect();
+        Assert.Empty((await copy.ListAsync(Resources.Secrets, "", None)).Items);
+        await Patiently.UntilAsync("the refusal is not reported", "", async () =>
+            (await fork.AskAsync()).Faults.Contains("ValidatingAdmissionPolicy 'all'", StringComparison.Ordinal) ? null : "", None);
+
+        await copy.DeleteAsync(new("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings"), new ObjectKey("", "all"),
+            DeleteOptions.None, None);
+        await new Polling(TimeProvider.System, TimeSpan.FromMinutes(3)).UntilAsync("the setup is not completed", "",
+            async () => (await fork.AskAsync()).Faults is { Length: > 0 } fault ? fault : null, None);
+        Assert.Single((await copy.ListAsync(Resources.Nodes, "", None)).Items);
+    }
+
+    [Fact]
     public async Task A_volume_that_has_lost_its_data_is_not_filled_anew()
     {
         await using HostedTenant tenant = new();

@@ -105,6 +105,7 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
             DateTimeOffset began = time.GetUtcNow();
             int current = round;
             int[] numbers = Members.All();
+            Lazy<Task<HashSet<int>>> registered = new(() => ListRegisteredAsync(stopping));
             await EachAsync(numbers, async (place, number, token) =>
             {
                 TimeSpan early = began + (Round * ((double)place / numbers.Length)) - time.GetUtcNow();
@@ -116,7 +117,10 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
                 if (Members.Has(number))
                 {
                     await RenewAsync(number, token);
-                    if (current % StatusEveryRounds == number % StatusEveryRounds)
+
+                    // The status also registers a deleted node again. Until then, a group's autoscaler takes it for one that starts.
+                    if (current % StatusEveryRounds == number % StatusEveryRounds
+                        || (options.Group.Length > 0 && !(await registered.Value).Contains(number)))
                     {
                         await SendStatusAsync(number, token);
                     }
@@ -129,6 +133,10 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
             }
         }
     }
+
+    private async Task<HashSet<int>> ListRegisteredAsync(CancellationToken cancellation) =>
+        [.. (await client.ListAsync(Resources.Nodes, "", new ListOptions { MetadataOnly = true }, cancellation)).Items
+            .Select(node => options.NumberOf(node.Name))];
 
     /// <param name="work">Receives the index in the list and the node's number.</param>
     private async Task EachAsync(int[] numbers, Func<int, int, CancellationToken, Task> work, CancellationToken stopping) =>

@@ -2,7 +2,7 @@ using System.Reflection;
 using System.Runtime.InteropServices;
 using Kapell.Base;
 
-namespace Kapell.Cli;
+namespace Kapell.Cli.Settings;
 
 /// <summary>
 /// The CAs of the operating system. On Linux, .NET parses all of them for its first certificate chain, even for one that trusts only a

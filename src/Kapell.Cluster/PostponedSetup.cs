@@ -1,0 +1,41 @@
+using System.Collections.Concurrent;
+using Kapell.Cluster.DataFolder;
+
+namespace Kapell.Cluster;
+
+/// <summary>
+/// The steps of a hosted cluster's start that its user can block, as with an admission policy. Only through the API can the user mend
+/// that, so the cluster serves without them, and a duty retries and reports them.
+/// </summary>
+internal sealed class PostponedSetup(TimeProvider time, TimeSpan interval)
+{
+    private const string Next = "check the cluster's admission policies, webhooks and quotas";
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(3);
+    private readonly ConcurrentQueue<Func<Task<string?>>> _steps = new();
+
+    public IEnumerable<Duty> Duties => _steps.IsEmpty ? [] : [new("setup", "SetupRefused", Patience, RetryAsync)];
+
+    /// <param name="step">Returns the error text, or null on success.</param>
+    public async Task TryAsync(Func<Task<string?>> step, CancellationToken stopping)
+    {
+        try
+        {
+            await new Polling(time, _steps.IsEmpty ? Patience : TimeSpan.Zero) { Interval = interval }.UntilAsync("", Next, step, stopping);
+        }
+        catch (UpException e) when (e.Ends == Ending.Nothing)
+        {
+            _steps.Enqueue(step);
+        }
+    }
+
+    private async Task RetryAsync(CancellationToken stopping)
+    {
+        for (; _steps.TryPeek(out Func<Task<string?>>? step); _steps.TryDequeue(out _))
+        {
+            if (await step() is { } why)
+            {
+                throw new UpException(why.Trim(), Next);
+            }
+        }
+    }
+}
