@@ -9,30 +9,35 @@ namespace Kapell.Cluster;
 /// </summary>
 internal sealed class PostponedSetup(TimeProvider time, TimeSpan interval)
 {
+    public const string DutyName = "setup";
     private const string Next = "check the cluster's admission policies, webhooks and quotas";
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(3);
-    private readonly ConcurrentQueue<Func<Task<string?>>> _steps = new();
+    private readonly ConcurrentQueue<(Func<Task<string?>> Run, string Why)> _steps = new();
 
-    public IEnumerable<Duty> Duties => _steps.IsEmpty ? [] : [new("setup", "SetupRefused", Patience, RetryAsync)];
+    /// <summary>Why the start has postponed a step, which is known before the duty's first round; null once none is left.</summary>
+    public string? Fault => _steps.TryPeek(out (Func<Task<string?>>, string Why) first) ? first.Why : null;
+
+    public IEnumerable<Duty> Duties => _steps.IsEmpty ? [] : [new(DutyName, "SetupRefused", Patience, RetryAsync)];
 
     /// <param name="step">Returns the error text, or null on success.</param>
     public async Task TryAsync(Func<Task<string?>> step, CancellationToken stopping)
     {
         try
         {
-            await new Polling(time, _steps.IsEmpty ? Patience : TimeSpan.Zero) { Interval = interval }.UntilAsync("", Next, step, stopping);
+            await new Polling(time, _steps.IsEmpty ? Patience : TimeSpan.Zero) { Interval = interval }
+                .UntilAsync("not done", Next, step, stopping);
         }
         catch (UpException e) when (e.Ends == Ending.Nothing)
         {
-            _steps.Enqueue(step);
+            _steps.Enqueue((step, e.Why));
         }
     }
 
     private async Task RetryAsync(CancellationToken stopping)
     {
-        for (; _steps.TryPeek(out Func<Task<string?>>? step); _steps.TryDequeue(out _))
+        for (; _steps.TryPeek(out (Func<Task<string?>> Run, string) step); _steps.TryDequeue(out _))
         {
-            if (await step() is { } why)
+            if (await step.Run() is { } why)
             {
                 throw new UpException(why.Trim(), Next);
             }

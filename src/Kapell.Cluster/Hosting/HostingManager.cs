@@ -151,18 +151,13 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         await _nodes.RevokeAsync(cluster, tenant, cancellation);
         KubeObject?[] pods = [.. cluster.Replicas.Select(name => _pods.Get(cluster.Named(name)))];
         Array.ForEach([.. pods.OfType<KubeObject>()], pod => Provisioning.DemandOwn(cluster, pod));
-        if (tenant.Provisioned is not { } last
-            || _time.GetElapsedTime(last.At) > (tenant.Door.IsAwake ? ProvisionAwakeEvery : ProvisionEvery)
-            || (pods.All(static p => p is null) && tenant.Door.IsAwake))
-        {
-            tenant.Provisioned = (await _provisioning.EnsureAsync(cluster, HasData(cluster, tenant), cancellation), _time.GetTimestamp());
-        }
-
+        List<string> faults = [];
+        await ProvisionIfDueAsync(cluster, tenant, pods.Any(static p => p is not null), faults, cancellation);
+        bool isProvisioned = faults.Count == 0;
         OfferEgress(cluster, tenant, pods);
         TenantOrder order = new([.. pods.Select(PortOf)], HasData(cluster, tenant),
             [.. _nodes.Of(tenant).Where(static p => !p.IsDeleting).Select(static p => p.Labels[TenantObjects.NodeLabel])]);
         Replica[] replicas = await Task.WhenAll(cluster.Replicas.Select((name, i) => AskAsync(tenant, name, pods[i], order, cancellation)));
-        List<string> faults = [];
         TenantState? state = await PublishAsync(cluster, tenant, replicas, faults, cancellation);
         (string version, TimeSpan? untilUpgrade) = ChooseVersion(cluster, tenant, replicas, faults);
         TimeSpan? untilJob = tenant.WakeAt - WakeAhead - _time.GetUtcNow();
@@ -180,7 +175,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         {
             tenant.Door.WakeForUpgrade();
         }
-        else if (state is { Nodes: [] } && replicas.All(static r => r.State is { NotReady: "", Faults: "" })
+        else if (state is { Nodes: [] } && isProvisioned && replicas.All(static r => r.State is { NotReady: "", Faults: "" })
             && !(untilJob < WakeAhead) && cluster.SleepAfter is { } idle
             && tenant.Door.IdleFor >= idle && (!cluster.HasBucket || await TryCopyAsync(tenant, replicas, faults, cancellation)))
         {
@@ -211,6 +206,26 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         return state.NotReady.Length > 0 || pods.Length > 1 || cluster.NodeGroups.Any(static g => !g.IsSimulated) ? Shortly
             : Least(LookEvery, untilUpgrade,
                 cluster.SleepAfter - tenant.Door.IdleFor is var left && left < Shortly / 2 ? Shortly / 2 : left);
+    }
+
+    /// <summary>An obstacle stops a start. For a cluster that runs it is only a fault, so that failovers are still followed.</summary>
+    private async Task ProvisionIfDueAsync(HostedCluster cluster, Tenant tenant, bool hasPods, List<string> faults,
+        CancellationToken cancellation)
+    {
+        TimeSpan every = !tenant.Door.IsAwake ? ProvisionEvery : hasPods ? ProvisionAwakeEvery : TimeSpan.Zero;
+        if (tenant.Provisioned is { } last && _time.GetElapsedTime(last.At) < every)
+        {
+            return;
+        }
+
+        try
+        {
+            tenant.Provisioned = (await _provisioning.EnsureAsync(cluster, HasData(cluster, tenant), cancellation), _time.GetTimestamp());
+        }
+        catch (Exception e) when (e is HostingException or StatusException && hasPods && tenant.Provisioned is not null)
+        {
+            faults.Add(e.Message);
+        }
     }
 
     private void OfferEgress(HostedCluster cluster, Tenant tenant, KubeObject?[] pods)
@@ -297,6 +312,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
             if (tenant.Version == wanted)
             {
                 _upgrades.Release(tenant.Uid);
+                tenant.IsUpgrading = false;
             }
 
             // An upgrade outlasts its window: the new version may have changed the data already.
@@ -305,9 +321,11 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
                 return (wanted, null);
             }
 
-            bool startsAnyway = tenant.Door.IsAwake && replicas.All(static r => r.Pod is null);
-            return wait > TimeSpan.Zero ? (tenant.Version, wait)
-                : startsAnyway || _upgrades.TryTake(tenant.Uid) ? (wanted, null) : (tenant.Version, 2 * Shortly);
+            // Only a cluster that runs or sleeps at its last version waits for a turn. Any other would go back to that version meanwhile.
+            tenant.IsUpgrading = tenant.IsUpgrading || (wait == TimeSpan.Zero
+                && (replicas.Any(r => r.Pod is not null && r.Version != tenant.Version)
+                    || (tenant.Door.IsAwake && replicas.All(static r => r.Pod is null)) || _upgrades.TryTake(tenant.Uid)));
+            return wait > TimeSpan.Zero ? (tenant.Version, wait) : tenant.IsUpgrading ? (wanted, null) : (tenant.Version, 2 * Shortly);
         }
         catch (HostingException e) when (tenant.Version.Length > 0)
         {

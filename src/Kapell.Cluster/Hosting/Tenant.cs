@@ -24,6 +24,9 @@ internal sealed class Tenant(KubeObject cluster, Action changed, TimeProvider ti
     /// <summary>The timestamp of the last pod's creation.</summary>
     public long StartedAt { get; set; }
 
+    /// <summary>True from the start of an upgrade until all replicas run one version again.</summary>
+    public bool IsUpgrading { get; set; }
+
     /// <summary>The number of consecutive steps that an obstacle has ended.</summary>
     public int Setbacks { get; set; }
 

@@ -37,8 +37,8 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
     public IReadOnlyList<string> MoreNames { get; init; } = [];
 
     /// <summary>
-    /// True for a control plane whose start a client waits for. It gets no certificates for a node's components. Leaves get no fsync,
-    /// because each start reissues damaged ones. A new token key is P-256: RSA, which more outside verifiers accept, is slow to generate.
+    /// True for a control plane whose start a client waits for. It gets no certificates for a node's components. Leaf certificates get
+    /// no fsync, because each start reissues damaged ones. A new token key is P-256: RSA, which more verifiers accept, is slow to generate.
     /// </summary>
     public bool IsHosted { get; init; }
 

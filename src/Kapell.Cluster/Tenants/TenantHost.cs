@@ -244,7 +244,9 @@ internal sealed class TenantHost : IDisposable
         (string notReady, DateTimeOffset? wake) = ("", null);
 
         // A duty's next step names commands of a server, which a tenant lacks.
-        List<string> faults = [.. Duties.FaultsOf(Layout).Select(static f => $"{f.Key}: {f.Value.Split("\n  next:")[0]}")];
+        Dictionary<string, string> duties = new(Duties.FaultsOf(Layout));
+        _ = _role.Postponed.Fault is { } postponed && duties.TryAdd(PostponedSetup.DutyName, postponed);
+        List<string> faults = [.. duties.Select(static f => $"{f.Key}: {f.Value.Split("\n  next:")[0]}")];
         faults.AddRange(_external?.Fault is { } fault ? [fault] : []);
         if (_replica is not null && !_isActive)
         {

@@ -166,14 +166,25 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
         KubeObject? cluster = purges ? await client.FindAsync(HostedCluster.Resource, new ObjectKey(space, name), Never)
             : await GetAsync(name);
 
-        // A copy that has never served holds nothing of its own. Its volume would hide the original from the next restore, and the
-        // original, which may have the same name, must survive the clean-up.
-        bool isFailedCopy = cluster is not null && cluster.Spec.Has("from") && !cluster.Status.Has("version")
-            && cluster.Status.Text("phase") == Tenant.Failed;
-        purges |= isFailedCopy;
+        // The original of a copy that has never served may have the same name, and must survive the clean-up. The volume of such a restore
+        // always goes, because it would hide the original from the next attempt.
+        bool isUnusedCopy = cluster is not null && cluster.Spec.Has("from") && !cluster.Status.Has("version");
         if (cluster is not null)
         {
-            await client.DeleteAsync(HostedCluster.Resource, cluster.Key, new DeleteOptions { PreconditionUid = cluster.Uid }, Never);
+            bool hides = !purges && isUnusedCopy && (await VolumesAsync($"{HostedCluster.Label}={name}"))
+                .Any(v => v.Name == new HostedCluster(cluster).Source);
+            DeleteOptions same = new() { PreconditionUid = cluster.Uid };
+            try
+            {
+                await client.DeleteAsync(HostedCluster.Resource, cluster.Key,
+                    hides ? same with { PreconditionResourceVersion = cluster.ResourceVersion } : same, Never);
+            }
+            catch (StatusException e) when (e.IsConflict)
+            {
+                throw new UpException($"cluster {name} has just changed, and is not deleted", $"kapell cluster list{InSpace}, then again");
+            }
+
+            purges |= hides;
             output.WriteLine($"cluster {name} is deleted" + (purges ? "" : $"; its volume {new HostedCluster(cluster).Volume} stays\n"
                 + $"  next: kapell cluster restore {name}{InSpace} brings it back, and kapell cluster delete {name}{InSpace} --purge frees "
                 + $"the disk"));
@@ -189,7 +200,7 @@ internal sealed class ClusterActions(KubeClient client, string space, TimeProvid
             .Select(static c => new HostedCluster(c))];
         string[] used = [.. others.SelectMany(static c => c.Object.Status.Has("version") ? [c.Volume] : (string[])[c.Volume, c.Source])];
         KubeObject[] volumes = [.. (await VolumesAsync(HostedCluster.Label))
-            .Where(v => (!isFailedCopy && v.Labels[HostedCluster.Label] == name)
+            .Where(v => (!isUnusedCopy && v.Labels[HostedCluster.Label] == name)
                 || (cluster is not null && VolumeOf(v) == new HostedCluster(cluster).Volume))];
         foreach (KubeObject claim in volumes)
         {

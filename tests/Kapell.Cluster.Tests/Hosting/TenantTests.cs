@@ -131,6 +131,7 @@ public sealed class TenantTests
         await fork.StartAsync(hasData: true);
         using KubeClient copy = fork.Connect();
         Assert.Empty((await copy.ListAsync(Resources.Secrets, "", None)).Items);
+        Assert.Contains("setup: ", (await fork.AskAsync()).Faults, StringComparison.Ordinal);
         await Patiently.UntilAsync("the refusal is not reported", "", async () =>
             (await fork.AskAsync()).Faults.Contains("ValidatingAdmissionPolicy 'all'", StringComparison.Ordinal) ? null : "", None);
 
