@@ -54,8 +54,7 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, C
         File.Delete(layout.PkiFile(NodeCertificates.Client + ".crt")); // the API servers refuse one from before a removal
         _ = new ClusterPki(layout, time).Ensure(node.NodeName, own, Cidr.Address(cluster.Settings.ServiceCidr, 1));
         using ClusterClient client = new(layout, "ca", "super-admin", invitation.Server.Port, invitation.Server.Host);
-        string network = cluster.Settings.ClusterCidr;
-        await NodeRange.TakeAsync(client, layout, node.NodeName, (Cidr.FirstNodeRange(network), network), _polling, stopping);
+        await NodeRange.TakeAsync(client, layout, node.NodeName, (null, cluster.Settings.ClusterCidr), _polling, stopping);
         ClusterOptions options = new() { DataDir = layout.DataDir, NodeName = node.NodeName };
         await new OperationRunner(options with { EtcdPort = state.PortOf("etcd-port", options.EtcdPort) }, time, say)
         {

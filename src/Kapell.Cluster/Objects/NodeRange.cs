@@ -15,10 +15,9 @@ internal static class NodeRange
     private const string Nodes = "/api/v1/nodes";
 
     /// <summary>Waits until the node has a pod CIDR, and saves that in the data folder.</summary>
-    /// <param name="ranges">The preferred pod CIDR, and the cluster CIDR.</param>
+    /// <param name="ranges">The preferred pod CIDR, as for <see cref="EnsureAsync"/>, and the cluster CIDR.</param>
     public static async Task<string> TakeAsync(ClusterClient client, ClusterLayout layout, string node,
-        (string Wanted, string Network) ranges,
-        Polling polling, CancellationToken stopping)
+        (string? Wanted, string Network) ranges, Polling polling, CancellationToken stopping)
     {
         string? range = null;
         await polling.UntilAsync("the cluster has not assigned a pod CIDR to this machine", "run the same command again", async () =>
@@ -30,10 +29,13 @@ internal static class NodeRange
         return range!;
     }
 
-    /// <param name="wanted">The preferred CIDR, used if no other node has it.</param>
+    /// <param name="wanted">
+    /// The preferred CIDR of a server whose controllers do not run yet, used if no other node has it. Null leaves the choice to the node
+    /// IPAM controller: machines that choose at the same moment would take the same block.
+    /// </param>
     /// <returns>The pod CIDR, or null and the reason why it is not assigned yet.</returns>
     /// <exception cref="UpException">The node's pod CIDR is outside the cluster CIDR, or no block is free.</exception>
-    public static async Task<(string? Range, string Why)> EnsureAsync(ClusterClient client, string node, string wanted, string network,
+    public static async Task<(string? Range, string Why)> EnsureAsync(ClusterClient client, string node, string? wanted, string network,
         CancellationToken stopping)
     {
         (bool good, string text) = await client.TryGetAsync(Nodes, stopping);
@@ -52,13 +54,19 @@ internal static class NodeRange
                     $"volumes: kubectl delete node {node}");
         }
 
+        JsonObject json = own?.DeepClone().AsObject()
+            ?? new JsonObject { ["apiVersion"] = "v1", ["kind"] = "Node", ["metadata"] = new JsonObject { ["name"] = node } };
+        if (wanted is null)
+        {
+            (bool exists, string error) = await client.TryCreateAsync(Nodes, json, stopping);
+            return (null, exists ? $"the controller manager is down, or all blocks of {network} belong to nodes" : error);
+        }
+
         HashSet<string> taken = [.. all.OfType<JsonObject>().Select(RangeOf).OfType<string>().SelectMany(DualStack.Items)];
         string range = DualStack.Map(wanted, one => !taken.Contains(one) ? one
             : CidrBlocks.Parse(DualStack.Find(network, one) ?? "", IPNetwork.Parse(one).PrefixLength)?.FirstFree(taken)
             ?? throw new UpException($"all blocks of the pods' range {network} belong to nodes",
                 "delete nodes that are gone: kubectl get nodes; kubectl delete node NAME"));
-        JsonObject json = own?.DeepClone().AsObject()
-            ?? new JsonObject { ["apiVersion"] = "v1", ["kind"] = "Node", ["metadata"] = new JsonObject { ["name"] = node } };
         JsonObject spec = json["spec"] as JsonObject ?? [];
         (spec["podCIDR"], spec["podCIDRs"]) =
             (DualStack.Primary(range), new JsonArray([.. DualStack.Items(range).Select(static r => (JsonNode)r)]));
@@ -77,6 +85,15 @@ internal static class NodeRange
         return all.OfType<JsonObject>().Select(RangeOf).OfType<string>().FirstOrDefault(r => !IsPartOf(r, network)) is { } range
             ? Around(range) : null;
     }
+
+    /// <summary>Describes each real node that has the pod CIDR of an older one. Other machines route only to the older node.</summary>
+    public static IEnumerable<string> Conflicts(IEnumerable<JsonObject> nodes) => nodes
+        .Where(static n => RangeOf(n) is not null && n["metadata"]?["labels"]?["kapell.io/simulated"] is null)
+        .OrderBy(static n => $"{n["metadata"]?["creationTimestamp"]} {n["metadata"]?["name"]}", StringComparer.Ordinal)
+        .GroupBy(RangeOf, static n => n["metadata"]?["name"])
+        .SelectMany(static same => same.Skip(1).Select(name =>
+            $"{name} has the pod CIDR {same.Key} of {same.First()}, so its pods are unreachable\n"
+                + $"  next: kapell down there; kubectl delete node {name}, which loses its volumes; then start it again"));
 
     /// <returns>A Node's pod CIDRs; null if it has none yet.</returns>
     public static string? RangeOf(JsonObject? node) =>

@@ -171,11 +171,13 @@ internal static class StatusCommand
             well &= ShowNode(output, node);
         }
 
+        string[] conflicts = [.. NodeRange.Conflicts((nodes?["items"]?.AsArray() ?? []).OfType<JsonObject>())];
+        Write(output, "node", conflicts);
         JsonNode? pods = await api.TryReadAsync("/api/v1/pods", CancellationToken.None);
         IEnumerable<string> phases = (pods?["items"]?.AsArray() ?? []).GroupBy(p => (string?)p?["status"]?["phase"] ?? "Unknown")
             .Select(g => $"{g.Count()} {g.Key}");
         output.WriteLine($"{"pods",-8} {VisibleText.Line(string.Join(", ", phases.DefaultIfEmpty("none")))}");
-        return well && nodes is not null;
+        return well && nodes is not null && conflicts.Length == 0;
     }
 
     /// <summary>Shows the status of a worker node, which reports only on itself.</summary>

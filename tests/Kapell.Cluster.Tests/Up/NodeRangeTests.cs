@@ -23,8 +23,36 @@ public sealed class NodeRangeTests : IDisposable
         Assert.Equal(["start 10.200.1.0/24", "move 10.200.0.0/24"], await StartAsync("one"));
     }
 
+    [Fact]
+    public Task Servers_that_join_at_once_get_different_ranges() => StartAsync("one", async client =>
+    {
+        string[] ranges = await Task.WhenAll(Enumerable.Range(0, 8).Select(i =>
+        {
+            ClusterLayout layout = new(_folder.CreateSubdirectory($"server{i}").FullName);
+            Directory.CreateDirectory(Path.GetDirectoryName(layout.PodRangeFile) ?? layout.DataDir);
+            return NodeRange.TakeAsync(client, layout, $"server{i}", (null, "10.200.0.0/16"),
+                new Polling(TimeProvider.System, TimeSpan.FromMinutes(1)), None);
+        }));
+
+        Assert.Equal(Enumerable.Range(1, 8).Select(static i => $"10.200.{i}.0/24"), ranges.Order(StringComparer.Ordinal));
+    });
+
+    [Fact]
+    public void The_younger_of_two_nodes_with_one_range_is_reported()
+    {
+        static JsonObject Node(string name, int year, string range) => new()
+        {
+            ["metadata"] = new JsonObject { ["name"] = name, ["creationTimestamp"] = $"{year}-01-01T00:00:00Z" },
+            ["spec"] = new JsonObject { ["podCIDR"] = range },
+        };
+
+        string conflict = Assert.Single(NodeRange.Conflicts([Node("a", 2026, "10.0.1.0/24"), Node("b", 2025, "10.0.1.0/24"),
+            Node("c", 2025, "10.0.2.0/24"), Node("d", 2025, ""), Node("e", 2025, "")]));
+        Assert.StartsWith("a has the pod CIDR 10.0.1.0/24 of b,", conflict, StringComparison.Ordinal);
+    }
+
     /// <summary>Starts and stops the cluster in the test's data folder with this node name.</summary>
-    private async Task<IReadOnlyList<string>> StartAsync(string node)
+    private async Task<IReadOnlyList<string>> StartAsync(string node, Func<ClusterClient, Task>? meanwhile = null)
     {
         using Ports ports = new(4);
         ClusterLayout layout = new(_folder.FullName);
@@ -40,6 +68,7 @@ public sealed class NodeRangeTests : IDisposable
         using ClusterClient client = new(layout, "ca", "super-admin", options.SecurePort);
         JsonNode? found = await client.TryReadAsync("/api/v1/nodes/" + node, None);
         Assert.Equal(nodes.Calls[^1].Split(' ')[1], (string?)found?["spec"]?["podCIDR"]);
+        await (meanwhile?.Invoke(client) ?? Task.CompletedTask);
         return nodes.Calls;
     }
 }
