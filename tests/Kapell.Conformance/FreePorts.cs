@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 
@@ -13,10 +14,14 @@ internal static class FreePorts
     private const int First = 20_000;
     private const int Count = 10_000;
 
+    // A UDP socket on each returned port reserves the number against other processes of these tests, which would find the TCP port free
+    // while its member starts or is down.
+    private static readonly ConcurrentQueue<UdpClient> Reservations = new();
+
     // A random start makes collisions with a concurrent test run unlikely.
     private static int _next = Random.Shared.Next(Count);
 
-    /// <summary>Returns a port that is not in use. No port is returned twice until the range wraps around.</summary>
+    /// <summary>Returns a port that is not in use. No port is returned twice.</summary>
     public static int Next()
     {
         for (int attempt = 0; attempt < Count; attempt++)
@@ -24,6 +29,7 @@ internal static class FreePorts
             int port = First + (int)((uint)Interlocked.Increment(ref _next) % Count);
             try
             {
+                Reservations.Enqueue(new UdpClient(new IPEndPoint(IPAddress.Loopback, port)));
                 using TcpListener listener = new(IPAddress.Loopback, port);
                 listener.Start();
                 return port;

@@ -34,6 +34,7 @@ public sealed class ClusterTests
             // The file omits the first member's new address: that member dials the others and announces it.
             await File.WriteAllTextAsync(addresses, $"{cluster.PeerUrl(1)}\n{cluster.PeerUrl(2)}\n", Cancellation);
             await cluster.LeaderAsync();
+            await cluster.UntilAsync("the last member knows the leader", async () => (await cluster.StatusAsync(2)).Leader != 0);
             Assert.Equal("before", await cluster.GetAsync(2, "k"));
             await cluster.PutAsync(0, "k", "after");
             await cluster.ConvergesAsync();
@@ -322,7 +323,7 @@ public sealed class ClusterTests
         await cluster.UntilAsync("the learner votes", async () =>
             (await cluster.Members(leader).MemberListAsync(new MemberListRequest(), cancellationToken: Cancellation)).Members.Any(
                 m => m.ID == id && !m.IsLearner));
-        Assert.Contains("has caught up and becomes a voter", cluster.Said(await cluster.LeaderAsync()), StringComparison.Ordinal);
+        await cluster.UntilSaidAsync(await cluster.LeaderAsync(), "has caught up and becomes a voter");
     }
 
     [Fact]

@@ -26,7 +26,7 @@ public sealed class ComparisonTests
         await cluster.UntilAsync("the leader says so in its status", async () =>
             (await cluster.StatusAsync(await cluster.LeaderAsync())).Errors.Contains(place));
         leader = await cluster.LeaderAsync();
-        Assert.Contains(place, cluster.Said(leader).Replace("\\\"", "\"", StringComparison.Ordinal), StringComparison.Ordinal);
+        await cluster.UntilSaidAsync(leader, place);
         await cluster.UntilAsync("every member has the alarm", async () =>
         {
             for (int i = 0; i < 3; i++)
@@ -63,7 +63,7 @@ public sealed class ComparisonTests
         DamagedLog.Replace(cluster.DataOf(damaged), "The value of 150", "the value of 150");
         cluster.Start(damaged, "new", "--experimental-initial-corrupt-check");
         await cluster.ConvergesAsync();
-        Assert.Contains("initial corruption checking passed", cluster.Said(damaged), StringComparison.Ordinal);
+        await cluster.UntilSaidAsync(damaged, "initial corruption checking passed");
     }
 
     [Theory]

@@ -85,6 +85,10 @@ public sealed class LeaderlessTests
         using StoreCluster cluster = await StoreCluster.StartAsync(kind, 3);
         await cluster.PutAsync(0, "a", "1");
         int alone = (await cluster.LeaderAsync() + 1) % 3;
+
+        // With one member down, a write needs both others on disk, so their logs then record that "a" is committed.
+        cluster.Kill(alone);
+        await cluster.UntilAsync("the other two write", async () => await cluster.PutAsync((alone + 1) % 3, "b", "1") > 0);
         for (int i = 0; i < 3; i++)
         {
             cluster.Kill(i);
@@ -114,7 +118,7 @@ public sealed class LeaderlessTests
         int second = (alone + 1) % 3;
         cluster.Start(second);
         await cluster.UntilAsync("it serves alone", async () => await cluster.GetAsync(second, "a", serializable: true) == "1");
-        Assert.Contains("no leader after 5 s: serving what this member had", cluster.Said(second), StringComparison.Ordinal);
+        await cluster.UntilSaidAsync(second, "no leader after 5 s: serving what this member had");
     }
 
     [Theory]

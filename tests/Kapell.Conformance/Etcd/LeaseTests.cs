@@ -121,11 +121,11 @@ public sealed class LeaseTests(StorePair stores)
     public async Task An_expired_lease_deletes_its_keys(StoreKind kind)
     {
         StoreClient store = await stores.ClientAsync(kind);
-        long lease = (await store.GrantAsync(0, 1)).ID;
         using WatchCall watch = new(store);
         await watch.CreateAsync(new WatchCreateRequest { Key = StoreClient.Bytes(store.Prefix), RangeEnd = store.PrefixEnd });
-        await store.PutAsync("a", "1", lease);
         await store.PutAsync("b", "1");
+        long lease = (await store.GrantAsync(0, 1)).ID;
+        await store.PutAsync("a", "1", lease);
         List<Event> events = await watch.EventsAsync(3);
         Assert.Equal(Event.Types.EventType.Delete, events[2].Type);
         Assert.Equal("a", store.Short(events[2].Kv.Key));

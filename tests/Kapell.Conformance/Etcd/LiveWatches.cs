@@ -46,9 +46,21 @@ internal sealed class LiveWatches : IDisposable
         while (before != Volatile.Read(ref _responses));
 
         Assert.False(_reading.IsCompleted, "the stream ended");
-        lock (_lock)
+        return Told();
+    }
+
+    /// <summary>Waits until this stream and <paramref name="expected"/> have delivered the same responses and events.</summary>
+    public async Task UntilSameAsync(LiveWatches expected)
+    {
+        long begun = Environment.TickCount64;
+        while (expected.Told() != Told())
         {
-            return string.Join('\n', _told.SelectMany(static w => w.Value));
+            if (Environment.TickCount64 - begun > Patience.TotalMilliseconds)
+            {
+                Assert.Equal(expected.Told(), Told());
+            }
+
+            await Task.Delay(10, _ended.Token);
         }
     }
 
@@ -57,6 +69,14 @@ internal sealed class LiveWatches : IDisposable
         _ended.Cancel();
         _call.Dispose();
         _ended.Dispose();
+    }
+
+    private string Told()
+    {
+        lock (_lock)
+        {
+            return string.Join('\n', _told.SelectMany(static w => w.Value));
+        }
     }
 
     private async Task ReadAsync()

@@ -74,6 +74,10 @@ public sealed class LockTests(StorePair stores)
         using AsyncServerStreamingCall<LeaderResponse> observed = store.Elections.Observe(ask, cancellationToken: Cancellation);
         CampaignResponse won = await CampaignAsync(store, "one");
         Assert.Equal((won.Header.Revision, store.Key("vote")), (won.Leader.Rev, won.Leader.Name));
+
+        // Observe starts with the value that is current when the server begins the call, so wait for that value before changing it.
+        Assert.True(await observed.ResponseStream.MoveNext(Cancellation));
+        List<string> seen = [observed.ResponseStream.Current.Kv.Value.ToStringUtf8()];
         Task<CampaignResponse> next = CampaignAsync(store, "two");
         await UntilAsync(store, keys: 2);
         Assert.Equal("one", (await store.Elections.LeaderAsync(ask, cancellationToken: Cancellation)).Kv.Value.ToStringUtf8());
@@ -84,8 +88,7 @@ public sealed class LockTests(StorePair stores)
         CampaignResponse second = await next;
         Assert.Equal("two", (await store.Elections.LeaderAsync(ask, cancellationToken: Cancellation)).Kv.Value.ToStringUtf8());
         Assert.NotEqual(won.Leader.Key, second.Leader.Key);
-        List<string> seen = [];
-        while (seen.Count == 0 || seen[^1] != "two")
+        while (seen[^1] != "two")
         {
             Assert.True(await observed.ResponseStream.MoveNext(Cancellation));
             seen.Add(observed.ResponseStream.Current.Kv.Value.ToStringUtf8());

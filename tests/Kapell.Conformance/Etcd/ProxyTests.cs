@@ -40,8 +40,8 @@ public sealed class ProxyTests
             Assert.Equal([.. Enumerable.Range(Clients + 1 - expected, expected - 1).Select(static v => $"{v}"), "last"], seen);
         }
 
-        Assert.Equal("1", Value(await member.Http.GetStringAsync(new Uri("/metrics", UriKind.Relative), Cancellation),
-            "etcd_debugging_mvcc_watcher_total"));
+        // The proxy cancels a merged watch at the member only after it has passed on that watch's events.
+        await UntilAsync(async () => Value((await direct.HttpGetAsync("/metrics")).Body, "etcd_debugging_mvcc_watcher_total") == "1");
         Assert.Equal("1", Value(await proxy.GetAsync("/metrics", Cancellation), "etcd_debugging_mvcc_watcher_total"));
         Assert.Equal($"{Clients - 1}",
             Value(await proxy.GetAsync("/proxy/metrics", Cancellation), "etcd_grpc_proxy_watchers_coalescing_total"));
@@ -119,6 +119,10 @@ public sealed class ProxyTests
         }
 
         member.Kill();
+
+        // Until the proxy notices the closed connection, it sends a put there and rightly reports that the connection broke.
+        await UntilAsync(async () => !(await StoreClient.RefusalAsync(keys.PutAsync(put, cancellationToken: Cancellation)))
+            .Contains($"the connection to {member.Url} broke", StringComparison.Ordinal));
         RpcException end = await Assert.ThrowsAsync<RpcException>(() => keys.PutAsync(put, cancellationToken: Cancellation).ResponseAsync);
         Assert.Equal(StatusCode.Unavailable, end.StatusCode);
         Assert.Matches("^etcd grpc-proxy: cannot connect to http://127.0.0.1:[0-9]+: Connection refused", end.Status.Detail);

@@ -16,8 +16,9 @@ public sealed class RandomLocksTests
 {
     private const int Calls = 150;
 
-    // A call that has not returned by then counts as blocked.
+    // A call counts as blocked if it has not returned this long after its key was queued behind an older one.
     private static readonly TimeSpan Patience = TimeSpan.FromMilliseconds(150);
+    private static readonly TimeSpan CallMax = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan CleanUpMax = TimeSpan.FromSeconds(10);
     private static readonly long[] LeaseIds = [0x11, 0x12, 0x13, 0x99];
     private static readonly string[] Names = ["lock", "vote", "lock/a"];
@@ -37,19 +38,43 @@ public sealed class RandomLocksTests
             (string expected, IMessage? answer) = await AskAsync(theirs, request);
             Assert.Equal($"{i} {request}: {expected}", $"{i} {request}: {(await AskAsync(ours, request)).Text}");
             maker.Remember(answer);
-            (string theirContent, string ourContent) = await ContentsAsync(theirs, ours);
+            (string theirContent, string ourContent) = await ContentsAsync(theirs, ours, request);
             Assert.Equal($"{i} {request}: {theirContent}", $"{i} {request}: {ourContent}");
         }
     }
 
     private static async Task<(string Text, IMessage? Answer)> AskAsync(StoreClient store, IMessage request)
     {
-        using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
-        if (request is LockRequest or CampaignRequest)
+        CancellationToken cancellation = TestContext.Current.CancellationToken;
+        using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        late.CancelAfter(CallMax);
+        Task<(string Text, IMessage? Answer)> call = CallAsync(store, request, late);
+        while (!call.IsCompleted && !await IsQueuedAsync(store, request))
         {
-            late.CancelAfter(Patience);
+            await Task.WhenAny(call, Task.Delay(5, cancellation));
         }
 
+        late.CancelAfter(Patience);
+        return await call;
+    }
+
+    /// <summary>True if the key of a lock or campaign request exists and is not the oldest one under its name.</summary>
+    private static async Task<bool> IsQueuedAsync(StoreClient store, IMessage request) => request switch
+    {
+        LockRequest call => await IsQueuedAsync(store, call.Name.ToStringUtf8(), call.Lease),
+        CampaignRequest call => await IsQueuedAsync(store, call.Name.ToStringUtf8(), call.Lease),
+        _ => false,
+    };
+
+    private static async Task<bool> IsQueuedAsync(StoreClient store, string name, long lease)
+    {
+        RangeResponse queue = await store.RangeAsync(
+            new RangeRequest { Key = StoreClient.Bytes(name + "/"), RangeEnd = StoreClient.Bytes(name + "0") });
+        return queue.Kvs.OrderBy(static k => k.CreateRevision).Skip(1).Any(k => k.Key.ToStringUtf8() == $"{name}/{lease:x}");
+    }
+
+    private static async Task<(string Text, IMessage? Answer)> CallAsync(StoreClient store, IMessage request, CancellationTokenSource late)
+    {
         try
         {
             IMessage answer = request switch
@@ -79,16 +104,18 @@ public sealed class RandomLocksTests
     }
 
     /// <summary>Returns the keys of both stores, after cancelled waiters have had time to delete their keys.</summary>
-    private static async Task<(string Theirs, string Ours)> ContentsAsync(StoreClient theirs, StoreClient ours)
+    private static async Task<(string Theirs, string Ours)> ContentsAsync(StoreClient theirs, StoreClient ours, IMessage request)
     {
         ByteString all = StoreClient.Bytes("\0");
         RangeRequest everything = new() { Key = all, RangeEnd = all };
         long begun = Environment.TickCount64;
         while (true)
         {
+            // The contents are also equal while both stores still have the waiter's key.
+            bool settled = !await IsQueuedAsync(theirs, request);
             (string Theirs, string Ours) contents = ((await theirs.RangeAsync(everything)).ToString(),
                 (await ours.RangeAsync(everything)).ToString());
-            if (contents.Theirs == contents.Ours || Environment.TickCount64 - begun > CleanUpMax.TotalMilliseconds)
+            if ((settled && contents.Theirs == contents.Ours) || Environment.TickCount64 - begun > CleanUpMax.TotalMilliseconds)
             {
                 return contents;
             }

@@ -43,6 +43,7 @@ public sealed class RandomRequestsTests
             if (request is CompactionRequest or WatchRequest { CancelRequest: not null })
             {
                 await Task.Delay(UntilTold, cancellation);
+                await ourWatches.UntilSameAsync(theirWatches);
             }
 
             if (request is WatchRequest watch)

@@ -70,6 +70,10 @@ internal sealed class StoreCluster : IDisposable
 
     public string Said(int node) => _nodes[node].Run?.Said ?? "";
 
+    /// <summary>Waits for a text in a member's log, whose pipe may lag behind the member's responses. Quotes are unescaped.</summary>
+    public Task UntilSaidAsync(int node, string text) => UntilAsync($"n{node} logs: {text}", () =>
+        Task.FromResult(Said(node).Replace("\\\"", "\"", StringComparison.Ordinal).Contains(text, StringComparison.Ordinal)));
+
     public async Task<int> ExitAsync(int node) => await _nodes[node].Run!.ExitAsync(Cancellation);
 
     public async Task<StatusResponse> StatusAsync(int node) =>

@@ -1,4 +1,6 @@
 using System.Globalization;
+using Grpc.Core;
+using Kapell.Etcd.Protocol;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
@@ -27,6 +29,7 @@ public sealed class StorePair : IDisposable
             _clients[kind] = client;
         }
 
+        await RevokeLeasesAsync(client, TestContext.Current.CancellationToken);
         client.Prefix = string.Create(CultureInfo.InvariantCulture, $"t{++_prefixes}/");
         return client;
     }
@@ -37,6 +40,23 @@ public sealed class StorePair : IDisposable
         foreach (StoreClient client in _clients.Values)
         {
             client.Dispose();
+        }
+    }
+
+    /// <summary>Revokes the leases of earlier tests, whose expiry would advance the revision and the Raft index in a later test.</summary>
+    private static async Task RevokeLeasesAsync(StoreClient client, CancellationToken cancellation)
+    {
+        LeaseLeasesResponse left = await client.Leases.LeaseLeasesAsync(new LeaseLeasesRequest(), cancellationToken: cancellation);
+        foreach (long id in left.Leases.Select(static l => l.ID))
+        {
+            try
+            {
+                await client.Leases.LeaseRevokeAsync(new LeaseRevokeRequest { ID = id }, cancellationToken: cancellation);
+            }
+            catch (RpcException e) when (e.StatusCode == StatusCode.NotFound)
+            {
+                // The lease has expired since it was listed.
+            }
         }
     }
 }
