@@ -104,6 +104,7 @@ public sealed class BackupKeeperTests : IDisposable
     {
         await LiveAsync("same", async life =>
         {
+            await UntilAsync(() => life.Keeper!.TakenSeconds > 0); // Only writes after the full backup go into its log.
             await life.PutAsync("k", 10);
             await life.UntilSafeAsync();
         });

@@ -110,8 +110,9 @@ public sealed class RelayTests : IAsyncDisposable
                 all.Add(EchoAsync(client));
             }
         }
-        catch (SocketException)
+        catch (Exception e) when (e is SocketException or InvalidOperationException)
         {
+            // The listener was stopped during an accept, or between two.
             await Task.WhenAll(all);
         }
     }
