@@ -3,6 +3,7 @@ check "api-versions" contains "$(kubectl api-versions)" v1
 want "cluster-info" "control plane.* is running at" kubectl cluster-info
 want "version" '"gitCommit".*"serverVersion".*"major": "1", +"minor": "[0-9]+".*"gitCommit"' bash -c 'kubectl version -o json 2>/dev/null | tr -d "\n"'
 proxied() {
+  : >"$dir/proxy" # the child may truncate it only after the previous proxy's line has been read
   kubectl proxy "$1" >"$dir/proxy" 2>&1 & local proxy=$! code=0
   within 30 grep -q "Starting to serve" "$dir/proxy" &&
     says '"v1"' curl -s --noproxy '*' "${@:2}" "http://$(grep -oE '127.0.0.1:[0-9]+' "$dir/proxy" || echo localhost)/api" || code=1
@@ -82,7 +83,8 @@ free="x-kubernetes-preserve-unknown-fields: true"
   definition Open "$free"
   definition Nested "properties: {spec: {type: object, description: Anything goes., $free}}"
 } | apply
-kubectl wait --for=condition=Established --timeout=60s crd stricts.a.example opens.a.example nesteds.a.example >/dev/null
+# kubectl wait fails at once while the conditions of a new definition are null.
+within 60 kubectl wait --for=condition=Established --timeout=60s crd stricts.a.example opens.a.example nesteds.a.example >/dev/null
 # send VERB KIND SPEC
 send() { echo "{\"apiVersion\":\"a.example/v1\",\"kind\":\"$2\",\"metadata\":{\"name\":\"$1\"},\"spec\":{$3}}" | kubectl "$1" -f -; }
 strict() {
