@@ -38,7 +38,8 @@ public sealed class AgentTests
 
         await agent.PutAsync("txn",
             """[{"KV":{"Verb":"delete-tree","Key":"t/"}},{"KV":{"Verb":"set","Key":"t/b"}},{"KV":{"Verb":"set","Key":"t/\uFF21"}}]""");
-        Answer keys = await agent.GetAsync("kv/?recurse"), health = await agent.GetAsync("health/service/web?passing");
+        Answer keys = await agent.GetAsync("kv/?recurse");
+        Answer health = await agent.UntilAsync("health/service/web?passing", static a => a.Json.AsArray().Count == 1);
         await agent.StopAsync();
         await agent.StartAsync();
         Answer again = await agent.GetAsync("kv/?recurse");
@@ -85,7 +86,7 @@ public sealed class AgentTests
 
         foreach ((int i, (_, string status)) in checks.Index())
         {
-            await agent.UntilAsync($"health/checks/s{i}", a => (string)a.Json[0]!["Status"]! == status);
+            await agent.UntilAsync($"health/checks/s{i}", a => a.Json.AsArray().Count > 0 && (string)a.Json[0]!["Status"]! == status);
         }
 
         Assert.Equal("NoError 127.0.0.1", await agent.DigAsync("db.service.consul"));

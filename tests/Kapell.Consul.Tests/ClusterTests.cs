@@ -88,6 +88,7 @@ public sealed class JoiningTests
         await near.UntilAsync("catalog/datacenters", static a => a.Text == """["dc1","far"]""");
         await near.PutAsync("kv/k?dc=far", "v");
         Assert.Equal(("v", 404), ((await far.GetAsync("kv/k?raw")).Text, (await near.GetAsync("kv/k")).Status));
+        await far.UntilAsync("catalog/service/db", static a => a.Json.AsArray().Count == 1);
         Assert.Equal("NoError 10.0.0.7", await near.DigAsync("db.service.far.consul"));
         await far.StopAsync();
         Assert.Matches("^(rpc error|Remote DC)", (await near.GetAsync("kv/k?dc=far")).Text);

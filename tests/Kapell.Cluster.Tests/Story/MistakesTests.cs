@@ -154,7 +154,7 @@ public sealed class MistakesTests(ClusterFixture cluster) : IClassFixture<Cluste
     [Fact]
     public async Task Nothing_is_healthy_that_the_user_cannot_check()
     {
-        Assert.Null(await TryAsync("viewer", [Web, Served, "= svc/a",
+        Assert.Null(await TryAsync("viewer", [Web, Served, "= svc/a", "= deploy/a",
             Make("rbac.authorization.k8s.io/v1", "Role",
                 "rules: [{apiGroups: ['*'], verbs: [get, list], resources: [services, pods, endpointslices]}]"),
             Make("rbac.authorization.k8s.io/v1", "RoleBinding", "roleRef: {kind: Role, name: a}, subjects: [{kind: User, name: vera}]")]));

@@ -40,8 +40,10 @@ public sealed class RunningClusterTests : IDisposable
         Assert.Contains("has 300 MiB left", Duties.FaultsOf(layout)["disk"], StringComparison.Ordinal);
         using (ClusterClient admin = new(layout, "ca", "super-admin", options.SecurePort))
         {
-            Assert.Contains("""kapell_duty_failing{duty="disk",node="one"} 1""", (await admin.TryGetAsync("/metrics", None)).Text,
-                StringComparison.Ordinal);
+            // The duty sets its gauge after it has sent the event.
+            const string Gauge = """kapell_duty_failing{duty="disk",node="one"} 1""";
+            await new Polling(TimeProvider.System, TimeSpan.FromMinutes(1)).UntilAsync($"/metrics lacks {Gauge}", "", async () =>
+                (await admin.TryGetAsync("/metrics", None)).Text.Contains(Gauge, StringComparison.Ordinal) ? null : "", None);
         }
 
         nodes.Room = new DiskSpace("/data", 50L << 30, 100L << 30);

@@ -111,6 +111,7 @@ public sealed class DirectClientTests : IAsyncLifetime
             Assert.Equal("504 ", await AskAsync("GET"));
         }
 
+        Route(static _ => "").Dispose(); // without the one-second timeout, which a stall would turn into a 504
         Assert.Equal(("502 ", "502 "), (await AskAsync("GET"), await AskAsync("OPTIONS")));
     }
 

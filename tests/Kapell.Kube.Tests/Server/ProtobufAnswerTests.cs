@@ -46,6 +46,8 @@ public class ProtobufAnswerTests
     {
         await using TestServer server = await TestServer.StartAsync();
         TestAnswer created = (await server.Post(Maps, """{"metadata":{"name":"a"}}""", Protobuf)).Is(201);
+        // The loop below can use up the watch's timeouts within a millisecond, so the watch cache must have the object first.
+        await server.Until(() => server.Get(Maps + "?resourceVersion=0"), static a => Task.FromResult(a.Text.Contains("\"a\"")));
         Task<TestAnswer> watch = server.Get(Maps + "?watch=1&timeoutSeconds=1", Protobuf);
         while (!watch.IsCompleted)
         {
