@@ -12,7 +12,7 @@ internal sealed class ApiCommand(Func<string, string>[] programs, int clients, T
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, CancellationToken cancellation)
     {
-        string[] known = ["maps", "lists", "pods", "leases", "custom", "idle", "memory", "storm"];
+        string[] known = ["maps", "lists", "pods", "leases", "custom", "idle", "memory", "storm", "spread"];
         FlagSet flags = new("Kapell.Bench apiserver", "Prints the CPU time of API server and store for each operation, and their memory.");
         FlagValue<string> kapell = flags.String("kapell", "kapell", "the program that has all components");
         FlagValue<string> upstream = flags.String("upstream", "", "a folder with etcd and Kubernetes' programs; empty: only Kapell runs");
@@ -45,19 +45,23 @@ internal sealed class ApiCommand(Func<string, string>[] programs, int clients, T
             await run.OnEmptyServersAsync(measure);
         }
 
+        foreach (Topology topology in groups.Value.Contains("spread") ? Enum.GetValues<Topology>() : [])
+        {
+            await run.OnEmptyServersAsync(all => run.SpreadAsync(all, topology, count.Value), topology);
+        }
+
         return 0;
     }
 
-    private async Task OnEmptyServersAsync(Func<ApiSubject[], Task> measure)
+    private async Task OnEmptyServersAsync(Func<ApiSubject[], Task> measure, Topology topology = Topology.Plain)
     {
-        ApiSubject[] all = [.. programs.Select(p => new ApiSubject(p, cancellation))];
+        ApiSubject[] all = [.. programs.Select(p => new ApiSubject(p, topology, cancellation))];
         try
         {
             foreach (ApiSubject api in all)
             {
                 await api.StartAsync();
-                await api.CallAsync("POST", "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", ApiObjects.Binding, user: "admin");
-                await api.WaitForAsync("/api/v1/namespaces/kube-node-lease", user: "bench");
+                await api.GrantAsync();
             }
 
             await measure(all);
@@ -101,6 +105,24 @@ internal sealed class ApiCommand(Func<string, string>[] programs, int clients, T
                 return (all[i].Usage.Cpu - before).TotalMicroseconds / operations;
             });
         }
+    }
+
+    /// <summary>Measures what each process pays for a lease renewal. On machines of their own, the busiest limits the rate.</summary>
+    private async Task SpreadAsync(ApiSubject[] all, Topology topology, int count)
+    {
+        List<double[]> costs = [];
+        foreach (ApiSubject api in all)
+        {
+            ApiRows rows = await new ApiRows(api, "spread", count, clients).PrepareAsync();
+            await rows.CreateLeasesAsync();
+            TimeSpan[] before = api.CpuTimes;
+            int renewals = await rows.RenewLeasesAsync() + await rows.RenewLeasesAsync();
+            costs.Add([.. api.CpuTimes.Zip(before, (now, then) => (now - then).TotalMicroseconds / renewals)]);
+        }
+
+        await RowAsync($"{topology}: a lease renewal in the first store, µs", i => Task.FromResult(costs[i][0]));
+        await RowAsync("in the busiest process, µs", i => Task.FromResult(costs[i].Max()));
+        await RowAsync("in all processes, µs", i => Task.FromResult(costs[i].Sum()));
     }
 
     private Task IdleAsync(ApiSubject[] all)

@@ -34,10 +34,8 @@ internal sealed partial class ApiRows(ApiSubject api, string ns, int count, int 
             api.CallAsync("PATCH", $"{_pods}/o{i}/status", ApiObjects.Running, "application/strategic-merge-patch+json"))),
         ("pods", "a pod in a table, as for `kubectl get`", async () => count * await EachAsync(10, _ =>
             PagesAsync(_pods + "?limit=500", "application/json;as=Table;v=v1;g=meta.k8s.io"))),
-        ("leases", "create a Lease", () => EachAsync(count, async i =>
-            _versions[i] = VersionOf(await api.CallAsync("POST", _leases, ApiObjects.Lease($"o{i}", ""))))),
-        ("leases", "renew it", () => EachAsync(count,
-            i => api.CallAsync("PUT", $"{_leases}/o{i}", ApiObjects.Lease($"o{i}", _versions[i])))),
+        ("leases", "create a Lease", CreateLeasesAsync),
+        ("leases", "renew it", RenewLeasesAsync),
         ("custom", "create a custom resource with CEL rules", () =>
             EachAsync(count, i => api.CallAsync("POST", $"/apis/bench.example/v1/namespaces/{ns}/sites", ApiObjects.Site(i)))),
     ];
@@ -55,6 +53,12 @@ internal sealed partial class ApiRows(ApiSubject api, string ns, int count, int 
     public Task<int> CreateMapsAsync() => EachAsync(count, i => api.CallAsync("POST", _maps, ApiObjects.ConfigMap(i)));
 
     public Task<int> CreatePodsAsync() => EachAsync(count, i => api.CallAsync("POST", _pods, ApiObjects.Pod(i)));
+
+    public Task<int> CreateLeasesAsync() => EachAsync(count, async i =>
+        _versions[i] = VersionOf(await api.CallAsync("POST", _leases, ApiObjects.Lease($"o{i}", ""))));
+
+    public Task<int> RenewLeasesAsync() => EachAsync(count, async i =>
+        _versions[i] = VersionOf(await api.CallAsync("PUT", $"{_leases}/o{i}", ApiObjects.Lease($"o{i}", _versions[i]))));
 
     [GeneratedRegex("\"resourceVersion\":\"(\\d+)\"")]
     private static partial Regex ResourceVersion();

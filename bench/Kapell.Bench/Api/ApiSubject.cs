@@ -9,14 +9,19 @@ namespace Kapell.Bench.Api;
 
 /// <summary>A store and an API server as processes on loopback, with the same flags for Kapell and upstream, and their client.</summary>
 /// <param name="programOf">Returns the command for a program's name, such as <c>kube-apiserver</c>.</param>
-internal sealed class ApiSubject(Func<string, string> programOf, CancellationToken cancellation) : IAsyncDisposable
+internal sealed class ApiSubject(Func<string, string> programOf, Topology topology, CancellationToken cancellation) : IAsyncDisposable
 {
     public const string Json = "application/json";
     private static readonly TimeSpan StartMax = TimeSpan.FromMinutes(2);
     private readonly string _folder = Directory.CreateTempSubdirectory("kapell-api-").FullName;
-    private readonly List<int> _ports = SuiteCluster.FreePorts(3);
+    private readonly List<int> _ports = SuiteCluster.FreePorts(6); // two API servers, then two ports for each store
     private readonly List<Child> _processes = [];
     private readonly HttpClient _http = NewClient(), _nodeHttp = NewClient(); // a node shares no connection with other clients
+    private readonly List<string> _servers = [];
+    private uint _requests;
+
+    /// <summary>The CPU time of each process: the stores, then the API servers.</summary>
+    public TimeSpan[] CpuTimes => [.. _processes.Select(static p => ServerProcess.Sample(p.Id)!.Value.Cpu)];
 
     /// <summary>The CPU time and memory of the store and the API server.</summary>
     public ServerUsage Usage => ServerProcess.Sample([.. _processes.Select(static p => p.Id)])!.Value;
@@ -26,22 +31,23 @@ internal sealed class ApiSubject(Func<string, string> programOf, CancellationTok
     {
         await StopAsync();
         WriteSettings();
-        (string store, string peer) = ($"http://127.0.0.1:{_ports[1]}", $"http://127.0.0.1:{_ports[2]}");
-        _processes.Add(Child.Start(programOf("etcd"),
-        [
-            "--data-dir", In("store"), "--listen-client-urls", store, "--advertise-client-urls", store, "--listen-peer-urls", peer,
-            "--initial-advertise-peer-urls", peer, "--initial-cluster", "default=" + peer, "--quota-backend-bytes", "8000000000",
-        ], In("store.log")));
-        await WaitForAsync(store + "/health", _processes[0]);
-        _processes.Add(Child.Start(programOf("kube-apiserver"),
-        [
-            "--etcd-servers", store, "--bind-address", "127.0.0.1", "--secure-port", $"{_ports[0]}", "--cert-dir", In("certificates"),
-            "--advertise-address", "127.0.0.1", "--endpoint-reconciler-type", "none", "--service-cluster-ip-range", "10.96.0.0/16",
-            "--token-auth-file", In("tokens.csv"), "--authorization-mode", "Node,RBAC", "--service-account-issuer", "https://bench",
-            "--service-account-key-file", In("tokens.key"), "--service-account-signing-key-file", In("tokens.key"),
-        ], In("server.log")));
-        await WaitForAsync("/readyz", _processes[1]);
-        await WaitForAsync("/api/v1/pods?resourceVersion=0&labelSelector=none", _processes[1]); // fails until the watch cache is filled
+        List<string> stores = ["--etcd-servers", await StartStoreAsync(_ports[2], _ports[3])];
+        if (topology == Topology.SecondStore)
+        {
+            stores.Add("--etcd-servers-overrides=coordination.k8s.io/leases#" + await StartStoreAsync(_ports[4], _ports[5]));
+        }
+
+        foreach (int port in _ports.Take(topology == Topology.SecondServer ? 2 : 1))
+        {
+            await StartServerAsync(port, stores);
+        }
+    }
+
+    /// <summary>Gives the user "bench" its rights, and waits until each API server knows them.</summary>
+    public async Task GrantAsync()
+    {
+        await CallAsync("POST", "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", ApiObjects.Binding, user: "admin");
+        await Task.WhenAll(_servers.Select(server => WaitForAsync(server + "/api/v1/namespaces/kube-node-lease", user: "bench")));
     }
 
     /// <summary>Starts a scheduler or a controller manager, and waits until its path answers.</summary>
@@ -70,7 +76,8 @@ internal sealed class ApiSubject(Func<string, string> programOf, CancellationTok
     /// <exception cref="IOException">The server refused.</exception>
     public async Task<HttpResponseMessage> OpenAsync(string method, string path, string? body, string type, string? user = "bench")
     {
-        using HttpRequestMessage request = new(HttpMethod.Parse(method), path[0] == '/' ? $"https://127.0.0.1:{_ports[0]}{path}" : path);
+        string server = path[0] == '/' ? _servers[(int)(Interlocked.Increment(ref _requests) % _servers.Count)] : "";
+        using HttpRequestMessage request = new(HttpMethod.Parse(method), server + path);
         request.Version = HttpVersion.Version20;
         request.Headers.Authorization = user is null ? null : new AuthenticationHeaderValue("Bearer", user);
         request.Headers.TryAddWithoutValidation("Accept", body is null ? type : Json);
@@ -133,6 +140,7 @@ internal sealed class ApiSubject(Func<string, string> programOf, CancellationTok
         }
 
         _processes.Clear();
+        _servers.Clear();
     }
 
 #pragma warning disable CA5359 // The servers are this program's children, with self-signed certificates.
@@ -144,6 +152,32 @@ internal sealed class ApiSubject(Func<string, string> programOf, CancellationTok
         SslOptions = { RemoteCertificateValidationCallback = static (_, _, _, _) => true },
     });
 #pragma warning restore CA5359
+
+    private async Task<string> StartStoreAsync(int port, int peerPort)
+    {
+        (string store, string peer) = ($"http://127.0.0.1:{port}", $"http://127.0.0.1:{peerPort}");
+        _processes.Add(Child.Start(programOf("etcd"),
+        [
+            "--data-dir", In($"store-{port}"), "--listen-client-urls", store, "--advertise-client-urls", store, "--listen-peer-urls", peer,
+            "--initial-advertise-peer-urls", peer, "--initial-cluster", "default=" + peer, "--quota-backend-bytes", "8000000000",
+        ], In($"{port}.log")));
+        await WaitForAsync(store + "/health", _processes[^1]);
+        return store;
+    }
+
+    private async Task StartServerAsync(int port, List<string> stores)
+    {
+        _processes.Add(Child.Start(programOf("kube-apiserver"),
+        [
+            .. stores, "--bind-address", "127.0.0.1", "--secure-port", $"{port}", "--cert-dir", In("certificates"),
+            "--advertise-address", "127.0.0.1", "--endpoint-reconciler-type", "none", "--service-cluster-ip-range", "10.96.0.0/16",
+            "--token-auth-file", In("tokens.csv"), "--authorization-mode", "Node,RBAC", "--service-account-issuer", "https://bench",
+            "--service-account-key-file", In("tokens.key"), "--service-account-signing-key-file", In("tokens.key"),
+        ], In($"{port}.log")));
+        _servers.Add($"https://127.0.0.1:{port}");
+        await WaitForAsync(_servers[^1] + "/readyz", _processes[^1]);
+        await WaitForAsync(_servers[^1] + "/api/v1/pods?resourceVersion=0&labelSelector=none", _processes[^1]); // needs the watch cache
+    }
 
     private string In(string name) => Path.Combine(_folder, name);
 

@@ -32,6 +32,8 @@ internal sealed class ClusterRun(SchedulingCluster cluster, string kapell, int n
         (Dictionary<string, ServerUsage> before, long first) = (cluster.Usage(), await RenewalsAsync());
         await Task.Delay(Idle, cancellation);
         (Dictionary<string, ServerUsage> began, long second) = (cluster.Usage(), await RenewalsAsync());
+        await output.WriteLineAsync("an idle node, CPU µs for each lease renewal: " + string.Join(", ", began.Select(b => string.Create(
+            CultureInfo.InvariantCulture, $"{b.Key} {(b.Value.Cpu - before[b.Key].Cpu).TotalMicroseconds / (second - first):F0}"))));
         long start = Stopwatch.GetTimestamp();
         int deployments = (pods + ReplicasMax - 1) / ReplicasMax;
         for (int i = 0; i < deployments; i++)
