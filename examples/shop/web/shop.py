@@ -32,7 +32,8 @@ class Shop(BaseHTTPRequestHandler):
         item = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
         with connect() as db, db.cursor() as rows:
             rows.execute("INSERT INTO orders (item) VALUES (%s) RETURNING id", (item,))
-            self.answer(201, {"id": rows.fetchone()[0]})
+            order = rows.fetchone()[0]
+        self.answer(201, {"id": order})  # only after the commit
 
     def answer(self, code, content):
         body = json.dumps(content).encode()

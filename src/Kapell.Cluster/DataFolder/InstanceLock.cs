@@ -54,12 +54,12 @@ internal sealed class InstanceLock : IDisposable
         try
         {
             // Read access is enough to detect the lock, and users other than the cluster's owner have no more.
-            using FileStream probe = new(layout.LockFile, FileMode.Open, FileAccess.Read, FileShare.None);
+            using FileStream probe = new(layout.LockFile, FileMode.Open, FileAccess.Read, FileShare.Read); // two probes share it
             return null;
         }
         catch (IOException)
         {
-            return File.Exists(layout.PidFile) && int.TryParse(File.ReadAllText(layout.PidFile), out int pid) ? pid : 0;
+            return ReadPid(layout);
         }
     }
 
@@ -67,5 +67,17 @@ internal sealed class InstanceLock : IDisposable
     {
         File.Delete(_pidFile);
         _file.Dispose();
+    }
+
+    private static int ReadPid(ClusterLayout layout)
+    {
+        try
+        {
+            return int.TryParse(File.ReadAllText(layout.PidFile), out int pid) ? pid : 0;
+        }
+        catch (IOException)
+        {
+            return 0; // the holder is writing the file, or has just deleted it
+        }
     }
 }

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using System.Threading.Channels;
 using Kapell.Base;
 using Kapell.Consul.Agents;
 using Kapell.Consul.Cluster;
@@ -32,7 +33,8 @@ internal sealed class Agent : IAsyncDisposable
     private readonly List<DnsServer> _dns = [];
     private readonly TaskCompletionSource _leaving = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource<Reply> _left = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private volatile TaskCompletionSource<WatchDefinition[]> _reloaded = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly Channel<WatchDefinition[]> _reloaded =
+        Channel.CreateBounded<WatchDefinition[]>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropOldest });
 
     /// <param name="load">Reads the configuration again.</param>
     public Agent(AgentSettings settings, Func<AgentSettings> load, Surroundings world)
@@ -73,7 +75,7 @@ internal sealed class Agent : IAsyncDisposable
         {
             AgentSettings next = _load();
             _local.Configure(next.Registrations);
-            Interlocked.Exchange(ref _reloaded, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult(next.Watches);
+            _reloaded.Writer.TryWrite(next.Watches);
             if (next.Fixed.Except(_settings.Fixed).Union(_settings.Fixed.Except(next.Fixed)).Select(static s => s.Name).Distinct()
                 .ToArray() is [_, ..] changed)
             {
@@ -170,7 +172,7 @@ internal sealed class Agent : IAsyncDisposable
     {
         for (WatchDefinition[] watches = _settings.Watches; ;)
         {
-            Task<WatchDefinition[]> next = _reloaded.Task;
+            Task<WatchDefinition[]> next = _reloaded.Reader.ReadAsync(stopping).AsTask();
             await Parts.RunAsync([next.WaitAsync, .. watches.Select(watch =>
                 (Func<CancellationToken, Task>)new WatchRunner(watch, _dispatcher.HandleAsync, _probes, _world.Time, _world.Log).RunAsync)],
                 stopping);

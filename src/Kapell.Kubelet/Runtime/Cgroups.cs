@@ -51,6 +51,10 @@ internal static class CgroupPaths
     public static IEnumerable<string> AllFor(string root, string uid) =>
         [$"{root}/kubepods/pod{uid}", $"{root}/kubepods/burstable/pod{uid}", $"{root}/kubepods/besteffort/pod{uid}"];
 
+    /// <summary>True if a pod of any kubelet has a cgroup. That of a starting pod has no process yet.</summary>
+    public static bool HasPods(string mount = "/sys/fs/cgroup") => AllFor(mount, "*").Concat(AllFor(mount + "/cpu", "*"))
+        .Any(static pods => CgroupFolder.Children(pods[..pods.LastIndexOf('/')], Path.GetFileName(pods)).Length > 0);
+
     public static ICgroups Detect(string mount = "/sys/fs/cgroup") =>
         File.Exists(Path.Combine(mount, "cgroup.controllers")) ? new CgroupsV2(mount) : new CgroupsV1(mount);
 }
@@ -187,6 +191,19 @@ internal static class CgroupFolder
         }
     }
 
+    /// <summary>The child cgroups whose names match; none if the cgroup is missing, or another program has just removed it.</summary>
+    public static string[] Children(string folder, string pattern)
+    {
+        try
+        {
+            return Directory.GetDirectories(folder, pattern);
+        }
+        catch (DirectoryNotFoundException)
+        {
+            return [];
+        }
+    }
+
     /// <summary>Removes a cgroup and its children with rmdir; the kernel removes the control files itself.</summary>
     public static bool Remove(string folder)
     {
@@ -196,7 +213,7 @@ internal static class CgroupFolder
         }
 
         bool empty = true;
-        foreach (string child in Directory.EnumerateDirectories(folder))
+        foreach (string child in Children(folder, "*"))
         {
             empty &= Remove(child);
         }

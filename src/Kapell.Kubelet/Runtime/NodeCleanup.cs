@@ -87,7 +87,7 @@ public static class NodeCleanup
             }
         }
 
-        if (last)
+        if (last && !CgroupPaths.HasPods())
         {
             cgroups.Remove("/kubepods"); // has no effect while processes remain in the cgroup
         }

@@ -44,8 +44,8 @@ internal sealed class Relay(string name, int port, int target, LinkFaults faults
     public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync();
-        _listener.Stop();
         await _accepting;
+        _listener.Stop();
         await Task.WhenAll(_serving.Keys);
         _stopping.Dispose();
     }

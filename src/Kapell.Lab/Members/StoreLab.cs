@@ -18,13 +18,13 @@ public sealed class StoreLab : ILab
 
     // A member's exit is detected at once, so this timeout matters only on an overloaded host.
     private static readonly TimeSpan StartTimeout = TimeSpan.FromSeconds(120);
-    private static readonly TimeSpan StatusTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
     private readonly LabPlan _plan;
     private readonly TimeProvider _time;
     private readonly LinkFaults _links = new();
     private readonly StoreMember[] _members;
     private readonly ConcurrentDictionary<string, Relay[]> _relays = new(StringComparer.Ordinal);
+    private bool _hasStarted;
 
     /// <summary>Plans the members, named a, b, c and so on, without starting them.</summary>
     public StoreLab(LabPlan plan, TimeProvider time)
@@ -67,6 +67,8 @@ public sealed class StoreLab : ILab
 
             await Task.Delay(Pause, _time, cancellation);
         }
+
+        _hasStarted = true;
     }
 
     /// <inheritdoc/>
@@ -268,9 +270,12 @@ public sealed class StoreLab : ILab
 
     private async Task<EtcdStatus?> AskAsync(StoreMember member, CancellationToken cancellation)
     {
+        // Without an injected fault, a late answer means a busy host, and must not show as a lost member.
+        bool isWhole = _hasStarted && _links.Describe().Count == 0 && _members.All(static m => m.State == "running");
+        TimeSpan patience = TimeSpan.FromSeconds(isWhole ? 10 : 1);
         EtcdStatus? status = member.State != "running" ? null
-            : _plan.IsConsul ? await ConsulServer.StatusAsync(member, StatusTimeout, _time, cancellation)
-            : await EtcdStatus.ReadAsync(new EtcdClientOptions { Endpoints = [member.ClientUrl], CallTimeout = StatusTimeout }, _time,
+            : _plan.IsConsul ? await ConsulServer.StatusAsync(member, patience, _time, cancellation)
+            : await EtcdStatus.ReadAsync(new EtcdClientOptions { Endpoints = [member.ClientUrl], CallTimeout = patience }, _time,
                 cancellation);
         member.Id = status?.Member.ToString("x") ?? member.Id;
         return status;

@@ -142,7 +142,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         try
         {
             // Poll /proc, because an adopted containerd is not a child of this process.
-            while (Directory.Exists($"/proc/{pid}") && !IsZombie(pid))
+            while (Signals.IsAlive(pid))
             {
                 await time.DelayAsync(TimeSpan.FromMilliseconds(20), limit.Token);
             }
@@ -165,25 +165,12 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
 
         try
         {
-            return !IsZombie(pid) && File.ReadAllText($"/proc/{pid}/cmdline").Contains(ConfigFile, StringComparison.Ordinal)
+            return Signals.IsAlive(pid) && File.ReadAllText($"/proc/{pid}/cmdline").Contains(ConfigFile, StringComparison.Ordinal)
                 && (!Environment.IsPrivilegedProcess || ClusterMark.IsOf(layout, pid)) ? pid : null; // only root sees a process's files
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             return null;
-        }
-    }
-
-    private static bool IsZombie(int pid)
-    {
-        try
-        {
-            string stat = File.ReadAllText($"/proc/{pid}/stat");
-            return stat[(stat.LastIndexOf(')') + 2)..].StartsWith('Z');
-        }
-        catch (IOException)
-        {
-            return true;
         }
     }
 

@@ -14,6 +14,20 @@ internal static partial class Signals
     /// <returns>False if the process does not exist, or this user may not signal it.</returns>
     public static bool Send(int pid, int signal) => OperatingSystem.IsWindows() ? End(pid) : kill(pid, signal) == 0;
 
+    /// <summary>False once the process has exited, even if it is not reaped yet; always false on a system without /proc.</summary>
+    public static bool IsAlive(int pid)
+    {
+        try
+        {
+            string stat = File.ReadAllText($"/proc/{pid}/stat");
+            return !stat[(stat.LastIndexOf(')') + 2)..].StartsWith('Z');
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
     private static bool End(int pid)
     {
         try

@@ -97,7 +97,7 @@ internal static class DownCommand
                 "run it as the user who started the cluster (sudo kapell down)");
         }
 
-        while (InstanceLock.Holder(layout) == pid || Directory.Exists($"/proc/{pid}"))
+        while (InstanceLock.Holder(layout) == pid || Signals.IsAlive(pid))
         {
             if (time.GetElapsedTime(began) > timeout)
             {
@@ -107,11 +107,6 @@ internal static class DownCommand
             }
 
             await Task.Delay(TimeSpan.FromMilliseconds(30), time);
-            if (File.Exists($"/proc/{pid}/stat") && File.ReadAllText($"/proc/{pid}/stat") is var stat
-                && stat.Contains(") Z ", StringComparison.Ordinal))
-            {
-                break; // a zombie: exited, but not yet reaped
-            }
         }
 
         output.WriteLine($"stopped process {pid} in {time.GetElapsedTime(began).TotalSeconds:0.0} s");

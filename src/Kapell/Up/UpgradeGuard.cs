@@ -41,7 +41,7 @@ internal static class UpgradeGuard
         await output.FlushAsync();
         ProgramTrial.Fail(layout, order, "it " + fault);
         Signals.Send(pid, Signals.Kill); // a service manager sees a failure, and restarts the unit
-        while (IsAlive(pid))
+        while (Signals.IsAlive(pid))
         {
             await Task.Delay(Interval, time);
         }
@@ -67,7 +67,7 @@ internal static class UpgradeGuard
                 return "";
             }
 
-            if (!IsAlive(pid))
+            if (!Signals.IsAlive(pid))
             {
                 return "ended before it was ready";
             }
@@ -76,18 +76,5 @@ internal static class UpgradeGuard
         }
 
         return $"was not ready after {ReadyMax.TotalMinutes:0} minutes";
-    }
-
-    private static bool IsAlive(int pid)
-    {
-        try
-        {
-            string stat = File.ReadAllText($"/proc/{pid}/stat");
-            return !stat[(stat.LastIndexOf(')') + 2)..].StartsWith('Z');
-        }
-        catch (IOException)
-        {
-            return false;
-        }
     }
 }

@@ -1,9 +1,8 @@
 using System.Globalization;
-using System.Net;
-using System.Net.Sockets;
 using System.Security.Cryptography;
 using Kapell.Client;
 using Kapell.Machinery;
+using Kapell.Testing;
 
 namespace Kapell.Chaos.World;
 
@@ -20,13 +19,14 @@ internal sealed class ChaosCluster : IAsyncDisposable
     private readonly List<KubeClient> _clients = [];
     private readonly HashSet<string> _down = [];
     private readonly CancellationTokenSource _stop = new();
+    private readonly Ports _ports = new((2 * Members) + Servers);
     private Task _watching = Task.CompletedTask;
     private int _next;
 
     public ChaosCluster(string state, string program, int nodes)
     {
         Nodes = nodes;
-        int[] ports = FreePorts((2 * Members) + Servers);
+        int[] ports = [.. _ports.Numbers];
         string Client(int i) => $"http://127.0.0.1:{ports[2 * i]}";
         string Peer(int i) => $"http://127.0.0.1:{ports[(2 * i) + 1]}";
         string cluster = string.Join(',', Enumerable.Range(0, Members).Select(i => $"store-{i}={Peer(i)}"));
@@ -156,6 +156,7 @@ internal sealed class ChaosCluster : IAsyncDisposable
         _clients.ForEach(static c => c.Dispose());
         Store.Dispose();
         _stop.Dispose();
+        _ports.Dispose();
     }
 
     private async Task SuperviseAsync(CancellationToken stopping)
@@ -178,14 +179,5 @@ internal sealed class ChaosCluster : IAsyncDisposable
 
             await Task.Delay(WatchPause, CancellationToken.None);
         }
-    }
-
-    private static int[] FreePorts(int count)
-    {
-        TcpListener[] listeners = [.. Enumerable.Range(0, count).Select(static _ => new TcpListener(IPAddress.Loopback, 0))];
-        Array.ForEach(listeners, static l => l.Start());
-        int[] ports = [.. listeners.Select(static l => ((IPEndPoint)l.LocalEndpoint).Port)];
-        Array.ForEach(listeners, static l => l.Dispose());
-        return ports;
     }
 }

@@ -28,6 +28,10 @@ public sealed class RelayTests : IAsyncDisposable
     }
 
     [Fact]
+    public void A_port_that_nothing_listens_on_yet_is_not_given_out_twice() =>
+        Assert.NotEqual(MemberPorts.FindRange(2), MemberPorts.FindRange(2));
+
+    [Fact]
     public async Task The_relay_forwards_both_directions()
     {
         using TcpClient a = await ConnectAsync();

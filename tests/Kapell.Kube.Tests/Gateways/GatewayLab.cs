@@ -31,7 +31,7 @@ internal sealed class GatewayLab : IAsyncDisposable
 
     // Listeners open long after their ports are chosen. So each lab takes the next range, below the ports of kapell lab (from 20000) and
     // the ephemeral ones.
-    private static int s_firstPort = RandomNumberGenerator.GetInt32(11000, 18000);
+    private static int _firstPort = RandomNumberGenerator.GetInt32(11000, 18000);
 
     private readonly CancellationTokenSource _stop = new();
     private readonly List<Task<int>> _ingresses = [];
@@ -45,7 +45,7 @@ internal sealed class GatewayLab : IAsyncDisposable
         HashSet<int> used = [.. IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners().Select(static l => l.Port)];
         do
         {
-            FirstPort = IsForeign ? 21000 : Interlocked.Add(ref s_firstPort, PortCount + 2);
+            FirstPort = IsForeign ? 21000 : Interlocked.Add(ref _firstPort, PortCount + 2);
         }
         while (!IsForeign && Enumerable.Range(FirstPort - 2, PortCount + 2).Any(used.Contains));
     }

@@ -7,6 +7,16 @@ public sealed class CgroupsTests : IDisposable
 {
     private readonly string _root = Directory.CreateTempSubdirectory("kapell-cgroups").FullName;
 
+    [Theory]
+    [InlineData("kubepods/podx", true)]
+    [InlineData("cpu/kubepods/besteffort/podx", true)]
+    [InlineData("cpu/kubepods/besteffort", false)]
+    public void A_pod_without_a_process_still_uses_the_parent_cgroups(string cgroup, bool isUsed)
+    {
+        Make(cgroup, "cgroup.procs", "");
+        Assert.Equal(isUsed, CgroupPaths.HasPods(_root));
+    }
+
     [Fact]
     public void Version_1_copies_cpusets_down_and_writes_limits_in_each_hierarchy()
     {
