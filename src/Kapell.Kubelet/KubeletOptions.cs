@@ -130,6 +130,9 @@ internal sealed record KubeletOptions
     /// <summary>The maximum number of pods per CPU; 0 if only <see cref="MaxPods"/> applies.</summary>
     public int PodsPerCore { get; init; }
 
+    /// <summary>How many quick relists follow the start of an init container. A simulated node saves their CPU time.</summary>
+    public int QuickRelists { get; init; }
+
     public TimeSpan SyncEvery { get; init; } = TimeSpan.FromMinutes(1);
 
     public TimeSpan RestartBackOffMax { get; init; } = TimeSpan.FromMinutes(5);

@@ -18,7 +18,6 @@ namespace Kapell.Kubelet.Node;
 [SupportedOSPlatform("linux")]
 internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods? mirrors)
 {
-    private static readonly TimeSpan RelistEvery = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan LeftoversEvery = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan UsageEvery = TimeSpan.FromSeconds(10);
     private readonly ConcurrentDictionary<string, (PodWorker Worker, Task Task)> _workers = new(StringComparer.Ordinal);
@@ -64,7 +63,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
                     await mirrors.SyncAsync([.. Pods.Where(p => p.IsStatic && _static.Contains(p.Uid))], stopping);
                 }
 
-                await services.Time.DelayAsync(RelistEvery, stopping);
+                await services.Time.DelayAsync(services.RelistPace.NextPause(), stopping);
             }
             catch (Exception) when (stopping.IsCancellationRequested)
             {
@@ -74,7 +73,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
             {
                 Failures.Count("kubelet");
                 Log.TaskFailed(services.Logger, "relisting the runtime's pods", Log.Text(e));
-                await Task.WhenAny(services.Time.DelayAsync(RelistEvery, stopping)); // WhenAny does not throw on cancellation.
+                await Task.WhenAny(services.Time.DelayAsync(RelistPace.Usual, stopping)); // WhenAny does not throw on cancellation.
             }
         }
 

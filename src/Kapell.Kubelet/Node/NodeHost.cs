@@ -88,7 +88,7 @@ public abstract class NodeHost
                 systemd = null; // containerd before version 2
             }
 
-            options = new MachineChecks(log).Fit(options, systemd);
+            options = new MachineChecks(log).Fit(options, systemd) with { QuickRelists = 30 };
             if (SharedFolder.Ensure(options.RootDir) is { } fault)
             {
                 Log.TaskFailed(log, "making --root-dir a shared mount, which CSI drivers need", fault);
