@@ -29,10 +29,11 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
     {
         List<string> incoming = [], outgoing = [], own = [];
         bool isAnySelected = false;
+        ILookup<string, (KubeObject Policy, LabelSelector Selector)> byNamespace =
+            policies.ToLookup(static p => p.Namespace, static p => (p, Selector(p.Spec.Get("podSelector"))));
         foreach (KubeObject pod in pods)
         {
-            KubeObject[] mine = [.. policies.Where(
-                p => p.Namespace == pod.Namespace && Selector(p.Spec.Get("podSelector")).Matches(pod.Labels))];
+            KubeObject[] mine = [.. byNamespace[pod.Namespace].Where(p => p.Selector.Matches(pod.Labels)).Select(static p => p.Policy)];
             isAnySelected |= mine.Length > 0;
             foreach (string address in Addresses(pod))
             {

@@ -39,6 +39,17 @@ public sealed class PolicyRulesTests
         Assert.DoesNotContain("10.0.0.3 : jump", text, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void A_selector_is_not_parsed_again_for_each_pod()
+    {
+        KubeObject[] pods = [.. Enumerable.Range(1, 200).Select(static i => Pod($"p{i}", "a", $"10.0.0.{i}"))];
+        KubeObject[] policies = [.. Enumerable.Repeat(
+            YamlObject.Of("{metadata: {name: p, namespace: a}, spec: {podSelector: {matchLabels: {app: other}}}}"), 200)];
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        new PolicyRules(false, pods, static _ => null).Write("t", policies);
+        Assert.InRange((GC.GetAllocatedBytesForCurrentThread() - before) / (pods.Length * policies.Length), 0, 150);
+    }
+
     private static string Write(params KubeObject[] policies) =>
         new PolicyRules(false, Pods, ns => new Dictionary<string, string> { ["name"] = ns }).Write("t", policies);
 
