@@ -54,7 +54,11 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, C
         File.Delete(layout.PkiFile(NodeCertificates.Client + ".crt")); // the API servers refuse one from before a removal
         _ = new ClusterPki(layout, time).Ensure(node.NodeName, own, Cidr.Address(cluster.Settings.ServiceCidr, 1));
         using ClusterClient client = new(layout, "ca", "super-admin", invitation.Server.Port, invitation.Server.Host);
-        await NodeRange.TakeAsync(client, layout, node.NodeName, (null, cluster.Settings.ClusterCidr), _polling, stopping);
+        string network = cluster.Settings.ClusterCidr;
+        bool lacksIpam = state.Flags.Values.SelectMany(static v => v.Split('\n', '=', ','))
+            .Any(static item => item is "-nodeipam" or "-node-ipam-controller");
+        await NodeRange.TakeAsync(client, layout, node.NodeName, (lacksIpam ? Cidr.FirstNodeRange(network) : null, network), _polling,
+            stopping);
         ClusterOptions options = new() { DataDir = layout.DataDir, NodeName = node.NodeName };
         await new OperationRunner(options with { EtcdPort = state.PortOf("etcd-port", options.EtcdPort) }, time, say)
         {

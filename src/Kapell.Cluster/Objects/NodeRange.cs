@@ -54,19 +54,19 @@ internal static class NodeRange
                     $"volumes: kubectl delete node {node}");
         }
 
+        HashSet<string> taken = [.. all.OfType<JsonObject>().Select(RangeOf).OfType<string>().SelectMany(DualStack.Items)];
+        string range = DualStack.Map(wanted ?? Cidr.FirstNodeRange(network), one => !taken.Contains(one) ? one
+            : CidrBlocks.Parse(DualStack.Find(network, one) ?? "", IPNetwork.Parse(one).PrefixLength)?.FirstFree(taken)
+            ?? throw new UpException($"all blocks of the pods' range {network} belong to nodes",
+                "delete nodes that are gone: kubectl get nodes; kubectl delete node NAME"));
         JsonObject json = own?.DeepClone().AsObject()
             ?? new JsonObject { ["apiVersion"] = "v1", ["kind"] = "Node", ["metadata"] = new JsonObject { ["name"] = node } };
         if (wanted is null)
         {
             (bool exists, string error) = await client.TryCreateAsync(Nodes, json, stopping);
-            return (null, exists ? $"the controller manager is down, or all blocks of {network} belong to nodes" : error);
+            return (null, exists ? "the controller manager, or its node IPAM controller, does not run" : error);
         }
 
-        HashSet<string> taken = [.. all.OfType<JsonObject>().Select(RangeOf).OfType<string>().SelectMany(DualStack.Items)];
-        string range = DualStack.Map(wanted, one => !taken.Contains(one) ? one
-            : CidrBlocks.Parse(DualStack.Find(network, one) ?? "", IPNetwork.Parse(one).PrefixLength)?.FirstFree(taken)
-            ?? throw new UpException($"all blocks of the pods' range {network} belong to nodes",
-                "delete nodes that are gone: kubectl get nodes; kubectl delete node NAME"));
         JsonObject spec = json["spec"] as JsonObject ?? [];
         (spec["podCIDR"], spec["podCIDRs"]) =
             (DualStack.Primary(range), new JsonArray([.. DualStack.Items(range).Select(static r => (JsonNode)r)]));
