@@ -44,6 +44,9 @@ public sealed record ServerOptions
     /// <summary>True if the API servers reconcile the endpoints of the service <c>kubernetes</c>.</summary>
     public bool KeepsEndpoints { get; init; } = true;
 
+    /// <summary>True if no other API server shares the store, so the endpoints are known without a lease.</summary>
+    internal bool IsOnlyServer { get; init; }
+
     /// <summary>How long the server keeps serving after shutdown begins, while /readyz fails.</summary>
     public TimeSpan ShutdownDelay { get; init; }
 

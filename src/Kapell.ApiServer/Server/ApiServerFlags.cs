@@ -39,9 +39,9 @@ internal sealed class ApiServerFlags
         FlagValue<int> port = set.Int("secure-port", 6443, "HTTPS port.");
         FlagValue<string> bind = set.String("bind-address", "0.0.0.0", "Address to listen on.");
         FlagValue<string> advertise = set.String("advertise-address", "", "IP address at which the cluster reaches this server.");
-        FlagValue<string> endpoints = set.Choice("endpoint-reconciler-type", "lease", ["lease", "master-count", "none"],
+        FlagValue<string> endpoints = set.Choice("endpoint-reconciler-type", "lease", ["lease", "master-count", "none", "single"],
             "Whether the live API servers reconcile the endpoints of the service kubernetes: lease and master-count do, none disables "
-                + "this.");
+                + "this. single is for a cluster's only server, and needs no lease.");
         FlagValue<TimeSpan> delay = set.Duration("shutdown-delay-duration", TimeSpan.Zero,
             "How long the server keeps serving after shutdown begins, while /readyz fails.");
         FlagValue<double> goaway = set.Double("goaway-chance", 0,
@@ -159,6 +159,7 @@ internal sealed class ApiServerFlags
             AuditLogPath = auditLog.Value, HistorySocket = historySocket.Value, AuditWebhook = auditWebhook(),
             AuditLogLimits = (auditSize.Value, auditFiles.Value, auditDays.Value), SecurePort = port.Value,
             BindAddress = bind.Value, AdvertiseAddress = advertise.Value, KeepsEndpoints = endpoints.Value != "none",
+            IsOnlyServer = endpoints.Value == "single",
             ShutdownDelay = delay.Value, GoawayChance = goaway.Value, TlsCertFile = cert.Value, TlsPrivateKeyFile = key.Value,
             CertDir = certDir.Value,
             PriorityAndFairness = fair.Value, MaxRequestsInflight = inflight.Value, MaxMutatingRequestsInflight = mutating.Value,

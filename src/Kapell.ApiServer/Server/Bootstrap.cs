@@ -18,7 +18,7 @@ internal sealed class Bootstrap(ServerContext context, StoreMirror mirror, Serve
 {
     private static readonly string[] Namespaces = ["kube-system", "default", "kube-public", "kube-node-lease"];
     private const string TokenTracking = "kube-apiserver-legacy-service-account-token-tracking";
-    private static readonly TimeSpan Period = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan Period = TimeSpan.FromSeconds(10), PeriodWithoutLease = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan FarewellMax = TimeSpan.FromSeconds(2);
     private (byte[] File, string[] Names)? _served;
     private bool _trustsCache; // only in the periodic rounds, where a stale cache delays a repair by one period
@@ -84,7 +84,7 @@ internal sealed class Bootstrap(ServerContext context, StoreMirror mirror, Serve
         _trustsCache = true;
         while (true)
         {
-            await context.Time.DelayAsync(Period, stopping);
+            await context.Time.DelayAsync(context.Options.IsOnlyServer ? PeriodWithoutLease : Period, stopping);
             try
             {
                 await EnsureAsync(stopping);
@@ -99,7 +99,7 @@ internal sealed class Bootstrap(ServerContext context, StoreMirror mirror, Serve
     /// <summary>Removes this server from the endpoints of <c>kubernetes</c>. The last server stays listed, as upstream.</summary>
     public async Task LeaveAsync()
     {
-        if (servers is null)
+        if (servers is null || context.Options.IsOnlyServer)
         {
             return;
         }
@@ -155,7 +155,8 @@ internal sealed class Bootstrap(ServerContext context, StoreMirror mirror, Serve
         }, null, cancellation);
         if (servers is not null)
         {
-            await EnsureEndpointsAsync(await servers.RenewAsync(cancellation), cancellation);
+            await EnsureEndpointsAsync(options.IsOnlyServer ? [options.AdvertiseAddress] : await servers.RenewAsync(cancellation),
+                cancellation);
         }
     }
 

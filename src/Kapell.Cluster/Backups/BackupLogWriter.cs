@@ -23,6 +23,7 @@ internal sealed class BackupLogWriter
     private readonly BackupLog _log;
     private readonly ClusterState _state;
     private long _revision;
+    private bool _wasConfirmedVoter;
 
     /// <exception cref="InvalidDataException">The backup or its log is damaged, or has an earlier recovery phrase.</exception>
     public BackupLogWriter(ClusterLayout layout, string backup, StoreMembers members, TimeProvider time)
@@ -48,7 +49,9 @@ internal sealed class BackupLogWriter
     public async Task<bool> ExtendAsync(CancellationToken stopping)
     {
         string refused = $"the change log of {Path.GetFileName(Backup)} is not extended";
-        StoreProgress own = await StoreProgress.ReadAsync(_members, _time, stopping);
+        StoreProgress own = (_wasConfirmedVoter ? await StoreProgress.TryReadVoterAsync(_members, _time, stopping) : null)
+            ?? await StoreProgress.ReadAsync(_members, _time, stopping);
+        _wasConfirmedVoter = own is { IsLearner: false, ConfirmedAt: not null };
         DateTimeOffset now = own.ConfirmedAt ?? throw StoreProgress.Stale(refused);
 
         // Read the keys after the status: every secret up to that revision is encrypted with a key that this server already has.

@@ -52,6 +52,15 @@ internal sealed record StoreProgress(long Revision, bool IsLearner, DateTimeOffs
         return new StoreProgress(own.Revision, own.IsLearner, null);
     }
 
+    /// <summary>Asks a voter with one call instead of two. Null if no quorum confirms it.</summary>
+    public static async Task<StoreProgress?> TryReadVoterAsync(StoreMembers members, TimeProvider time, CancellationToken stopping)
+    {
+        long began = time.GetTimestamp();
+        long? newest = await NewestAsync(members, members.LocalUrl, stopping);
+        DateTimeOffset now = time.GetUtcNow();
+        return newest is { } revision && time.GetElapsedTime(began) < FreshFor ? new StoreProgress(revision, false, now) : null;
+    }
+
     /// <summary>Reads the revision linearizably; null if the member has no quorum.</summary>
     private static async Task<long?> NewestAsync(StoreMembers members, string url, CancellationToken stopping)
     {

@@ -189,8 +189,12 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
             return Least(_nodes.Of(tenant).Any() ? LookEvery : ProvisionEvery, untilJob, untilUpgrade);
         }
 
-        await ReplacePodsAsync(cluster, tenant, replicas, version, cancellation);
-        await CreatePodsAsync(cluster, tenant, replicas, version, cancellation);
+        if (isProvisioned) // or a new pod might lack its keys or its network policy
+        {
+            await ReplacePodsAsync(cluster, tenant, replicas, version, cancellation);
+            await CreatePodsAsync(cluster, tenant, replicas, version, cancellation);
+        }
+
         string fault = string.Join('\n', faults.Concat(Replica.RisksOf(replicas)).Where(static f => f.Length > 0).Distinct());
         if (state is not null || fault.Length > 0)
         {

@@ -55,6 +55,7 @@ internal static class OwnedFlags
         return Array.Find(Reasons, r => r.Names.Split(' ').Any(Matches)).Reason
             ?? (flag.Name == "authorization-mode" && ((string[])["Node", "RBAC"]).Except(flag.Value.Split(',')).Any()
                 ? "the components need Node and RBAC in it"
+            : flag is { Name: "endpoint-reconciler-type", Value: "single" } ? "other servers may join"
             : planned.Any(p => NameOf(p) == flag.Name) && !Replaceable.Contains(flag.Name) && !Extendable.Contains(flag.Name)
                 ? "kapell connects its components and their files with it" : null);
     }

@@ -96,7 +96,7 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
     private static ComponentFlag[] Alone =>
     [
         new("etcd", "heartbeat-interval", "1000"), new("etcd", "election-timeout", "5000"),
-        new("apiserver", "etcd-follow-members", "false"),
+        new("apiserver", "etcd-follow-members", "false"), new("apiserver", "endpoint-reconciler-type", "single"),
     ];
 
     /// <summary>Moves options to a data folder, with its ranges: a fork of an ordinary cluster keeps the original's.</summary>

@@ -45,6 +45,14 @@ public sealed class ServerAddressTests
         (await silent.Get("/api/v1/namespaces/default/services/kubernetes")).Is(200);
     }
 
+    [Fact]
+    public async Task An_only_server_is_the_endpoint_without_a_lease()
+    {
+        await using TestServer server = await TestServer.StartAsync(static o => o with { IsOnlyServer = true });
+        Assert.Equal("192.0.2.1", await AddressesAsync(server));
+        Assert.Equal(0, (await server.Store.RangeAsync(EtcdRange.Prefix("/registry/masterleases/"u8.ToArray()), None)).Count);
+    }
+
     [Theory]
     [InlineData("--goaway-chance=0.5", "greater than 0.02")]
     [InlineData("--endpoint-reconciler-type=some", "invalid value \"some\"")]
