@@ -1,4 +1,4 @@
-using Kapell.Kubelet.Node;
+using Kapell.Kubelet.Model;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;

@@ -1,4 +1,4 @@
-namespace Kapell.Kubelet.Node;
+namespace Kapell.Kubelet.Model;
 
 /// <summary>
 /// The pauses between relists. They are short for a while after the start of an init container, because its pod waits for the relist that
