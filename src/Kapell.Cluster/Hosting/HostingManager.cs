@@ -212,7 +212,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
                 cluster.SleepAfter - tenant.Door.IdleFor is var left && left < Shortly / 2 ? Shortly / 2 : left);
     }
 
-    /// <summary>An obstacle stops a start. For a cluster that runs it is only a fault, so that failovers are still followed.</summary>
+    /// <summary>A provisioning error prevents a start. A running cluster only becomes Degraded, and still fails over.</summary>
     private async Task ProvisionIfDueAsync(HostedCluster cluster, Tenant tenant, bool hasPods, List<string> faults,
         CancellationToken cancellation)
     {

@@ -87,7 +87,7 @@ public sealed class ClusterLab : ILab
     /// <inheritdoc/>
     public async Task<LabFacts> FactsAsync(CancellationToken cancellation)
     {
-        // Without an injected fault, a late answer means a busy host, and must not show as a lost server.
+        // The status timeout is longer while no fault is injected, so that a server on a busy host is not reported as down.
         FaultFacts[] Faults() => [.. _links.Describe(), .. All.SelectMany(static m => m.Faults())];
         TimeSpan patience = TimeSpan.FromSeconds(Faults() is [] && All.All(static m => m.State == "running") ? 15 : 2);
         Task<Dictionary<string, bool>> nodes = _access.NodesAsync(patience, cancellation);

@@ -270,7 +270,7 @@ public sealed class StoreLab : ILab
 
     private async Task<EtcdStatus?> AskAsync(StoreMember member, CancellationToken cancellation)
     {
-        // Without an injected fault, a late answer means a busy host, and must not show as a lost member.
+        // The status timeout is longer while no fault is injected, so that a member on a busy host is not reported as down.
         bool isWhole = _hasStarted && _links.Describe().Count == 0 && _members.All(static m => m.State == "running");
         TimeSpan patience = TimeSpan.FromSeconds(isWhole ? 10 : 1);
         EtcdStatus? status = member.State != "running" ? null

@@ -120,7 +120,7 @@ public sealed class ProxyTests
 
         member.Kill();
 
-        // Until the proxy notices the closed connection, it sends a put there and rightly reports that the connection broke.
+        // The proxy may still send a put over the killed member's old connection, which fails with another error than a new dial.
         await UntilAsync(async () => !(await StoreClient.RefusalAsync(keys.PutAsync(put, cancellationToken: Cancellation)))
             .Contains($"the connection to {member.Url} broke", StringComparison.Ordinal));
         RpcException end = await Assert.ThrowsAsync<RpcException>(() => keys.PutAsync(put, cancellationToken: Cancellation).ResponseAsync);
