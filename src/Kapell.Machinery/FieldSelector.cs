@@ -39,6 +39,11 @@ public sealed class FieldSelector
     {
         selector = Everything;
         error = "";
+        if (text.Length == 0)
+        {
+            return true;
+        }
+
         List<FieldRequirement> requirements = [];
         foreach (string term in Terms(text).Order(StringComparer.Ordinal).Where(t => t.Length > 0))
         {

@@ -12,6 +12,7 @@ namespace Kapell.Machinery;
 public sealed class KubeObject
 {
     private volatile object _content; // a Parsed, or a byte[] until a caller needs the elements
+    private bool _wasRead;
     private IReadOnlyDictionary<string, string>? _labels;
     private IReadOnlyDictionary<string, string>? _annotations;
 
@@ -81,7 +82,14 @@ public sealed class KubeObject
     /// <summary>The <c>metadata.annotations</c>; empty if absent.</summary>
     public IReadOnlyDictionary<string, string> Annotations => _annotations ??= Metadata.TextMap("annotations");
 
-    private Parsed Elements => _content as Parsed ?? (Parsed)(_content = new Parsed(Utf8));
+    private Parsed Elements
+    {
+        get
+        {
+            _wasRead = true;
+            return _content as Parsed ?? (Parsed)(_content = new Parsed(Utf8));
+        }
+    }
 
     /// <summary>Returns a mutable copy of the object.</summary>
     public JsonObject ToNode() => JsonBytes.ParseObject(Utf8);
@@ -117,6 +125,19 @@ public sealed class KubeObject
 
     /// <summary>The kind, key and resourceVersion, for logs.</summary>
     public override string ToString() => $"{Kind} {Key}@{ResourceVersion}";
+
+    /// <summary>
+    /// Drops the parsed form, which is twice the size of the JSON, unless it was read since the last call. The next read parses again.
+    /// </summary>
+    internal void ShrinkIfUnread()
+    {
+        if (!_wasRead && _content is Parsed)
+        {
+            (_content, _labels, _annotations) = (Utf8.ToArray(), null, null);
+        }
+
+        _wasRead = false;
+    }
 
     private string MetadataText(ReadOnlySpan<byte> name) => _content is byte[] json ? RawJson.Text(json, "metadata"u8, name)
         : Metadata.ValueKind == JsonValueKind.Object && Metadata.TryGetProperty(name, out JsonElement text)

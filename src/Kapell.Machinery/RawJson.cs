@@ -1,4 +1,5 @@
 using System.Numerics;
+using System.Runtime.CompilerServices;
 using System.Runtime.Intrinsics;
 using System.Text;
 using System.Text.Json;
@@ -25,7 +26,7 @@ internal ref struct RawJson
         _end = _isObject || json[first..] is [(byte)'[', ..] ? first + 1 : json.Length;
     }
 
-    /// <summary>The offset of the current member's name, or of the current item.</summary>
+    /// <summary>The offset of the current member's name, or of the current item; after the last, of the closing bracket.</summary>
     public int Start { get; private set; }
 
     public int ValueStart { get; private set; }
@@ -93,6 +94,9 @@ internal ref struct RawJson
         return true;
     }
 
+    /// <summary>Tells where the current value ends, which a caller knows after reading it with a cursor of its own.</summary>
+    public void EndsAt(int end) => _end = end;
+
     public bool MoveTo(scoped ReadOnlySpan<byte> name)
     {
         while (MoveNext())
@@ -125,6 +129,7 @@ internal ref struct RawJson
 
     private static int EndOfBrackets(ReadOnlySpan<byte> json, int at)
     {
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
         static uint Bits(Vector128<byte> block, char wanted) =>
             Vector128.Equals(block, Vector128.Create((byte)wanted)).ExtractMostSignificantBits();
 
@@ -133,22 +138,29 @@ internal ref struct RawJson
         bool isInText = false;
         for (int depth = 1; ;)
         {
-            if (at + Block <= json.Length && Vector128.Create(json.Slice(at, Block)) is var block && Bits(block, '\\') == 0)
+            // An escaped backslash, or an escape that crosses the block's end, is left to the loop below.
+            if (at + Block <= json.Length && Vector128.Create(json.Slice(at, Block)) is var block
+                && Bits(block, '\\') is var escapes && (escapes & ((escapes << 1) | (1 << (Block - 1)))) == 0)
             {
                 // The prefix XOR of the quotes has a bit for each byte inside a string.
-                uint text = Bits(block, '"') ^ (isInText ? 1u : 0);
+                uint text = (Bits(block, '"') & ~(escapes << 1)) ^ (isInText ? 1u : 0);
                 text ^= text << 1;
                 text ^= text << 2;
                 text ^= text << 4;
                 text ^= text << 8;
                 block |= Vector128.Create(CaseBit);
-                int closed = BitOperations.PopCount(Bits(block, '}') & ~text);
-                if (closed < depth)
+                uint opening = Bits(block, '{') & ~text;
+                for (uint closing = Bits(block, '}') & ~text; closing != 0; closing &= closing - 1)
                 {
-                    depth += BitOperations.PopCount(Bits(block, '{') & ~text) - closed;
-                    (isInText, at) = ((text & (1 << (Block - 1))) != 0, at + Block);
-                    continue;
+                    int place = BitOperations.TrailingZeroCount(closing);
+                    if (--depth + BitOperations.PopCount(opening & ((1u << place) - 1)) == 0)
+                    {
+                        return at + place + 1;
+                    }
                 }
+
+                (depth, isInText, at) = (depth + BitOperations.PopCount(opening), (text & (1 << (Block - 1))) != 0, at + Block);
+                continue;
             }
 
             for (int end = at + Block; at < end; at++)

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using System.Text.Json;
 
 namespace Kapell.Machinery.Apply;
@@ -12,8 +13,11 @@ internal sealed class FieldSet
     /// <summary>The nesting limit for FieldsV1 sent by a client, which bounds the recursion over a set.</summary>
     private const int DepthMax = 128;
 
-    private static readonly Dictionary<string, FieldSet> None = [];
-    private Dictionary<string, FieldSet> _children = None;
+    /// <summary>Up to so many children are searched one by one, the newest first, which is where a walk inserts.</summary>
+    private const int UnindexedMax = 16;
+    private (string Element, FieldSet Set)[] _children = [];
+    private int _count;
+    private Dictionary<string, FieldSet>? _index;
 
     /// <summary>True if the path that ends at this node is in the set.</summary>
     public bool Member { get; private set; }
@@ -21,18 +25,36 @@ internal sealed class FieldSet
     /// <summary>True if the node's FieldsV1 has the key <c>"."</c>, which a leaf does not need. A copy lacks it.</summary>
     public bool HasDot { get; set; }
 
-    public bool IsEmpty => !Member && _children.Count == 0;
+    public bool IsEmpty => !Member && _count == 0;
 
-    public bool IsLeaf => _children.Count == 0;
+    public bool IsLeaf => _count == 0;
 
-    public FieldSet? Child(string element) => _children.TryGetValue(element, out FieldSet? child) ? child : null;
+    private ReadOnlySpan<(string Element, FieldSet Set)> Children => _children.AsSpan(0, _count);
+
+    public FieldSet? Child(string element)
+    {
+        if (_index is not null)
+        {
+            return _index.TryGetValue(element, out FieldSet? child) ? child : null;
+        }
+
+        for (int i = _count - 1; i >= 0; i--)
+        {
+            if (_children[i].Element == element)
+            {
+                return _children[i].Set;
+            }
+        }
+
+        return null;
+    }
 
     public void Insert(IReadOnlyList<string> path)
     {
         FieldSet node = this;
-        for (int i = 0; i < path.Count; i++)
+        foreach (string element in path is List<string> list ? CollectionsMarshal.AsSpan(list) : path.ToArray())
         {
-            node = node.ChildOrNew(path[i]);
+            node = node.ChildOrNew(element);
         }
 
         node.Member = true;
@@ -59,7 +81,7 @@ internal sealed class FieldSet
     public FieldSet RecursiveDifference(FieldSet other)
     {
         FieldSet result = new() { Member = Member && !other.Member };
-        foreach ((string element, FieldSet child) in _children)
+        foreach ((string element, FieldSet child) in Children)
         {
             FieldSet? gone = other.Child(element);
             if (gone is not { Member: true })
@@ -71,9 +93,46 @@ internal sealed class FieldSet
         return result;
     }
 
-    public FieldSet Copy() => new() { Member = Member, _children = _children.ToDictionary(static c => c.Key, static c => c.Value.Copy()) };
+    public FieldSet Copy()
+    {
+        FieldSet copy = new() { Member = Member };
+        foreach ((string element, FieldSet child) in Children)
+        {
+            copy.Add(element, child.Copy());
+        }
 
-    public bool SetEquals(FieldSet other) => Difference(other).IsEmpty && other.Difference(this).IsEmpty;
+        return copy;
+    }
+
+    /// <summary>True if the sets have a path in common.</summary>
+    public bool Overlaps(FieldSet other)
+    {
+        foreach ((string element, FieldSet child) in other.Children)
+        {
+            if (Child(element)?.Overlaps(child) == true)
+            {
+                return true;
+            }
+        }
+
+        return Member && other.Member;
+    }
+
+    /// <summary>True if this set has every path of the other.</summary>
+    public bool Covers(FieldSet other)
+    {
+        foreach ((string element, FieldSet child) in other.Children)
+        {
+            if (Child(element)?.Covers(child) != true)
+            {
+                return false;
+            }
+        }
+
+        return Member || !other.Member;
+    }
+
+    public bool SetEquals(FieldSet other) => Covers(other) && other.Covers(this);
 
     /// <summary>Calls the visitor for each path in the set. The list is reused between calls.</summary>
     public void ForEach(Action<IReadOnlyList<string>> visit)
@@ -153,17 +212,25 @@ internal sealed class FieldSet
         writer.WriteEndObject();
     }
 
-    private KeyValuePair<string, FieldSet>[] Sorted()
+    private ReadOnlySpan<(string Element, FieldSet Set)> Sorted()
     {
-        KeyValuePair<string, FieldSet>[] children = IsLeaf ? [] : [.. _children];
-        children.AsSpan().Sort(static (a, b) => string.CompareOrdinal(a.Key, b.Key));
-        return children;
+        for (int i = 1; i < _count; i++)
+        {
+            if (string.CompareOrdinal(_children[i - 1].Element, _children[i].Element) > 0)
+            {
+                Span<(string Element, FieldSet Set)> copy = Children.ToArray(); // other threads may read this set
+                copy.Sort(static (a, b) => string.CompareOrdinal(a.Element, b.Element));
+                return copy;
+            }
+        }
+
+        return Children;
     }
 
     private FieldSet Combine(FieldSet other, Func<bool, bool, bool> member, bool keepLeft, bool keepRight)
     {
         FieldSet result = new() { Member = member(Member, other.Member) };
-        foreach ((string element, FieldSet child) in _children)
+        foreach ((string element, FieldSet child) in Children)
         {
             FieldSet? twin = other.Child(element);
             if (twin is not null)
@@ -176,7 +243,7 @@ internal sealed class FieldSet
             }
         }
 
-        foreach ((string element, FieldSet child) in keepRight ? other._children : None)
+        foreach ((string element, FieldSet child) in keepRight ? other.Children : [])
         {
             if (Child(element) is null)
             {
@@ -191,11 +258,27 @@ internal sealed class FieldSet
     {
         if (!child.IsEmpty)
         {
-            OwnChildren()[element] = child;
+            Add(element, child);
         }
     }
 
-    private FieldSet ChildOrNew(string element) => Child(element) ?? (OwnChildren()[element] = new FieldSet());
+    private FieldSet ChildOrNew(string element) => Child(element) ?? Add(element, new FieldSet());
 
-    private Dictionary<string, FieldSet> OwnChildren() => _children == None ? _children = [] : _children;
+    /// <param name="element">Not a child yet.</param>
+    private FieldSet Add(string element, FieldSet child)
+    {
+        if (_count == _children.Length)
+        {
+            Array.Resize(ref _children, Math.Max(3, 2 * _count));
+        }
+
+        _children[_count++] = (element, child);
+        _index?.Add(element, child);
+        if (_count == UnindexedMax + 1)
+        {
+            _index = _children.Take(_count).ToDictionary(static c => c.Element, static c => c.Set);
+        }
+
+        return child;
+    }
 }

@@ -25,7 +25,7 @@ public static class ManagedFields
     public static void OnUpdate(
         JsonObject? old, JsonObject @new, string manager, string apiVersion, string subresource, DateTimeOffset now, TypeSchema schema)
     {
-        ManagerEntries entries = ManagerEntries.Decode(old, @new, subresource);
+        ManagerEntries entries = ManagerEntries.Decode(old, @new, subresource, schema);
         JsonObject? metadata = @new.Object("metadata");
         if (old is not null && entries.All.Count == 0)
         {
@@ -47,12 +47,16 @@ public static class ManagedFields
         FieldSet ignored = Ignored(self.Subresource, schema);
         Comparison comparison = TypedWalks.Compare(old, @new, new TypedPlace(schema.OpenValue, null), skipsSpec: ignored == Spec);
         FieldSet changed = comparison.Changed;
-        entries.TakeFromOthers(changed.Union(comparison.Removed), null);
-        FieldSet taken = changed.RecursiveDifference(ignored).Difference(Stripped);
+        FieldSet taken = changed.RecursiveDifference(ignored).Difference(Stripped), lost = changed.Union(comparison.Removed);
+
+        // Most updates change only the values of their manager's own fields, whose set then stays the same object.
+        ManagerEntry? own = entries.All.GetValueOrDefault(self);
+        bool keepsSet = own is not null && own.Set.Covers(taken) && !own.Set.Overlaps(lost.Difference(taken));
+        entries.TakeFromOthers(lost, keepsSet ? self : null);
         if (!taken.IsEmpty)
         {
-            entries.All.TryGetValue(self, out ManagerEntry? before);
-            entries.Put(self, new ManagerEntry(apiVersion, KubeTime.Format(now), before is null ? taken : before.Set.Union(taken)));
+            FieldSet set = keepsSet ? own!.Set : entries.All.GetValueOrDefault(self)?.Set.Union(taken) ?? taken;
+            entries.Put(self, new ManagerEntry(apiVersion, KubeTime.Format(now), set) { Read = own?.Read });
         }
 
         entries.CapUpdaters();

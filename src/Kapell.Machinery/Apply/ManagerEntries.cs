@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Kapell.Machinery.Schemas;
 
 namespace Kapell.Machinery.Apply;
 
@@ -22,8 +23,8 @@ internal readonly record struct ManagerId(string Manager, bool Applied, string A
 /// <summary>The fields that one manager owns, with the apiVersion and time of its last change.</summary>
 internal sealed record ManagerEntry(string ApiVersion, string? Time, FieldSet Set)
 {
-    /// <summary>The set as it was read and its JSON, which is written back while the entry keeps that set.</summary>
-    public (FieldSet Set, JsonObject? Json) Read { get; init; }
+    /// <summary>The text that the entry was read from, which serves again while the entry keeps its set.</summary>
+    public FieldsText? Read { get; init; }
 }
 
 /// <summary>An object's managedFields, indexed by manager. The collection is mutable; entries are replaced, never modified.</summary>
@@ -42,12 +43,12 @@ internal sealed class ManagerEntries
     /// Reads the entries from the request's object, or from the live object if they are absent or malformed, so that clients unaware of
     /// managedFields do not erase them. A single empty entry resets them. Requests to a subresource cannot set them.
     /// </summary>
-    public static ManagerEntries Decode(JsonObject? live, JsonObject requested, string subresource)
+    public static ManagerEntries Decode(JsonObject? live, JsonObject requested, string subresource, TypeSchema schema)
     {
         JsonArray? liveList = live.Object("metadata").Array("managedFields");
         if (subresource.Length > 0)
         {
-            return Read(liveList, keepsJson: true) ?? new ManagerEntries();
+            return Read(liveList, schema) ?? new ManagerEntries();
         }
 
         JsonArray? list = requested.Object("metadata").Array("managedFields");
@@ -56,31 +57,29 @@ internal sealed class ManagerEntries
             return new ManagerEntries();
         }
 
-        ManagerEntries? read = Read(list);
-        return read is null || read.All.Count == 0 ? Read(liveList) ?? new ManagerEntries() : read;
+        ManagerEntries? read = Read(list, schema);
+        return read is null || read.All.Count == 0 ? Read(liveList, schema) ?? new ManagerEntries() : read;
     }
 
     /// <summary>Parses a managedFields list; null if an entry is malformed.</summary>
-    /// <param name="keepsJson">True only for a stored list; that of a client may not be in canonical form.</param>
-    public static ManagerEntries? Read(JsonArray? list, bool keepsJson = false)
+    public static ManagerEntries? Read(JsonArray? list, TypeSchema schema)
     {
         ManagerEntries entries = new();
         foreach (JsonNode? node in list ?? [])
         {
             string operation = node.Text("operation");
             string apiVersion = node.Text("apiVersion");
+            byte[] json = JsonBytes.Of(node.Object("fieldsV1") ?? []);
+            FieldsText? shared = schema.IsCustom ? null : FieldsText.Of(json); // WholeValueOwners changes the sets of custom resources
             if (operation is not ("Apply" or "Update") || apiVersion.Length == 0 || node.Text("fieldsType") != "FieldsV1"
-                || FieldSet.FromJson(JsonBytes.Of(node.Object("fieldsV1") ?? [])) is not { } set)
+                || (shared is null ? FieldSet.FromJson(json) : shared.Set) is not { } set)
             {
                 return null;
             }
 
             ManagerId id = ManagerId.Of(node.Text("manager"), operation == "Apply", apiVersion, node.Text("subresource"));
             string time = node.Text("time");
-            entries.All[id] = new ManagerEntry(apiVersion, time.Length == 0 ? null : time, set)
-            {
-                Read = (set, keepsJson ? node.Object("fieldsV1") : null),
-            };
+            entries.All[id] = new ManagerEntry(apiVersion, time.Length == 0 ? null : time, set) { Read = shared };
         }
 
         return entries;
@@ -90,12 +89,8 @@ internal sealed class ManagerEntries
     public void WriteTo(JsonObject obj)
     {
         JsonArray list = [];
-        IEnumerable<KeyValuePair<ManagerId, ManagerEntry>> sorted = All.Count == 1 ? All : All
-            .OrderBy(e => e.Key.Applied ? 0 : 1)
-            .ThenBy(e => e.Value.Time ?? "", StringComparer.Ordinal)
-            .ThenBy(e => e.Key.Manager, StringComparer.Ordinal)
-            .ThenBy(e => e.Value.ApiVersion, StringComparer.Ordinal)
-            .ThenBy(e => e.Key.Subresource, StringComparer.Ordinal);
+        KeyValuePair<ManagerId, ManagerEntry>[] sorted = [.. All];
+        Array.Sort(sorted, InUpstreamsOrder);
         foreach ((ManagerId id, ManagerEntry entry) in sorted)
         {
             JsonObject item = new()
@@ -110,8 +105,8 @@ internal sealed class ManagerEntries
             }
 
             item["fieldsType"] = "FieldsV1";
-            item["fieldsV1"] = entry.Set == entry.Read.Set && entry.Read.Json is { } json ? json.DeepClone()
-                : JsonBytes.ParseObject(entry.Set.ToJson());
+            item["fieldsV1"] = (entry.Read is { } read && read.Set == entry.Set ? read.Canonical
+                : FieldsText.Of(entry.Set.ToJson())).ToNode();
             if (id.Subresource.Length > 0)
             {
                 item["subresource"] = id.Subresource;
@@ -141,7 +136,7 @@ internal sealed class ManagerEntries
         {
             if (id != self)
             {
-                Put(id, entry.Set.Intersection(lost).IsEmpty ? entry : entry with { Set = entry.Set.Difference(lost) });
+                Put(id, entry.Set.Overlaps(lost) ? entry with { Set = entry.Set.Difference(lost) } : entry);
             }
         }
     }
@@ -190,5 +185,14 @@ internal sealed class ManagerEntries
             count -= versions.Add(entry.ApiVersion) && old is null ? 0 : 1;
             All[bucket] = entry with { Set = old is null ? entry.Set : entry.Set.Union(old.Set) };
         }
+    }
+
+    private static int InUpstreamsOrder(KeyValuePair<ManagerId, ManagerEntry> a, KeyValuePair<ManagerId, ManagerEntry> b)
+    {
+        int order = b.Key.Applied.CompareTo(a.Key.Applied);
+        order = order != 0 ? order : string.CompareOrdinal(a.Value.Time, b.Value.Time);
+        order = order != 0 ? order : string.CompareOrdinal(a.Key.Manager, b.Key.Manager);
+        order = order != 0 ? order : string.CompareOrdinal(a.Value.ApiVersion, b.Value.ApiVersion);
+        return order != 0 ? order : string.CompareOrdinal(a.Key.Subresource, b.Key.Subresource);
     }
 }

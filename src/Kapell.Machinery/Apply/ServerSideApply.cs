@@ -38,7 +38,7 @@ public static class ServerSideApply
         TypedPlace root = new(schema.OpenValue, null);
         Check(config, root, FieldPath.Root, config, apiVersion);
         JsonObject before = ManagedFields.WithoutManagedFields(live);
-        ManagerEntries entries = ManagerEntries.Read(live.Object("metadata").Array("managedFields")) ?? new ManagerEntries();
+        ManagerEntries entries = ManagerEntries.Read(live.Object("metadata").Array("managedFields"), schema) ?? new ManagerEntries();
         if (live is not null && entries.All.Count == 0)
         {
             // The object has no managedFields yet: assign its existing fields to the manager "before-first-apply".
@@ -175,7 +175,7 @@ public static class ServerSideApply
         public JsonObject Merged()
         {
             JsonObject merged = TypedWalks.Merge(live, config, _root);
-            if (_last is null || _last.Difference(_claimed).IsEmpty)
+            if (_last is null || _claimed.Covers(_last))
             {
                 return merged;
             }

@@ -62,11 +62,11 @@ internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field
     public List<(string Element, JsonNode? Item)> Items(JsonNode? list)
     {
         List<(string, JsonNode?)> items = [];
-        HashSet<string> seen = new(StringComparer.Ordinal);
+        HashSet<string>? seen = list is JsonArray { Count: > 1 } many ? new(many.Count) : null;
         foreach (JsonNode? item in list as JsonArray ?? [])
         {
             string element = PathElements.OfItem(item, Field!, out _);
-            if (seen.Add(element))
+            if (seen?.Add(element) != false)
             {
                 items.Add((element, item));
             }

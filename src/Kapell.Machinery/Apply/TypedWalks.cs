@@ -138,7 +138,7 @@ internal static class TypedWalks
 
         if (shape == TypedShape.Items)
         {
-            Dictionary<string, JsonNode?> old = place.Items(before).ToDictionary(i => i.Element, i => i.Item, StringComparer.Ordinal);
+            Dictionary<string, JsonNode?> old = before is null ? [] : place.Items(before).ToDictionary(i => i.Element, i => i.Item);
             foreach ((string element, JsonNode? item) in place.Items(after))
             {
                 old.Remove(element, out JsonNode? twin);
@@ -176,7 +176,8 @@ internal static class TypedWalks
                 continue;
             }
 
-            CompareChild(twin, item, PathElements.Field(name), child, path, result);
+            CompareChild(twin, item, child.Field is { } field && field.Name == name ? field.PathElement : PathElements.Field(name), child,
+                path, result);
             if (item is null && child.AllowsNull && (!wasThere || twin is not null))
             {
                 (wasThere ? result.Modified : result.Added).Insert([.. path, PathElements.Field(name)]);

@@ -58,9 +58,11 @@ internal sealed class DecodingRun(bool keepsZeros)
     {
         JsonObject result = [];
         string outer = _struct;
+        ulong seen = 0;
         while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
         {
-            FieldSchema? field = reader.ValueIsEscaped ? type.Field(reader.GetString()!) : type.Field(reader.ValueSpan);
+            int index = type.IndexOf(reader.ValueIsEscaped ? Encoding.UTF8.GetBytes(reader.GetString()!) : reader.ValueSpan);
+            FieldSchema? field = index < 0 ? null : type.Fields[index];
             string name = field?.Name ?? reader.GetString()!;
             reader.Read();
             if (field is null)
@@ -70,11 +72,14 @@ internal sealed class DecodingRun(bool keepsZeros)
                 continue;
             }
 
-            if (result.ContainsKey(name))
+            // A bit stands for several fields of a large type, so only a clear one is certain.
+            ulong bit = 1ul << (index % 64);
+            if ((seen & bit) != 0 && result.ContainsKey(name))
             {
                 Strict("duplicate field", name);
             }
 
+            seen |= bit;
             _struct = type.GoName;
             _names.Add(name);
             _strictPath.Add((name, 0));

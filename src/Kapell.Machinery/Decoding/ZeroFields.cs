@@ -21,27 +21,7 @@ internal static class ZeroFields
     };
 
     /// <summary>True if a valid JSON value has such a zero at any depth. Allocates nothing.</summary>
-    public static bool AreIn(ReadOnlySpan<byte> json, ValueSchema schema)
-    {
-        if (schema is { Type: null, Items: null } || !MayHaveZero(json))
-        {
-            return false;
-        }
-
-        for (RawJson members = new(json); members.MoveNext();)
-        {
-            ReadOnlySpan<byte> value = members.Value;
-            bool isZero = value is [(byte)'f', ..] or [(byte)'0'] or [(byte)'"', _];
-            if (isZero ? schema.Type?.Field(members.Name) is { } field && Omits(field)
-                : value[0] is (byte)'{' or (byte)'[' && (schema.Type?.Field(members.Name)?.Value ?? schema.Items) is { } inner
-                    && AreIn(value, inner))
-            {
-                return true;
-            }
-        }
-
-        return false;
-    }
+    public static bool AreIn(ReadOnlySpan<byte> json, ValueSchema schema) => MayHaveZero(json) && LengthWithoutZeros(json, schema) < 0;
 
     /// <returns>True if a field was dropped.</returns>
     public static bool Drop(JsonNode? node, ValueSchema schema)
@@ -70,6 +50,36 @@ internal static class ZeroFields
         }
 
         return dropped;
+    }
+
+    /// <returns>The length of the object or array with which the bytes begin; -1 if it has a zero.</returns>
+    private static int LengthWithoutZeros(ReadOnlySpan<byte> json, ValueSchema schema)
+    {
+        RawJson member = new(json);
+        while (member.MoveNext())
+        {
+            ReadOnlySpan<byte> rest = json[member.ValueStart..];
+            if (rest[0] is (byte)'{' or (byte)'[')
+            {
+                if ((schema.Type?.Field(member.Name)?.Value ?? schema.Items) is { } inner and not { Type: null, Items: null })
+                {
+                    int length = LengthWithoutZeros(rest, inner);
+                    if (length < 0)
+                    {
+                        return -1;
+                    }
+
+                    member.EndsAt(member.ValueStart + length);
+                }
+            }
+            else if (member.Value is [(byte)'f', ..] or [(byte)'0'] or [(byte)'"', _] && schema.Type?.Field(member.Name) is { } field
+                && Omits(field))
+            {
+                return -1;
+            }
+        }
+
+        return member.Start + 1;
     }
 
     /// <summary>False if no colon or white space is followed by <c>fa</c>, by two quotes, or by a 0 that ends a value.</summary>

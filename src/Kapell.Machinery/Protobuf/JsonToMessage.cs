@@ -1,69 +1,99 @@
-using System.Runtime.InteropServices;
-using System.Text.Json;
+using System.Buffers.Text;
+using System.Globalization;
+using System.Text;
 using Kapell.Machinery.Schemas;
 
 namespace Kapell.Machinery.Protobuf;
 
 /// <summary>
-/// Writes a JSON object as the fields of a protobuf message; the reverse of <see cref="MessageToJson"/>. The JSON must fit the schema, as
-/// that of a stored object does. Absent and null fields are not written, and Go reads them as zero.
+/// Writes a JSON object as the fields of a protobuf message; the reverse of <see cref="MessageToJson"/>. The JSON must be valid and fit the
+/// schema, as that of a stored object does. Absent and null fields are not written, and Go reads them as zero.
 /// </summary>
 internal sealed class JsonToMessage(WireWriter wire)
 {
-    public void Fields(JsonElement json, WireNode node)
+    public void Fields(ReadOnlySpan<byte> json, TypeSchema type)
     {
-        foreach ((int number, WireNode inner) in node.Inner)
+        Span<Range> values = stackalloc Range[type.Fields.Count];
+        for (RawJson member = new(Checked(json, '{', "an object")); member.MoveNext();)
+        {
+            if (type.IndexOf(member.Name) is >= 0 and int index)
+            {
+                values[index] = member.ValueStart..member.End;
+            }
+        }
+
+        Fields(json, values, type.Wire);
+    }
+
+    private static long Integer(ReadOnlySpan<byte> value) =>
+        Utf8Parser.TryParse(value, out long number, out int length) && length == value.Length ? number : throw Misfit("an integer");
+
+    private static InvalidOperationException Misfit(string wanted) => new($"the JSON has another value where its schema has {wanted}");
+
+    private static ReadOnlySpan<byte> Checked(ReadOnlySpan<byte> value, char first, string wanted) =>
+        value.TrimStart(" \t\r\n"u8)[0] == first ? value : throw Misfit(wanted);
+
+    /// <summary>The UTF-8 of a JSON string; empty for null.</summary>
+    private static ReadOnlySpan<byte> Text(ReadOnlySpan<byte> value) => value[0] switch
+    {
+        (byte)'"' => value.Contains((byte)'\\') ? Encoding.UTF8.GetBytes(RawJson.Text(value)) : value[1..^1],
+        (byte)'n' => default,
+        _ => throw Misfit("a string"),
+    };
+
+    /// <param name="values">The place of each field's value in the JSON, by the field's index; empty for an absent field.</param>
+    private void Fields(ReadOnlySpan<byte> json, scoped ReadOnlySpan<Range> values, WireNode node)
+    {
+        foreach ((int number, WireNode inner) in node.InOrder)
         {
             if (inner.Field is not { } field)
             {
                 int group = wire.Begin(number);
-                Fields(json, inner);
+                Fields(json, values, inner);
                 wire.End(group);
             }
-            else if (json.TryGetProperty(field.Name, out JsonElement value) && value.ValueKind != JsonValueKind.Null)
+            else if (json[values[inner.FieldIndex]] is [not (byte)'n', ..] value)
             {
                 Field(number, value, field.Value);
             }
         }
     }
 
-    private void Field(int number, JsonElement value, ValueSchema schema)
+    private void Field(int number, ReadOnlySpan<byte> value, ValueSchema schema)
     {
-        switch (schema.Kind)
+        if (schema.Kind is not (ValueKind.List or ValueKind.Map))
         {
-            case ValueKind.List:
-                foreach (JsonElement item in value.EnumerateArray())
-                {
-                    One(number, item, schema.Items!);
-                }
+            One(number, value, schema);
+            return;
+        }
 
-                break;
-            case ValueKind.Map:
-                foreach (JsonProperty entry in value.EnumerateObject())
-                {
-                    int start = wire.Begin(number);
-                    wire.Text(1, entry.Name);
-                    One(2, entry.Value, schema.Items!);
-                    wire.End(start);
-                }
+        value = schema.Kind == ValueKind.List ? Checked(value, '[', "a list") : Checked(value, '{', "a map");
+        for (RawJson item = new(value); item.MoveNext();)
+        {
+            if (schema.Kind == ValueKind.List)
+            {
+                One(number, item.Value, schema.Items!);
+                continue;
+            }
 
-                break;
-            default:
-                One(number, value, schema);
-                break;
+            int start = wire.Begin(number);
+            wire.Bytes(1, item.Name);
+            One(2, item.Value, schema.Items!);
+            wire.End(start);
         }
     }
 
-    private void One(int number, JsonElement value, ValueSchema schema)
+    private void One(int number, ReadOnlySpan<byte> value, ValueSchema schema)
     {
-        bool isNull = value.ValueKind == JsonValueKind.Null; // A null list or map item is written as the zero value.
+        bool isNull = value[0] == 'n'; // A null list or map item is written as the zero value.
         switch (schema.Kind)
         {
-            case ValueKind.Text: wire.Text(number, value.GetString() ?? ""); break;
-            case ValueKind.Int32 or ValueKind.Int64: wire.Number(number, isNull ? 0 : value.GetInt64()); break;
-            case ValueKind.Boolean: wire.Number(number, value.ValueKind == JsonValueKind.True ? 1 : 0); break;
-            case ValueKind.Double: wire.Double(number, isNull ? 0 : value.GetDouble()); break;
-            case ValueKind.Bytes: wire.Bytes(number, Convert.FromBase64String(value.GetString() ?? "")); break;
+            case ValueKind.Text: wire.Bytes(number, Text(value)); break;
+            case ValueKind.Int32 or ValueKind.Int64: wire.Number(number, isNull ? 0 : Integer(value)); break;
+            case ValueKind.Boolean when value[0] is not ((byte)'t' or (byte)'f' or (byte)'n'): throw Misfit("a boolean");
+            case ValueKind.Boolean: wire.Bool(number, value[0] == 't'); break;
+            case ValueKind.Double: wire.Double(number, isNull ? 0 : double.Parse(value, CultureInfo.InvariantCulture)); break;
+            case ValueKind.Bytes: wire.Bytes(number, Convert.FromBase64String(Encoding.UTF8.GetString(Text(value)))); break;
             default:
                 int start = wire.Begin(number);
                 if (!isNull)
@@ -76,27 +106,28 @@ internal sealed class JsonToMessage(WireWriter wire)
         }
     }
 
-    private void Message(JsonElement value, ValueSchema schema)
+    private void Message(ReadOnlySpan<byte> value, ValueSchema schema)
     {
+        bool isText = value[0] == '"';
         switch (schema.Kind)
         {
             case ValueKind.Time or ValueKind.MicroTime:
-                Time(value.GetString(), withMicroseconds: schema.Kind == ValueKind.MicroTime);
+                Time(RawJson.Text(Checked(value, '"', "a time")), withMicroseconds: schema.Kind == ValueKind.MicroTime);
                 break;
-            case ValueKind.Quantity: wire.Text(1, value.ToString()); break;
-            case ValueKind.IntOrString when value.ValueKind == JsonValueKind.String:
+            case ValueKind.Quantity: wire.Bytes(1, isText ? Text(value) : value); break;
+            case ValueKind.IntOrString when isText:
                 wire.Number(1, 1);
-                wire.Text(3, value.GetString()!);
+                wire.Bytes(3, Text(value));
                 break;
-            case ValueKind.IntOrString: wire.Number(2, value.GetInt64()); break;
+            case ValueKind.IntOrString: wire.Number(2, Integer(value)); break;
             case ValueKind.Raw when schema.Type is { } type: SchemaOrElse(value, type, schema.GoName == ValueSchema.SchemaOrArray); break;
-            case ValueKind.Raw: wire.Bytes(1, JsonMarshal.GetRawUtf8Value(value)); break;
-            case ValueKind.Object: Fields(value, schema.Type!.Wire); break;
+            case ValueKind.Raw: wire.Bytes(1, value); break;
+            case ValueKind.Object: Fields(value, schema.Type!); break;
             default: Field(1, value, schema); break; // A list inside a map is wrapped in a message, as field 1.
         }
     }
 
-    private void Time(string? text, bool withMicroseconds)
+    private void Time(string text, bool withMicroseconds)
     {
         if (KubeTime.TryParse(text, out DateTimeOffset time))
         {
@@ -106,23 +137,22 @@ internal sealed class JsonToMessage(WireWriter wire)
     }
 
     // apiextensions: JSONSchemaPropsOrArray is schema = 1, schemas = 2; JSONSchemaPropsOrBool is allows = 1, schema = 2.
-    private void SchemaOrElse(JsonElement value, TypeSchema type, bool mayBeList)
+    private void SchemaOrElse(ReadOnlySpan<byte> value, TypeSchema type, bool mayBeList)
     {
         if (!mayBeList)
         {
-            wire.Number(1, value.ValueKind == JsonValueKind.False ? 0 : 1);
+            wire.Bool(1, value[0] != 'f');
         }
 
-        if (value.ValueKind == JsonValueKind.Object)
+        if (value[0] == '{')
         {
             One(mayBeList ? 1 : 2, value, type.OpenValue);
+            return;
         }
-        else if (value.ValueKind == JsonValueKind.Array)
+
+        for (RawJson item = new(value); item.MoveNext();)
         {
-            foreach (JsonElement item in value.EnumerateArray())
-            {
-                One(2, item, type.OpenValue);
-            }
+            One(2, item.Value, type.OpenValue);
         }
     }
 }

@@ -1,4 +1,3 @@
-using System.Text.Json;
 using Kapell.Machinery.Schemas;
 
 namespace Kapell.Machinery.Protobuf;
@@ -12,8 +11,10 @@ public sealed class ProtobufEncoder(SchemaSet schemas)
 {
     private const string Meta = "io.k8s.apimachinery.pkg.apis.meta.v1.";
     private const int ListItems = 2; // Every list message has metadata = 1 and items = 2.
-    private static readonly JsonDocumentOptions Deep = new() { MaxDepth = JsonDepth.Inner };
     private readonly WireWriter _wire = new();
+
+    /// <summary>True if the caller passes only JSON that is known to be valid, such as a stored object.</summary>
+    internal bool TrustsJson { get; init; }
 
     /// <summary>True if a kind has a protobuf encoding. Custom resources have none.</summary>
     public static bool Knows(SchemaSet schemas, GroupVersionKind kind) => schemas.Find(kind) is { Wire.IsEmpty: false };
@@ -23,7 +24,7 @@ public sealed class ProtobufEncoder(SchemaSet schemas)
     public ReadOnlyMemory<byte> Enveloped(ReadOnlyMemory<byte> json)
     {
         _wire.Clear();
-        return WriteEnveloped(json) ? _wire.Written : default;
+        return WriteEnveloped(Valid(json)) ? _wire.Written : default;
     }
 
     /// <summary>Encodes a WatchEvent. The event has no envelope; the object inside it has one.</summary>
@@ -32,7 +33,7 @@ public sealed class ProtobufEncoder(SchemaSet schemas)
         _wire.Clear();
         _wire.Text(1, type);
         int extension = _wire.Begin(2), raw = _wire.Begin(1);
-        Base.Check.That(WriteEnveloped(json), "a watch in protobuf was negotiated for a kind that has this form");
+        Base.Check.That(WriteEnveloped(Valid(json)), "a watch in protobuf was negotiated for a kind that has this form");
         _wire.End(raw);
         _wire.End(extension);
         return _wire.Written;
@@ -42,9 +43,8 @@ public sealed class ProtobufEncoder(SchemaSet schemas)
     public ReadOnlyMemory<byte> ListItem(ReadOnlyMemory<byte> json)
     {
         _wire.Clear();
-        using JsonDocument document = JsonDocument.Parse(json, Deep);
         int start = _wire.Begin(ListItems);
-        Base.Check.That(WriteMessage(document.RootElement), "a list in protobuf was negotiated for a kind that has this form");
+        Base.Check.That(WriteMessage(Valid(json)), "a list in protobuf was negotiated for a kind that has this form");
         _wire.End(start);
         return _wire.Written;
     }
@@ -54,39 +54,49 @@ public sealed class ProtobufEncoder(SchemaSet schemas)
     /// <param name="itemBytes">The sum of the lengths of all <see cref="ListItem"/>s.</param>
     public ReadOnlyMemory<byte> ListHead(ReadOnlyMemory<byte> json, long itemBytes)
     {
-        using JsonDocument document = JsonDocument.Parse(json, Deep);
         _wire.Clear();
-        WriteMetadata(document.RootElement, "ListMeta");
+        WriteMetadata(Valid(json), "ListMeta");
         byte[] metadata = _wire.Written.ToArray();
         _wire.Clear();
-        WriteTypeMeta(document.RootElement);
+        WriteTypeMeta(json.Span);
         _wire.Head(2, metadata.Length + itemBytes);
         _wire.Raw(metadata);
         return _wire.Written;
     }
 
-    private bool WriteEnveloped(ReadOnlyMemory<byte> json)
+    private static string TextOf(ReadOnlySpan<byte> json, ReadOnlySpan<byte> name) => RawJson.Text(RawJson.From(json, name));
+
+    private ReadOnlySpan<byte> Valid(ReadOnlyMemory<byte> json)
     {
-        using JsonDocument document = JsonDocument.Parse(json, Deep);
-        WriteTypeMeta(document.RootElement);
+        if (!TrustsJson)
+        {
+            RawJson.Validate(json.Span);
+        }
+
+        return json.Span;
+    }
+
+    private bool WriteEnveloped(ReadOnlySpan<byte> json)
+    {
+        WriteTypeMeta(json);
         int start = _wire.Begin(2);
-        bool known = WriteMessage(document.RootElement);
+        bool known = WriteMessage(json);
         _wire.End(start);
         return known;
     }
 
-    private void WriteTypeMeta(JsonElement json)
+    private void WriteTypeMeta(ReadOnlySpan<byte> json)
     {
         _wire.Raw(ProtobufEnvelope.Magic);
         int start = _wire.Begin(1);
-        _wire.Text(1, json.Text("apiVersion"));
-        _wire.Text(2, json.Text("kind"));
+        _wire.Text(1, TextOf(json, "apiVersion"u8));
+        _wire.Text(2, TextOf(json, "kind"u8));
         _wire.End(start);
     }
 
-    private bool WriteMessage(JsonElement json)
+    private bool WriteMessage(ReadOnlySpan<byte> json)
     {
-        GroupVersionKind kind = GroupVersionKind.Of(json.Text("apiVersion"), json.Text("kind"));
+        GroupVersionKind kind = GroupVersionKind.Of(TextOf(json, "apiVersion"u8), TextOf(json, "kind"u8));
         if (kind is { Group: "meta.k8s.io", Kind: "PartialObjectMetadata" })
         {
             WriteMetadata(json, "ObjectMeta");
@@ -95,17 +105,17 @@ public sealed class ProtobufEncoder(SchemaSet schemas)
 
         if (schemas.Find(kind) is not { Wire.IsEmpty: false } schema)
         {
-            return kind.Group.Length == 0 && DiscoveryMessages.TryWrite(_wire, kind.Kind, json);
+            return kind is { Group: "", Kind.Length: > 0 } && DiscoveryMessages.TryWrite(_wire, kind.Kind, new KubeObject(json).Root);
         }
 
-        new JsonToMessage(_wire).Fields(json, schema.Wire);
+        new JsonToMessage(_wire).Fields(json, schema);
         return true;
     }
 
-    private void WriteMetadata(JsonElement json, string type)
+    private void WriteMetadata(ReadOnlySpan<byte> json, string type)
     {
         int start = _wire.Begin(1);
-        new JsonToMessage(_wire).Fields(json.GetProperty("metadata"), schemas.Get(Meta + type).Wire);
+        new JsonToMessage(_wire).Fields(RawJson.From(json, "metadata"u8), schemas.Get(Meta + type));
         _wire.End(start);
     }
 }

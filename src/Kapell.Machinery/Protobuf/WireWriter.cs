@@ -80,6 +80,12 @@ internal sealed class WireWriter
         // Begin left one byte for the length, which suffices up to 127.
         int length = Length - start;
         int more = SizeOf((ulong)length) - 1;
+        if (more == 0)
+        {
+            _bytes[start - 1] = (byte)length;
+            return;
+        }
+
         Room(more + VarintMax);
         _bytes.AsSpan(start, length).CopyTo(_bytes.AsSpan(start + more));
         Length = start - 1;

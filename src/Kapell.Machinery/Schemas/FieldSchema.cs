@@ -19,7 +19,14 @@ public enum ListType
 public sealed record FieldSchema
 {
     /// <summary>The field's name in JSON.</summary>
-    public required string Name { get; init; }
+    public required string Name
+    {
+        get;
+        init => (field, PathElement) = (value, "f:" + value);
+    }
+
+    /// <summary>The field's key in managedFields.</summary>
+    internal string PathElement { get; private init; } = "";
 
     /// <summary>The type of the field's value.</summary>
     public required ValueSchema Value { get; init; }

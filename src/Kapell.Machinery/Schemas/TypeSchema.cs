@@ -7,6 +7,7 @@ namespace Kapell.Machinery.Schemas;
 public sealed class TypeSchema
 {
     private readonly Dictionary<string, FieldSchema> _byName;
+    private readonly FieldSchema[] _fields;
 
     internal TypeSchema(string name, string description, bool atomic, GroupVersionKind? kind, IReadOnlyList<FieldSchema> fields)
     {
@@ -15,7 +16,7 @@ public sealed class TypeSchema
         Description = description;
         Atomic = atomic;
         Kind = kind;
-        Fields = fields;
+        _fields = [.. fields];
         _byName = fields.ToDictionary(f => f.Name, StringComparer.Ordinal);
         OpenValue = new ValueSchema(ValueKind.Object, null, () => this, GoName);
     }
@@ -42,7 +43,7 @@ public sealed class TypeSchema
     public GroupVersionKind? Kind { get; }
 
     /// <summary>The fields, sorted by name.</summary>
-    public IReadOnlyList<FieldSchema> Fields { get; }
+    public IReadOnlyList<FieldSchema> Fields => _fields;
 
     /// <summary>The fields by their protobuf numbers; empty when the type has no protobuf form.</summary>
     internal WireNode Wire => field ??= WireNode.Of(Fields);
@@ -50,21 +51,35 @@ public sealed class TypeSchema
     /// <summary>The schema of a value that is an object of this type.</summary>
     public ValueSchema OpenValue { get; }
 
-    /// <summary>Returns the field with the given case-sensitive name, or null.</summary>
-    public FieldSchema? Field(string name) => _byName.GetValueOrDefault(name);
+    /// <summary>The UTF-8 names and indexes of the fields, by the name's length, which few of them share.</summary>
+    private (byte[] Name, int Index)[][] ByLength => field ??= GroupByLength(_fields);
 
-    internal FieldSchema? Field(ReadOnlySpan<byte> name)
+    /// <summary>Returns the field with the given case-sensitive name, or null.</summary>
+    public FieldSchema? Field(string name) => _byName.TryGetValue(name, out FieldSchema? found) ? found : null;
+
+    internal FieldSchema? Field(ReadOnlySpan<byte> name) => IndexOf(name) is >= 0 and int index ? _fields[index] : null;
+
+    /// <returns>The index in <see cref="Fields"/> of the field with this UTF-8 name; -1 if there is none.</returns>
+    internal int IndexOf(ReadOnlySpan<byte> name)
     {
-#if NET9_0_OR_GREATER
-        Span<char> text = stackalloc char[64];
-        if (Encoding.UTF8.TryGetChars(name, text, out int length))
+        foreach ((byte[] known, int index) in name.Length < ByLength.Length ? ByLength[name.Length] : [])
         {
-            return _byName.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(text[..length], out FieldSchema? found) ? found : null;
+            if (name.SequenceEqual(known))
+            {
+                return index;
+            }
         }
-#endif
-        return Field(Encoding.UTF8.GetString(name));
+
+        return -1;
     }
 
     /// <inheritdoc/>
     public override string ToString() => Name;
+
+    private static (byte[] Name, int Index)[][] GroupByLength(FieldSchema[] fields)
+    {
+        ILookup<int, (byte[], int)> groups = fields.Select(static (f, i) => (Name: Encoding.UTF8.GetBytes(f.Name), i))
+            .ToLookup(static f => f.Name.Length);
+        return [.. Enumerable.Range(0, groups.Select(static g => g.Key + 1).DefaultIfEmpty().Max()).Select(n => groups[n].ToArray())];
+    }
 }

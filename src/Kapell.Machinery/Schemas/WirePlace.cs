@@ -25,17 +25,22 @@ internal sealed class WireNode
 
     public FieldSchema? Field { get; private set; }
 
+    /// <summary>The index of <see cref="Field"/> among the fields of its type.</summary>
+    public int FieldIndex { get; private set; }
+
     /// <summary>The child nodes by field number, in ascending order, which is the order that Go writes.</summary>
     public IReadOnlyDictionary<int, WireNode> Inner => _inner;
 
+    public KeyValuePair<int, WireNode>[] InOrder => field ??= [.. _inner];
+
     public bool IsEmpty => _inner.Count == 0;
 
-    public static WireNode Of(IEnumerable<FieldSchema> fields)
+    public static WireNode Of(IReadOnlyList<FieldSchema> fields)
     {
         WireNode root = new();
-        foreach (FieldSchema field in fields)
+        for (int index = 0; index < fields.Count; index++)
         {
-            if (field.Wire is not { } place)
+            if (fields[index].Wire is not { } place)
             {
                 continue;
             }
@@ -46,7 +51,7 @@ internal sealed class WireNode
                 at = at._inner.TryGetValue(number, out WireNode? next) ? next : at._inner[number] = new WireNode();
             }
 
-            at.Field = field;
+            (at.Field, at.FieldIndex) = (fields[index], index);
         }
 
         return root;

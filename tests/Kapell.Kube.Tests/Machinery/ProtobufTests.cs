@@ -38,6 +38,18 @@ public sealed class ProtobufTests
         Assert.Contains("\"limits\":{\"cpu\":\"250m\"}", Decode("v1", "Pod", limits), StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("""{"spec":"a"}""")]
+    [InlineData("""{"spec":{"containers":{}}}""")]
+    [InlineData("""{"spec":{"hostNetwork":"true"}}""")]
+    [InlineData("""{"metadata":{"labels":[]}}""")]
+    [InlineData("""{"metadata":{"creationTimestamp":1}}""")]
+    public void A_value_that_does_not_fit_its_schema_is_not_encoded_as_empty(string fields)
+    {
+        byte[] pod = Encoding.UTF8.GetBytes("""{"kind":"Pod","apiVersion":"v1",""" + fields[1..]);
+        Assert.Throws<InvalidOperationException>(() => new ProtobufEncoder(BuiltinSchemas.Set).Enveloped(pod));
+    }
+
     [Fact]
     public void Repeated_messages_are_merged_and_the_last_scalar_wins()
     {

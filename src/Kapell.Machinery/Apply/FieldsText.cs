@@ -1,0 +1,40 @@
+using System.Text.Json.Nodes;
+
+namespace Kapell.Machinery.Apply;
+
+/// <summary>
+/// The JSON of one <c>fieldsV1</c>, parsed at most once. Recent texts are shared, because the objects of one controller, and the versions
+/// of one object, mostly have the same. Immutable.
+/// </summary>
+internal sealed class FieldsText
+{
+    private const int RecentMax = 128, SharedBytesMax = 4096;
+    private static readonly FieldsText?[] Recent = new FieldsText?[RecentMax]; // by hash; a collision replaces the entry
+    private readonly byte[] _json;
+
+    private FieldsText(byte[] json) => _json = json;
+
+    /// <summary>The fields, which nobody may change; null if the text is malformed.</summary>
+    public FieldSet? Set => field ??= FieldSet.FromJson(_json);
+
+    /// <summary>The text that the server writes for the same fields. Only for a well-formed text.</summary>
+    public FieldsText Canonical => field ??= Of(Set!.ToJson());
+
+    private KubeObject Elements => field ??= new KubeObject(_json);
+
+    /// <param name="json">A valid JSON object, which never changes.</param>
+    public static FieldsText Of(byte[] json)
+    {
+        if (json.Length > SharedBytesMax)
+        {
+            return new FieldsText(json);
+        }
+
+        HashCode hash = default;
+        hash.AddBytes(json);
+        ref FieldsText? slot = ref Recent[(uint)hash.ToHashCode() % RecentMax];
+        return slot is { } known && known._json.AsSpan().SequenceEqual(json) ? known : slot = new FieldsText(json);
+    }
+
+    public JsonObject ToNode() => JsonObject.Create(Elements.Root)!;
+}
