@@ -9,6 +9,9 @@ public static class Waits
     private static readonly TimeSpan TimerMin = TimeSpan.FromMilliseconds(1);
     private static readonly TimeSpan TimerMax = TimeSpan.FromDays(1);
 
+    /// <summary>The system's timers follow a clock with steps of up to this length, and so may fire that much too early.</summary>
+    private static readonly TimeSpan ClockStep = TimeSpan.FromMilliseconds(4);
+
     /// <summary>Waits for a duration of any length. A zero or negative duration returns at once.</summary>
     public static async Task DelayAsync(this TimeProvider time, TimeSpan wait, CancellationToken cancellation)
     {
@@ -19,6 +22,7 @@ public static class Waits
         {
             await Task.Delay(ForTimer(left), time, cancellation).OffContext();
             left = wait - time.GetElapsedTime(began);
+            left += left > TimeSpan.Zero && left <= ClockStep && wait > 100 * ClockStep ? ClockStep : default; // one more timer, not four
         }
 
         cancellation.ThrowIfCancellationRequested();

@@ -17,6 +17,8 @@ public sealed class Informer
 {
     private const int PendingMax = 1024;
     private const int WatchSecondsMin = 300;
+    private const int ShrinkFromCount = 2000; // a smaller cache is not worth a timer
+    private static readonly TimeSpan ShrinkPeriod = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan SayAgainAfter = TimeSpan.FromMinutes(1); // limits repeated log lines during a long outage
     private readonly KubeClient _client;
     private readonly GroupVersionResource _resource;
@@ -29,6 +31,7 @@ public sealed class Informer
     private readonly Channel<InformerHandler> _newHandlers = Channel.CreateUnbounded<InformerHandler>();
     private readonly List<InformerHandler> _handlers = []; // used only by the dispatch loop
     private readonly TaskCompletionSource _synced = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private ITimer? _shrinker; // started by the dispatch loop
 
     /// <summary>
     /// Creates an informer that does nothing before <see cref="RunAsync"/>. <see cref="InformerFactory"/> shares informers.
@@ -90,6 +93,10 @@ public sealed class Informer
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
+        }
+        finally
+        {
+            _shrinker?.Dispose();
         }
     }
 
@@ -233,6 +240,11 @@ public sealed class Informer
     {
         KubeObject now = whole.WithoutManagedFields();
         KubeObject? old = Store.Put(now);
+        if (_shrinker is null && Store.Count >= ShrinkFromCount)
+        {
+            _shrinker = _time.CreateTimer(_ => Store.Shrink(), null, ShrinkPeriod, ShrinkPeriod);
+        }
+
         if (old is not null && old.Uid != now.Uid)
         {
             // The object was deleted and recreated while the watch was down: report a deletion and an addition.

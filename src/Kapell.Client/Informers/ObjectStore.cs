@@ -60,6 +60,15 @@ public sealed class ObjectStore
         }
     }
 
+    /// <summary>The values of the named index that at least one object has.</summary>
+    public IReadOnlyList<string> IndexValues(string index)
+    {
+        lock (_gate)
+        {
+            return [.. _indexes[index].Keys.Keys];
+        }
+    }
+
     /// <summary>Adds an index. A second index of the same name is ignored, so each user of a shared informer may add it.</summary>
     public void AddIndex(string name, Func<KubeObject, IEnumerable<string>> values)
     {
@@ -73,10 +82,22 @@ public sealed class ObjectStore
             Index index = new(values);
             foreach (KubeObject o in _objects.Values)
             {
-                index.Add(o);
+                index.Put(null, o);
             }
 
             _indexes.Add(name, index);
+        }
+    }
+
+    /// <summary>Frees the parsed form of the objects that nobody has read since the last call.</summary>
+    internal void Shrink()
+    {
+        lock (_gate)
+        {
+            foreach (KubeObject o in _objects.Values)
+            {
+                o.ShrinkIfUnread();
+            }
         }
     }
 
@@ -88,12 +109,7 @@ public sealed class ObjectStore
             _objects[value.Key] = value;
             foreach (Index index in _indexes.Values)
             {
-                if (old is not null)
-                {
-                    index.Remove(old);
-                }
-
-                index.Add(value);
+                index.Put(old, value);
             }
 
             return old;
@@ -122,16 +138,27 @@ public sealed class ObjectStore
     {
         public Dictionary<string, HashSet<ObjectKey>> Keys { get; } = new(StringComparer.Ordinal);
 
-        public void Add(KubeObject o)
+        public void Put(KubeObject? old, KubeObject now)
         {
-            foreach (string value in values(o))
+            IEnumerable<string> wanted = values(now);
+            if (old is not null)
+            {
+                if (values(old).SequenceEqual(wanted))
+                {
+                    return;
+                }
+
+                Remove(old);
+            }
+
+            foreach (string value in wanted)
             {
                 if (!Keys.TryGetValue(value, out HashSet<ObjectKey>? keys))
                 {
                     Keys.Add(value, keys = []);
                 }
 
-                keys.Add(o.Key);
+                keys.Add(now.Key);
             }
         }
 

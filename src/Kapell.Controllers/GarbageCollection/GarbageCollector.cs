@@ -117,11 +117,11 @@ internal sealed class GarbageCollector : IController
         }
     }
 
-    private void Seen(KubeObject o)
+    private void Seen(KubeObject o, string apiVersion, string kind)
     {
         lock (_gate)
         {
-            Enqueue(_graph.Seen(o, _resources.OwnerKey));
+            Enqueue(_graph.Seen(o, _resources.OwnerKey, (apiVersion, kind)));
         }
     }
 
@@ -232,7 +232,7 @@ internal sealed class GarbageCollector : IController
 
             _informers.For(r.Resource, MetadataOnly).AddHandler(new InformerHandler
             {
-                OnAdded = o => Seen(Named(o, apiVersion, r.Kind)), OnUpdated = (_, o) => Seen(Named(o, apiVersion, r.Kind)),
+                OnAdded = o => Seen(o, apiVersion, r.Kind), OnUpdated = (_, o) => Seen(o, apiVersion, r.Kind),
                 OnDeleted = o => NoteGone(o.Uid),
             });
         }
@@ -250,19 +250,5 @@ internal sealed class GarbageCollector : IController
                 NoteGone(o.Uid);
             }
         }
-    }
-
-    // Metadata informers deliver the kind PartialObjectMetadata, but the graph needs the object's real kind.
-    private static KubeObject Named(KubeObject o, string apiVersion, string kind)
-    {
-        if (o.Kind == kind && o.ApiVersion == apiVersion)
-        {
-            return o;
-        }
-
-        System.Text.Json.Nodes.JsonObject json = o.ToNode();
-        json["apiVersion"] = apiVersion;
-        json["kind"] = kind;
-        return KubeObject.From(json);
     }
 }

@@ -47,10 +47,11 @@ internal sealed class OwnerGraph
 
     public int Count => _nodes.Count;
 
-    public GraphWork Seen(KubeObject o, Func<OwnerReference, string, ObjectKey> ownerKey)
+    /// <param name="type">The object's real type, if it came as PartialObjectMetadata.</param>
+    public GraphWork Seen(KubeObject o, Func<OwnerReference, string, ObjectKey> ownerKey, (string ApiVersion, string Kind)? type = null)
     {
         GraphWork work = new();
-        ObjectIdentity identity = new(o.ApiVersion, o.Kind, o.Key, o.Uid);
+        ObjectIdentity identity = new(type?.ApiVersion ?? o.ApiVersion, type?.Kind ?? o.Kind, o.Key, o.Uid);
         OwnerReference[] owners = [.. Owners.Of(o).DistinctBy(r => r.Uid)];
         if (!_nodes.TryGetValue(o.Uid, out Node? node))
         {
@@ -70,7 +71,7 @@ internal sealed class OwnerGraph
         SetOwners(node, owners, ownerKey, work);
         bool wasDeletingDependents = node.IsDeletingDependents;
         node.IsBeingDeleted = o.IsDeleting;
-        HashSet<string> finalizers = [.. o.Metadata.Items("finalizers").Select(f => f.GetString() ?? "")];
+        string[] finalizers = [.. o.Metadata.Items("finalizers").Select(f => f.GetString() ?? "")];
         if (o.IsDeleting && finalizers.Contains(OrphanFinalizer))
         {
             work.Orphan.Add(o.Uid);

@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Client.Informers;
+using Kapell.Controllers.Nodes;
 using Kapell.Controllers.Running;
 using Kapell.Controllers.Shared;
 using Kapell.Core.Pods;
@@ -17,6 +18,7 @@ namespace Kapell.Controllers.PodGc;
 /// <remarks>Kubernetes: pkg/controller/podgc</remarks>
 internal sealed class PodGarbageCollector(ControllerContext context) : IController
 {
+    private const string ByNode = TaintEvictionController.NodeIndex, ByEnd = "end", Ended = "ended", Deleting = "deleting";
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(20);
     private static readonly TimeSpan Quarantine = TimeSpan.FromSeconds(40);
     private readonly KubeClient _client = context.ClientFor("pod-garbage-collector");
@@ -27,7 +29,20 @@ internal sealed class PodGarbageCollector(ControllerContext context) : IControll
     private readonly int _threshold = context.Options.TerminatedPodGcThreshold;
     private readonly Dictionary<string, long> _missingSince = new(StringComparer.Ordinal);
 
-    public static IController Create(ControllerContext context) => new PodGarbageCollector(context);
+    public static IController Create(ControllerContext context)
+    {
+        // With these indexes, a round reads no pod that simply runs.
+        PodGarbageCollector c = new(context);
+        c._pods.AddIndex(ByNode, static p => [p.NodeName()]);
+        c._pods.AddIndex(ByEnd, static p => (p.Phase() is not ("Pending" or "Running" or "Unknown"), p.IsDeleting) switch
+        {
+            (true, true) => [Ended, Deleting],
+            (true, false) => [Ended],
+            (false, true) => [Deleting],
+            (false, false) => [],
+        });
+        return c;
+    }
 
     public async Task RunAsync(CancellationToken cancellation)
     {
@@ -50,56 +65,40 @@ internal sealed class PodGarbageCollector(ControllerContext context) : IControll
 
     private async Task CollectAsync(CancellationToken cancellation)
     {
-        IReadOnlyList<KubeObject> pods = _pods.List();
-        foreach (KubeObject pod in Terminated(pods, _threshold))
+        IReadOnlyList<KubeObject> ended = _pods.Store.ByIndex(ByEnd, Ended), deleting = _pods.Store.ByIndex(ByEnd, Deleting);
+        int excess = _threshold > 0 ? ended.Count - _threshold : 0;
+        foreach (KubeObject pod in excess > 0 ? ended.OrderBy(static p => p.Created()).Take(excess) : [])
         {
             await RemoveAsync(pod, null, cancellation);
         }
 
-        foreach (string node in await GoneNodesAsync(pods, cancellation))
+        foreach (KubeObject pod in await OrphansAsync(cancellation))
         {
-            foreach (KubeObject pod in pods.Where(p => p.NodeName() == node))
-            {
-                await RemoveAsync(pod, "PodGC: node no longer exists", cancellation);
-            }
+            await RemoveAsync(pod, "PodGC: node no longer exists", cancellation);
         }
 
         // The out-of-service taint declares that a node is shut down, so no kubelet will finish terminating its pods (KEP-2268).
-        HashSet<string> off = [.. _nodes.List().Where(NodeView.IsOutOfService).Select(static n => n.Name)];
-        foreach (KubeObject pod in pods.Where(p => p.IsDeleting && off.Contains(p.NodeName())))
+        foreach (KubeObject pod in deleting.Where(p => _nodes.Get(new ObjectKey("", p.NodeName()))?.IsOutOfService() == true))
         {
             await RemoveAsync(pod, "PodGC: node has the out-of-service taint", cancellation);
         }
 
-        foreach (KubeObject pod in pods.Where(p => p.IsDeleting && p.NodeName().Length == 0))
+        foreach (KubeObject pod in deleting.Where(static p => p.NodeName().Length == 0))
         {
             await RemoveAsync(pod, null, cancellation);
         }
     }
 
-    /// <summary>The oldest terminated pods above the threshold. Pure.</summary>
-    internal static IReadOnlyList<KubeObject> Terminated(IReadOnlyList<KubeObject> pods, int threshold)
-    {
-        if (threshold <= 0)
-        {
-            return [];
-        }
-
-        KubeObject[] finished = [.. pods.Where(p => p.Phase() is not ("Pending" or "Running" or "Unknown")).OrderBy(p => p.Created())];
-        return [.. finished.Take(Math.Max(0, finished.Length - threshold))];
-    }
-
     // A node is considered deleted once it has been missing from the cache for the quarantine period and a live GET confirms it.
-    private async Task<List<string>> GoneNodesAsync(IReadOnlyList<KubeObject> pods, CancellationToken cancellation)
+    private async Task<List<KubeObject>> OrphansAsync(CancellationToken cancellation)
     {
-        HashSet<string> present = [.. _nodes.List().Select(n => n.Name)];
-        HashSet<string> missing = [.. pods.Select(p => p.NodeName()).Where(n => n.Length > 0 && !present.Contains(n))];
+        HashSet<string> missing = [.. _pods.Store.IndexValues(ByNode).Where(n => n.Length > 0 && _nodes.Get(new ObjectKey("", n)) is null)];
         foreach (string back in _missingSince.Keys.Where(n => !missing.Contains(n)).ToArray())
         {
             _missingSince.Remove(back);
         }
 
-        List<string> gone = [];
+        List<KubeObject> orphans = [];
         foreach (string node in missing)
         {
             _missingSince.TryAdd(node, _time.GetTimestamp());
@@ -108,17 +107,19 @@ internal sealed class PodGarbageCollector(ControllerContext context) : IControll
                 continue;
             }
 
+            // Read before the GET: later pods may be on a new node of the same name.
+            IReadOnlyList<KubeObject> pods = _pods.Store.ByIndex(ByNode, node);
             try
             {
                 await _client.GetAsync(Resources.Nodes, new ObjectKey("", node), cancellation);
             }
             catch (StatusException e) when (e.IsNotFound)
             {
-                gone.Add(node);
+                orphans.AddRange(pods);
             }
         }
 
-        return gone;
+        return orphans;
     }
 
     private async Task RemoveAsync(KubeObject pod, string? disruption, CancellationToken cancellation)

@@ -188,7 +188,8 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
             OnDeleted = Recount,
             OnUpdated = (old, now) =>
             {
-                if (!Uses(resource, old).SequenceEqual(Uses(resource, now)))
+                if (_quotas.Store.ByIndex(NamespaceIndex, now.Namespace).Count > 0
+                    && !Uses(resource, old).SequenceEqual(Uses(resource, now)))
                 {
                     Recount(now);
                 }

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Machinery;
 
@@ -11,23 +12,12 @@ internal readonly record struct OwnerReference(string ApiVersion, string Kind, s
 /// <remarks>Kubernetes: staging/src/k8s.io/apimachinery/pkg/apis/meta/v1/controller_ref.go</remarks>
 internal static class Owners
 {
-    public static IEnumerable<OwnerReference> Of(KubeObject o) => o.Metadata.Items("ownerReferences").Select(r => new OwnerReference(
-        r.Text("apiVersion"), r.Text("kind"), r.Text("name"), r.Text("uid"), r.Bool("controller"), r.Bool("blockOwnerDeletion")));
+    public static IEnumerable<OwnerReference> Of(KubeObject o) => o.Metadata.Items("ownerReferences").Select(Read);
 
-    public static OwnerReference? ControllerOf(KubeObject o)
-    {
-        foreach (OwnerReference r in Of(o))
-        {
-            if (r.Controller)
-            {
-                return r;
-            }
-        }
+    public static OwnerReference? ControllerOf(KubeObject o) => Controller(o) is { ValueKind: JsonValueKind.Object } r ? Read(r) : null;
 
-        return null;
-    }
-
-    public static bool IsControlledBy(KubeObject o, KubeObject owner) => ControllerOf(o)?.Uid == owner.Uid;
+    public static bool IsControlledBy(KubeObject o, KubeObject owner) =>
+        Controller(o) is { ValueKind: JsonValueKind.Object } r && r.Text("uid") == owner.Uid;
 
     /// <summary>Builds the controller owner reference for an object that this owner creates.</summary>
     public static JsonObject ControllerReference(KubeObject owner) => new()
@@ -37,7 +27,14 @@ internal static class Owners
     };
 
     /// <summary>An index function: the uid of the controller, or <c>orphan/NAMESPACE</c>.</summary>
-    public static IEnumerable<string> ControllerIndex(KubeObject o) => [ControllerOf(o) is { } c ? c.Uid : "orphan/" + o.Namespace];
+    public static IEnumerable<string> ControllerIndex(KubeObject o) =>
+        [Controller(o) is { ValueKind: JsonValueKind.Object } r ? r.Text("uid") : "orphan/" + o.Namespace];
 
     public const string ControllerIndexName = "controller";
+
+    private static OwnerReference Read(JsonElement r) =>
+        new(r.Text("apiVersion"), r.Text("kind"), r.Text("name"), r.Text("uid"), r.Bool("controller"), r.Bool("blockOwnerDeletion"));
+
+    private static JsonElement Controller(KubeObject o) =>
+        o.Metadata.Items("ownerReferences").FirstOrDefault(static r => r.Bool("controller"));
 }

@@ -20,7 +20,7 @@ namespace Kapell.Controllers.Volumes;
 /// <remarks>Kubernetes: pkg/controller/volume/attachdetach</remarks>
 internal sealed class VolumeAttacher : IReconciler<ObjectKey>
 {
-    private const string ByNode = "node"; // this pod index is shared with other controllers
+    private const string ByNode = "node-of-volumes";
     private const string CsiPrefix = "kubernetes.io/csi/";
     private static readonly GroupVersionResource Attachments = AttachmentHolders.Attachments;
     private static readonly GroupVersionResource Drivers = new("storage.k8s.io", "v1", "csidrivers");
@@ -56,7 +56,7 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
         }
 
         _attachments.AddIndex(ByNode, static a => [a.Spec.Text("nodeName")]);
-        _pods.AddIndex(ByNode, static p => [p.NodeName()]);
+        _pods.AddIndex(ByNode, static p => PodReferences.ClaimsOf(p).Count > 0 ? [p.NodeName()] : []);
         _pods.AddHandler(new InformerHandler
         {
             OnAdded = p => AddNode(p.NodeName()), OnDeleted = p => AddNode(p.NodeName()),
@@ -161,9 +161,9 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
         List<Use> uses = [];
         foreach (KubeObject pod in _pods.Store.ByIndex(ByNode, node).Where(static p => !p.IsFinished()))
         {
-            foreach (PodReference reference in PodReferences.Of(pod).Where(static r => r.Resource == "persistentvolumeclaims"))
+            foreach (string claimName in PodReferences.ClaimsOf(pod))
             {
-                KubeObject? claim = _claims.Get(new ObjectKey(pod.Namespace, reference.Name));
+                KubeObject? claim = _claims.Get(new ObjectKey(pod.Namespace, claimName));
                 KubeObject? volume = claim?.Spec.Text("volumeName") is { Length: > 0 } name ? _volumes.Get(new ObjectKey("", name)) : null;
                 isWaiting |= volume is null;
                 if (volume is not null && volume.Spec.Has("csi") && NeedsAttaching(volume.Spec.Get("csi").Text("driver")))

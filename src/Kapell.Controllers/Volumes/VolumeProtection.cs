@@ -131,7 +131,7 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
     }
 
     private static IEnumerable<ObjectKey> ClaimsOf(KubeObject pod) =>
-        PodReferences.Of(pod).Where(static r => r.Resource == "persistentvolumeclaims").Select(r => new ObjectKey(pod.Namespace, r.Name));
+        PodReferences.ClaimsOf(pod) is { Count: > 0 } claims ? claims.Select(claim => new ObjectKey(pod.Namespace, claim)) : [];
 
     private bool IsUsed(KubeObject o) => _pods is null ? o.Status.Text("phase") == "Bound"
         : _pods.Store.ByIndex(PodIndex, o.Key.ToString()).Any(pod => Holds(pod, o));

@@ -12,10 +12,12 @@ namespace Kapell.Scheduler.Framework;
 /// </summary>
 public sealed class NodeInfo(string name)
 {
+    private static readonly string?[] RecentTexts = new string?[1024]; // by hash; a collision replaces the entry
     private readonly Dictionary<string, PodInfo> _pods = new(StringComparer.Ordinal);
     private readonly List<HostPort> _ports = [];
     private readonly HashSet<PodInfo> _affine = [];
-    private readonly List<(string Key, string? Value)> _places = [];
+    private readonly int _hash = StringComparer.Ordinal.GetHashCode(name);
+    private (string? Key, string? Value) _newerPlace, _olderPlace; // most scores read two: the host and the zone
     private NodeRoom _room;
 
     /// <summary>The node's name.</summary>
@@ -72,18 +74,16 @@ public sealed class NodeInfo(string name)
     /// <summary>Returns the node's topology domain for a label, such as its zone; null if the node lacks the label.</summary>
     public string? Place(string label)
     {
-        foreach ((string key, string? value) in _places)
+        if (_newerPlace.Key != label && _olderPlace.Key != label)
         {
-            if (key == label)
-            {
-                return value;
-            }
+            (_olderPlace, _newerPlace) = (_newerPlace, (Shared(label)!, Shared(Node?.Labels.GetValueOrDefault(label))));
         }
 
-        string? found = Node?.Labels.GetValueOrDefault(label);
-        _places.Add((label, found));
-        return found;
+        return _newerPlace.Key == label ? _newerPlace.Value : _olderPlace.Value;
     }
+
+    /// <inheritdoc/>
+    public override int GetHashCode() => _hash;
 
     /// <summary>Updates the node object and the values derived from it.</summary>
     /// <param name="node">The node; null if it was deleted.</param>
@@ -92,7 +92,7 @@ public sealed class NodeInfo(string name)
     {
         KubeObject? before = Node;
         Node = node;
-        _places.Clear();
+        (_newerPlace, _olderPlace) = (default, default);
         if (node is null)
         {
             (Allocatable, Taints, Unschedulable) = (ComputeResources.None, [], false);
@@ -142,6 +142,13 @@ public sealed class NodeInfo(string name)
         }
 
         CountRoom();
+    }
+
+    /// <summary>Returns an equal text that other nodes use too, so that scoring hundreds of them reads few places in memory.</summary>
+    private static string? Shared(string? text)
+    {
+        ref string? slot = ref RecentTexts[(uint)(text?.GetHashCode(StringComparison.Ordinal) ?? 0) % RecentTexts.Length];
+        return slot is { } known && known == text ? known : slot = text;
     }
 
     private void CountRoom() => _room = new NodeRoom(

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Framework;
@@ -10,6 +11,7 @@ public sealed class PodKinds
 {
     private readonly Dictionary<string, Dictionary<string, PodKind>> _namespaces = new(StringComparer.Ordinal);
     private readonly HashSet<PodKind> _affine = [];
+    private readonly Dictionary<(string Namespace, string Key, string Value), HashSet<PodKind>> _byLabel = [];
 
     /// <summary>The topology generation, which is incremented when a node is added, removed or relabeled.</summary>
     public long Places { get; private set; }
@@ -31,6 +33,11 @@ public sealed class PodKinds
         if (!kinds.TryGetValue(pod.KindText, out PodKind? kind))
         {
             kinds.Add(pod.KindText, kind = new PodKind(this, pod));
+            foreach ((string key, string value) in kind.Labels)
+            {
+                (CollectionsMarshal.GetValueRefOrAddDefault(_byLabel, (kind.Namespace, key, value), out _) ??= []).Add(kind);
+            }
+
             if (!ReferenceEquals(pod.Affinity, PodAffinity.None))
             {
                 _affine.Add(kind);
@@ -50,6 +57,12 @@ public sealed class PodKinds
             if (kind.Nodes.Count == 0)
             {
                 _affine.Remove(kind);
+                foreach ((string key, string value) in kind.Labels)
+                {
+                    HashSet<PodKind> same = _byLabel[(kind.Namespace, key, value)];
+                    _ = same.Remove(kind) && same.Count == 0 && _byLabel.Remove((kind.Namespace, key, value));
+                }
+
                 if (kinds.Remove(pod.KindText) && kinds.Count == 0)
                 {
                     _namespaces.Remove(pod.Object.Namespace);
@@ -64,7 +77,15 @@ public sealed class PodKinds
     /// <summary>
     /// Returns the groups in a namespace that match the selector, without terminating pods, which topology spread ignores.
     /// </summary>
-    public IEnumerable<PodKind> Matching(string ns, LabelSelector selector) =>
-        _namespaces.TryGetValue(ns, out Dictionary<string, PodKind>? kinds)
-            ? kinds.Values.Where(k => !k.IsLeaving && selector.Matches(k.Labels)) : [];
+    public IEnumerable<PodKind> Matching(string ns, LabelSelector selector)
+    {
+        IReadOnlyCollection<PodKind>? fewest = _namespaces.GetValueOrDefault(ns)?.Values;
+        foreach (LabelRequirement equal in selector.Requirements.Where(static r => r is { Operator: LabelOperator.Equal, Values: [_] }))
+        {
+            HashSet<PodKind>? having = _byLabel.GetValueOrDefault((ns, equal.Key, equal.Values[0]));
+            fewest = having is null || having.Count < fewest?.Count ? having : fewest;
+        }
+
+        return fewest?.Where(k => !k.IsLeaving && selector.Matches(k.Labels)) ?? [];
+    }
 }
