@@ -194,8 +194,8 @@ public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
         TimeSpan patience,
         CancellationToken cancellation)
     {
-        using CancellationTokenSource timeout = new(patience, _time);
-        using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timeout.Token);
+        using CancellationTokenSource both = new(patience, _time); // the timeout, or the caller's cancellation
+        using CancellationTokenRegistration link = cancellation.UnsafeRegister(static s => ((CancellationTokenSource)s!).Cancel(), both);
         long began = _time.GetTimestamp();
         FailedAttempts? attempts = null;
         for (int attempt = 0; ; attempt++)
@@ -208,7 +208,7 @@ public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
             }
             catch (RpcException e)
             {
-                failure = Failed(e, connection, timeout, cancellation);
+                failure = Failed(e, connection, both, cancellation);
                 failure = (attempts ??= new()).Add(connection.Endpoint, failure, _time.GetElapsedTime(began));
                 if (e.StatusCode == StatusCode.Cancelled)
                 {
@@ -235,7 +235,7 @@ public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
             await Task.Delay(TimeSpan.FromMilliseconds(Math.Min(25 * (attempt + 1), RetryPauseMaxMilliseconds)), _time, both.Token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             ThrowIfCanceled(failure, cancellation);
-            if (timeout.IsCancellationRequested)
+            if (both.IsCancellationRequested)
             {
                 throw failure;
             }
@@ -252,10 +252,10 @@ public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
     }
 
     private EtcdException Failed(
-        RpcException e, EtcdConnections.Connection connection, CancellationTokenSource timeout, CancellationToken cancellation)
+        RpcException e, EtcdConnections.Connection connection, CancellationTokenSource both, CancellationToken cancellation)
     {
         _connections.ThrowIfDisposed();
-        if (e.StatusCode == StatusCode.Cancelled && (cancellation.IsCancellationRequested || timeout.IsCancellationRequested))
+        if (e.StatusCode == StatusCode.Cancelled && (cancellation.IsCancellationRequested || both.IsCancellationRequested))
         {
             if (!cancellation.IsCancellationRequested)
             {

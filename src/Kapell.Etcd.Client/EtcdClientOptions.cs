@@ -45,7 +45,7 @@ public sealed record EtcdClientOptions
     /// <summary>False for a client whose calls all have deadlines, and that is replaced after a failure. It then has no timer.</summary>
     internal bool SendsPings { get; init; } = true;
 
-    /// <summary>Creates a cheaper way to an endpoint for calls on keys that need no headers. The client disposes it.</summary>
+    /// <summary>Creates a cheaper way to an endpoint for calls on keys and for watches. The client disposes it.</summary>
     internal Func<Uri, SslClientAuthenticationOptions, Interceptor>? Shortcut { get; init; }
 
     /// <summary>

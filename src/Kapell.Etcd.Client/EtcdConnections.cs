@@ -136,8 +136,8 @@ internal sealed class EtcdConnections : IDisposable
                 });
             login?.Use(channel);
             Interceptor? shortcut = login is null && pin is null ? options.Shortcut?.Invoke(address, Tls(options)) : null;
-            KV.KVClient keys = shortcut is null ? new(channel) : new(channel.Intercept(shortcut));
-            return new(endpoint, channel, keys, new Watch.WatchClient(channel), new Lease.LeaseClient(channel))
+            CallInvoker calls = shortcut is null ? channel.CreateCallInvoker() : channel.Intercept(shortcut);
+            return new(endpoint, channel, new KV.KVClient(calls), new Watch.WatchClient(calls), new Lease.LeaseClient(channel))
             {
                 Login = login, Shortcut = shortcut,
             };

@@ -230,4 +230,7 @@ public sealed record SubresourceDefinition
 
     /// <summary>Writes the changed view back into the parent, given (parent, view).</summary>
     public Action<JsonObject, JsonObject>? Merge { get; init; }
+
+    /// <summary>False if the part that this subresource writes has no defaults, so that a patch of it need not look for any.</summary>
+    internal bool NeedsDefaults { get; init; } = true;
 }

@@ -241,6 +241,11 @@ internal static class Program
         using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
         using PosixSignalRegistration terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
         ulong seed = NewSeed();
+        if (component == Components.Scheduler || component == Components.ControllerManager) // no client waits during their pauses
+        {
+            _ = new MemoryRelease(MachineClock.Current, static () => 0).RunAsync(stopping.Token);
+        }
+
         if (component == Components.Etcd)
         {
             return await EtcdCommand.RunAloneAsync(args, MachineClock.Current, seed, output, Console.Error, stopping.Token);

@@ -41,7 +41,7 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
         List<(string, string)> headers = [("Host", target.Authority), .. Identity(user)];
         headers.AddRange(context.Request.Headers.Where(static h => !NotForwarded.Contains(h.Key) && !h.Key.StartsWith(':'))
             .SelectMany(static h => h.Value.Select(v => (h.Key, v ?? ""))));
-        bool hasBody = context.Request.ContentLength is > 0 || context.Request.Headers.TransferEncoding.Count > 0;
+        bool hasBody = RequestBodies.IsSent(context.Request);
         IHttpUpgradeFeature? upgrade = context.Features.Get<IHttpUpgradeFeature>() is { IsUpgradableRequest: true } feature ? feature
             : null;
         if (upgrade is not null)

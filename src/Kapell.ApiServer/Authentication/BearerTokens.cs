@@ -18,12 +18,15 @@ internal sealed class BearerTokens(
 
     private readonly TimedCache<AuthenticationResult> _verdicts = new(time);
 
+    [ThreadStatic]
+    private static IncrementalHash? _hash;
+
     public ServiceAccountTokens Accounts => accounts;
 
     public async ValueTask<AuthenticationResult> AuthenticateAsync(string token, IReadOnlyList<string> audiences,
         CancellationToken cancellation)
     {
-        string key = Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(token))) + ' ' + string.Join(' ', audiences);
+        string key = string.Concat(DigestOf(token), " ", audiences is [var only] ? only : string.Join(' ', audiences));
         if (_verdicts.TryGet(key, out AuthenticationResult known))
         {
             return known;
@@ -44,6 +47,14 @@ internal sealed class BearerTokens(
 
         _verdicts.Set(key, result, Kept);
         return result;
+    }
+
+    private static string DigestOf(string token)
+    {
+        // Hashing in one call looks the algorithm up in OpenSSL each time, which costs several times the hash.
+        _hash ??= IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        _hash.AppendData(Encoding.UTF8.GetBytes(token));
+        return Convert.ToHexString(_hash.GetHashAndReset());
     }
 
     private async ValueTask<AuthenticationResult> JudgeAsync(string token, IReadOnlyList<string> audiences, CancellationToken cancellation)

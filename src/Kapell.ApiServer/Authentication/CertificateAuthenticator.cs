@@ -25,7 +25,7 @@ internal sealed class CertificateAuthenticator(RemovedNodes? removed, TimeProvid
             return AuthenticationResult.Fail(fault);
         }
 
-        CertificateSubject subject = CertificateSubject.Of(shown.Certificate);
+        CertificateSubject subject = shown.Subject;
         if (removed is not null && await removed.FaultOfAsync(context, shown.Certificate, subject, cancellation) is { } refusal)
         {
             return AuthenticationResult.Fail(refusal) with { IsTold = true };

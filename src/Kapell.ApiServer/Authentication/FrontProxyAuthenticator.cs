@@ -1,5 +1,4 @@
 using Kapell.ApiServer.Http;
-using Kapell.Base;
 using Kapell.Client.Certificates;
 using Microsoft.AspNetCore.Http;
 
@@ -18,9 +17,14 @@ internal sealed class FrontProxyAuthenticator(ServerOptions options, TimeProvide
 
     private AuthenticationResult Read(HttpContext context)
     {
+        if (context.Features.Get<CallerCertificate>() is not { ProxyFault: null } proxy)
+        {
+            return AuthenticationResult.NotMine;
+        }
+
         IHeaderDictionary headers = context.Request.Headers;
         string name = options.RequestHeaderUsernameHeaders.Select(h => headers[h].ToString()).FirstOrDefault(v => v.Length > 0) ?? "";
-        if (name.Length == 0 || context.Features.Get<CallerCertificate>() is not { ProxyFault: null } proxy)
+        if (name.Length == 0)
         {
             return AuthenticationResult.NotMine;
         }
@@ -30,7 +34,7 @@ internal sealed class FrontProxyAuthenticator(ServerOptions options, TimeProvide
             return AuthenticationResult.Fail(fault);
         }
 
-        string proxyName = CertificateSubject.Of(proxy.Certificate).CommonName;
+        string proxyName = proxy.Subject.CommonName;
         if (options.RequestHeaderAllowedNames.Count > 0 && !options.RequestHeaderAllowedNames.Contains(proxyName))
         {
             return AuthenticationResult.Fail(

@@ -13,6 +13,7 @@ namespace Kapell.ApiServer.Authentication;
 /// <remarks>Kubernetes: apiserver/pkg/endpoints/filters/impersonation</remarks>
 internal sealed class ImpersonatingAuthenticator(IReadOnlyList<IAuthenticator> inner, IAuthorizer access) : IAuthenticator
 {
+    private const string Prefix = "Impersonate-";
     private const string UserHeader = "Impersonate-User";
     private const string GroupHeader = "Impersonate-Group";
     private const string UidHeader = "Impersonate-Uid";
@@ -27,13 +28,27 @@ internal sealed class ImpersonatingAuthenticator(IReadOnlyList<IAuthenticator> i
             AuthenticationResult result = await authenticator.AuthenticateAsync(context, cancellation);
             if (result.User is { } user)
             {
-                return AuthenticationResult.Of(await ImpersonateAsync(context, user, cancellation));
+                return AuthenticationResult.Of(
+                    IsAsked(context.Request.Headers) ? await ImpersonateAsync(context, user, cancellation) : user);
             }
 
             refused = refused.Failure is null || result.IsTold ? result : refused;
         }
 
         return refused;
+    }
+
+    private static bool IsAsked(IHeaderDictionary headers)
+    {
+        foreach (string header in headers.Keys)
+        {
+            if (header.StartsWith(Prefix, StringComparison.OrdinalIgnoreCase))
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 
     private async ValueTask<UserInfo> ImpersonateAsync(HttpContext context, UserInfo caller, CancellationToken cancellation)
@@ -149,7 +164,7 @@ internal sealed class ImpersonatingAuthenticator(IReadOnlyList<IAuthenticator> i
 
     private static void RemoveHeaders(IHeaderDictionary headers)
     {
-        foreach (string header in headers.Keys.Where(k => k.StartsWith("Impersonate-", StringComparison.OrdinalIgnoreCase)).ToArray())
+        foreach (string header in headers.Keys.Where(k => k.StartsWith(Prefix, StringComparison.OrdinalIgnoreCase)).ToArray())
         {
             headers.Remove(header);
         }

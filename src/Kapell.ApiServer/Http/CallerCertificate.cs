@@ -1,4 +1,5 @@
 using System.Security.Cryptography.X509Certificates;
+using Kapell.Base;
 
 namespace Kapell.ApiServer.Http;
 
@@ -8,4 +9,6 @@ namespace Kapell.ApiServer.Http;
 internal sealed record CallerCertificate(X509Certificate2 Certificate, string? Fault, string? ProxyFault)
 {
     public DateTimeOffset NotAfter { get; } = Certificate.NotAfter.ToUniversalTime();
+
+    public CertificateSubject Subject => field ??= CertificateSubject.Of(Certificate);
 }

@@ -20,25 +20,38 @@ internal static class CallerCredentials
     {
         IHeaderDictionary headers = request.Headers;
         headers.Remove("Authorization");
-        string[] prefixes = [IdentityPrefix, .. options.RequestHeaderExtraHeadersPrefix];
-        foreach (string name in headers.Keys.Where(n => prefixes.Any(p => n.StartsWith(p, StringComparison.OrdinalIgnoreCase))).ToArray())
+        List<string>? claims = null;
+        foreach (string name in headers.Keys)
         {
-            headers.Remove(name);
+            if (IsIdentity(name, options))
+            {
+                (claims ??= []).Add(name);
+            }
         }
 
-        foreach (string name in options.RequestHeaderUsernameHeaders.Concat(options.RequestHeaderGroupHeaders))
-        {
-            headers.Remove(name);
-        }
-
-        for (int i = 0; i < options.RequestHeaderUidHeaders.Count; i++)
-        {
-            headers.Remove(options.RequestHeaderUidHeaders[i]);
-        }
-
+        claims?.ForEach(name => headers.Remove(name));
         if (headers.SecWebSocketProtocol.ToString().Contains(TokenProtocol, StringComparison.Ordinal))
         {
             headers.SecWebSocketProtocol = string.Join(", ", WebSocketRequests.Asked(request));
         }
+    }
+
+    private static bool IsIdentity(string header, ServerOptions options) =>
+        header.StartsWith(IdentityPrefix, StringComparison.OrdinalIgnoreCase)
+            || IsAmong(header, options.RequestHeaderExtraHeadersPrefix, arePrefixes: true)
+            || IsAmong(header, options.RequestHeaderUsernameHeaders) || IsAmong(header, options.RequestHeaderGroupHeaders)
+            || IsAmong(header, options.RequestHeaderUidHeaders);
+
+    private static bool IsAmong(string header, IReadOnlyList<string> names, bool arePrefixes = false)
+    {
+        for (int i = names.Count - 1; i >= 0; i--)
+        {
+            if ((arePrefixes || header.Length == names[i].Length) && header.StartsWith(names[i], StringComparison.OrdinalIgnoreCase))
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 }

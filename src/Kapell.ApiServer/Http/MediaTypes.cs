@@ -32,8 +32,8 @@ internal sealed record OutputFormat(bool Yaml, Transform Transform, string Versi
     public static OutputFormat Negotiate(HttpRequest request, Func<Transform, string, bool> allowed, bool hasProtobuf = false)
     {
         bool pretty = IsPretty(request);
-        string accept = string.Join(',', request.Headers.Accept.ToArray());
-        if (accept.Length == 0)
+        string accept = request.Headers.Accept.ToString();
+        if (accept is "" or "application/json" or "application/json, */*")
         {
             return new OutputFormat(false, Transform.None, "", pretty);
         }

@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Machinery;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Primitives;
 
 namespace Kapell.ApiServer.Http;
 
@@ -151,7 +152,9 @@ internal static class QueryOptions
     }
 
     /// <exception cref="StatusException">422 for a value other than All.</exception>
-    public static bool DryRun(IEnumerable<string?> values, string optionsKind)
+    public static bool DryRun(StringValues values, string optionsKind) => values.Count > 0 && DryRun(values.AsEnumerable(), optionsKind);
+
+    private static bool DryRun(IEnumerable<string?> values, string optionsKind)
     {
         string[] given = [.. values.Where(v => !string.IsNullOrEmpty(v))!];
         if (given.Any(v => v != "All"))
@@ -163,12 +166,12 @@ internal static class QueryOptions
         return given.Length > 0;
     }
 
-    public static FieldValidation Validation(IQueryCollection query, string optionsKind) => query["fieldValidation"].FirstOrDefault() switch
+    public static FieldValidation Validation(IQueryCollection query, string optionsKind) => query.First("fieldValidation") switch
     {
-        null or "" or "Warn" => FieldValidation.Warn,
+        "" or "Warn" => FieldValidation.Warn,
         "Ignore" => FieldValidation.Ignore,
         "Strict" => FieldValidation.Strict,
-        { } other => throw new StatusException(Status.Invalid(new GroupKind("meta.k8s.io", optionsKind), "",
+        var other => throw new StatusException(Status.Invalid(new GroupKind("meta.k8s.io", optionsKind), "",
             [FieldError.NotSupported(FieldPath.New("fieldValidation"), other, ["Ignore", "Strict", "Warn"])])),
     };
 
@@ -177,20 +180,18 @@ internal static class QueryOptions
     public static string FieldManager(HttpRequest request, string optionsKind)
     {
         string manager = request.Query.First("fieldManager");
+        if (manager.Length == 0)
+        {
+            string agent = request.Headers.UserAgent.ToString();
+            agent = agent.IndexOf('/', StringComparison.Ordinal) is >= 0 and int slash ? agent[..slash] : agent;
+            agent = agent.AsSpan().ContainsAnyExceptInRange(' ', '~') ? string.Concat(agent.Where(static c => !char.IsControl(c))) : agent;
+            return agent.Length > 0 ? agent[..Math.Min(agent.Length, 128)] : "unknown";
+        }
+
         List<FieldError> errors = [];
         ObjectMetaValidation.ValidateFieldManager(manager, FieldPath.New("fieldManager"), errors);
-        if (errors.Count > 0)
-        {
-            throw new StatusException(Status.Invalid(new GroupKind("meta.k8s.io", optionsKind), "", errors));
-        }
-
-        if (manager.Length > 0)
-        {
-            return manager;
-        }
-
-        string agent = new([.. request.Headers.UserAgent.ToString().Split('/')[0].Where(c => !char.IsControl(c)).Take(128)]);
-        return agent.Length > 0 ? agent : "unknown";
+        return errors.Count == 0 ? manager
+            : throw new StatusException(Status.Invalid(new GroupKind("meta.k8s.io", optionsKind), "", errors));
     }
 
     /// <summary>Parses DeleteOptions from the body, or from the query if the body is empty.</summary>

@@ -1,4 +1,3 @@
-using System.IO.Pipelines;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.OpenApi;
@@ -6,6 +5,7 @@ using Kapell.Machinery;
 using Kapell.Machinery.Protobuf;
 using Kapell.Machinery.Schemas;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
 
 namespace Kapell.ApiServer.Http;
 
@@ -23,39 +23,36 @@ internal static class RequestBodies
             throw TooLarge();
         }
 
-        using MemoryStream all = new((int)(request.ContentLength ?? 4096));
-        PipeReader reader = request.BodyReader;
-        while (true)
+        (long? length, Stream stream) = (request.ContentLength, request.Body);
+        byte[] body = length is null && !IsSent(request) ? [] : GC.AllocateUninitializedArray<byte>((int)(length ?? 4096));
+        try
         {
-            ReadResult read;
-            try
+            // A read with a buffer that is full tells whether more follows.
+            byte[] next = new byte[1];
+            int filled = await stream.ReadAtLeastAsync(body, body.Length, throwOnEndOfStream: false, cancellation);
+            while (filled == body.Length && await stream.ReadAsync(next, cancellation) > 0)
             {
-                read = await reader.ReadAsync(cancellation);
-            }
-            catch (IOException e) when (e is not BadHttpRequestException)
-            {
-                // Kestrel fails the read of a reset stream before it cancels RequestAborted. The fault is the client's, not the server's.
-                throw new StatusException(Status.BadRequest("the body of the request could not be read: " + e.Message));
-            }
-
-            foreach (ReadOnlyMemory<byte> segment in read.Buffer)
-            {
-                all.Write(segment.Span);
+                Array.Resize(ref body, filled < BytesMax ? Math.Clamp(2 * filled, 4096, BytesMax) : throw TooLarge());
+                body[filled++] = next[0];
+                filled += await stream.ReadAtLeastAsync(body.AsMemory(filled), body.Length - filled, throwOnEndOfStream: false,
+                    cancellation);
             }
 
-            reader.AdvanceTo(read.Buffer.End);
-            if (all.Length > BytesMax)
-            {
-                throw TooLarge();
-            }
-
-            if (read.IsCompleted)
-            {
-                byte[] body = all.ToArray();
-                return MediaType(request) == ProtobufEnvelope.MediaType ? body : AsUtf8(body);
-            }
+            Array.Resize(ref body, filled);
         }
+        catch (IOException e) when (e is not BadHttpRequestException)
+        {
+            // The read of a reset stream can fail before RequestAborted is cancelled. The fault is the client's, not the server's.
+            throw new StatusException(Status.BadRequest("the body of the request could not be read: " + e.Message));
+        }
+
+        return MediaType(request) == ProtobufEnvelope.MediaType ? body : AsUtf8(body);
     }
+
+    /// <summary>True if the request has a body. In HTTP/2 no header need announce one.</summary>
+    public static bool IsSent(HttpRequest request) => request.ContentLength is { } length ? length > 0
+        : request.Headers.TransferEncoding.Count > 0
+            || request.HttpContext.Features.Get<IHttpRequestBodyDetectionFeature>() is { CanHaveBody: true };
 
     /// <summary>Strips a UTF-8 byte order mark, which editors on Windows write.</summary>
     /// <exception cref="StatusException">400: the text is not UTF-8 but another Unicode encoding.</exception>
@@ -80,7 +77,8 @@ internal static class RequestBodies
     /// <summary>The request's media type without parameters; defaults to JSON, as upstream.</summary>
     public static string MediaType(HttpRequest request)
     {
-        string type = (request.ContentType ?? "").Split(';')[0].Trim().ToLowerInvariant();
+        string type = request.ContentType ?? "";
+        type = (type.IndexOf(';', StringComparison.Ordinal) is >= 0 and int end ? type[..end] : type).Trim().ToLowerInvariant();
         return type.Length == 0 ? "application/json" : type;
     }
 

@@ -21,7 +21,7 @@ public static class RequestFeatures
             return there;
         }
 
-        ConcurrentDictionary<string, string> made = new(StringComparer.Ordinal);
+        ConcurrentDictionary<string, string> made = new(concurrencyLevel: 1, capacity: 1, StringComparer.Ordinal);
         context.Features.Set(made);
         return made;
     }
@@ -29,7 +29,7 @@ public static class RequestFeatures
     /// <summary>Adds <c>Warning</c> headers, which kubectl prints. Call it once with all warnings, so that the size limit holds.</summary>
     public static void AddWarnings(this HttpContext context, IReadOnlyList<string> warnings)
     {
-        foreach (string header in WarningHeaders.Of(warnings))
+        foreach (string header in warnings.Count == 0 ? [] : WarningHeaders.Of(warnings))
         {
             context.Response.Headers.Append("Warning", header);
         }

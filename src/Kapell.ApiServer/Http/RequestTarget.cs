@@ -23,8 +23,10 @@ internal static class RequestTarget
         if (context.Request.QueryString.HasValue)
         {
             Dictionary<string, StringValues> values = new(StringComparer.Ordinal);
-            foreach (IGrouping<string, string> same in
-                Pairs(context.Request.QueryString.Value).GroupBy(static p => p.Name, static p => p.Value))
+            List<(string Name, string Value)> pairs = Pairs(context.Request.QueryString.Value);
+            pairs.ForEach(pair => values[pair.Name] = pair.Value);
+            foreach (IGrouping<string, string> same in values.Count == pairs.Count ? []
+                : pairs.GroupBy(static p => p.Name, static p => p.Value))
             {
                 values[same.Key] = same.ToArray();
             }

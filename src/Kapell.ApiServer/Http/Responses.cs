@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.IO.Compression;
+using System.IO.Pipelines;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -26,7 +27,7 @@ internal static class Responses
         if (format.Protobuf)
         {
             // A document without a protobuf schema, such as /version, is sent as JSON.
-            return new ProtobufEncoder(BuiltinSchemas.Set).Enveloped(json) is { IsEmpty: false } message
+            return NewEncoder().Enveloped(json) is { IsEmpty: false } message
                 ? WriteBytesAsync(context, code, format.ContentType, message, newline: false, cancellation)
                 : WriteAsync(context, code, json, format with { Protobuf = false }, cancellation);
         }
@@ -39,6 +40,9 @@ internal static class Responses
 
     public static Task WriteAsync(HttpContext context, int code, JsonNode json, OutputFormat format, CancellationToken cancellation) =>
         WriteAsync(context, code, JsonBytes.Of(json), format, cancellation);
+
+    /// <summary>An encoder for JSON that the server has stored or written.</summary>
+    public static ProtobufEncoder NewEncoder() => new(BuiltinSchemas.Set) { TrustsJson = true };
 
     public static bool AcceptsGzip(HttpRequest request) =>
         request.Headers.AcceptEncoding.ToString().Contains("gzip", StringComparison.OrdinalIgnoreCase);
@@ -99,13 +103,11 @@ internal static class Responses
             return;
         }
 
-        response.BodyWriter.Write(body.Span);
-        if (newline)
-        {
-            response.BodyWriter.Write("\n"u8);
-        }
-
-        await response.BodyWriter.FlushAsync(cancellation);
+        PipeWriter writer = response.BodyWriter;
+        writer.GetSpan(body.Length + 1);
+        writer.Write(body.Span);
+        writer.Write(newline ? "\n"u8 : default);
+        await writer.FlushAsync(cancellation);
     }
 
     private static byte[] Pretty(ReadOnlyMemory<byte> json)

@@ -52,14 +52,14 @@ internal sealed class ApiPipeline(
         bool longRunning = route.IsLongRunning;
         bool isKnown = route is Route.Stored or Route.Endpoint or Route.Refused { IsKnownResource: true };
         MeasuredRequest measured = metrics.Begin(context, info, isKnown, longRunning, time.GetUtcNow());
-        using CancellationTokenSource timeout = new(Timeout.InfiniteTimeSpan, time);
-        using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(
-            context.RequestAborted, timeout.Token, longRunning ? stopping : CancellationToken.None);
+        using CancellationTokenSource both = new(Timeout.InfiniteTimeSpan, time); // the client's leaving, and the timeout or the shutdown
+        using CancellationTokenRegistration left = context.RequestAborted.UnsafeRegister(Cancel, both);
+        using CancellationTokenRegistration stopped = longRunning ? stopping.UnsafeRegister(Cancel, both) : default;
         try
         {
             if (!longRunning)
             {
-                timeout.CancelAfter(Waits.ForTimer(RequestTimeouts.Of(context.Request.Query, options.RequestTimeout)));
+                both.CancelAfter(Waits.ForTimer(RequestTimeouts.Of(context.Request.Query, options.RequestTimeout)));
             }
 
             await ServeAsync(context, route, measured, began, both);
@@ -78,7 +78,7 @@ internal sealed class ApiPipeline(
             // At shutdown, or when the caller's credentials are revoked, a stream ends as on a timeout. The client then reconnects.
             return;
         }
-        catch (OperationCanceledException) when (timeout.IsCancellationRequested)
+        catch (OperationCanceledException) when (both.IsCancellationRequested)
         {
             measured.IsTerminated = true;
             await Responses.WriteStatusAsync(
@@ -104,6 +104,8 @@ internal sealed class ApiPipeline(
             }
         }
     }
+
+    private static void Cancel(object? source) => ((CancellationTokenSource)source!).Cancel();
 
     /// <param name="ending">Cancels the request.</param>
     private async Task ServeAsync(HttpContext context, Route route, MeasuredRequest measured, long began, CancellationTokenSource ending)

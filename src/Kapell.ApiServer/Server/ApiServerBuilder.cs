@@ -14,6 +14,7 @@ using Kapell.ApiServer.Storage;
 using Kapell.ApiServer.Storage.Encryption;
 using Kapell.ApiServer.Subresources;
 using Kapell.ApiServer.Tracing;
+using Kapell.ApiServer.Transport;
 using Kapell.ApiServer.Tunnels;
 using Kapell.ApiServer.UsageMetrics;
 using Kapell.ApiServer.Verbs;
@@ -69,9 +70,9 @@ internal static class ApiServerBuilder
         Compactor compactor = new(etcd, options.EtcdCompactionInterval, time, log);
         Prng random = new(seed);
         CatalogueSource? catalogue = null;
-        IEnumerable<KubeObject> Cached(string plural, string space = "") => ResourceCache
-            .Range(mirror.For(resources.All.First(r => r.Plural == plural))
-                .Snapshot(0).Items, space, "").Select(static item => item.ToKubeObject());
+        IEnumerable<KubeObject> Cached(string plural, string space = "") =>
+            mirror.For(resources.All.First(r => r.Plural == plural)).Snapshot(0).Items.Range(space)
+                .Select(static item => item.ToKubeObject());
         ServiceEndpoints endpoints = new(space => Cached("endpointslices", space));
         NodeTunnels tunnels = new(time);
         parts.Paths.Add(tunnels);
@@ -256,7 +257,7 @@ internal static class ApiServerBuilder
     }
 
     internal static EtcdClient Connect(ServerOptions options, IReadOnlyList<string> servers, TimeProvider time) =>
-        new(ClientOptions(options, servers) with { Shortcut = (member, tls) => new UnaryShortcut(member, tls, time) }, time);
+        new(ClientOptions(options, servers) with { Shortcut = (member, tls) => new GrpcShortcut(member, tls, NetworkTime.Real) }, time);
 
     /// <returns>The server's authorizer.</returns>
     internal static AuthorizerChain AddSecurity(ServerParts parts, ServerContext context)
@@ -427,8 +428,7 @@ internal static class ApiServerBuilder
         plugins.Add(("DefaultStorageClass", new DefaultStorageClass(() => mirrors.Find("storage.k8s.io", "storageclasses")?.All ?? [])));
         plugins.Add(("PersistentVolumeClaimResize",
             new VolumeClaimResize(() => mirrors.Find("storage.k8s.io", "storageclasses")?.All ?? [])));
-        IEnumerable<KubeObject> Of(string resource, string ns) => mirrors.Find("", resource)?.All.Where(o => o.Namespace == ns) ?? [];
-        plugins.Add(("LimitRanger", new LimitRanger(ns => Of("limitranges", ns))));
+        plugins.Add(("LimitRanger", new LimitRanger(new NamespaceIndex(mirrors.Find("", "limitranges")).In)));
         plugins.Add(("PodTopologyLabels", new PodTopologyLabels(name => mirrors.Find("", "nodes")?.Find(new ObjectKey("", name)))));
         plugins.Add(("NodeDeclaredFeatureValidator", new NodeDeclaredFeatureValidator(objects)));
         plugins.Add(("PodResizeValidator", new PodResizeValidator(objects)));
@@ -468,7 +468,8 @@ internal static class ApiServerBuilder
         parts.Admission.AddRange(context.Resources.Find("scheduling.k8s.io", "podgroups") is null ? [new DropSchedulingGroup()] : []);
         if (context.Resources.Find("", "resourcequotas") is { } quotas && !disabled.Contains("ResourceQuota"))
         {
-            parts.Admission.Add(new ResourceQuotaAdmission(ns => Of("resourcequotas", ns), quotas, context.Store, objects, context.Time));
+            NamespaceIndex quotasOf = new(mirrors.Find("", "resourcequotas"));
+            parts.Admission.Add(new ResourceQuotaAdmission(quotasOf.In, quotas, context.Store, objects, context.Time));
         }
 
         return extensions;

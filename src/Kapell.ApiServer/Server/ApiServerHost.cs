@@ -2,10 +2,15 @@ using System.Net;
 using System.Text;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Server;
+using Kapell.ApiServer.Transport;
 using Kapell.Client;
+using Kapell.Component;
+using Kapell.Component.Ports;
 using Kapell.Etcd.Client;
+using Kapell.Etcd.Rpc.Polling;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
@@ -15,8 +20,7 @@ namespace Kapell.ApiServer;
 public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeProvider time, ulong seed, ILoggerFactory logs)
     : IAsyncDisposable
 {
-    private const int HeaderBytesMax = 1 << 20;
-    private const int HeadersMax = 10_000;
+    private const int HeaderBytesMax = Http2Server.HeaderBytesMax;
     private static readonly TimeSpan DrainMax = TimeSpan.FromSeconds(10);
     private readonly ServerInstance _server = ApiServerBuilder.Build(options, etcd, time, seed, logs, new BackendNetwork());
 
@@ -65,21 +69,22 @@ public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeP
             kestrel.Limits.MaxRequestBodySize = null;
             kestrel.Limits.MinRequestBodyDataRate = null;
             kestrel.Limits.MinResponseDataRate = null;
-            // Larger headers or request lines get 431 or 414. The limit is Go's http.DefaultMaxHeaderBytes.
+            // Larger headers or request lines get 431 or 414.
             kestrel.Limits.MaxRequestBufferSize = 2 * HeaderBytesMax;
             kestrel.Limits.MaxRequestHeadersTotalSize = HeaderBytesMax;
-            kestrel.Limits.MaxRequestHeaderCount = HeadersMax;
+            kestrel.Limits.MaxRequestHeaderCount = Http2Server.HeadersMax;
             kestrel.Limits.MaxRequestLineSize = HeaderBytesMax;
-            kestrel.Limits.Http2.MaxRequestHeaderFieldSize = HeaderBytesMax;
             kestrel.ResponseHeaderEncodingSelector = static _ => Encoding.UTF8;
-            kestrel.Limits.Http2.InitialConnectionWindowSize = 1 << 20;
-            kestrel.Limits.Http2.InitialStreamWindowSize = 256 * 1024;
             kestrel.AllowSynchronousIO = false;
         });
-        ServingTls.Listener(options, time, logs.CreateLogger("Kapell.ApiServer"))
-            .AddTo(builder.WebHost, new IPEndPoint(IPAddress.Parse(options.BindAddress), options.SecurePort));
+        ILogger log = logs.CreateLogger("Kapell.ApiServer");
+        RequestDelegate handle = context => _server.HandleAsync(context, stopping);
+        HttpsListener listener = ServingTls.Listener(options, time, log);
+        listener.Http2 = connection => new Http2Server(connection, handle, options.Listener.StreamsMax, NetworkTime.Real, log).RunAsync();
+        listener.AddTo(builder.WebHost, new IPEndPoint(IPAddress.Parse(options.BindAddress), options.SecurePort));
+        new PolledSockets(NetworkTime.Real, isShared: true).AddTo(builder.Services);
         WebApplication app = builder.Build();
-        app.Run(context => _server.HandleAsync(context, stopping));
+        app.Run(handle);
         return app;
     }
 

@@ -65,7 +65,8 @@ internal sealed class Router(IEnumerable<ISubresourceEndpoint> endpoints, Catalo
             return new Route.Refused(info, catalogue.Knows(info.Group, info.Version) ? NoSuchResource : null);
         }
 
-        SubresourceDefinition? sub = definition.Subresources.FirstOrDefault(s => s.Name == info.Subresource);
+        SubresourceDefinition? sub = info.Subresource.Length == 0 ? null
+            : definition.Subresources.FirstOrDefault(s => s.Name == info.Subresource);
         if (info.Subresource.Length > 0 && sub is null or { PrepareForUpdate: null, View: null })
         {
             return new Route.Refused(info, NoSuchResource);

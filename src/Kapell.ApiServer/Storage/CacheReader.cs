@@ -1,3 +1,5 @@
+using Kapell.Etcd.Rpc;
+
 namespace Kapell.ApiServer.Storage;
 
 /// <summary>A watcher's position in a <see cref="ResourceCache"/>. Only that cache uses the properties, under its lock.</summary>
@@ -12,7 +14,7 @@ internal sealed class CacheReader(long cursor, string topic)
     public string Topic => topic;
 
     /// <summary>Set while the reader waits.</summary>
-    public TaskCompletionSource? Signal { get; set; }
+    public Completion<bool>? Signal { get; set; }
 
     /// <summary>True if the next wait is to end at once.</summary>
     public bool IsInterrupted { get; set; }

@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
+using Kapell.ApiServer.Registry.CustomResources;
 using Kapell.ApiServer.Storage.Encryption;
 using Kapell.Etcd.Client;
 using Kapell.Machinery;
@@ -19,6 +20,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
 {
     private readonly string _prefix = "/" + prefix.Trim('/') + "/";
     private readonly ReadBatcher _reads = new(etcd, time);
+    private readonly OwnWrites _ownWrites = new();
     private long _lastWrite;
 
     /// <summary>The revision of this server's own newest write.</summary>
@@ -68,13 +70,12 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
     /// Converts objects in batches with the CRD's conversion webhook, which must precede <see cref="StoredObject.ViewFor"/>. Does nothing
     /// for resources without such a webhook.
     /// </summary>
-    public async ValueTask ConvertAsync(ResourceDefinition definition, IEnumerable<StoredObject> items, CancellationToken cancellation)
-    {
-        if (definition.Custom?.Conversion is not { } how)
-        {
-            return;
-        }
+    public ValueTask ConvertAsync(ResourceDefinition definition, IEnumerable<StoredObject> items, CancellationToken cancellation) =>
+        definition.Custom?.Conversion is { } how ? ConvertAsync(definition, how, items, cancellation) : default;
 
+    private async ValueTask ConvertAsync(ResourceDefinition definition, WebhookConversion how, IEnumerable<StoredObject> items,
+        CancellationToken cancellation)
+    {
         List<(StoredObject Item, JsonObject Json)> others = [];
         foreach (StoredObject item in items.Where(i => !i.IsConvertedFor(definition)))
         {
@@ -107,9 +108,10 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         string key = KeyOf(ns, name);
         byte[] fullKey = Bytes(PrefixOf(definition) + key);
         byte[] value = await EncodeAsync(definition, obj, cancellation);
+        byte[]? dropped = NoteWrite(definition, key, value);
         EtcdTxnResult result = await PutAsync(definition, fullKey, value, 0, [], "create", cancellation);
         return result.Succeeded
-            ? await ConvertedAsync(definition, WithoutZeros(definition.StorageKey, key, value, result.Revision), cancellation)
+            ? await ConvertedAsync(definition, WithoutZeros(key, value, dropped, result.Revision), cancellation)
             : throw new StatusException(Status.AlreadyExists(definition.GroupResource, name));
     }
 
@@ -123,11 +125,12 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         string key = KeyOf(ns, name);
         byte[] fullKey = Bytes(PrefixOf(definition) + key);
         byte[] value = await EncodeAsync(definition, obj, cancellation);
+        byte[]? dropped = NoteWrite(definition, key, value);
         EtcdTxnResult result = await PutAsync(definition, fullKey, value, expected, [new EtcdGet(new EtcdRange(fullKey))], "update",
             cancellation);
         await PrepareAsync(result, cancellation);
         return result.Succeeded
-            ? (await ConvertedAsync(definition, WithoutZeros(definition.StorageKey, key, value, result.Revision), cancellation), null)
+            ? (await ConvertedAsync(definition, WithoutZeros(key, value, dropped, result.Revision), cancellation), null)
             : (null, result.Reads[0].Entries.Count == 0 ? null
                 : await ConvertedAsync(definition, Read(definition, key, result.Reads[0].Entries[0]), cancellation));
     }
@@ -234,15 +237,32 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         bool isStale = false;
         ReadOnlyMemory<byte> value = seals?.Open(storageKey, entry.Key.Span, entry.Value, out isStale) ?? entry.Value;
         byte[]? renewed = UpstreamForm.Renewed(storageKey, value);
-        RawJson.Validate(renewed ?? value.Span);
-        StoredObject read = WithoutZeros(storageKey, key, renewed ?? value.Span, entry.ModRevision);
+        ReadOnlySpan<byte> json = renewed ?? value.Span;
+        bool isOwn = _ownWrites.Remove(key, json);
+        if (!isOwn)
+        {
+            RawJson.Validate(json);
+        }
+
+        StoredObject read = WithoutZeros(key, json, isOwn ? null : StoredZeros.Dropped(storageKey, json), entry.ModRevision);
         read.IsStale = isStale || renewed is not null;
         return read;
     }
 
-    private static StoredObject WithoutZeros(string storageKey, string key, ReadOnlySpan<byte> value, long revision)
+    /// <returns>The value without its zeros; null if it has none.</returns>
+    private byte[]? NoteWrite(ResourceDefinition definition, string key, byte[] value)
     {
-        byte[]? dropped = StoredZeros.Dropped(storageKey, value);
+        byte[]? dropped = StoredZeros.Dropped(definition.StorageKey, value);
+        if (dropped is null)
+        {
+            Of(definition)._ownWrites.Add(key, value);
+        }
+
+        return dropped;
+    }
+
+    private static StoredObject WithoutZeros(string key, ReadOnlySpan<byte> value, byte[]? dropped, long revision)
+    {
         StoredObject read = StoredObject.Read(key, dropped ?? value, revision);
         read.WithZeros = dropped is null ? null : value.ToArray();
         return read;

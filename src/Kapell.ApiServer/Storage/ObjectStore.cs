@@ -30,7 +30,7 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
         if (await mirror.Of(resource).WaitForAsync(current, FreshnessWait, cancellation))
         {
             CacheSnapshot snapshot = mirror.For(resource).Snapshot(mirror.Of(resource).Revision);
-            StoredObject[] items = [.. ResourceCache.Range(snapshot.Items, ns, "")];
+            StoredObject[] items = [.. snapshot.Items.Range(ns)];
             await storage.ConvertAsync(resource, items, cancellation);
             return (items, snapshot.Revision);
         }
@@ -63,7 +63,9 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
         ResourceDefinition resource, ObjectKey key, Preconditions? preconditions, Func<JsonObject, JsonObject?> change,
         CancellationToken cancellation)
     {
-        StoredObject? current = await storage.GetAsync(resource, key.Namespace, key.Name, cancellation);
+        // The cached object may be stale. Only a write proves it current; a refusal or a no-op is decided again on the stored one.
+        StoredObject? cached = resource.Custom is null ? mirror.For(resource).Get(EtcdStorage.KeyOf(key.Namespace, key.Name)) : null;
+        StoredObject? current = cached ?? await storage.GetAsync(resource, key.Namespace, key.Name, cancellation);
         while (true)
         {
             if (current is null)
@@ -71,20 +73,32 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
                 throw new StatusException(Status.NotFound(resource.GroupResource, key.Name));
             }
 
-            StoredObject view = current.ViewFor(resource);
-            Check(resource, view, preconditions);
-            JsonObject? changed = change(view.ToNode());
-            StoredZeros.DropFromUpdate(resource, current, changed ?? []);
-            if (changed is null || JsonNode.DeepEquals(changed, view.ToNode()))
+            JsonObject? changed = null;
+            try
             {
-                return view.ToKubeObject();
+                changed = Changed(resource, current, preconditions, change);
+            }
+            catch (Exception) when (current == cached)
+            {
+                // Decided again below.
             }
 
-            (StoredObject? written, current) =
-                await storage.ReplaceAsync(resource, key.Namespace, key.Name, changed, current.Revision, cancellation);
-            if (written is not null)
+            if (changed is not null)
             {
-                return written.ViewFor(resource).ToKubeObject();
+                (StoredObject? written, current) =
+                    await storage.ReplaceAsync(resource, key.Namespace, key.Name, changed, current.Revision, cancellation);
+                if (written is not null)
+                {
+                    return written.ViewFor(resource).ToKubeObject();
+                }
+            }
+            else if (current == cached)
+            {
+                current = await storage.GetAsync(resource, key.Namespace, key.Name, cancellation);
+            }
+            else
+            {
+                return current.ViewFor(resource).ToKubeObject();
             }
         }
     }
@@ -128,7 +142,7 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
                 throw new StatusException(Status.Expired("too old resource version: the watcher was too slow"));
             }
 
-            await storage.ConvertAsync(resource, batch.Select(e => e.Object), cancellation);
+            await storage.ConvertAsync(resource, batch.Select(static e => e.Object), cancellation);
             foreach (CacheEvent e in batch)
             {
                 if (selection.Matches(e.Object))
@@ -165,6 +179,21 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
             throw Conflict(resource, current,
                 $"Precondition failed: ResourceVersion in precondition: {version}, ResourceVersion in object meta: {current.Revision}");
         }
+    }
+
+    /// <returns>The object to store; null if nothing changes.</returns>
+    private static JsonObject? Changed(ResourceDefinition resource, StoredObject current, Preconditions? preconditions,
+        Func<JsonObject, JsonObject?> change)
+    {
+        StoredObject view = current.ViewFor(resource);
+        Check(resource, view, preconditions);
+        JsonObject old = view.ToNode();
+        JsonObject? changed = change(old.DeepClone().AsObject());
+        StoredZeros.DropFromUpdate(resource, current, changed ?? []);
+
+        // Most changes are in the status, and the metadata are the most expensive part to compare.
+        return changed is null || (JsonNode.DeepEquals(changed["status"], old["status"]) && JsonNode.DeepEquals(changed, old)) ? null
+            : changed;
     }
 
     private static StatusException Conflict(ResourceDefinition resource, StoredObject current, string why) =>

@@ -1,4 +1,5 @@
 using Kapell.Etcd.Client;
+using Kapell.Etcd.Rpc;
 
 namespace Kapell.ApiServer.Storage;
 
@@ -21,18 +22,18 @@ internal sealed class ReadBatcher(IEtcdClient etcd, TimeProvider time)
     public async Task<EtcdRangeResult> ReadAsync(EtcdRange range, CancellationToken cancellation)
     {
         Batch? batch = null;
-        int place = 0;
+        Completion<EtcdRangeResult> answer = new();
         bool sends;
         lock (_gate)
         {
             if (_calls > 0)
             {
                 batch = _next ??= new Batch();
-                place = batch.Reads.Count;
                 batch.Reads.Add(new EtcdGet(range));
+                batch.Answers.Add(answer);
             }
 
-            sends = batch is null || place == BatchMax - 1 || time.GetElapsedTime(_sentAt) > Stalled;
+            sends = batch is null || batch.Reads.Count == BatchMax || time.GetElapsedTime(_sentAt) > Stalled;
             if (sends)
             {
                 (_next, _calls, _sentAt) = (null, _calls + 1, time.GetTimestamp());
@@ -44,7 +45,8 @@ internal sealed class ReadBatcher(IEtcdClient etcd, TimeProvider time)
             _ = sends ? SendAsync(batch) : null;
             try
             {
-                return (await batch.Answer.Task.WaitAsync(cancellation)).Reads[place];
+                using CancellationTokenRegistration cancelled = answer.CancelBy(cancellation);
+                return await answer.WaitAsync();
             }
             catch (EtcdException e) when (e.Kind == EtcdErrorKind.NoSpace)
             {
@@ -79,11 +81,15 @@ internal sealed class ReadBatcher(IEtcdClient etcd, TimeProvider time)
     {
         try
         {
-            batch.Answer.SetResult(await etcd.TxnAsync(new EtcdTxn([], batch.Reads, []), CancellationToken.None));
+            EtcdTxnResult result = await etcd.TxnAsync(new EtcdTxn([], batch.Reads, []), CancellationToken.None);
+            for (int i = 0; i < batch.Answers.Count; i++)
+            {
+                batch.Answers[i].Set(result.Reads[i]);
+            }
         }
         catch (Exception e)
         {
-            batch.Answer.SetException(e);
+            batch.Answers.ForEach(answer => answer.Fail(e));
         }
 
         SendNext();
@@ -93,6 +99,6 @@ internal sealed class ReadBatcher(IEtcdClient etcd, TimeProvider time)
     {
         public List<EtcdOp> Reads { get; } = [];
 
-        public TaskCompletionSource<EtcdTxnResult> Answer { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        public List<Completion<EtcdRangeResult>> Answers { get; } = [];
     }
 }

@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using System.Runtime.InteropServices;
 using Kapell.ApiServer.Http;
+using Kapell.Etcd.Rpc;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Storage;
@@ -9,11 +10,7 @@ namespace Kapell.ApiServer.Storage;
 internal sealed record CacheEvent(ObjectEventType Type, StoredObject Object, StoredObject? Previous, long Revision);
 
 /// <summary>All objects of one storage prefix at one revision.</summary>
-internal readonly record struct CacheSnapshot(ImmutableSortedSet<StoredObject> Items, long Revision)
-{
-    public StoredObject? Find(string key) =>
-        Items.TryGetValue(StoredObject.Probe(key), out StoredObject? found) && found.Revision > 0 ? found : null;
-}
+internal readonly record struct CacheSnapshot(SortedObjects Items, long Revision);
 
 /// <summary>
 /// The watch cache of one storage prefix: its objects and a ring buffer of recent events. Only the <see cref="StoreMirror"/> writes it. A
@@ -36,11 +33,10 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     /// <summary>So many watchers of all objects are woken at most once in <see cref="CrowdPace"/>, so that events share packets.</summary>
     private const int CrowdMin = 32;
     private static readonly TimeSpan CrowdPace = TimeSpan.FromMilliseconds(10);
-    private static readonly ImmutableSortedSet<StoredObject> EmptySet = ImmutableSortedSet.Create<StoredObject>(new ByKey());
 
     // Guards all fields below; never held across an await.
     private readonly Lock _lock = new();
-    private ImmutableSortedSet<StoredObject> _items = EmptySet;
+    private SortedObjects _items = new();
     private (CacheEvent Event, long Timestamp)[] _ring = new (CacheEvent, long)[CapacityMin];
     private ITimer? _crowdTimer;
     private long _wokenAt;
@@ -62,11 +58,17 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     {
         lock (_lock)
         {
-            return new CacheSnapshot(_items, Math.Max(_revision, atLeast));
+            return new CacheSnapshot(_items.Freeze(), Math.Max(_revision, atLeast));
         }
     }
 
-    public StoredObject? Get(string key) => Snapshot(0).Find(key);
+    public StoredObject? Get(string key)
+    {
+        lock (_lock)
+        {
+            return _items.Find(key);
+        }
+    }
 
     /// <summary>The cursor of the first event after <paramref name="revision"/>.</summary>
     /// <exception cref="StatusException">410: events after that revision were already evicted.</exception>
@@ -133,7 +135,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     {
         lock (_lock)
         {
-            return (new CacheSnapshot(_items, Math.Max(_revision, atLeast)), _next);
+            return (new CacheSnapshot(_items.Freeze(), Math.Max(_revision, atLeast)), _next);
         }
     }
 
@@ -157,18 +159,18 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     }
 
     /// <summary>Waits for an event of the reader's topic or for <see cref="Interrupt"/>, and skips the events before.</summary>
-    public Task WaitAsync(CacheReader reader)
+    public ValueTask<bool> WaitAsync(CacheReader reader)
     {
         lock (_lock)
         {
             if (reader.Cursor != _next || reader.IsInterrupted)
             {
                 reader.IsInterrupted = false;
-                return Task.CompletedTask;
+                return default;
             }
 
             (CollectionsMarshal.GetValueRefOrAddDefault(_waiting, reader.Topic, out _) ??= []).Add(reader);
-            return (reader.Signal = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+            return (reader.Signal = new Completion<bool>()).WaitAsync();
         }
     }
 
@@ -191,11 +193,15 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     /// <summary>Replaces the content after a relist. Events may have been missed, so all cursors become invalid.</summary>
     internal void Reset(IEnumerable<StoredObject> items, long revision)
     {
-        ImmutableSortedSet<StoredObject>.Builder builder = EmptySet.ToBuilder();
-        builder.UnionWith(items);
+        SortedObjects sorted = new();
+        foreach (StoredObject item in items)
+        {
+            sorted.Put(item);
+        }
+
         lock (_lock)
         {
-            _items = builder.ToImmutable();
+            _items = sorted;
             _paged.Clear();
             WakeWithoutTopic();
             Array.ForEach([.. _waiting.Keys], Wake);
@@ -211,46 +217,20 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     {
         lock (_lock)
         {
-            StoredObject? previous = _items.TryGetValue(stored, out StoredObject? found) && !ReferenceEquals(found, stored) ? found : null;
-            _items = (previous is null ? _items : _items.Remove(previous)).Add(stored);
+            StoredObject? previous = _items.Put(stored);
             Append(new CacheEvent(previous is null ? ObjectEventType.Added : ObjectEventType.Modified, stored, previous, stored.Revision));
         }
     }
 
     internal void Delete(string key, long revision)
     {
-        StoredObject probe = StoredObject.Probe(key);
         lock (_lock)
         {
-            if (!_items.TryGetValue(probe, out StoredObject? previous) || ReferenceEquals(previous, probe))
+            if (_items.Remove(key) is { } previous)
             {
-                return;
+                Append(new CacheEvent(ObjectEventType.Deleted, previous.At(revision), previous, revision));
             }
-
-            _items = _items.Remove(previous);
-            Append(new CacheEvent(ObjectEventType.Deleted, previous.At(revision), previous, revision));
         }
-    }
-
-    /// <summary>The items of one namespace, or of all, in key order from <paramref name="startKey"/>.</summary>
-    public static IEnumerable<StoredObject> Range(ImmutableSortedSet<StoredObject> items, string ns, string startKey)
-    {
-        string prefix = ns.Length == 0 ? "" : ns + "/";
-        string from = string.CompareOrdinal(startKey, prefix) > 0 ? startKey : prefix;
-        for (int at = IndexOf(items, from), end = EndOf(items, ns); at < end; at++)
-        {
-            yield return items[at];
-        }
-    }
-
-    /// <summary>The index after the last item of a namespace, or of all. The character '0' follows '/'.</summary>
-    public static int EndOf(ImmutableSortedSet<StoredObject> items, string ns) => ns.Length == 0 ? items.Count : IndexOf(items, ns + "0");
-
-    /// <summary>The index of the first item whose key is not less than <paramref name="key"/>.</summary>
-    public static int IndexOf(ImmutableSortedSet<StoredObject> items, string key)
-    {
-        int at = key.Length == 0 ? 0 : items.IndexOf(StoredObject.Probe(key));
-        return at < 0 ? ~at : at;
     }
 
     /// <summary>
@@ -274,9 +254,17 @@ internal sealed class ResourceCache(TimeProvider time, long since)
 
     private ref (CacheEvent Event, long Timestamp) At(long sequence) => ref _ring[(int)(sequence % _ring.Length)];
 
-    private void Wake(CacheReader reader)
+    private void Wake(CacheReader reader, bool isInCrowd = false)
     {
-        reader.Signal!.SetResult();
+        if (isInCrowd)
+        {
+            reader.Signal!.SetInCrowd(true);
+        }
+        else
+        {
+            reader.Signal!.Set(true);
+        }
+
         (reader.Cursor, reader.Signal) = (reader.Topic.Length == 0 ? reader.Cursor : _next, null);
     }
 
@@ -284,7 +272,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     {
         foreach (CacheReader reader in readers)
         {
-            Wake(reader);
+            Wake(reader, isInCrowd: readers.Count >= CrowdMin);
         }
 
         readers.Clear();
@@ -321,7 +309,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     {
         ForgetPages();
         // An empty resource keeps no minimum of old events, because its CRD may have been deleted.
-        while (_next - _first >= (_items.IsEmpty ? 1 : CapacityMin) && time.GetElapsedTime(At(_first).Timestamp) > Keep)
+        while (_next - _first >= (_items.Count == 0 ? 1 : CapacityMin) && time.GetElapsedTime(At(_first).Timestamp) > Keep)
         {
             Forget();
         }
@@ -381,11 +369,5 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         }
 
         _ring = ring;
-    }
-
-    /// <summary>Orders keys ordinally, which for ASCII names equals etcd's byte order.</summary>
-    private sealed class ByKey : IComparer<StoredObject>
-    {
-        public int Compare(StoredObject? x, StoredObject? y) => string.CompareOrdinal(x?.Key, y?.Key);
     }
 }

@@ -209,7 +209,7 @@ internal sealed class StoreMirror
                         continue;
                     }
 
-                    cache.Unreadable = cache.Unreadable.Remove(key);
+                    cache.Unreadable = cache.Unreadable.IsEmpty ? cache.Unreadable : cache.Unreadable.Remove(key);
                     if (e.IsDelete)
                     {
                         cache.Delete(key, e.Entry.ModRevision);

@@ -8,6 +8,9 @@ using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Storage;
 
+/// <summary>An object in protobuf, as a watch event of the given type or, without a type, as an item of a list.</summary>
+internal sealed record EncodedObject(string? Event, byte[] Message, EncodedObject? Next);
+
 /// <summary>
 /// An object as it is cached and sent: its JSON with the resourceVersion spliced in, and its key. Immutable; what selectors need is
 /// read at its first use.
@@ -53,8 +56,8 @@ internal sealed class StoredObject
     /// <summary>The stored JSON if it has zeros that <see cref="Json"/> lacks; see <see cref="StoredZeros"/>.</summary>
     public byte[]? WithZeros { get; set; }
 
-    /// <summary>Creates a placeholder with only a key, for lookups in a sorted set.</summary>
-    public static StoredObject Probe(string key) => new(key, 0, [], 0, 0);
+    /// <summary>The protobuf forms that are kept for now.</summary>
+    public EncodedObject? Encoded { get; set; }
 
     /// <param name="key">The key relative to the resource's prefix.</param>
     /// <param name="value">The stored JSON, valid and without resourceVersion.</param>
@@ -74,7 +77,7 @@ internal sealed class StoredObject
         Utf8Formatter.TryFormat(revision, digits, out int count);
         ReadOnlySpan<byte> before = "\"resourceVersion\":\""u8;
         ReadOnlySpan<byte> after = empty ? "\""u8 : "\","u8;
-        byte[] json = new byte[value.Length + before.Length + count + after.Length];
+        byte[] json = GC.AllocateUninitializedArray<byte>(value.Length + before.Length + count + after.Length);
         value[..at].CopyTo(json);
         int to = at;
         before.CopyTo(json.AsSpan(to));

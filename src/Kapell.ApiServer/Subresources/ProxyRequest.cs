@@ -98,7 +98,7 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
     {
         using HttpRequestMessage request = new(new HttpMethod(context.Request.Method), $"http://{target.Authority}{pathAndQuery}");
         request.Version = System.Net.HttpVersion.Version11;
-        bool hasBody = context.Request.ContentLength is > 0 || context.Request.Headers.TransferEncoding.Count > 0;
+        bool hasBody = RequestBodies.IsSent(context.Request);
         if (hasBody)
         {
             request.Content = new StreamContent(context.Request.Body);

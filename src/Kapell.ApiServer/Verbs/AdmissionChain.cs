@@ -4,8 +4,10 @@ using Kapell.ApiServer.Http;
 namespace Kapell.ApiServer.Verbs;
 
 /// <summary>Runs the admission plugins in order, and their rollback actions if the request fails later.</summary>
-internal sealed class AdmissionChain(IReadOnlyList<IAdmission> plugins)
+internal sealed class AdmissionChain(List<IAdmission> plugins)
 {
+    private ICommitObserver[]? _observers; // found at the first request, when the list of plugins is complete
+
     public async Task MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
         foreach (IAdmission plugin in plugins)
@@ -31,7 +33,7 @@ internal sealed class AdmissionChain(IReadOnlyList<IAdmission> plugins)
     /// <summary>Tells the plugins about a stored update, or about a removal if <paramref name="after"/> is null.</summary>
     public async Task CommitAsync(VerbRequest request, JsonObject before, JsonObject? after)
     {
-        foreach (ICommitObserver observer in plugins.OfType<ICommitObserver>())
+        foreach (ICommitObserver observer in _observers ??= [.. plugins.OfType<ICommitObserver>()])
         {
             await observer.CommittedAsync(request.Definition, before, after, request.Warnings);
         }

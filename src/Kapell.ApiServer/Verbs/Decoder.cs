@@ -50,7 +50,7 @@ internal sealed class Decoder(SchemaSet schemas)
             }
         }
 
-        if (request.Validation == FieldValidation.Warn)
+        if (request.Validation == FieldValidation.Warn && request.RepeatedKeys.Count + strict.Count > 0)
         {
             request.Warnings.AddRange(request.RepeatedKeys.Concat(strict).Except(request.Warnings));
         }

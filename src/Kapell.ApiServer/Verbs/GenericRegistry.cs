@@ -216,7 +216,8 @@ internal sealed class GenericRegistry(
             {
                 bool sameSpec = oldMetadata.LongOrNull("generation") > 0
                     && ObjectMeta.Of(next).LongOrNull("generation") == oldMetadata.LongOrNull("generation");
-                request.Warnings.AddRange(sameSpec ? [] : (definition.Warnings?.Invoke(next) ?? []).Except(request.Warnings));
+                request.Warnings.AddRange(
+                    sameSpec || definition.Warnings is null ? [] : definition.Warnings(next).Except(request.Warnings));
             }
 
             if (errors.Count > 0)
@@ -225,7 +226,7 @@ internal sealed class GenericRegistry(
             }
 
             await admission.ValidateAsync(admitted, request.Cancel);
-            request.Warnings.AddRange(admitted.Warnings.Except(request.Warnings));
+            admitted.Warnings.ForEach(request.Warn);
             StoredZeros.DropFromUpdate(definition, stored, next);
             if (IsUnchanged(request, next, old) && !stored.IsStale && !IsFinished(definition, next) && !IsOfOldVersion(definition, stored))
             {
@@ -384,7 +385,7 @@ internal sealed class GenericRegistry(
 
         request.Warnings.AddRange(definition.Warnings?.Invoke(obj) ?? []);
         await admission.ValidateAsync(admitted, request.Cancel);
-        request.Warnings.AddRange(admitted.Warnings.Except(request.Warnings));
+        admitted.Warnings.ForEach(request.Warn);
     }
 
     private async Task<StoredObject> StoreNewAsync(VerbRequest request, JsonObject obj, string name)

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.IO.Pipelines;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Verbs;
@@ -7,12 +8,13 @@ namespace Kapell.ApiServer.Verbs;
 internal sealed class HttpWatchOutput : IWatchOutput
 {
     private readonly HttpContext _context;
+    private readonly PipeWriter _body;
 
-    private HttpWatchOutput(HttpContext context) => _context = context;
+    private HttpWatchOutput(HttpContext context) => (_context, _body) = (context, context.Response.BodyWriter);
 
-    public IBufferWriter<byte> Buffer => _context.Response.BodyWriter;
+    public IBufferWriter<byte> Buffer => _body;
 
-    public long Waiting => _context.Response.BodyWriter.UnflushedBytes;
+    public long Waiting => _body.UnflushedBytes;
 
     public CancellationToken Gone => _context.RequestAborted;
 
@@ -29,7 +31,7 @@ internal sealed class HttpWatchOutput : IWatchOutput
         // No framing is needed: each event has its own newline or length prefix.
     }
 
-    public async ValueTask FlushAsync(CancellationToken cancellation) => await _context.Response.BodyWriter.FlushAsync(cancellation);
+    public async ValueTask FlushAsync(CancellationToken cancellation) => await _body.FlushAsync(cancellation);
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 }

@@ -19,7 +19,12 @@ internal sealed record ListMeta(long Revision, string Continue = "", long? Remai
 /// <param name="now">The time at which ages are counted. A watch asks again for each event.</param>
 internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat format, string includeObject, Func<DateTimeOffset> now)
 {
+    private byte[] _kindHead = []; // the bytes of an earlier item up to its third member, if kind and apiVersion came first
+
     public OutputFormat Format => format;
+
+    private byte[] PartialHead => field ??= Encoding.UTF8.GetBytes("{\"kind\":\"PartialObjectMetadata\",\"apiVersion\":\"meta.k8s.io/"
+        + (format.Transform == Transform.None ? "v1" : format.Version) + "\",\"metadata\":");
 
     /// <param name="isList">True if the response is a list. The events of a watch are single objects.</param>
     /// <exception cref="StatusException">406: the resource has none of the forms that the client accepts.</exception>
@@ -108,11 +113,12 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
     }
 
     /// <summary>Encodes an item of a list in protobuf. The result is valid until the encoder's next use.</summary>
-    public ReadOnlyMemory<byte> ListItem(ProtobufEncoder encoder, PooledBuffer scratch, StoredObject stored)
+    /// <param name="keeps">True if later lists are to find the encoding.</param>
+    public ReadOnlyMemory<byte> ListItem(ProtobufEncoder encoder, PooledBuffer scratch, StoredObject stored, bool keeps)
     {
         if (format.Transform == Transform.None)
         {
-            return RecentEncodings.Of(stored.ViewFor(definition), null, encoder);
+            return RecentEncodings.Of(stored.ViewFor(definition), null, encoder, keeps);
         }
 
         scratch.Clear();
@@ -151,8 +157,17 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
     }
 
     /// <summary>Writes an object without <c>kind</c> and <c>apiVersion</c>, as upstream's lists of built-in kinds have it.</summary>
-    private static void WithoutKind(IBufferWriter<byte> to, ReadOnlySpan<byte> json)
+    private void WithoutKind(IBufferWriter<byte> to, ReadOnlySpan<byte> json)
     {
+        if (_kindHead.Length > 0 && json.StartsWith(_kindHead))
+        {
+            Span<byte> room = to.GetSpan(json.Length);
+            room[0] = (byte)'{';
+            json[_kindHead.Length..].CopyTo(room[1..]);
+            to.Advance(json.Length - _kindHead.Length + 1);
+            return;
+        }
+
         // kind and apiVersion are usually the first properties, so the JSON after them is copied without being parsed.
         RawJson member = new(json);
         ReadOnlySpan<byte> separator = "{"u8;
@@ -160,6 +175,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
         {
             if (left == 0)
             {
+                _kindHead = separator[0] == '{' ? json[..member.Start].ToArray() : _kindHead;
                 to.Write(separator);
                 to.Write(json[member.Start..]);
                 return;
@@ -229,8 +245,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
     {
         RawJson metadata = new(stored.Json);
         metadata.MoveTo("metadata"u8);
-        string version = format.Transform == Transform.None ? "v1" : format.Version;
-        to.Write(Encoding.UTF8.GetBytes($"{{\"kind\":\"PartialObjectMetadata\",\"apiVersion\":\"meta.k8s.io/{version}\",\"metadata\":"));
+        to.Write(PartialHead);
         to.Write(metadata.Value);
         to.Write("}"u8);
     }

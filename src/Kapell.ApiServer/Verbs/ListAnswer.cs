@@ -3,7 +3,6 @@ using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
-using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Storage;
 using Kapell.Machinery;
 using Kapell.Machinery.Protobuf;
@@ -59,9 +58,10 @@ internal static class ListAnswer
     private static async Task WriteProtobufAsync(
         StreamedAnswer answer, ItemWriter writer, IReadOnlyList<StoredObject> items, JsonObject head, CancellationToken cancellation)
     {
-        ProtobufEncoder encoder = new(BuiltinSchemas.Set);
+        ProtobufEncoder encoder = Responses.NewEncoder();
+        bool keeps = items.Sum(static item => (long)item.Json.Length) <= RecentEncodings.ListBytesMax;
         using PooledBuffer json = new(4096);
-        ReadOnlyMemory<byte> Encode(StoredObject stored) => writer.ListItem(encoder, json, stored);
+        ReadOnlyMemory<byte> Encode(StoredObject stored) => writer.ListItem(encoder, json, stored, keeps);
         long itemBytes = items.Sum(item => (long)Encode(item).Length);
         answer.Buffer.Write(encoder.ListHead(JsonBytes.Of(head), itemBytes).Span);
         foreach (StoredObject item in items)

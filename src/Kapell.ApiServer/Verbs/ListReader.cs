@@ -112,7 +112,7 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
         Selection selection, long limit, CacheSnapshot snapshot, string startKey, CancellationToken cancellation)
     {
         string from = startKey.Length == 0 ? "" : Absolute(selection, startKey);
-        await storage.ConvertAsync(selection.Definition, ResourceCache.Range(snapshot.Items, selection.Namespace, from), cancellation);
+        await storage.ConvertAsync(selection.Definition, snapshot.Items.Range(selection.Namespace, from), cancellation);
         return FromCache(selection, limit, snapshot, from);
     }
 
@@ -121,10 +121,10 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
     {
         ResourceDefinition definition = selection.Definition;
         List<StoredObject> items = [];
-        string last = "";
+        bool isEverything = selection.IsEverything;
         if (selection.Name is { } name && (selection.Namespace.Length > 0 || !definition.Namespaced))
         {
-            if (snapshot.Find(EtcdStorage.KeyOf(selection.Namespace, name)) is { } one && selection.Matches(one))
+            if (snapshot.Items.Find(EtcdStorage.KeyOf(selection.Namespace, name)) is { } one && selection.Matches(one))
             {
                 items.Add(one);
             }
@@ -132,22 +132,21 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
             return (items, new ListMeta(snapshot.Revision));
         }
 
-        foreach (StoredObject item in ResourceCache.Range(snapshot.Items, selection.Namespace, from))
+        foreach (StoredObject item in snapshot.Items.Range(selection.Namespace, from))
         {
-            if (!selection.Matches(item))
+            if (!isEverything && !selection.Matches(item))
             {
                 continue;
             }
 
             if (limit > 0 && items.Count == limit)
             {
-                string next = new ContinueToken(snapshot.Revision, Relative(selection, last) + "\0").Encode();
+                string next = new ContinueToken(snapshot.Revision, Relative(selection, items[^1].Key) + "\0").Encode();
                 return (items, new ListMeta(snapshot.Revision, next,
-                    selection.IsEverything ? CountOf(snapshot, selection, item.Key) : null));
+                    isEverything ? snapshot.Items.CountOf(selection.Namespace, item.Key) : null));
             }
 
             items.Add(item);
-            last = item.Key;
         }
 
         return (items, new ListMeta(snapshot.Revision));
@@ -211,9 +210,6 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
         {
             Causes = [new StatusCause("ResourceVersionTooLarge", "Too large resource version", "")],
         });
-
-    private static long CountOf(CacheSnapshot snapshot, Selection selection, string from) =>
-        ResourceCache.EndOf(snapshot.Items, selection.Namespace) - ResourceCache.IndexOf(snapshot.Items, from);
 
     // Continue tokens are relative to the list's namespace prefix, cache keys to the resource's prefix.
     private static string Relative(Selection selection, string key) =>

@@ -77,7 +77,11 @@ internal sealed class PatchEngine(Decoder decoder)
         }
 
         JsonObject patched = Whole(decoder.Patched(document, schema, request, () => Shown(patch, Whole(document)), patch.Strict));
-        definition.Default?.Invoke(patched);
+        if (sub is not { NeedsDefaults: false })
+        {
+            definition.Default?.Invoke(patched);
+        }
+
         return patched;
     }
 

@@ -4,33 +4,47 @@ using Kapell.Machinery.Protobuf;
 
 namespace Kapell.ApiServer.Verbs;
 
-/// <summary>The protobuf forms of the objects that were sent lately, so that all watchers and lists share one encoding.</summary>
+/// <summary>Keeps the protobuf forms of the objects that were sent lately, so that all watchers and lists share one encoding.</summary>
 internal static class RecentEncodings
 {
+    /// <summary>The size of a list's JSON above which its encodings would only displace each other.</summary>
+    public const long ListBytesMax = BytesMax / 4;
     private const long BytesMax = 64 << 20; // with the JSON, which an entry keeps alive
-    private static readonly ConcurrentDictionary<(StoredObject Item, string? Event), byte[]> Known = [];
+    private static readonly ConcurrentQueue<(StoredObject Item, int Bytes)> Kept = [];
     private static long _bytes;
 
     /// <param name="type">The type of a watch event; null for an item of a list.</param>
-    public static byte[] Of(StoredObject item, string? type, ProtobufEncoder encoder)
+    /// <param name="keeps">False makes the result valid only until the encoder's next use.</param>
+    public static ReadOnlyMemory<byte> Of(StoredObject item, string? type, ProtobufEncoder encoder, bool keeps = true)
     {
-        if (!Known.TryGetValue((item, type), out byte[]? message))
+        for (EncodedObject? known = item.Encoded; known is not null; known = known.Next)
         {
-            message = (type is null ? encoder.ListItem(item.Json) : encoder.WatchEvent(type, item.Json)).ToArray();
-            if (Interlocked.Add(ref _bytes, message.Length + item.Json.Length) > BytesMax)
+            if (known.Event == type)
             {
-                Forget();
+                return known.Message;
             }
+        }
 
-            Known[(item, type)] = message;
+        ReadOnlyMemory<byte> message = type is null ? encoder.ListItem(item.Json) : encoder.WatchEvent(type, item.Json);
+        if (keeps)
+        {
+            item.Encoded = new EncodedObject(type, message.ToArray(), item.Encoded);
+            Kept.Enqueue((item, message.Length + item.Json.Length));
+            Interlocked.Add(ref _bytes, message.Length + item.Json.Length);
+            ForgetDownTo(BytesMax);
         }
 
         return message;
     }
 
-    public static void Forget()
+    public static void Forget() => ForgetDownTo(0);
+
+    private static void ForgetDownTo(long bytes)
     {
-        Interlocked.Exchange(ref _bytes, 0);
-        Known.Clear();
+        while (Volatile.Read(ref _bytes) > bytes && Kept.TryDequeue(out (StoredObject Item, int Bytes) oldest))
+        {
+            oldest.Item.Encoded = null;
+            Interlocked.Add(ref _bytes, -oldest.Bytes);
+        }
     }
 }

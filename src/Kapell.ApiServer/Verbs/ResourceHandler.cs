@@ -38,7 +38,8 @@ internal sealed class ResourceHandler(
         StoredObject? found = null;
         if (version.Length > 0)
         {
-            ListOptions read = ListOptions.Parse(context.Request.Query, watch: false);
+            ListOptions read = context.Request.Query.Count == 1 ? new() { ResourceVersion = version }
+                : ListOptions.Parse(context.Request.Query, watch: false);
             if (read.Revision is > 0)
             {
                 await lists.EnsureReachedAsync(request.Definition, read.Revision.Value, request.Cancel);

@@ -2,7 +2,6 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.Text;
 using Kapell.ApiServer.Http;
-using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Storage;
 using Kapell.Machinery.Protobuf;
 
@@ -15,7 +14,7 @@ namespace Kapell.ApiServer.Verbs;
 /// </param>
 internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool isFramed)
 {
-    private readonly ProtobufEncoder? _protobuf = writer.Format.Protobuf ? new ProtobufEncoder(BuiltinSchemas.Set) : null;
+    private readonly ProtobufEncoder? _protobuf = writer.Format.Protobuf ? Responses.NewEncoder() : null;
     private bool _isFirst = true;
 
     public IWatchOutput Output => output;
@@ -29,7 +28,7 @@ internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool i
             return;
         }
 
-        BeginLine(type);
+        BeginLine(type, item.Json.Length);
         writer.One(output.Buffer, item, withColumns: _isFirst); // only the first event has a Table's column definitions
         EndLine();
         _isFirst = false;
@@ -39,7 +38,7 @@ internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool i
     {
         if (_protobuf is null)
         {
-            BeginLine(type);
+            BeginLine(type, json.Length);
             output.Buffer.Write(json.Span);
             EndLine();
             return;
@@ -62,11 +61,14 @@ internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool i
         output.EndEvent();
     }
 
-    private void BeginLine(string type)
+    /// <param name="bytes">The expected length of the object, for which room is made at once.</param>
+    private void BeginLine(string type, int bytes)
     {
-        output.Buffer.Write("{\"type\":\""u8);
-        Encoding.ASCII.GetBytes(type, output.Buffer);
-        output.Buffer.Write("\",\"object\":"u8);
+        ReadOnlySpan<byte> before = "{\"type\":\""u8, after = "\",\"object\":"u8;
+        Span<byte> room = output.Buffer.GetSpan(before.Length + type.Length + after.Length + Math.Min(bytes + 2, 16 << 10));
+        before.CopyTo(room);
+        after.CopyTo(room[(before.Length + Encoding.ASCII.GetBytes(type, room[before.Length..]))..]);
+        output.Buffer.Advance(before.Length + type.Length + after.Length);
     }
 
     private void EndLine()

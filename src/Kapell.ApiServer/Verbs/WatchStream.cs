@@ -15,7 +15,7 @@ namespace Kapell.ApiServer.Verbs;
 internal sealed class WatchStream(
     EtcdStorage storage, StoreMirror mirror, ListReader lists, Func<ResourceDefinition, CancellationToken> retirementOf, TimeProvider time)
 {
-    private const int EventsMax = 256;
+    private const int EventsMax = 256, FlushBytes = 64 << 10;
     private static readonly TimeSpan BookmarkEvery = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan FreshnessWait = TimeSpan.FromSeconds(3);
 
@@ -70,7 +70,7 @@ internal sealed class WatchStream(
         foreach (StoredObject item in opened.Initial)
         {
             events.Send("ADDED", item.ViewFor(selection.Definition));
-            if (output.Waiting > 64 * 1024)
+            if (output.Waiting > FlushBytes)
             {
                 await output.FlushAsync(cancellation);
             }
@@ -104,11 +104,17 @@ internal sealed class WatchStream(
         long started = time.GetTimestamp();
         (long lastBookmark, TimeSpan pause) = (started, BookmarkEvery);
         List<CacheEvent> batch = [];
+        IEnumerable<StoredObject> objects = batch.SelectMany(static e => e.Previous is null ? [e.Object] : new[] { e.Object, e.Previous });
         CancellationToken retirement = retirementOf(selection.Definition);
         CacheReader reader = new(cursor, selection.Topic);
         using CancellationTokenRegistration cancelled = cancellation.Register(() => cache.Interrupt(reader));
         using CancellationTokenRegistration retired = retirement.Register(() => cache.Interrupt(reader));
-        using ITimer timer = time.CreateTimer(_ => cache.Interrupt(reader), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        int isTimerSet = 0;
+        using ITimer timer = time.CreateTimer(_ =>
+        {
+            Volatile.Write(ref isTimerSet, 0);
+            cache.Interrupt(reader);
+        }, null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         while (true)
         {
             cancellation.ThrowIfCancellationRequested();
@@ -126,8 +132,7 @@ internal sealed class WatchStream(
                 return;
             }
 
-            await storage.ConvertAsync(selection.Definition,
-                batch.SelectMany(static e => e.Previous is null ? [e.Object] : new[] { e.Object, e.Previous }), cancellation);
+            await storage.ConvertAsync(selection.Definition, objects, cancellation);
             foreach (CacheEvent e in batch)
             {
                 revision = Math.Max(revision, e.Revision);
@@ -136,6 +141,11 @@ internal sealed class WatchStream(
                 if (e.Revision > options.Revision.GetValueOrDefault())
                 {
                     Deliver(events, selection, e);
+                }
+
+                if (output.Waiting > FlushBytes)
+                {
+                    await output.FlushAsync(cancellation);
                 }
             }
 
@@ -162,7 +172,12 @@ internal sealed class WatchStream(
                 return;
             }
 
-            timer.Change(Client.Waits.ForTimer(toBookmark < left ? toBookmark : left), Timeout.InfiniteTimeSpan);
+            // An event does not move the deadline, so the timer is set again only after it has fired.
+            if (Interlocked.Exchange(ref isTimerSet, 1) == 0)
+            {
+                timer.Change(Client.Waits.ForTimer(toBookmark < left ? toBookmark : left), Timeout.InfiniteTimeSpan);
+            }
+
             await cache.WaitAsync(reader);
         }
     }
@@ -201,8 +216,8 @@ internal sealed class WatchStream(
 
         (CacheSnapshot snapshot, long cursor) = cache.SnapshotWithCursor(home.Revision);
         List<StoredObject> initial = [];
-        await storage.ConvertAsync(selection.Definition, ResourceCache.Range(snapshot.Items, selection.Namespace, ""), cancellation);
-        foreach (StoredObject item in ResourceCache.Range(snapshot.Items, selection.Namespace, ""))
+        await storage.ConvertAsync(selection.Definition, snapshot.Items.Range(selection.Namespace), cancellation);
+        foreach (StoredObject item in snapshot.Items.Range(selection.Namespace))
         {
             if (selection.Matches(item))
             {

@@ -122,7 +122,8 @@ internal sealed class MetricFamily
             bool same = alternate.Length == other.Length;
             for (int i = 0; same && i < other.Length; i++)
             {
-                same = alternate[i].Key == other[i].Key && Equals(alternate[i].Value, other[i].Value);
+                same = alternate[i].Key == other[i].Key
+                    && (alternate[i].Value is string text ? text == other[i].Value as string : Equals(alternate[i].Value, other[i].Value));
             }
 
             return same;
@@ -133,7 +134,13 @@ internal sealed class MetricFamily
             int hash = 0;
             foreach (Tag tag in alternate)
             {
-                hash = unchecked((hash * 31) + (tag.Value?.GetHashCode() ?? 0));
+                // Label values are short, and SeriesMax bounds what collisions can cost, so a string's own, seeded hash is not needed.
+                foreach (char next in tag.Value as string ?? "")
+                {
+                    hash = unchecked((hash * 31) + next);
+                }
+
+                hash = unchecked((hash * 31) + (tag.Value is string or null ? 0 : tag.Value.GetHashCode()));
             }
 
             return hash;

@@ -5,6 +5,7 @@ using Kapell.Client.Certificates;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
@@ -17,6 +18,9 @@ public sealed class HttpsListener(
     ListenerOptions options, ServerTlsRules rules, ServingCertificates certificates,
     Action<ConnectionContext, SslServerAuthenticationOptions> askClient)
 {
+    /// <summary>Serves the connections that choose HTTP/2; null leaves them to Kestrel.</summary>
+    internal ConnectionDelegate? Http2 { get; set; }
+
     /// <summary>Adds the HTTPS endpoint to a web host.</summary>
     public void AddTo(IWebHostBuilder host, IPEndPoint address)
     {
@@ -26,8 +30,6 @@ public sealed class HttpsListener(
                 services.Configure<SocketTransportOptions>(static sockets => sockets.CreateBoundListenSocket = BindShared));
         }
 
-        // TLS and HTTP/2's framing run on the pool thread that reads or writes the socket; a thread switch would cost more than they do.
-        host.UseSockets(static sockets => sockets.UnsafePreferInlineScheduling = true);
         host.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
@@ -36,10 +38,13 @@ public sealed class HttpsListener(
             {
                 listen.Protocols = options.Http2 ? HttpProtocols.Http1AndHttp2 : HttpProtocols.Http1;
                 listen.UseHttps(new TlsHandshakeCallbackOptions { HandshakeTimeout = ServerTlsRules.HandshakeMax, OnConnection = Begin });
-                listen.Use(GatheredOutput.ServeAsync);
+                listen.Use(next => connection => (Http2 is { } own && IsHttp2(connection) ? own : next)(connection));
             });
         });
     }
+
+    private static bool IsHttp2(ConnectionContext connection) =>
+        connection.Features.Get<ITlsApplicationProtocolFeature>()?.ApplicationProtocol.Span.SequenceEqual("h2"u8) == true;
 
     private ValueTask<SslServerAuthenticationOptions> Begin(TlsHandshakeCallbackContext hello)
     {

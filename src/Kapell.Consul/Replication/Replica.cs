@@ -26,7 +26,7 @@ internal sealed class Replica : IDisposable
     public Replica(EtcdClientOptions options, Waiters waiters, string datacenter, Action<Draft> prepare, TimeProvider time, ILogger log)
     {
         (_datacenter, _prepare, _time, _log) = (datacenter, prepare, time, log);
-        _store = new EtcdClient(options with { Shortcut = (member, tls) => new UnaryShortcut(member, tls, time) }, time);
+        _store = new EtcdClient(options with { Shortcut = (member, tls) => new GrpcShortcut(member, tls, time) }, time);
         Members = new ClusterAccess(options with { CallTimeout = TimeSpan.FromSeconds(3) }, time);
         (_waiters, Holder) = (waiters, new MirrorHolder(_store, waiters, time));
     }

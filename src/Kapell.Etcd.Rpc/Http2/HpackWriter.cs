@@ -14,6 +14,13 @@ internal static class HpackWriter
         Text(output, value);
     }
 
+    /// <summary>Writes a field like the overload with a name, whose name is an entry of the static table.</summary>
+    public static void Write(ArrayBufferWriter<byte> output, int nameIndex, string value)
+    {
+        Integer(output, nameIndex, 15);
+        Text(output, value);
+    }
+
     /// <summary>Writes the :status field, as an index if the static table has the code.</summary>
     public static void Status(ArrayBufferWriter<byte> output, int status)
     {
@@ -37,25 +44,23 @@ internal static class HpackWriter
 
     private static void Text(ArrayBufferWriter<byte> output, string text)
     {
-        byte[] bytes = Encoding.UTF8.GetBytes(text);
-        int length = bytes.Length;
-        if (length < 127)
+        int length = Encoding.UTF8.GetByteCount(text);
+        Integer(output, length, 127);
+        output.Advance(Encoding.UTF8.GetBytes(text, output.GetSpan(length)));
+    }
+
+    /// <param name="prefixMax">The largest value of the first byte's prefix (RFC 7541 §5.1).</param>
+    private static void Integer(ArrayBufferWriter<byte> output, int value, byte prefixMax)
+    {
+        if (value >= prefixMax)
         {
-            Byte(output, (byte)length);
-        }
-        else
-        {
-            Byte(output, 127);
-            length -= 127;
-            while (length >= 128)
+            Byte(output, prefixMax);
+            for (value -= prefixMax; value >= 128; value >>= 7)
             {
-                Byte(output, (byte)((length & 0x7f) | 0x80));
-                length >>= 7;
+                Byte(output, (byte)(value | 0x80));
             }
-
-            Byte(output, (byte)length);
         }
 
-        output.Write(bytes);
+        Byte(output, (byte)value);
     }
 }

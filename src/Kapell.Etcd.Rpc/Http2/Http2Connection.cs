@@ -12,12 +12,9 @@ namespace Kapell.Etcd.Rpc.Http2;
 /// </summary>
 internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
 {
-    private const int HeaderBlockBytesMax = 64 * 1024;
-    private const int StreamWindow = 4 << 20;
-    private const int ConnectionWindow = 16 << 20;
-
     // Budget for frames that do no work (resets, pings, settings), against floods such as Rapid Reset (CVE-2023-44487).
     private const int NuisanceMax = 20_000;
+    private static readonly TimeSpan FloodWithin = TimeSpan.FromMinutes(1); // a client that pings now and then gets a new budget
     private static readonly TimeSpan LastWordsPatience = TimeSpan.FromSeconds(2);
 
     private readonly ConnectionContext _connection;
@@ -28,25 +25,32 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
     private readonly Http2KeepAlive? _keepAlive;
     private readonly StreamDeadlines _deadlines;
     private readonly ConcurrentDictionary<int, Http2Stream> _streams = new();
-    private readonly HpackBlocks _hpack = new(new HpackDecoder(4096, HeaderBlockBytesMax));
+    private readonly HpackBlocks _hpack;
+    private readonly ReceiveWindows _windows;
     private readonly TimeProvider _time;
     private ArrayBufferWriter<byte>? _headerBlock;
     private FrameHead _headersHead;
     private int _lastStream;
-    private int _unacknowledged;
     private int _nuisance;
+    private long _budgetSince;
     private bool _prefaceSeen;
     private bool _settingsSeen;
     private volatile bool _clientLeaves;
 
-    public Http2Connection(ConnectionContext connection, Http2Options options, TimeProvider time)
+    public Http2Connection(ConnectionContext connection, Http2Options options, TimeProvider time, IHttp2Transport? transport = null)
     {
-        (_connection, _options, _time) = (connection, options, time);
-        _transport = connection as IHttp2Transport ?? new PipeTransport(connection);
-        _output = new Http2Output(_transport, Finished, _ => connection.Abort(), options.Pongs);
+        (_connection, _options, _time, _budgetSince) = (connection, options, time, time.GetTimestamp());
+        _transport = transport ?? connection as IHttp2Transport ?? new PipeTransport(connection);
+        _output = new Http2Output(_transport, Finished, _ => connection.Abort(), options.Pongs)
+        {
+            QueuesData = !options.HasBackpressure,
+        };
+        _hpack = new HpackBlocks(new HpackDecoder(4096, options.HeaderBytesMax));
+        _windows = new ReceiveWindows(_output, options);
         _farewell = new GracefulGoAway(_output, time, _transport.Wake);
         _deadlines = new StreamDeadlines(_streams, time);
-        _keepAlive = options.KeepAlive is { } policy ? new Http2KeepAlive(policy, _output, time, () => connection.Abort()) : null;
+        _keepAlive = options.KeepAlive is not { } policy ? null
+            : new Http2KeepAlive(policy, () => _output.Frame(FrameType.Ping, 0, 0, Http2KeepAlive.Ping), time, () => connection.Abort());
     }
 
     public ConnectionContext Connection => _connection;
@@ -118,6 +122,32 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
         Finished(stream);
     }
 
+    /// <summary>Lets the client send more, after a request has read or dropped bytes. Thread-safe.</summary>
+    public void Release(Http2Stream? stream, int bytes)
+    {
+        try
+        {
+            _windows.Release(stream, bytes);
+        }
+        catch (Http2Exception)
+        {
+            _connection.Abort();
+        }
+    }
+
+    /// <summary>Resets a stream whose response cannot be completed. Thread-safe.</summary>
+    public void Abort(Http2Stream stream)
+    {
+        try
+        {
+            Reset(stream, Http2ErrorCode.InternalError);
+        }
+        catch (Http2Exception)
+        {
+            _connection.Abort();
+        }
+    }
+
     /// <summary>Cancels the stream when the client's timeout expires.</summary>
     public void SetDeadline(Http2Stream stream, TimeSpan timeout) => _deadlines.Set(stream, timeout);
 
@@ -135,21 +165,15 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
             TellStreams();
         }
 
-        if (_unacknowledged >= ConnectionWindow / 4)
-        {
-            _output.WindowUpdate(0, _unacknowledged);
-            _unacknowledged = 0;
-        }
-
         return !TakesNothingNew || !_streams.IsEmpty || !_farewell.HasWaited();
     }
 
     private void SendSettings()
     {
         Span<byte> settings = stackalloc byte[Http2Settings.Bytes];
-        Http2Settings.Write(settings, _options.StreamsMax, StreamWindow, HeaderBlockBytesMax);
+        Http2Settings.Write(settings, _options.StreamsMax, _options.StreamWindow, _options.HeaderBytesMax);
         _output.Frame(FrameType.Settings, 0, 0, settings);
-        _output.WindowUpdate(0, ConnectionWindow - Http2Output.WindowDefault);
+        _output.WindowUpdate(0, _options.ConnectionWindow - Http2Output.WindowDefault);
     }
 
     // Requests that arrive in one read are handled and answered as one batch.
@@ -201,7 +225,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
 
     private void TakeData(FrameHead head, ReadOnlySequence<byte> payload)
     {
-        _unacknowledged += head.Length;
+        _windows.Take(head.Length);
         if (!_streams.TryGetValue(head.Stream, out Http2Stream? stream) || stream.IsReceiveClosed)
         {
             if (head.Stream == 0 || head.Stream > _lastStream)
@@ -209,28 +233,17 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
                 throw new Http2Exception(Http2ErrorCode.ProtocolError, "data on a stream that is not open");
             }
 
-            // Ignore late data for a closed stream.
+            _windows.Release(null, head.Length); // late data for a closed stream
             return;
         }
 
         payload = FrameReader.Unpad(head, payload);
-        if (payload.Length > 0 && !stream.Request!.Data(payload))
+        bool isOpen = payload.Length == 0 || stream.Request!.Data(payload);
+        stream.IsReceiveClosed |= head.Has(FrameHead.EndStream);
+        _windows.Release(isOpen ? stream : null, head.Length - (isOpen && _options.HasBackpressure ? (int)payload.Length : 0));
+        if (isOpen && head.Has(FrameHead.EndStream))
         {
-            return;
-        }
-
-        if (head.Has(FrameHead.EndStream))
-        {
-            stream.IsReceiveClosed = true;
             stream.Request!.End();
-            return;
-        }
-
-        stream.Unacknowledged += head.Length;
-        if (stream.Unacknowledged >= StreamWindow / 4)
-        {
-            _output.WindowUpdate(stream.Id, stream.Unacknowledged);
-            stream.Unacknowledged = 0;
         }
     }
 
@@ -271,7 +284,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
 
     private void Append(ReadOnlySequence<byte> payload)
     {
-        if (_headerBlock!.WrittenCount + payload.Length > HeaderBlockBytesMax || (payload.Length == 0 && ++_nuisance > NuisanceMax))
+        if (_headerBlock!.WrittenCount + payload.Length > _options.HeaderBytesMax || (payload.Length == 0 && ++_nuisance > NuisanceMax))
         {
             throw new Http2Exception(Http2ErrorCode.EnhanceYourCalm, "the header block is too large or has too many empty frames");
         }
@@ -421,6 +434,11 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
     // Charges one frame to the flood budget. Each completed request refunds one.
     private void Nuisance()
     {
+        if (_time.GetElapsedTime(_budgetSince) > FloodWithin)
+        {
+            (_nuisance, _budgetSince) = (0, _time.GetTimestamp());
+        }
+
         if (Interlocked.Increment(ref _nuisance) > NuisanceMax)
         {
             throw new Http2Exception(Http2ErrorCode.EnhanceYourCalm, "too many control frames without a request");

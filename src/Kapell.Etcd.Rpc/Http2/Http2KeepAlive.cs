@@ -18,29 +18,29 @@ internal sealed record KeepAlivePolicy(TimeSpan Interval, TimeSpan Timeout)
 }
 
 /// <summary>
-/// Detects dead clients with keepalive pings; otherwise a watcher behind a broken link would hold its streams forever. Any received byte
+/// Detects a dead peer with keepalive pings; otherwise a watch behind a broken link would hold its stream forever. Any received byte
 /// resets the idle time.
 /// </summary>
 internal sealed class Http2KeepAlive : IAsyncDisposable
 {
     private readonly KeepAlivePolicy _policy;
-    private readonly Http2Output _output;
+    private readonly Action _ping;
     private readonly TimeProvider _time;
     private readonly Action _giveUp;
     private readonly ITimer _timer;
     private long _heard;
     private long _asked = -1; // The value of _heard when the ping went out; -1 without a ping under way.
 
-    /// <param name="giveUp">Called once, on a timer thread, when the client does not respond in time.</param>
-    public Http2KeepAlive(KeepAlivePolicy policy, Http2Output output, TimeProvider time, Action giveUp)
+    /// <param name="giveUp">Called once, on a timer thread, when the peer does not respond in time.</param>
+    public Http2KeepAlive(KeepAlivePolicy policy, Action ping, TimeProvider time, Action giveUp)
     {
-        (_policy, _output, _time, _giveUp) = (policy, output, time, giveUp);
+        (_policy, _ping, _time, _giveUp) = (policy, ping, time, giveUp);
         _heard = time.GetTimestamp();
         _timer = time.CreateTimer(static self => ((Http2KeepAlive)self!).Look(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         _timer.Change(policy.Interval, Timeout.InfiniteTimeSpan);
     }
 
-    private static ReadOnlySpan<byte> Ping => "are you?"u8;
+    public static ReadOnlySpan<byte> Ping => "are you?"u8;
 
     /// <summary>Records that bytes arrived. Called by the connection's reader.</summary>
     public void Heard() => Volatile.Write(ref _heard, _time.GetTimestamp());
@@ -66,7 +66,7 @@ internal sealed class Http2KeepAlive : IAsyncDisposable
 
         try
         {
-            _output.Frame(FrameType.Ping, 0, 0, Ping);
+            _ping();
         }
         catch (Http2Exception)
         {

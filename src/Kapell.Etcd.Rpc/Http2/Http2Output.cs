@@ -34,6 +34,8 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     private int _frameBytes = FrameBytesDefault;
     private TaskCompletionSource? _drained;
     private bool _isFlushing;
+    private bool _waitsInCrowd; // The flush is in the CrowdQueue, and any other writer may take it over.
+    private CrowdFlush? _crowdFlush;
     private bool _isEnded;
     private int _outgoing; // Queued messages of all streams.
     private bool _sentData; // Whether a DATA frame was sent since the last PING.
@@ -47,6 +49,9 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
 
     /// <summary>The initial send window of new streams (the client's SETTINGS_INITIAL_WINDOW_SIZE).</summary>
     public int StreamWindow => Volatile.Read(ref _streamWindow);
+
+    /// <summary>True if a stream whose data waits for a window still has room, up to the size of the connection's buffer.</summary>
+    public bool QueuesData { get; init; } = true;
 
     public void Frame(FrameType type, byte flags, int stream, ReadOnlySpan<byte> payload)
     {
@@ -132,9 +137,11 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
                 return true;
             }
 
-            if (headers.Length > 0)
+            for (FrameType type = FrameType.Headers; !headers.IsEmpty; type = FrameType.Continuation)
             {
-                Put(FrameType.Headers, FrameHead.EndHeaders, stream.Id, headers);
+                int piece = Math.Min(headers.Length, _frameBytes);
+                Put(type, piece == headers.Length ? FrameHead.EndHeaders : (byte)0, stream.Id, headers[..piece]);
+                headers = headers[piece..];
             }
 
             ends |= trailers.Length > 0;
@@ -301,6 +308,12 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
                     _ended(null);
                     return;
                 }
+
+                if (CrowdQueue.IsDraining && _frames.Waiting > 0)
+                {
+                    RunQueue.Post(this); // a long list on this connection must not hold up the crowd
+                    return;
+                }
             }
         }
         catch (Exception e)
@@ -317,6 +330,7 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
             if (_frames.Waiting == 0 || _isEnded)
             {
                 _isFlushing = false;
+                _frames.Sent();
                 _drained?.TrySetResult();
                 Release();
                 return null;
@@ -347,12 +361,17 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
 
     private void Start()
     {
-        if (!_isFlushing && !_isEnded && _frames.Waiting > 0)
+        bool takesOver = _waitsInCrowd && !CrowdQueue.IsDraining;
+        if (takesOver || (!_isFlushing && !_isEnded && _frames.Waiting > 0))
         {
-            _isFlushing = true;
-            if (!WorkBatch.TakesFlush(this))
+            (_isFlushing, _waitsInCrowd) = (true, CrowdQueue.IsDraining);
+            if (_waitsInCrowd)
             {
-                ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+                CrowdQueue.Post(_crowdFlush ??= new CrowdFlush(this)); // behind the other watchers, whose events then share the packet
+            }
+            else if (!WorkBatch.TakesFlush(this))
+            {
+                RunQueue.Post(this);
             }
         }
     }
@@ -478,7 +497,8 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     }
 
     private bool HasRoom(Http2Stream stream) =>
-        _isEnded || stream.IsSendClosed || stream.OutgoingBytes + _frames.Waiting < BufferedBytesFull;
+        _isEnded || stream.IsSendClosed
+            || (stream.OutgoingBytes + _frames.Waiting < BufferedBytesFull && (QueuesData || stream.OutgoingBytes == 0));
 
     private void Release()
     {
@@ -501,6 +521,24 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
         if (window > int.MaxValue)
         {
             throw new Http2Exception(Http2ErrorCode.FlowControlError, "a window larger than 2^31-1");
+        }
+    }
+
+    private sealed class CrowdFlush(Http2Output output) : IThreadPoolWorkItem
+    {
+        public void Execute()
+        {
+            lock (output._lock)
+            {
+                if (!output._waitsInCrowd)
+                {
+                    return;
+                }
+
+                output._waitsInCrowd = false;
+            }
+
+            output.Flush();
         }
     }
 }

@@ -16,9 +16,9 @@ internal sealed class Http2Stream(int id, int sendWindow, List<HpackHeader> head
     /// <summary>The application's receiver of the request body.</summary>
     public IHttp2Request? Request { get; set; }
 
-    // Receive state; used only by the connection's reader.
     public bool IsReceiveClosed { get; set; }
 
+    /// <summary>The released bytes that no WINDOW_UPDATE has announced yet; guarded by the lock of <see cref="ReceiveWindows"/>.</summary>
     public int Unacknowledged { get; set; }
 
     // Send state; guarded by the output's lock.

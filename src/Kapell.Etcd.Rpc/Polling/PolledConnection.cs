@@ -22,13 +22,14 @@ internal sealed class PolledConnection : ConnectionContext, IDuplexPipe, IConnec
     private readonly TimeProvider _time;
 
     /// <exception cref="SocketException">The client has already left.</exception>
-    public PolledConnection(Socket socket, SocketLoop loop, TimeProvider time)
+    public PolledConnection(Socket socket, ISocketPoller loop, TimeProvider time)
     {
         (Socket, _time, LocalEndPoint, RemoteEndPoint) = (socket, time, socket.LocalEndPoint, socket.RemoteEndPoint);
         (ConnectionId, ConnectionClosed, Transport) = ($"{RemoteEndPoint}", _closed.Token, this);
         _stream = new PolledStream(socket, loop, () => _ = _closed.CancelAsync());
         (Input, _output) = (PipeReader.Create(_stream, Reading), new PolledWriter(_stream));
         Features.Set<IConnectionSocketFeature>(this);
+        Features.Set(_output);
     }
 
     public Socket Socket { get; }

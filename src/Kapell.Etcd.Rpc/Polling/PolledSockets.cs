@@ -7,14 +7,19 @@ using Kapell.Etcd.Rpc.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
 
 namespace Kapell.Etcd.Rpc.Polling;
 
 /// <summary>
 /// Sockets for Kestrel and HttpClient, whose requests run on the thread that polls them: a thread switch costs more than a small request.
-/// Code that may block or compute for long must first await <see cref="LeaveLoop"/>. On other systems than Linux, .NET's sockets are used.
+/// On other systems than Linux, .NET's sockets are used.
 /// </summary>
-internal sealed class PolledSockets(TimeProvider time) : IDisposable
+/// <param name="isShared">
+/// True for the <see cref="SharedPoller"/>. False for cheaper loops, on which code that may block or compute for long must first await
+/// <see cref="LeaveLoop"/>.
+/// </param>
+internal sealed class PolledSockets(TimeProvider time, bool isShared = false) : IDisposable
 {
     private const int LoopsMax = 16, Backlog = 4096;
     private static readonly TimeSpan TooManyWait = TimeSpan.FromMilliseconds(100);
@@ -32,7 +37,8 @@ internal sealed class PolledSockets(TimeProvider time) : IDisposable
     {
         if (Platform.IsLinux)
         {
-            services.AddSingleton<IConnectionListenerFactory>(new Transport(this, time));
+            services.Configure<SocketTransportOptions>(static options => options.Backlog = Backlog);
+            services.AddSingleton<IConnectionListenerFactory>(NewTransport);
         }
     }
 
@@ -41,7 +47,7 @@ internal sealed class PolledSockets(TimeProvider time) : IDisposable
     public async ValueTask<Stream> ConnectAsync(IPEndPoint address, CancellationToken cancellation)
     {
         // Socket.ConnectAsync would add the socket to .NET's own epoll thread for good.
-        SocketLoop loop = NextLoop();
+        ISocketPoller loop = NextLoop();
         Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true, Blocking = false };
         PolledStream? stream = null;
         try
@@ -72,6 +78,10 @@ internal sealed class PolledSockets(TimeProvider time) : IDisposable
         }
     }
 
+    [SupportedOSPlatform("linux")]
+    private Transport NewTransport(IServiceProvider services) =>
+        new(this, services.GetRequiredService<IOptions<SocketTransportOptions>>().Value, time);
+
     private static void BeginConnecting(Socket socket, IPEndPoint address)
     {
         try
@@ -86,8 +96,13 @@ internal sealed class PolledSockets(TimeProvider time) : IDisposable
 
     // A loop starts with its first connection.
     [SupportedOSPlatform("linux")]
-    private SocketLoop NextLoop()
+    private ISocketPoller NextLoop()
     {
+        if (isShared)
+        {
+            return SharedPoller.Instance;
+        }
+
         lock (_lock)
         {
             ObjectDisposedException.ThrowIf(_isDisposed, this);
@@ -102,10 +117,10 @@ internal sealed class PolledSockets(TimeProvider time) : IDisposable
     }
 
     [SupportedOSPlatform("linux")]
-    private sealed class Transport(PolledSockets sockets, TimeProvider time) : IConnectionListenerFactory
+    private sealed class Transport(PolledSockets sockets, SocketTransportOptions options, TimeProvider time) : IConnectionListenerFactory
     {
         public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
-            new(new Listener(LoopTransport.Listen(endpoint, new SocketTransportOptions { Backlog = Backlog }), sockets, time));
+            new(new Listener(LoopTransport.Listen(endpoint, options), sockets, time));
     }
 
     [SupportedOSPlatform("linux")]

@@ -7,15 +7,15 @@ using Microsoft.AspNetCore.Connections;
 namespace Kapell.Etcd.Rpc.Polling;
 
 /// <summary>
-/// A TCP connection for one reader and one writer, who continue on a <see cref="SocketLoop"/>'s thread after waiting. It asks the kernel
-/// for bytes only when epoll has announced some. Only the asynchronous methods work.
+/// A TCP connection for one reader and one writer, who continue on their poller's thread after waiting. It asks the kernel for
+/// bytes only when epoll has announced some. Only the asynchronous methods work.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class PolledStream : Stream, ILoopSocket
 {
-    private const int ReadsInARowMax = 16, DrainsMax = 16;
+    private const int ReadsInARowMax = 16, DrainsMax = 128, DrainBytes = 16 << 10;
     private readonly Socket _socket;
-    private readonly SocketLoop _loop;
+    private readonly ISocketPoller _loop;
     private readonly Readiness _readable = new(), _writable = new(), _batchEnd = new();
     private Action? _closed;
     private volatile bool _hasHungUp, _isAborted; // Edge-triggered epoll reports a hang-up once, so nobody may wait after it.
@@ -24,7 +24,7 @@ internal sealed class PolledStream : Stream, ILoopSocket
     private int? _key;
 
     /// <param name="closed">Called once, on the thread pool, when either side has ended the connection.</param>
-    public PolledStream(Socket socket, SocketLoop loop, Action? closed = null)
+    public PolledStream(Socket socket, ISocketPoller loop, Action? closed = null)
     {
         (_socket, _loop, _closed) = (socket, loop, closed);
         loop.Ask(() =>
@@ -223,7 +223,8 @@ internal sealed class PolledStream : Stream, ILoopSocket
 
         // Closing with unread bytes sends a reset, which would discard the end of the answer.
         int drains = 0;
-        while (drains < DrainsMax && Native.Receive(_socket.SafeHandle, _loop.Buffer.Span) == _loop.Buffer.Length)
+        Span<byte> unread = stackalloc byte[DrainBytes];
+        while (drains < DrainsMax && Native.Receive(_socket.SafeHandle, unread) == DrainBytes)
         {
             drains++;
         }

@@ -17,6 +17,9 @@ internal sealed class PolledWriter(PolledStream stream) : PipeWriter
     private Task _sending = Task.CompletedTask; // the last flush, which follows all earlier ones
     private volatile bool _isLost;
 
+    /// <summary>While true, a flush sends nothing, so that several TLS records share a system call. Flush again afterwards.</summary>
+    public bool IsCorked { get; set; }
+
     public override bool CanGetUnflushedBytes => true;
 
     public override long UnflushedBytes => _written;
@@ -41,7 +44,7 @@ internal sealed class PolledWriter(PolledStream stream) : PipeWriter
 
     public override async ValueTask<FlushResult> FlushAsync(CancellationToken cancellationToken = default)
     {
-        Task sending = SendAllAsync();
+        Task sending = IsCorked ? Task.CompletedTask : SendAllAsync();
         if (Volatile.Read(ref _unsent) > UnsentBytesMax)
         {
             await sending.WaitAsync(cancellationToken);

@@ -1,9 +1,9 @@
 namespace Kapell.Etcd.Rpc.Sockets;
 
-/// <summary>A socket that a <see cref="SocketLoop"/> watches.</summary>
+/// <summary>A socket that an <see cref="ISocketPoller"/> watches.</summary>
 internal interface ILoopSocket
 {
-    /// <summary>Handles epoll events. Runs on the loop's thread.</summary>
+    /// <summary>Handles epoll events. A <see cref="SharedPoller"/> may call it on several threads at once.</summary>
     void Happened(uint events);
 
     void Abort();

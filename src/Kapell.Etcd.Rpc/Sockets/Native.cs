@@ -20,6 +20,7 @@ internal static partial class Native
 
     private const int CloseOnExec = 0x80000; // EPOLL_CLOEXEC, EFD_CLOEXEC
     private const int NonBlocking = 0x800; // EFD_NONBLOCK
+    private const int MonotonicClock = 1; // CLOCK_MONOTONIC
     private const int ControlAdd = 1;
     private const int ControlRemove = 2;
     private const int Peeking = 0x02; // MSG_PEEK
@@ -39,6 +40,17 @@ internal static partial class Native
     public static SafeFileHandle CreatePoll() => new(Demand(EpollCreate(CloseOnExec), "epoll_create1"), ownsHandle: true);
 
     public static SafeFileHandle CreateEvent() => new(Demand(EventFd(0, CloseOnExec | NonBlocking), "eventfd"), ownsHandle: true);
+
+    public static SafeFileHandle CreateTimer() =>
+        new(Demand(TimerCreate(MonotonicClock, CloseOnExec | NonBlocking), "timerfd_create"), ownsHandle: true);
+
+    /// <param name="period">Less than a second. Zero stops the timer.</param>
+    public static void SetTimer(SafeHandle timer, TimeSpan period)
+    {
+        nint nanoseconds = (nint)(period.Ticks * TimeSpan.NanosecondsPerTick);
+        ReadOnlySpan<nint> setting = [0, nanoseconds, 0, nanoseconds]; // struct itimerspec: the interval, then the first expiry
+        Demand(TimerSet(timer, 0, in setting[0], 0), "timerfd_settime");
+    }
 
     /// <exception cref="IOException">epoll_ctl failed.</exception>
     public static void Add(SafeHandle poll, SafeHandle watched, uint events, int key)
@@ -124,6 +136,12 @@ internal static partial class Native
 
     [LibraryImport("libc", EntryPoint = "eventfd", SetLastError = true)]
     private static partial int EventFd(uint count, int flags);
+
+    [LibraryImport("libc", EntryPoint = "timerfd_create", SetLastError = true)]
+    private static partial int TimerCreate(int clock, int flags);
+
+    [LibraryImport("libc", EntryPoint = "timerfd_settime", SetLastError = true)]
+    private static partial int TimerSet(SafeHandle timer, int flags, in nint setting, nint former);
 
     [LibraryImport("libc", EntryPoint = "write")]
     private static partial nint WriteEvent(SafeHandle @event, ref ulong count, nint bytes);

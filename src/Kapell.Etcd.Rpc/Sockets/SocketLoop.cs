@@ -10,7 +10,7 @@ namespace Kapell.Etcd.Rpc.Sockets;
 /// for the requests of many clients, then their responses. All work of a connection except sending runs on this thread.
 /// </summary>
 [SupportedOSPlatform("linux")]
-internal sealed class SocketLoop : IDisposable
+internal sealed class SocketLoop : ISocketPoller, IDisposable
 {
     private const int BufferBytes = 128 * 1024;
     private const int EventsMax = 128;
@@ -63,9 +63,6 @@ internal sealed class SocketLoop : IDisposable
         }
     }
 
-    /// <summary>Routes the socket's events to the connection. Call on the loop's thread.</summary>
-    /// <returns>The key for <see cref="Remove"/>.</returns>
-    /// <exception cref="IOException">The loop has stopped, or epoll refused the socket.</exception>
     public int Add(ILoopSocket connection, SafeHandle socket)
     {
         if (_hasEnded)
@@ -84,7 +81,6 @@ internal sealed class SocketLoop : IDisposable
         return _lastKey;
     }
 
-    /// <summary>Unregisters a socket. Call on the loop's thread, while the socket is still open.</summary>
     public void Remove(int key, SafeHandle socket)
     {
         _connections.Remove(key);

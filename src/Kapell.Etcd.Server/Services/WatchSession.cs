@@ -29,6 +29,9 @@ internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action
 
     public WatchCounts Counts => counts;
 
+    /// <summary>The number of watchers; may be stale.</summary>
+    public int WatcherCount => _watchers.Count;
+
     /// <summary>Signals that there is something to send. Callable from any thread.</summary>
     public void Signal() => signal();
 

@@ -1,34 +1,39 @@
-using System.Threading.Channels;
 using Grpc.Core;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.Host;
 using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Calls;
+using Kapell.Etcd.Rpc.Polling;
 
 namespace Kapell.Etcd.Server.Services;
 
 /// <summary>Runs a <see cref="WatchSession"/> for one Watch call: one task receives requests, another sends responses.</summary>
 /// <remarks>etcd: server/etcdserver/api/v3rpc/watch.go</remarks>
-internal sealed class WatchStream : IDisposable
+internal sealed class WatchStream : IDeferred, IDisposable
 {
     private const int AnswersMax = 4096;
+
+    /// <summary>Up to so many streams, such as those of a cluster's API servers, are served by the thread that applied a write.</summary>
+    private const int Few = 16;
 
     private readonly SharedStore _shared;
     private readonly EtcdLimits _limits;
     private readonly WatchSession _session;
     private readonly Func<WatchCreateRequest, ValueTask<string?>> _judge;
     private readonly SemaphoreSlim _answerRoom = new(AnswersMax);
-    private readonly Channel<bool> _wake = Channel.CreateBounded<bool>(
-        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite, SingleReader = true });
+    private readonly Readiness _wake = new();
+    private int _isSignaled;
 
     /// <param name="judge">Returns the reason to refuse a watch, or null.</param>
     public WatchStream(SharedStore shared, EtcdLimits limits, WatchCounts counts, Func<WatchCreateRequest, ValueTask<string?>> judge)
     {
         (_shared, _limits, _judge) = (shared, limits, judge);
-        _session = new WatchSession(limits.RequestBytesMax + EtcdLimits.FrameBytes, counts, () => _wake.Writer.TryWrite(true));
+        _session = new WatchSession(limits.RequestBytesMax + EtcdLimits.FrameBytes, counts, Wake);
     }
 
     public void Dispose() => _answerRoom.Dispose();
+
+    void IDeferred.Run() => _wake.Set();
 
     public async Task RunAsync(
         IAsyncStreamReader<WatchRequest> requests, IServerStreamWriter<Reply> responses, CancellationToken cancellation)
@@ -141,6 +146,16 @@ internal sealed class WatchStream : IDisposable
         }
     }
 
+    private void Wake()
+    {
+        // At the end of the batch, the events share a packet with the answer to the write, and no other thread is woken.
+        if (Interlocked.Exchange(ref _isSignaled, 1) == 0
+            && !(_session.Counts.Streams <= Few && _session.WatcherCount <= Few && WorkBatch.TakesFlush(this)))
+        {
+            _wake.SetSoon();
+        }
+    }
+
     private void ProgressDue()
     {
         _session.ProgressDue();
@@ -151,9 +166,12 @@ internal sealed class WatchStream : IDisposable
     {
         List<Reply> replies = [];
         List<long> compacted = [];
-        while (await _wake.Reader.WaitToReadAsync(cancellation))
+        using CancellationTokenRegistration cancelled = _wake.SetBy(cancellation);
+        while (true)
         {
-            _wake.Reader.TryRead(out _);
+            await _wake.WaitAsync();
+            cancellation.ThrowIfCancellationRequested();
+            Interlocked.Exchange(ref _isSignaled, 0);
             bool more = true;
             while (more)
             {
@@ -173,6 +191,10 @@ internal sealed class WatchStream : IDisposable
                 }
 
                 compacted.Clear();
+                if (more)
+                {
+                    await PolledSockets.LeaveLoop(); // a backlog must not keep a socket loop from its connections
+                }
             }
         }
     }

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Buffers.Binary;
 using CsCheck;
 using Kapell.Etcd.Rpc.Http2;
+using Microsoft.Extensions.Time.Testing;
 using Xunit;
 using static Kapell.Etcd.Tests.Http2.Http2Peer;
 
@@ -113,6 +114,23 @@ public sealed class Http2ConnectionTests
         Assert.Equal((uint)Http2ErrorCode.EnhanceYourCalm, BinaryPrimitives.ReadUInt32BigEndian(frames[^1].Payload.AsSpan(4)));
         await peer.Running.WaitAsync(TimeSpan.FromSeconds(10), Cancellation);
         await sending;
+    }
+
+    [Fact]
+    public async Task Pings_over_many_minutes_are_no_flood()
+    {
+        FakeTimeProvider time = new();
+        Http2Peer peer = new(answer: null, time: time);
+        await peer.SendAsync([.. Preface, .. Frame(4, 0, 0)]);
+        byte[] pings = [.. Enumerable.Repeat(Frame(6, 0, 0, new byte[8]), 10_000).SelectMany(static ping => ping)];
+        for (byte round = 1; round <= 3; round++)
+        {
+            await peer.SendAsync([.. pings, .. Frame(6, 0, 0, [round, 0, 0, 0, 0, 0, 0, 0])]);
+            List<(FrameHead Head, byte[] Payload)> frames =
+                await peer.UntilAsync(f => f.Head.Type == FrameType.GoAway || (f.Head.Type == FrameType.Ping && f.Payload[0] == round));
+            Assert.Equal(FrameType.Ping, frames[^1].Head.Type);
+            time.Advance(TimeSpan.FromMinutes(2));
+        }
     }
 
     [Fact]

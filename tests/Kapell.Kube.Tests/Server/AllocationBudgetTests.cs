@@ -8,24 +8,32 @@ namespace Kapell.Kube.Tests.Server;
 /// </summary>
 public sealed class AllocationBudgetTests
 {
-    private const string Pods = "/api/v1/namespaces/default/pods";
+    private const string Pods = "/api/v1/namespaces/default/pods", Maps = "/api/v1/namespaces/default/configmaps";
+    private const string Leases = "/apis/coordination.k8s.io/v1/namespaces/default/leases";
+    private const string Json = "application/json", Strategic = "application/strategic-merge-patch+json";
 
     [Theory]
-    [InlineData("POST", "", 107)]
-    [InlineData("GET", "/NAME", 27)]
-    [InlineData("PATCH", "/NAME/status", 103)]
-    [InlineData("DELETE", "/NAME", 44)]
-    public async Task A_request_about_a_pod_stays_within_its_budget(string method, string path, int kilobytes)
+    [InlineData(Pods, "POST", "", Json, null, 92)]
+    [InlineData(Pods, "GET", "/NAME", Json, "", 25)]
+    [InlineData(Pods, "PATCH", "/NAME/status", Strategic, """{"status":{"phase":"Running"}}""", 72)]
+    [InlineData(Pods, "POST", "/NAME/binding", Json, """{"metadata":{"name":"NAME"},"target":{"name":"n"}}""", 38)]
+    [InlineData(Pods, "DELETE", "/NAME", Json, "", 41)]
+    [InlineData(Maps, "POST", "", Json, null, 25)]
+    [InlineData(Maps, "PUT", "/NAME", Json, """{"metadata":{"name":"NAME"},"data":{"a":"c"}}""", 31)]
+    [InlineData(Maps, "PATCH", "/NAME?fieldManager=m", "application/apply-patch+yaml",
+        """{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"NAME"},"data":{"b":"c"}}""", 48)]
+    [InlineData(Leases, "PATCH", "/NAME", Strategic, """{"spec":{"renewTime":"2026-01-01T00:00:10.000000Z"}}""", 41)]
+    public async Task A_request_stays_within_its_budget(string objects, string method, string path, string type, string? body,
+        int kilobytes)
     {
         await using TestServer server = await TestServer.StartAsync();
         long least = long.MaxValue;
         for (int i = 0; i < 20 || least == long.MaxValue; i++)
         {
-            (await server.Post(Pods, Pod($"p{i}"))).Is(201);
-            string body = method switch { "POST" => Pod($"new{i}"), "PATCH" => """{"status":{"phase":"Running"}}""", _ => "" };
+            (await server.Post(objects, New(objects, $"p{i}"))).Is(201);
+            string text = body?.Replace("NAME", $"p{i}") ?? New(objects, $"new{i}");
             long before = GC.GetAllocatedBytesForCurrentThread();
-            Task<TestAnswer> sent = server.Send(method, Pods + path.Replace("NAME", $"p{i}"), body,
-                ("Content-Type", method == "PATCH" ? "application/strategic-merge-patch+json" : "application/json"));
+            Task<TestAnswer> sent = server.Send(method, objects + path.Replace("NAME", $"p{i}"), text, ("Content-Type", type));
             least = sent.IsCompleted ? Math.Min(least, GC.GetAllocatedBytesForCurrentThread() - before) : least;
             (await sent).Is(method == "POST" ? 201 : 200);
             Assert.True(i < 1000, "no request was served on the test's thread");
@@ -33,6 +41,13 @@ public sealed class AllocationBudgetTests
 
         Assert.InRange(least / 1000, 1, kilobytes);
     }
+
+    private static string New(string objects, string name) => objects switch
+    {
+        Pods => Pod(name),
+        Maps => $$$"""{"metadata":{"name":"{{{name}}}"},"data":{"a":"b"}}""",
+        _ => $$$"""{"metadata":{"name":"{{{name}}}"},"spec":{"holderIdentity":"a","renewTime":"2026-01-01T00:00:00.000000Z"}}""",
+    };
 
     private static string Pod(string name) => $$$"""
         {"metadata":{"name":"{{{name}}}","labels":{"app":"web"}},"spec":{"containers":[{"name":"web","image":"nginx",

@@ -1,4 +1,4 @@
-using Kapell.ApiServer.Http;
+using Kapell.Component;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;

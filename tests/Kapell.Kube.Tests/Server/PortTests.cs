@@ -59,16 +59,7 @@ public class PortTests
         await Until(async () => await Ask("/healthz", 10) == HttpStatusCode.OK); // /healthz is 500 until startup has finished
         Assert.Equal(HttpStatusCode.OK, await Ask("/healthz", 900_000));
         Assert.Equal(HttpStatusCode.OK, await Ask("/healthz?x=" + new string('a', 60_000), 10));
-        if (version == "1.1")
-        {
-            Assert.Equal(HttpStatusCode.RequestHeaderFieldsTooLarge, await Ask("/healthz", 1_100_000));
-        }
-        else
-        {
-            // HTTP/2 announces the header limit, so the client refuses to send more.
-            Assert.Contains("1048576", (await Assert.ThrowsAsync<HttpRequestException>(() => Ask("/healthz", 1_100_000))).Message,
-                StringComparison.Ordinal);
-        }
+        Assert.Equal(HttpStatusCode.RequestHeaderFieldsTooLarge, await Ask("/healthz", 1_100_000));
 
         async Task<HttpStatusCode> Ask(string path, int length)
         {

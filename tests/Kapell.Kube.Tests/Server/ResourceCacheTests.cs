@@ -65,37 +65,40 @@ public sealed class ResourceCacheTests
     }
 
     [Fact]
-    public void A_watcher_of_one_node_sleeps_through_other_changes_without_falling_behind()
+    public async Task A_watcher_of_one_node_sleeps_through_other_changes_without_falling_behind()
     {
         ResourceCache cache = new(_time, 0);
         CacheReader reader = new(cache.CursorAfter(0), "n1");
-        Task waiting = cache.WaitAsync(reader);
+        Task waiting = cache.WaitAsync(reader).AsTask();
         Write(cache, 1, 1000, TimeSpan.FromSeconds(1));
-        Assert.False(waiting.IsCompleted);
+        Assert.NotNull(reader.Signal);
         cache.Put(StoredObject.Read("default/p", """{"metadata":{},"spec":{"nodeName":"n1"}}"""u8, 1001));
         List<CacheEvent> events = [];
-        Assert.True(waiting.IsCompleted && cache.TryRead(reader, events, int.MaxValue));
+        await waiting;
+        Assert.True(cache.TryRead(reader, events, int.MaxValue));
         Assert.Equal(1001, Assert.Single(events).Revision);
 
         cache.Interrupt(reader);
-        Assert.True(cache.WaitAsync(reader).IsCompleted);
-        waiting = cache.WaitAsync(reader);
+        Assert.True(cache.WaitAsync(reader).AsTask().IsCompleted);
+        waiting = cache.WaitAsync(reader).AsTask();
         cache.Reset([], 2000);
-        Assert.Equal((true, false), (waiting.IsCompleted, cache.TryRead(reader, events, int.MaxValue)));
+        await waiting;
+        Assert.False(cache.TryRead(reader, events, int.MaxValue));
     }
 
     [Fact]
-    public void A_crowd_of_watchers_gets_a_burst_of_events_together()
+    public async Task A_crowd_of_watchers_gets_a_burst_of_events_together()
     {
         ResourceCache cache = new(_time, 0);
         Write(cache, 1, 1, TimeSpan.Zero);
         CacheReader[] readers = [.. Enumerable.Range(0, 40).Select(_ => new CacheReader(cache.CursorAfter(1), ""))];
-        Task[] waiting = [.. readers.Select(cache.WaitAsync)];
+        Task[] waiting = [.. readers.Select(r => cache.WaitAsync(r).AsTask())];
         Write(cache, 2, 3, TimeSpan.FromMilliseconds(1));
-        Assert.DoesNotContain(waiting, static w => w.IsCompleted);
+        Assert.DoesNotContain(readers, static r => r.Signal is null);
         _time.Advance(TimeSpan.FromMilliseconds(10));
         List<CacheEvent> events = [];
-        Assert.True(waiting.All(static w => w.IsCompleted) && readers.All(r => cache.TryRead(r, events, int.MaxValue)));
+        await Task.WhenAll(waiting);
+        Assert.True(readers.All(r => cache.TryRead(r, events, int.MaxValue)));
         Assert.Equal(40 * 3, events.Count);
     }
 
@@ -103,7 +106,7 @@ public sealed class ResourceCacheTests
     {
         for (long revision = from; revision < from + count; revision++)
         {
-            cache.Put(StoredObject.Probe("default/o" + revision).At(revision));
+            cache.Put(StoredObject.Read("default/o" + revision, """{"metadata":{"name":"o"}}"""u8, revision));
             _time.Advance(apart);
         }
     }

@@ -58,7 +58,7 @@ internal static class PodResource
                 PrepareForUpdate = UpdateResources,
                 ValidateUpdate = ValidateResize,
             },
-            Strategies.Status("v1 Pod", UpdateStatus, PodValidation.StatusUpdate),
+            Strategies.Status("v1 Pod", UpdateStatus, PodValidation.StatusUpdate) with { NeedsDefaults = false },
         ],
         SelectableFields = new Dictionary<string, Func<JsonElement, string>>
         {

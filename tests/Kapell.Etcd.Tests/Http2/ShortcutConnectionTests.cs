@@ -12,11 +12,11 @@ using Xunit;
 namespace Kapell.Etcd.Tests.Http2;
 
 /// <summary>Plays the server's frames. Above all, a call may be handed back for another attempt only if it was not processed.</summary>
-public sealed class UnaryConnectionTests : IAsyncLifetime
+public sealed class ShortcutConnectionTests : IAsyncLifetime
 {
     private readonly FakeTimeProvider _time = new();
     private NetworkStream _server = null!;
-    private UnaryConnection _connection = null!;
+    private ShortcutConnection _connection = null!;
     private Task _running = null!;
 
     public async ValueTask InitializeAsync()
@@ -26,7 +26,7 @@ public sealed class UnaryConnectionTests : IAsyncLifetime
         Socket client = new(SocketType.Stream, ProtocolType.Tcp);
         await client.ConnectAsync(listener.LocalEndpoint);
         _server = new NetworkStream(await listener.AcceptSocketAsync(), ownsSocket: true);
-        _connection = new UnaryConnection(new NetworkStream(client, ownsSocket: true), new Uri("http://store"), _time);
+        _connection = new ShortcutConnection(new NetworkStream(client, ownsSocket: true), new Uri("http://store"), _time);
         _running = _connection.RunAsync();
         await _server.ReadExactlyAsync(new byte[24]); // the preface
         await ExpectAsync(FrameType.WindowUpdate);
@@ -96,6 +96,60 @@ public sealed class UnaryConnectionTests : IAsyncLifetime
         await _running;
     }
 
+    [Fact]
+    public async Task A_streaming_call_delivers_its_messages_before_its_error()
+    {
+        StreamingCall call = Open();
+        Send(FrameType.Data, 0, 1, [0, 0, 0, 0, 1, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 8]);
+        Send(FrameType.Data, 0, 1, [9]);
+        End(1, ("grpc-status", "14"));
+        foreach (byte[] expected in (byte[][])[[7], [], [8, 9]])
+        {
+            Assert.Equal(expected, await _connection.ReadAsync(call));
+        }
+
+        Assert.Equal(StatusCode.Unavailable,
+            (await Assert.ThrowsAsync<RpcException>(() => _connection.ReadAsync(call).AsTask())).StatusCode);
+    }
+
+    [Fact]
+    public async Task The_server_gets_more_room_only_when_the_reader_has_caught_up()
+    {
+        const int Messages = 100, Bytes = 16_000;
+        StreamingCall call = Open();
+        for (int i = 0; i < Messages; i++)
+        {
+            Send(FrameType.Data, 0, 1, [0, 0, 0, Bytes >> 8, Bytes & 0xff, .. new byte[Bytes]]);
+        }
+
+        Send(FrameType.Ping, 0, 0, new byte[8]);
+        Assert.DoesNotContain(FrameType.WindowUpdate, await ExpectAsync(FrameType.Ping));
+        for (int i = 0; i < Messages; i++)
+        {
+            Assert.Equal(Bytes, (await _connection.ReadAsync(call))?.Length);
+        }
+
+        await ExpectAsync(FrameType.WindowUpdate);
+    }
+
+    [Fact]
+    public async Task A_streaming_call_fails_when_the_server_answers_no_ping()
+    {
+        Task reading = _connection.ReadAsync(Open()).AsTask();
+        _time.Advance(TimeSpan.FromSeconds(30));
+        await ExpectAsync(FrameType.Ping);
+        Assert.False(reading.IsCompleted);
+        _time.Advance(TimeSpan.FromSeconds(10));
+        Assert.Contains("does not answer a ping", (await Assert.ThrowsAsync<RpcException>(() => reading)).Message);
+    }
+
+    private StreamingCall Open()
+    {
+        StreamingCall call = new();
+        Assert.True(_connection.TryOpen(call, "/w", []));
+        return call;
+    }
+
     private Task<byte[]?> Call(int bytes = 1) =>
         _connection.CallAsync("/a", new RangeRequest { Key = ByteString.CopyFrom(new byte[bytes]) }, CancellationToken.None).AsTask();
 
@@ -114,14 +168,18 @@ public sealed class UnaryConnectionTests : IAsyncLifetime
         Send(FrameType.Continuation, FrameHead.EndHeaders, stream, block.WrittenSpan[3..]);
     }
 
-    private async Task ExpectAsync(FrameType type)
+    /// <returns>The frames that were read.</returns>
+    private async Task<List<FrameType>> ExpectAsync(FrameType type)
     {
+        List<FrameType> seen = [];
         byte[] head = new byte[FrameHead.Bytes];
         do
         {
             await _server.ReadExactlyAsync(head);
             await _server.ReadExactlyAsync(new byte[FrameHead.Read(head).Length]);
+            seen.Add(FrameHead.Read(head).Type);
         }
-        while (FrameHead.Read(head).Type != type);
+        while (seen[^1] != type);
+        return seen;
     }
 }

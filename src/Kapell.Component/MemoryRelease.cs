@@ -1,13 +1,12 @@
 using Kapell.Client;
-using Kapell.Component;
 
-namespace Kapell.ApiServer.Http;
+namespace Kapell.Component;
 
 /// <summary>
 /// Returns memory to the operating system after a burst of allocations, such as large lists or a start with many objects. The GC alone
-/// keeps it for twenty more collections, which on an idle server never happen.
+/// keeps it for twenty more collections, which in an idle process never happen.
 /// </summary>
-/// <param name="forgetOldChanges">Trims the watch caches' event history, and returns the number of dropped events.</param>
+/// <param name="forgetOldChanges">Trims an API server's watch caches, and returns the number of dropped events.</param>
 internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChanges)
 {
     private const long BusyBytes = 64 << 20;
@@ -36,7 +35,7 @@ internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChang
                 await time.DelayAsync(Interval, stopping);
                 if (IsDue(GC.GetTotalAllocatedBytes(), Environment.WorkingSet, forgetOldChanges()))
                 {
-                    // A blocking, compacting collection pauses the process, so it runs only when the server is idle.
+                    // A blocking, compacting collection pauses the process, so it runs only when the process is idle.
                     GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
                     NativeHeap.Trim();
                     Released(Environment.WorkingSet);
