@@ -7,6 +7,8 @@ namespace Kapell.Bench.Api;
 /// <summary>Measures Kapell's API server and store beside upstream's, row by row in turn.</summary>
 internal sealed class ApiCommand(Func<string, string>[] programs, int clients, TextWriter output, CancellationToken cancellation)
 {
+    private const string SharedOnce = "the same with shared pages counted once, MB";
+
     /// <summary>The wait before memory is read, in which both runtimes may return what they no longer need.</summary>
     private static readonly TimeSpan Rest = TimeSpan.FromSeconds(35);
 
@@ -125,16 +127,19 @@ internal sealed class ApiCommand(Func<string, string>[] programs, int clients, T
         await RowAsync("in all processes, µs", i => Task.FromResult(costs[i].Sum()));
     }
 
-    private Task IdleAsync(ApiSubject[] all)
+    private async Task IdleAsync(ApiSubject[] all)
     {
-        Task<double>[] sizes = [.. all.Select(async api =>
+        (long Resident, long Proportional)[] sizes = await Task.WhenAll(all.Select(async api =>
         {
             await using Child controllers = await api.StartClientAsync(api.ProgramOf("kube-controller-manager"), "/healthz");
             await using Child scheduler = await api.StartClientAsync(api.ProgramOf("kube-scheduler"), "/readyz");
             await Task.Delay(Rest, cancellation);
-            return (api.Usage.ResidentBytes + ServerProcess.Sample([controllers.Id, scheduler.Id])!.Value.ResidentBytes) / 1e6;
-        })];
-        return RowAsync("idle, with controllers and scheduler as four processes, MB", async i => (await Task.WhenAll(sizes))[i]);
+            int[] both = [controllers.Id, scheduler.Id];
+            return (api.Usage.ResidentBytes + ServerProcess.Sample(both)!.Value.ResidentBytes,
+                api.ProportionalBytes + both.Sum(ServerProcess.ProportionalBytes));
+        }));
+        await RowAsync("idle, with controllers and scheduler as four processes, MB", i => Task.FromResult(sizes[i].Resident / 1e6));
+        await RowAsync(SharedOnce, i => Task.FromResult(sizes[i].Proportional / 1e6));
     }
 
     private async Task MemoryAsync(ApiSubject[] all, int pods)
@@ -143,6 +148,7 @@ internal sealed class ApiCommand(Func<string, string>[] programs, int clients, T
         {
             await Task.Delay(Rest, cancellation);
             await RowAsync(name, i => Task.FromResult(all[i].Usage.ResidentBytes / 1e6));
+            await RowAsync(SharedOnce, i => Task.FromResult(all[i].ProportionalBytes / 1e6));
         }
 
         foreach (ApiSubject api in all)
@@ -165,8 +171,15 @@ internal sealed class ApiCommand(Func<string, string>[] programs, int clients, T
         {
             await RowAsync("a Go client (kube-scheduler) loads a pod: its own µs", async i =>
             {
-                await using Child scheduler = await all[i].StartClientAsync(all[1].ProgramOf("kube-scheduler"), "/readyz");
-                return ServerProcess.Sample(scheduler.Id)!.Value.Cpu.TotalMicroseconds / pods;
+                // The least of four, because each start searches for an RSA key, and the first also reads the program from the disk.
+                double least = double.MaxValue;
+                for (int run = 0; run < 4; run++)
+                {
+                    await using Child scheduler = await all[i].StartClientAsync(all[1].ProgramOf("kube-scheduler"), "/readyz");
+                    least = Math.Min(least, ServerProcess.Sample(scheduler.Id)!.Value.Cpu.TotalMicroseconds / pods);
+                }
+
+                return least;
             });
         }
     }

@@ -26,6 +26,8 @@ internal sealed class ApiSubject(Func<string, string> programOf, Topology topolo
     /// <summary>The CPU time and memory of the store and the API server.</summary>
     public ServerUsage Usage => ServerProcess.Sample([.. _processes.Select(static p => p.Id)])!.Value;
 
+    public long ProportionalBytes => _processes.Sum(static p => ServerProcess.ProportionalBytes(p.Id));
+
     /// <summary>Kills the running processes, starts them on the same data, and waits until the API server is ready.</summary>
     public async Task StartAsync()
     {

@@ -22,6 +22,11 @@ internal static class ServerProcess
         return all;
     }
 
+    /// <summary>The memory of a process, in which a page that it shares with others counts only by its share (PSS).</summary>
+    public static long ProportionalBytes(int pid) => 1024 * long.Parse(File.ReadLines($"/proc/{pid}/smaps_rollup")
+        .First(static l => l.StartsWith("Pss:", StringComparison.Ordinal)).Split(' ', StringSplitOptions.RemoveEmptyEntries)[1],
+        CultureInfo.InvariantCulture);
+
     /// <summary>Reads the usage of one process; null for process ID 0. Throws if the process does not exist.</summary>
     public static ServerUsage? Sample(int pid)
     {
