@@ -66,7 +66,7 @@ public static class ManagedFields
     /// The fields that a request cannot own because the strategy resets them: status in the main resource, spec in /status.
     /// </summary>
     internal static FieldSet Ignored(string subresource, TypeSchema schema) =>
-        schema.Field("status") is null ? new FieldSet() : subresource switch { "" => Status, "status" => Spec, _ => new FieldSet() };
+        subresource switch { "" when schema.Field("status") is not null => Status, "status" => Spec, _ => new FieldSet() };
 
     internal static JsonObject WithoutManagedFields(JsonObject? obj)
     {

@@ -63,6 +63,15 @@ public sealed class FreeFormApplyTests
     }
 
     [Fact]
+    public void A_write_of_the_status_takes_no_field_of_the_spec_that_it_cannot_change()
+    {
+        JsonObject stored = Apply(null, "git", "spec: {a: 1}"), patched = stored.DeepClone().AsObject();
+        patched["spec"]!["a"] = 2;
+        ManagedFields.OnUpdate(stored, patched, "operator", Version, "status", Now, Schema);
+        Assert.True(JsonNode.DeepEquals(stored["metadata"], patched["metadata"]), patched["metadata"]!.ToJsonString());
+    }
+
+    [Fact]
     public void The_recorded_owner_of_a_whole_value_owns_each_of_its_fields()
     {
         JsonObject stored = Object("free: {image: web, old: {a: 1}}");
