@@ -86,7 +86,10 @@ internal sealed class Http2Exchange
             && _server.Connection is { LocalEndPoint: IPEndPoint own, RemoteEndPoint: IPEndPoint peer }
             ? new HttpConnectionFeature
             {
-                LocalIpAddress = own.Address, LocalPort = own.Port, RemoteIpAddress = peer.Address, RemotePort = peer.Port,
+                LocalIpAddress = own.Address,
+                LocalPort = own.Port,
+                RemoteIpAddress = peer.Address,
+                RemotePort = peer.Port,
             }
             : null;
     }

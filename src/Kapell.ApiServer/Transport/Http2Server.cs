@@ -43,8 +43,13 @@ internal sealed class Http2Server(ConnectionContext connection, RequestDelegate 
         connection.Features.Get<IConnectionHeartbeatFeature>()?.OnHeartbeat(_ => CloseIfIdle(lifetime), this);
         Http2Options options = new()
         {
-            Begin = Begin, StreamsMax = streamsMax, HeaderBytesMax = 2 * HeaderBytesMax, StreamWindow = StreamWindow,
-            ConnectionWindow = ConnectionWindow, HasBackpressure = true, Stopping = lifetime?.ConnectionClosedRequested ?? default,
+            Begin = Begin,
+            StreamsMax = streamsMax,
+            HeaderBytesMax = 2 * HeaderBytesMax,
+            StreamWindow = StreamWindow,
+            ConnectionWindow = ConnectionWindow,
+            HasBackpressure = true,
+            Stopping = lifetime?.ConnectionClosedRequested ?? default,
         };
         await new Http2Connection(connection, options, time, new TlsTransport(connection)).RunAsync();
         lock (_lock)

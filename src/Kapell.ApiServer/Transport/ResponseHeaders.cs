@@ -51,8 +51,13 @@ internal static class ResponseHeaders
         bool hasDate = false;
         foreach ((string name, StringValues values) in headers)
         {
-            int index = name switch { "Cache-Control" => CacheControl, "Content-Length" => ContentLength, "Content-Type" => ContentType,
-                _ => 0 };
+            int index = name switch
+            {
+                "Cache-Control" => CacheControl,
+                "Content-Length" => ContentLength,
+                "Content-Type" => ContentType,
+                _ => 0
+            };
             string lower = index > 0 ? "" : name.ToLowerInvariant();
             hasDate |= lower == "date";
             foreach (string? value in values)

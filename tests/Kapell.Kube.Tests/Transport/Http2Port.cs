@@ -41,15 +41,18 @@ internal sealed class Http2Port : IAsyncDisposable
     /// <summary>Sends all requests over one connection.</summary>
     public HttpClient Client =>
         field ??= new HttpClient(new SocketsHttpHandler { SslOptions = Tls, Expect100ContinueTimeout = Timeout.InfiniteTimeSpan })
-    {
-        BaseAddress = Address, DefaultRequestVersion = HttpVersion.Version20, DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
-    };
+        {
+            BaseAddress = Address,
+            DefaultRequestVersion = HttpVersion.Version20,
+            DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
+        };
 
     private Uri Address => new(_app.Urls.First());
 
     private SslClientAuthenticationOptions Tls => new()
     {
-        TargetHost = "server", ApplicationProtocols = [SslApplicationProtocol.Http2],
+        TargetHost = "server",
+        ApplicationProtocols = [SslApplicationProtocol.Http2],
         RemoteCertificateValidationCallback = (_, presented, _, _) => _certificate.Equals(presented),
     };
 

@@ -117,7 +117,8 @@ public sealed class Http2ServerTests
         });
         using HttpRequestMessage request = new(HttpMethod.Head, "/")
         {
-            Version = HttpVersion.Version20, Headers = { { "X-Long", new string('x', 40_000) } },
+            Version = HttpVersion.Version20,
+            Headers = { { "X-Long", new string('x', 40_000) } },
         };
         using HttpResponseMessage answer = await port.Client.SendAsync(request);
         Assert.Equal((40_000, 2, ""),
