@@ -16,8 +16,8 @@ public sealed class RuntimeFaults
     public void Fail(string method, string text) => _faults[method] = new Fault(text, null);
 
     /// <summary>Makes calls of the method block until <see cref="Heal"/> is called or the caller cancels.</summary>
-    public void Hang(string method) =>
-        _faults[method] = new Fault("", new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
+    /// <remarks>The calls go on within <see cref="Heal"/>. On the thread pool they would race with its caller.</remarks>
+    public void Hang(string method) => _faults[method] = new Fault("", new TaskCompletionSource());
 
     /// <summary>Removes the method's fault; blocked calls proceed to the runtime.</summary>
     public void Heal(string method)
