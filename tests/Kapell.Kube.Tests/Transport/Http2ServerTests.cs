@@ -35,7 +35,7 @@ public sealed class Http2ServerTests
     public async Task Bodies_that_nobody_reads_give_their_room_back()
     {
         await using Http2Port port = await Http2Port.StartAsync(context =>
-            context.Request.Path == "/read" ? context.Request.Body.CopyToAsync(Stream.Null) : Task.Delay(1));
+            context.Request.Path == "/read" ? context.Request.Body.CopyToAsync(Stream.Null) : Task.CompletedTask);
         foreach (string path in Enumerable.Repeat("/ignore", 40).Append("/read"))
         {
             using ByteArrayContent content = new(new byte[500_000]);
