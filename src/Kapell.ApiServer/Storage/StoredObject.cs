@@ -56,7 +56,7 @@ internal sealed class StoredObject
     /// <summary>The stored JSON if it has zeros that <see cref="Json"/> lacks; see <see cref="StoredZeros"/>.</summary>
     public byte[]? WithZeros { get; set; }
 
-    /// <summary>The protobuf forms that are kept for now.</summary>
+    /// <summary>The cached protobuf encodings; null once <c>RecentEncodings</c> has evicted them.</summary>
     public EncodedObject? Encoded { get; set; }
 
     /// <param name="key">The key relative to the resource's prefix.</param>

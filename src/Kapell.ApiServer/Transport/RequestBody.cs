@@ -27,7 +27,7 @@ internal sealed class RequestBody(Http2Connection connection, Http2Stream stream
     /// <param name="askFor">Asks the client for the body at the first read; null if the client does not wait for that.</param>
     public void Expect(long? length, Action? askFor) => (_length, _askFor) = (length, askFor);
 
-    /// <returns>False if nobody will read the bytes.</returns>
+    /// <returns>False if the body was dropped, so that the piece is discarded.</returns>
     public bool TryAdd(ReadOnlySequence<byte> piece)
     {
         int count = (int)piece.Length;

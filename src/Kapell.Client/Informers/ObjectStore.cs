@@ -89,7 +89,7 @@ public sealed class ObjectStore
         }
     }
 
-    /// <summary>Frees the parsed form of the objects that nobody has read since the last call.</summary>
+    /// <summary>Frees the parsed form of the objects that were not read since the last call.</summary>
     internal void Shrink()
     {
         lock (_gate)

@@ -8,7 +8,7 @@ namespace Kapell.Etcd.Rpc.Shortcut;
 /// One Watch call. Its first request decides whether it runs on a <see cref="ShortcutConnection"/> or through the gRPC library. The token
 /// of the call's options cancels reads and writes; their own tokens are only passed to the library.
 /// </summary>
-/// <param name="open">Returns the connection; null if there is none.</param>
+/// <param name="open">Returns the shortcut connection; null if it is not open.</param>
 /// <param name="library">Starts the call in the library.</param>
 internal sealed class WatchShortcut(
     string path, CallOptions options, Func<Task<ShortcutConnection?>> open,

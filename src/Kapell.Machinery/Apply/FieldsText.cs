@@ -14,7 +14,7 @@ internal sealed class FieldsText
 
     private FieldsText(byte[] json) => _json = json;
 
-    /// <summary>The fields, which nobody may change; null if the text is malformed.</summary>
+    /// <summary>The parsed fields, which are shared and must not be changed; null if the text is malformed.</summary>
     public FieldSet? Set => field ??= FieldSet.FromJson(_json);
 
     /// <summary>The text that the server writes for the same fields. Only for a well-formed text.</summary>

@@ -59,7 +59,7 @@ public sealed class TypeSchema
 
     internal FieldSchema? Field(ReadOnlySpan<byte> name) => IndexOf(name) is >= 0 and int index ? _fields[index] : null;
 
-    /// <returns>The index in <see cref="Fields"/> of the field with this UTF-8 name; -1 if there is none.</returns>
+    /// <returns>The index in <see cref="Fields"/> of the field with this UTF-8 name; -1 if the type lacks it.</returns>
     internal int IndexOf(ReadOnlySpan<byte> name)
     {
         foreach ((byte[] known, int index) in name.Length < ByLength.Length ? ByLength[name.Length] : [])
