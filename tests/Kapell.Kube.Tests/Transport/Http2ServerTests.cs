@@ -34,8 +34,11 @@ public sealed class Http2ServerTests
     [Fact]
     public async Task Bodies_that_nobody_reads_give_their_room_back()
     {
-        await using Http2Port port = await Http2Port.StartAsync(context =>
-            context.Request.Path == "/read" ? context.Request.Body.CopyToAsync(Stream.Null) : Task.CompletedTask);
+        await using Http2Port port = await Http2Port.StartAsync(static async context =>
+        {
+            // After the first byte, the rest of its frame is in the body's buffer.
+            await context.Request.Body.ReadExactlyAsync(new byte[context.Request.Path == "/read" ? 500_000 : 1]);
+        });
         foreach (string path in Enumerable.Repeat("/ignore", 40).Append("/read"))
         {
             using ByteArrayContent content = new(new byte[500_000]);
