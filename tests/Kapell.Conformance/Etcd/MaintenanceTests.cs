@@ -52,7 +52,9 @@ public sealed class MaintenanceTests(StorePair stores)
         Assert.Equal(after.Header.MemberId, after.Leader);
         Assert.True(after.RaftTerm >= 2);
         Assert.Equal(before.RaftIndex + 1, after.RaftIndex);
-        Assert.Equal(after.RaftIndex, after.RaftAppliedIndex);
+
+        // etcd answers a put before it advances its applied index.
+        Assert.InRange(after.RaftAppliedIndex, kind == StoreKind.Upstream ? before.RaftIndex : after.RaftIndex, after.RaftIndex);
         Assert.Equal(before.Header.Revision + 1, after.Header.Revision);
         Assert.True(after.DbSize >= after.DbSizeInUse && after.DbSizeInUse > 0, after.ToString());
         Assert.Empty(after.Errors);
