@@ -1,6 +1,3 @@
-using Grpc.Core;
-using Kapell.Etcd.Protocol;
-
 namespace Kapell.Etcd.Client;
 
 /// <summary>An etcd member and the status that it reports.</summary>
@@ -15,32 +12,7 @@ public sealed record EtcdMemberState(string Name, ulong Id, bool IsLearner, Etcd
     {
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(time);
-        foreach (string endpoint in options.Endpoints)
-        {
-            if (await MembersAsync(options with { Endpoints = [endpoint] }, time, cancellation).ConfigureAwait(false) is { } members)
-            {
-                return await Task.WhenAll(members.Select(async m => new EtcdMemberState(m.Name, m.ID, m.IsLearner,
-                    m.ClientURLs.Count == 0 ? null : await EtcdStatus.ReadAsync(options with { Endpoints = [.. m.ClientURLs] }, time,
-                        cancellation).ConfigureAwait(false)))).ConfigureAwait(false);
-            }
-        }
-
-        return [];
-    }
-
-    private static async Task<IReadOnlyList<Member>?> MembersAsync(EtcdClientOptions options, TimeProvider time,
-        CancellationToken cancellation)
-    {
-        using EtcdConnections connections = new(options);
-        CallOptions call = new(deadline: (time.GetUtcNow() + options.CallTimeout).UtcDateTime, cancellationToken: cancellation);
-        try
-        {
-            return (await new Cluster.ClusterClient(connections.Current.Channel).MemberListAsync(
-                new MemberListRequest { Linearizable = false }, call).ConfigureAwait(false)).Members;
-        }
-        catch (RpcException) when (!cancellation.IsCancellationRequested)
-        {
-            return null;
-        }
+        using MemberStates states = new(options, time);
+        return await states.ReadAsync(cancellation).ConfigureAwait(false);
     }
 }

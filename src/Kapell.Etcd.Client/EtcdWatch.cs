@@ -26,7 +26,7 @@ internal sealed class EtcdWatch(
     /// False ends the watch with <see cref="EtcdErrorKind.Unavailable"/> when its connection fails, or when the store's revision is lower
     /// than the one before the start revision. Such a watch reports its creation as a first, empty batch.
     /// </summary>
-    public bool Resumes { get; init; } = true;
+    public bool Resumes { get; set; } = true;
 
     public async IAsyncEnumerable<EtcdWatchBatch> ReadAllAsync([EnumeratorCancellation] CancellationToken cancellation)
     {

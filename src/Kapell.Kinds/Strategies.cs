@@ -12,6 +12,9 @@ internal static class Strategies
 {
     private static readonly string[] GetPatchUpdate = ["get", "patch", "update"];
 
+    /// <summary>The fields of the metadata that <see cref="UpdateOnlyStatus"/> restores.</summary>
+    public static IReadOnlyList<string> UsersMetadata { get; } = ["labels", "annotations", "finalizers", "ownerReferences"];
+
     /// <summary>Removes the status of a new object and sets its generation to 1.</summary>
     public static void CreateWithSpecAndStatus(JsonObject created, RequestFacts facts)
     {
@@ -75,7 +78,7 @@ internal static class Strategies
     public static void UpdateOnlyStatus(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         UpdateStatus(updated, old, facts);
-        foreach (string field in (ReadOnlySpan<string>)["labels", "annotations", "finalizers", "ownerReferences"])
+        foreach (string field in UsersMetadata)
         {
             updated.ObjectOrNew("metadata").TakeFrom(field, old.Object("metadata") ?? []);
         }
@@ -84,8 +87,10 @@ internal static class Strategies
     public static SubresourceDefinition Status(
         GroupVersionKindOf kind,
         Action<JsonObject, JsonObject, RequestFacts>? prepare = null,
-        Func<JsonObject, JsonObject, List<Machinery.FieldError>>? validate = null) => new()
+        Func<JsonObject, JsonObject, List<Machinery.FieldError>>? validate = null,
+        IReadOnlyList<string>? keeps = null) => new()
         {
+            KeptMetadata = keeps ?? [],
             Name = "status",
             Kind = kind.Value,
             Verbs = GetPatchUpdate,

@@ -11,7 +11,7 @@ namespace Kapell.Machinery;
 /// </summary>
 public sealed class KubeObject
 {
-    private volatile object _content; // a Parsed, or a byte[] until a caller needs the elements
+    private volatile object _content; // a Parsed; a byte[] or a PackedJson until a caller needs the elements
     private bool _wasRead;
     private IReadOnlyDictionary<string, string>? _labels;
     private IReadOnlyDictionary<string, string>? _annotations;
@@ -28,6 +28,9 @@ public sealed class KubeObject
     /// </summary>
     internal static KubeObject Sharing(byte[] json) => new((object)json);
 
+    /// <inheritdoc cref="Sharing(byte[])"/>
+    internal static KubeObject Sharing(PackedJson json) => new(json);
+
     /// <summary>Copies an object out of a larger document, such as a list or a watch event.</summary>
     public static KubeObject From(JsonElement element) => new(JsonMarshal.GetRawUtf8Value(element));
 
@@ -35,7 +38,12 @@ public sealed class KubeObject
     public static KubeObject From(JsonNode node) => new(JsonBytes.Of(node).AsSpan());
 
     /// <summary>The whole object as UTF-8 JSON.</summary>
-    public ReadOnlySpan<byte> Utf8 => _content as byte[] ?? JsonMarshal.GetRawUtf8Value(Root);
+    public ReadOnlySpan<byte> Utf8 => _content switch
+    {
+        byte[] json => json,
+        PackedJson packed => packed.Unpack(),
+        _ => JsonMarshal.GetRawUtf8Value(Root),
+    };
 
     /// <summary>The whole object, for reading with the methods of <see cref="JsonElementReading"/>.</summary>
     public JsonElement Root => Elements.Root;
@@ -127,19 +135,20 @@ public sealed class KubeObject
     public override string ToString() => $"{Kind} {Key}@{ResourceVersion}";
 
     /// <summary>
-    /// Drops the parsed form, which is twice the size of the JSON, unless it was read since the last call. The next read parses again.
+    /// Drops the parsed form, which is twice the size of the JSON, and packs the JSON, unless the object was read since the last call. The
+    /// next read parses again.
     /// </summary>
     internal void ShrinkIfUnread()
     {
-        if (!_wasRead && _content is Parsed)
+        if (!_wasRead && _content is not PackedJson)
         {
-            (_content, _labels, _annotations) = (Utf8.ToArray(), null, null);
+            (_content, _labels, _annotations) = (PackedJson.Of(_content as byte[] ?? Utf8.ToArray(), Name), null, null);
         }
 
         _wasRead = false;
     }
 
-    private string MetadataText(ReadOnlySpan<byte> name) => _content is byte[] json ? RawJson.Text(json, "metadata"u8, name)
+    private string MetadataText(ReadOnlySpan<byte> name) => _content is not Parsed ? RawJson.Text(Utf8, "metadata"u8, name)
         : Metadata.ValueKind == JsonValueKind.Object && Metadata.TryGetProperty(name, out JsonElement text)
             && text.ValueKind == JsonValueKind.String ? text.GetString()! : "";
 

@@ -90,13 +90,9 @@ internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore sto
             Remove(gone);
         }
 
+        // An equal resourceVersion proves nothing: a restored store gives its revisions a second time.
         foreach (KubeObject item in items)
         {
-            if (_objects.TryGetValue(item.Key, out KubeObject? known) && known.ResourceVersion == item.ResourceVersion)
-            {
-                continue;
-            }
-
             Set(item);
         }
     }

@@ -7,20 +7,22 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.ApiServer.History;
 
 /// <summary>Serves <c>/kapell/store</c>: the status of the etcd members, for clients that cannot reach etcd themselves.</summary>
-internal sealed class StoreEndpoint(ServerOptions options, TimeProvider time) : IPathEndpoint
+internal sealed class StoreEndpoint(ServerOptions options, TimeProvider time) : IPathEndpoint, IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
+    private readonly MemberStates _members = new(new EtcdClientOptions
+    {
+        Endpoints = options.EtcdServers, CaFile = options.EtcdCaFile, CertFile = options.EtcdCertFile, KeyFile = options.EtcdKeyFile,
+        CallTimeout = Patience,
+    }, time);
 
     public string Path => "/kapell/store";
 
+    public void Dispose() => _members.Dispose();
+
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancel)
     {
-        EtcdClientOptions store = new()
-        {
-            Endpoints = options.EtcdServers, CaFile = options.EtcdCaFile, CertFile = options.EtcdCertFile, KeyFile = options.EtcdKeyFile,
-            CallTimeout = Patience,
-        };
-        IReadOnlyList<EtcdMemberState> members = await EtcdMemberState.ReadAllAsync(store, time, cancel);
+        IReadOnlyList<EtcdMemberState> members = await _members.ReadAsync(cancel);
         string NameOf(ulong id) => members.FirstOrDefault(m => m.Id == id)?.Name ?? "";
         JsonArray answers = [.. members.OrderBy(static m => m.Name, StringComparer.Ordinal).Select(JsonNode? (m) => new JsonObject
         {

@@ -75,6 +75,7 @@ internal sealed class ServerInstance(
     public async Task CloseAsync()
     {
         parts.Traces?.Dispose();
+        Array.ForEach([.. parts.Paths.OfType<IDisposable>()], static path => path.Dispose());
         foreach (Etcd.Client.IEtcdClient store in parts.OtherStores)
         {
             await store.DisposeAsync();
@@ -135,8 +136,12 @@ internal sealed class ServerInstance(
             }
             catch (Exception e)
             {
-                HttpLog.BackgroundFailed(log, name, e);
-                await time.DelayAsync(HookPause, CancellationToken.None);
+                if (e is not StatusException { IsGone: true }) // a watch ends so when the caches were loaded again
+                {
+                    HttpLog.BackgroundFailed(log, name, e);
+                }
+
+                await time.DelayAsync(HookPause, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }

@@ -42,6 +42,9 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
     /// <summary>False for a resource that <c>--etcd-servers-overrides</c> puts in another store.</summary>
     public bool Keeps(string storageKey) => Homes is null || Homes(storageKey) == this;
 
+    /// <summary>Forgets <see cref="LastWrite"/>, which a restored store has lost.</summary>
+    public void ForgetLastWrite() => Volatile.Write(ref _lastWrite, 0);
+
     public static string KeyOf(string ns, string name) => ns.Length == 0 ? name : ns + "/" + name;
 
     /// <summary>Calls the conversion webhooks of CRDs. Set before the first request.</summary>

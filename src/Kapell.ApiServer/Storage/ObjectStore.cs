@@ -26,8 +26,7 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
         CancellationToken cancellation)
     {
         await mirror.Of(resource).WaitForAsync(1, Timeout.InfiniteTimeSpan, cancellation); // or the start would load every object twice
-        long current = await storage.Of(resource).CurrentRevisionAsync(cancellation);
-        if (await mirror.Of(resource).WaitForAsync(current, FreshnessWait, cancellation))
+        if (await mirror.Of(resource).CatchUpAsync(FreshnessWait, cancellation))
         {
             CacheSnapshot snapshot = mirror.For(resource).Snapshot(mirror.Of(resource).Revision);
             StoredObject[] items = [.. snapshot.Items.Range(ns)];

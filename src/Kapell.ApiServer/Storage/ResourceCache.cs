@@ -25,6 +25,9 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     private const int CapacityMax = 131_072;
     private static readonly TimeSpan Keep = TimeSpan.FromSeconds(75);
 
+    /// <summary>The most bytes of object versions in the ring. Upstream has no such limit.</summary>
+    internal const long RingBytesMax = 128 << 20;
+
     /// <summary>
     /// The maximum number of snapshots kept for paginated lists. Each retains the old versions of objects that changed since.
     /// </summary>
@@ -40,6 +43,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     private (CacheEvent Event, long Timestamp)[] _ring = new (CacheEvent, long)[CapacityMin];
     private ITimer? _crowdTimer;
     private long _wokenAt;
+    private long _ringBytes;
     private long _first;
     private long _next;
     private long _revision = since;
@@ -205,7 +209,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
             _paged.Clear();
             WakeWithoutTopic();
             Array.ForEach([.. _waiting.Keys], Wake);
-            _ring = new (CacheEvent, long)[CapacityMin];
+            (_ring, _ringBytes) = (new (CacheEvent, long)[CapacityMin], 0);
             // Skip one position, so that even the cursor of a fully caught-up watcher becomes invalid.
             _first = _next = _next + 1;
             _revision = revision;
@@ -228,7 +232,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         {
             if (_items.Remove(key) is { } previous)
             {
-                Append(new CacheEvent(ObjectEventType.Deleted, previous.At(revision), previous, revision));
+                Append(new CacheEvent(ObjectEventType.Deleted, previous.At(revision).Pack(), previous, revision));
             }
         }
     }
@@ -318,6 +322,12 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     private void Append(CacheEvent e)
     {
         ForgetOld();
+        _ringBytes += e.Object.Packed.OwnBytes;
+        while (_ringBytes > RingBytesMax && _first < _next)
+        {
+            Forget();
+        }
+
         if (_next - _first == _ring.Length && _ring.Length < CapacityMax)
         {
             Resize(_ring.Length * 2);
@@ -357,6 +367,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     {
         ref (CacheEvent Event, long Timestamp) oldest = ref At(_first++);
         _horizon = oldest.Event.Revision;
+        _ringBytes -= oldest.Event.Object.Packed.OwnBytes;
         oldest = default;
     }
 

@@ -8,8 +8,15 @@ internal static partial class StoreLog
     [LoggerMessage(4101, LogLevel.Warning, "compaction of the store failed: {Why}")]
     public static partial void CompactionFailed(ILogger log, string why);
 
-    [LoggerMessage(4102, LogLevel.Warning, "the watch on the store ended, reading everything again: {Why}")]
+    [LoggerMessage(4102, LogLevel.Warning, "the watch on the store ended; caches are stale until it is back: {Why}")]
     public static partial void MirrorBroken(ILogger log, string why);
+
+    [LoggerMessage(4104, LogLevel.Information, "the watch on the store is back, at revision {Revision}")]
+    public static partial void MirrorBack(ILogger log, long revision);
+
+    [LoggerMessage(4105, LogLevel.Warning,
+        "the store no longer has what it had at revision {Revision}, as after a restore from a backup: reading everything again")]
+    public static partial void StoreWentBack(ILogger log, long revision);
 
     [LoggerMessage(4103, LogLevel.Error, "the stored object {Key} is not readable and is left out: {Why}")]
     public static partial void Unreadable(ILogger log, string key, string why);

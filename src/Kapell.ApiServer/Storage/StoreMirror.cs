@@ -16,7 +16,7 @@ namespace Kapell.ApiServer.Storage;
 /// </summary>
 internal sealed class StoreMirror
 {
-    private const int PageSize = 1000, PagesAtOnce = 3;
+    private const int PageSize = 1000, PagesAtOnce = 3, FailuresPerLogLine = 120;
 
     /// <summary>
     /// How long to wait for a watch event before requesting a progress notification. Writes outside the prefix raise etcd's revision
@@ -24,6 +24,9 @@ internal sealed class StoreMirror
     /// </summary>
     private static readonly TimeSpan FirstQuestion = TimeSpan.FromMilliseconds(2);
     private static readonly TimeSpan NextQuestion = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan RetryPauseMin = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan RetryPauseMax = TimeSpan.FromMilliseconds(500);
+    private readonly RecentKeys _recent = new(); // used only by RunAsync
     private readonly EtcdStorage _storage;
     private readonly TimeProvider _time;
     private readonly ILogger _log;
@@ -36,6 +39,8 @@ internal sealed class StoreMirror
     private readonly Lock _lock = new();
     private TaskCompletionSource _progress = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _revision;
+    private long _lostRevision; // the highest revision of the caches before the store went back
+    private volatile bool _isFollowing; // the store has been checked since the last lost connection
     private volatile IEtcdWatch? _watch; // null without a watch, or if etcd's progress notifications are unordered
 
     public StoreMirror(EtcdStorage storage, ResourceSet resources, TimeProvider time, ILogger log)
@@ -51,7 +56,7 @@ internal sealed class StoreMirror
         _bySpan = _byKey.GetAlternateLookup<ReadOnlySpan<char>>();
     }
 
-    /// <summary>The revision up to which all changes are in the caches; 0 until the initial list has loaded.</summary>
+    /// <summary>The revision up to which all changes are in the caches; 0 until the first list has loaded, and after a restore.</summary>
     public long Revision => Volatile.Read(ref _revision);
 
     public bool IsReady => Revision > 0;
@@ -67,10 +72,22 @@ internal sealed class StoreMirror
     /// <summary>Trims all caches with <see cref="ResourceCache.Trim"/>, and returns the number of evicted events.</summary>
     public long Trim() => _byKey.Values.Sum(static c => c.Trim()) + (Others?.Values.Distinct().Sum(static m => m.Trim()) ?? 0);
 
+    /// <summary>True for a revision ahead of the store that clients may know from before it was restored.</summary>
+    public bool IsLost(long revision) => revision > Revision && revision <= Volatile.Read(ref _lostRevision);
+
     /// <summary>Waits until the caches have reached a revision; false on timeout.</summary>
-    public async Task<bool> WaitForAsync(long revision, TimeSpan atMost, CancellationToken cancellation)
+    public Task<bool> WaitForAsync(long revision, TimeSpan atMost, CancellationToken cancellation) =>
+        WaitForAsync(revision, isConsistent: false, atMost, cancellation);
+
+    /// <summary>Waits until the caches have all that the store has now; false on timeout.</summary>
+    /// <exception cref="Machinery.StatusException">The store did not answer.</exception>
+    public async Task<bool> CatchUpAsync(TimeSpan atMost, CancellationToken cancellation) =>
+        await WaitForAsync(await _storage.CurrentRevisionAsync(cancellation), isConsistent: true, atMost, cancellation);
+
+    private async Task<bool> WaitForAsync(long revision, bool isConsistent, TimeSpan atMost, CancellationToken cancellation)
     {
-        if (Revision >= revision && IsReady)
+        bool IsReached() => (_isFollowing || !isConsistent) && Revision >= Math.Max(1, revision);
+        if (IsReached())
         {
             return true;
         }
@@ -88,7 +105,7 @@ internal sealed class StoreMirror
                     progress = _progress.Task;
                 }
 
-                if (Revision >= revision && IsReady)
+                if (IsReached())
                 {
                     return true;
                 }
@@ -111,33 +128,69 @@ internal sealed class StoreMirror
         }
     }
 
-    /// <summary>Lists and watches until stopped. Relists after an etcd error, such as a compacted revision.</summary>
+    /// <summary>Lists and watches until stopped. Relists if the store was restored, or after an error such as a compacted revision.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
-        while (true)
+        bool mayResume = _isFollowing = false;
+        for (int failures = 0; ;)
         {
             try
             {
-                long revision = await LoadAsync(stopping);
-                await FollowAsync(revision + 1, stopping);
+                if (!mayResume || !await IsSameStoreAsync(stopping))
+                {
+                    mayResume = false;
+                    await LoadAsync(stopping);
+                    mayResume = true;
+                }
+
+                await FollowAsync(failures > 0, stopping);
+                mayResume = false;
             }
             catch (EtcdException e)
             {
-                StoreLog.MirrorBroken(_log, e.Message);
-                await _time.DelayAsync(TimeSpan.FromMilliseconds(500), stopping);
+                mayResume &= e.IsOfMember || e.Kind == EtcdErrorKind.TooManyRequests;
+                failures = _isFollowing ? 1 : failures + 1;
+                _isFollowing = false;
+                if (failures % FailuresPerLogLine == 1)
+                {
+                    StoreLog.MirrorBroken(_log, e.Message);
+                }
+
+                await _time.DelayAsync(failures < RetryPauseMax / RetryPauseMin ? RetryPauseMin * failures : RetryPauseMax, stopping);
             }
         }
+    }
+
+    /// <summary>Checks that the store still has the history that the caches come from. If not, the mirror is not ready any more.</summary>
+    private async Task<bool> IsSameStoreAsync(CancellationToken stopping)
+    {
+        if (await _recent.AreInAsync(_storage.Etcd, Revision, stopping))
+        {
+            return true;
+        }
+
+        WentBack();
+        return false;
+    }
+
+    private void WentBack()
+    {
+        StoreLog.StoreWentBack(_log, Revision);
+        Volatile.Write(ref _lostRevision, Math.Max(_lostRevision, Math.Max(Revision, _storage.LastWrite)));
+        Volatile.Write(ref _revision, 0);
+        _storage.ForgetLastWrite();
     }
 
     // A new cache's resource has no objects yet, so the cache is complete from the mirror's current revision.
     private ResourceCache For(string storageKey) => _byKey.GetOrAdd(storageKey, _ => new ResourceCache(_time, Revision));
 
-    private async Task<long> LoadAsync(CancellationToken stopping)
+    private async Task LoadAsync(CancellationToken stopping)
     {
         List<Task<List<(ResourceCache Cache, StoredObject Item)>>> pages = [];
         byte[] prefix = Encoding.UTF8.GetBytes(_storage.Prefix);
         EtcdRange page = EtcdRange.Prefix(prefix) with { Limit = PageSize };
         long revision = 0;
+        EtcdEntry newest = default;
         foreach (ResourceCache cache in _byKey.Values)
         {
             cache.Unreadable = cache.Unreadable.Clear();
@@ -149,6 +202,7 @@ internal sealed class StoreMirror
             {
                 EtcdRangeResult result = await _storage.Etcd.RangeAsync(page, stopping);
                 revision = revision == 0 ? result.Revision : revision;
+                newest = result.Entries.Append(newest).MaxBy(static e => e.ModRevision);
                 await _storage.PrepareAsync(result.Entries, isPatient: true, stopping);
                 if (!result.More || result.Entries.Count == 0)
                 {
@@ -167,6 +221,17 @@ internal sealed class StoreMirror
             await Task.WhenAll(pages); // no page of a failed load may mark keys as unreadable during the next
         }
 
+        if (revision < Revision)
+        {
+            WentBack();
+        }
+
+        _recent.Clear();
+        if (newest.ModRevision > 0)
+        {
+            _recent.Add(newest, isDelete: false);
+        }
+
         ILookup<ResourceCache, StoredObject> loaded = pages.SelectMany(static p => p.Result)
             .ToLookup(static o => o.Cache, static o => o.Item);
         foreach (ResourceCache cache in _byKey.Values)
@@ -175,7 +240,6 @@ internal sealed class StoreMirror
         }
 
         Advance(revision);
-        return revision;
     }
 
     private List<(ResourceCache Cache, StoredObject Item)> Decode(IReadOnlyList<EtcdEntry> entries)
@@ -192,18 +256,37 @@ internal sealed class StoreMirror
         return items;
     }
 
-    private async Task FollowAsync(long from, CancellationToken stopping)
+    /// <summary>Applies the changes after <see cref="Revision"/>. Returns only if the store turns out to be restored.</summary>
+    private async Task FollowAsync(bool wasBroken, CancellationToken stopping)
     {
-        await using IEtcdWatch watch = _storage.Etcd.Watch(Encoding.UTF8.GetBytes(_storage.Prefix), from, progressNotify: true);
+        await using IEtcdWatch watch = _storage.Etcd.Watch(Encoding.UTF8.GetBytes(_storage.Prefix), Revision + 1, progressNotify: true);
+        (watch as EtcdWatch)?.Resumes = false; // the next connection may reach a restored store
         _watch = await _storage.Etcd.HasOrderedProgressAsync(stopping) ? watch : null;
         try
         {
             await foreach (EtcdWatchBatch batch in watch.ReadAllAsync(stopping))
             {
+                if (!_isFollowing)
+                {
+                    // The store may have been replaced before this watch was created. A later replacement ends the watch.
+                    if (!await IsSameStoreAsync(stopping))
+                    {
+                        return;
+                    }
+
+                    _isFollowing = true;
+                    WakeWaiters();
+                    if (wasBroken)
+                    {
+                        StoreLog.MirrorBack(_log, Revision);
+                    }
+                }
+
                 await _storage.PrepareAsync(batch.Events.Where(static e => !e.IsDelete).Select(static e => e.Entry), isPatient: true,
                     stopping);
                 foreach (EtcdEvent e in batch.Events)
                 {
+                    _recent.Add(e.Entry, e.IsDelete);
                     if (Locate(e.Entry, out string storageKey, out string key) is not { } cache)
                     {
                         continue;
@@ -231,15 +314,18 @@ internal sealed class StoreMirror
 
     private void Advance(long revision)
     {
-        if (revision <= Revision)
+        if (revision > Revision)
         {
-            return;
+            Volatile.Write(ref _revision, revision);
+            WakeWaiters();
         }
+    }
 
+    private void WakeWaiters()
+    {
         TaskCompletionSource old;
         lock (_lock)
         {
-            Volatile.Write(ref _revision, revision);
             old = _progress;
             _progress = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         }
@@ -284,7 +370,7 @@ internal sealed class StoreMirror
     {
         try
         {
-            return _storage.Open(storageKey, key, entry);
+            return _storage.Open(storageKey, key, entry).Pack();
         }
         catch (Exception e) when (e is JsonException or CryptographicException)
         {

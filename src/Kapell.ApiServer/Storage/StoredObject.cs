@@ -24,11 +24,11 @@ internal sealed class StoredObject
     private Converted? _converted; // conversion webhook results, one per requested version
     private FieldValues? _fields;
 
-    private StoredObject(string key, long revision, byte[] json, int versionAt, int versionLength)
+    private StoredObject(string key, long revision, PackedJson json, int versionAt, int versionLength)
     {
         Key = key;
         Revision = revision;
-        Json = json;
+        Packed = json;
         _versionAt = versionAt;
         _versionLength = versionLength;
     }
@@ -43,10 +43,16 @@ internal sealed class StoredObject
     /// <summary>The <c>spec.nodeName</c>, by which kubelets watch.</summary>
     public string NodeName => field ??= RawJson.Text(Json, "spec"u8, "nodeName"u8);
 
+    /// <summary>A pod's <c>status.phase</c>, by which the scheduler watches.</summary>
+    private string Phase => field ??= RawJson.Text(Json, "status"u8, "phase"u8);
+
     public long Revision { get; }
 
     /// <summary>The whole object, resourceVersion included.</summary>
-    public byte[] Json { get; }
+    public PackedJson Packed { get; private set; }
+
+    /// <summary><see cref="Packed"/> as an array, which for a cached object is usually a new one.</summary>
+    public byte[] Json => Packed.Unpack();
 
     public IReadOnlyDictionary<string, string> Labels => field ??= ReadLabels(Json);
 
@@ -88,21 +94,26 @@ internal sealed class StoredObject
         after.CopyTo(json.AsSpan(to));
         to += after.Length;
         value[at..].CopyTo(json.AsSpan(to));
-        return new StoredObject(key, revision, json, versionAt, count);
+        return new StoredObject(key, revision, new PackedJson(json), versionAt, count);
     }
 
     /// <summary>Wraps the result of a dry-run create, which has no resourceVersion.</summary>
-    public static StoredObject Unstored(string key, byte[] json) => new(key, 0, json, 0, 0);
+    public static StoredObject Unstored(string key, byte[] json) => new(key, 0, new PackedJson(json), 0, 0);
+
+    /// <summary>Packs the JSON of an object that is about to be cached. No other thread may know the object yet.</summary>
+    public StoredObject Pack()
+    {
+        Packed = PackedJson.Of(Json, Key);
+        return this;
+    }
 
     /// <summary>Copies the object with another resourceVersion, such as the revision of its deletion.</summary>
     public StoredObject At(long revision)
     {
         byte[] digits = Encoding.ASCII.GetBytes(revision.ToString(CultureInfo.InvariantCulture));
-        byte[] json = new byte[Json.Length - _versionLength + digits.Length];
-        Json.AsSpan(0, _versionAt).CopyTo(json);
-        digits.CopyTo(json.AsSpan(_versionAt));
-        Json.AsSpan(_versionAt + _versionLength).CopyTo(json.AsSpan(_versionAt + digits.Length));
-        StoredObject same = new(Key, revision, json, _versionAt, digits.Length);
+        ReadOnlySpan<byte> old = Json;
+        byte[] json = [.. old[.._versionAt], .. digits, .. old[(_versionAt + _versionLength)..]];
+        StoredObject same = new(Key, revision, new PackedJson(json), _versionAt, digits.Length);
         same._shownAs = _shownAs;
         for (Converted? one = _converted; one is not null; one = one.Next)
         {
@@ -203,7 +214,7 @@ internal sealed class StoredObject
         if (definition.StorageKey == "pods" && name is "spec.nodeName" or "status.phase")
         {
             // Kubelets and the scheduler ask this of every version of every pod.
-            return name == "spec.nodeName" ? NodeName : RawJson.Text(Json, "status"u8, "phase"u8);
+            return name == "spec.nodeName" ? NodeName : Phase;
         }
 
         if (_fields is not { } known || !ReferenceEquals(known.Definition, definition))
@@ -220,7 +231,7 @@ internal sealed class StoredObject
 
     public JsonObject ToNode() => JsonBytes.ParseObject(Json);
 
-    public KubeObject ToKubeObject() => KubeObject.Sharing(Json);
+    public KubeObject ToKubeObject() => KubeObject.Sharing(Packed);
 
     public bool IsIn(string ns) => Key.LastIndexOf('/') == ns.Length && Key.StartsWith(ns, StringComparison.Ordinal);
 

@@ -147,6 +147,23 @@ internal sealed class Decoder(SchemaSet schemas)
         return obj;
     }
 
+    /// <summary>Checks that a patch has not changed the apiVersion or kind.</summary>
+    /// <exception cref="StatusException">422 in upstream's words.</exception>
+    public void CheckPatchedKind(JsonObject patched, VerbRequest request, Func<string> shown)
+    {
+        GroupVersionKind expected = request.Definition.GroupVersionKind;
+        (string apiVersion, string kind) = (patched.Text("apiVersion"), patched.Text("kind"));
+        if (Mismatch(apiVersion, kind, expected) is not { } mismatch)
+        {
+            return;
+        }
+
+        throw request.Definition.Custom is null ? InvalidPatch(shown(), mismatch.Why)
+            : new StatusException(Status.Invalid(expected.GroupKind, request.Name, [mismatch.Given.Kind == expected.Kind
+                ? FieldError.Invalid(FieldPath.New("apiVersion"), apiVersion, "must be " + expected.ApiVersion)
+                : FieldError.Invalid(FieldPath.New("kind"), kind, "must be " + expected.Kind)]));
+    }
+
     private static StatusException InvalidPatch(string shown, string why) => new(Status.Invalid(
         new GroupKind("", ""), "", [FieldError.Invalid(FieldPath.New("patch"), shown, why)]));
 
@@ -155,9 +172,24 @@ internal sealed class Decoder(SchemaSet schemas)
     private void CheckKind(byte[] json, GroupVersionKind expected)
     {
         (string apiVersion, string kind) = ReadKind(json);
-        if ((kind.Length == 0 || kind == expected.Kind) && (apiVersion.Length == 0 || apiVersion == expected.ApiVersion))
+        if (Mismatch(apiVersion, kind, expected) is not var (given, why))
         {
             return;
+        }
+
+        bool converts = schemas.Find(given) is not null && given.Kind == expected.Kind
+            && InternalPackage(given.Group) == InternalPackage(expected.Group);
+        throw new StatusException(Status.BadRequest(converts
+            ? $"the API version in the data ({given.ApiVersion}) does not match the expected API version ({expected.ApiVersion})"
+            : $"{given.Kind} in version \"{given.Version}\" cannot be handled as a {expected.Kind}: {why}"));
+    }
+
+    /// <returns>Null if the apiVersion and kind are empty or the expected ones.</returns>
+    private (GroupVersionKind Given, string Why)? Mismatch(string apiVersion, string kind, GroupVersionKind expected)
+    {
+        if ((kind.Length == 0 || kind == expected.Kind) && (apiVersion.Length == 0 || apiVersion == expected.ApiVersion))
+        {
+            return null;
         }
 
         int slash = apiVersion.IndexOf('/', StringComparison.Ordinal);
@@ -168,11 +200,7 @@ internal sealed class Decoder(SchemaSet schemas)
         string why = schemas.Find(given) is null
             ? $"no kind \"{given.Kind}\" is registered for version \"{given.ApiVersion}\" in scheme \"pkg/api/legacyscheme/scheme.go:30\""
             : $"converting ({given.Version}.{given.Kind}) to ({InternalPackage(expected.Group)}.{expected.Kind}): unknown conversion";
-        bool converts = schemas.Find(given) is not null && given.Kind == expected.Kind
-            && InternalPackage(given.Group) == InternalPackage(expected.Group);
-        throw new StatusException(Status.BadRequest(converts
-            ? $"the API version in the data ({given.ApiVersion}) does not match the expected API version ({expected.ApiVersion})"
-            : $"{given.Kind} in version \"{given.Version}\" cannot be handled as a {expected.Kind}: {why}"));
+        return (given, why);
     }
 
     /// <summary>The Go package of a group's internal types, which upstream's error messages name.</summary>

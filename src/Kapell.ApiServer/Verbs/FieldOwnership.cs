@@ -14,7 +14,13 @@ internal sealed class FieldOwnership(SchemaSet schemas)
         {
             ManagedFields.OnUpdate(
                 old, next, request.FieldManager, request.Definition.GroupVersionKind.ApiVersion, request.SubresourceName, request.Now,
-                schema);
+                schema, Ignored(request, schema));
         }
     }
+
+    /// <summary>The fields that the request cannot change, and so neither gets nor takes from their owners.</summary>
+    public static FieldSet Ignored(VerbRequest request, TypeSchema schema) => ManagedFields.Ignored(request.SubresourceName,
+        request.Definition.Custom is null ? schema.Field("status") is not null
+            : request.Definition.Subresources.Any(static s => s.Name == "status"),
+        request.Subresource?.KeptMetadata ?? []);
 }

@@ -49,7 +49,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
             return stored.Json;
         }
 
-        ArrayBufferWriter<byte> buffer = new(stored.Json.Length + 256);
+        ArrayBufferWriter<byte> buffer = new(stored.Packed.Length + 256);
         One(buffer, stored, withColumns: true);
         return buffer.WrittenMemory;
     }
@@ -68,7 +68,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
                 Partial(to, stored);
                 break;
             default:
-                to.Write(stored.Json);
+                stored.Packed.WriteTo(to);
                 break;
         }
     }
@@ -104,10 +104,10 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
                 Partial(to, item);
                 break;
             case Transform.None when definition.Custom is null:
-                WithoutKind(to, item.Json);
+                WithoutKind(to, item.Packed);
                 break;
             default:
-                to.Write(item.Json);
+                item.Packed.WriteTo(to);
                 break;
         }
     }
@@ -157,18 +157,17 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
     }
 
     /// <summary>Writes an object without <c>kind</c> and <c>apiVersion</c>, as upstream's lists of built-in kinds have it.</summary>
-    private void WithoutKind(IBufferWriter<byte> to, ReadOnlySpan<byte> json)
+    private void WithoutKind(IBufferWriter<byte> to, PackedJson packed)
     {
-        if (_kindHead.Length > 0 && json.StartsWith(_kindHead))
+        if (_kindHead.Length > 0 && packed.CopyTo(to.GetSpan(packed.Length)) is var room && room.StartsWith(_kindHead))
         {
-            Span<byte> room = to.GetSpan(json.Length);
-            room[0] = (byte)'{';
-            json[_kindHead.Length..].CopyTo(room[1..]);
-            to.Advance(json.Length - _kindHead.Length + 1);
+            room[_kindHead.Length..].CopyTo(room[1..]); // the opening brace stays
+            to.Advance(room.Length - _kindHead.Length + 1);
             return;
         }
 
         // kind and apiVersion are usually the first properties, so the JSON after them is copied without being parsed.
+        ReadOnlySpan<byte> json = packed.Unpack();
         RawJson member = new(json);
         ReadOnlySpan<byte> separator = "{"u8;
         for (int left = 2; member.MoveNext();)
@@ -230,7 +229,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
         if (includeObject == "Object")
         {
             to.Write(",\"object\":"u8);
-            to.Write(stored.Json);
+            stored.Packed.WriteTo(to);
         }
         else if (includeObject != "None")
         {

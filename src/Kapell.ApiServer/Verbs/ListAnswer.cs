@@ -59,7 +59,7 @@ internal static class ListAnswer
         StreamedAnswer answer, ItemWriter writer, IReadOnlyList<StoredObject> items, JsonObject head, CancellationToken cancellation)
     {
         ProtobufEncoder encoder = Responses.NewEncoder();
-        bool keeps = items.Sum(static item => (long)item.Json.Length) <= RecentEncodings.ListBytesMax;
+        bool keeps = items.Sum(static item => (long)item.Packed.Length) <= RecentEncodings.ListBytesMax;
         using PooledBuffer json = new(4096);
         ReadOnlyMemory<byte> Encode(StoredObject stored) => writer.ListItem(encoder, json, stored, keeps);
         long itemBytes = items.Sum(item => (long)Encode(item).Length);

@@ -48,8 +48,7 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
 
         if (options.Revision is null)
         {
-            long now = await storage.Of(selection.Definition).CurrentRevisionAsync(cancellation);
-            return await mirror.Of(selection.Definition).WaitForAsync(now, FreshnessWait, cancellation)
+            return await mirror.Of(selection.Definition).CatchUpAsync(FreshnessWait, cancellation)
                 ? await FromCacheAsync(selection, options.Limit, cancellation)
                 : await FromStoreAsync(selection, options.Limit, "", 0, false, cancellation);
         }

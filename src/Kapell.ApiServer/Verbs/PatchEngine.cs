@@ -64,6 +64,10 @@ internal sealed class PatchEngine(Decoder decoder)
         TypeSchema? schema = decoder.SchemaOf(definition);
         bool isCustom = definition.Custom is not null;
         JsonObject document = Apply(patch, current, schema, isCustom);
+        if (patch.Type != PatchType.Strategic) // upstream ignores the kind in a strategic merge patch
+        {
+            decoder.CheckPatchedKind(document, request, () => Shown(patch, document));
+        }
 
         // The largest parts were decoded when they were stored. Unless the patch may touch them, a placeholder is decoded instead.
         JsonNode? spec = !isCustom && Spares(patch, "\"spec\""u8) ? Exchange(document, "spec", new JsonObject()) : null;
@@ -119,7 +123,8 @@ internal sealed class PatchEngine(Decoder decoder)
         }
 
         JsonObject result = ServerSideApply.Apply(
-            current, config, request.FieldManager, patch.Force, kind.ApiVersion, request.SubresourceName, request.Now, schema!);
+            current, config, request.FieldManager, patch.Force, kind.ApiVersion, request.SubresourceName, request.Now, schema!,
+            FieldOwnership.Ignored(request, schema!));
         ZeroFields.Drop(result, schema!.OpenValue);
         definition.Default?.Invoke(result);
         return result;

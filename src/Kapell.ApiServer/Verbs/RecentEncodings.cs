@@ -29,8 +29,8 @@ internal static class RecentEncodings
         if (keeps)
         {
             item.Encoded = new EncodedObject(type, message.ToArray(), item.Encoded);
-            Kept.Enqueue((item, message.Length + item.Json.Length));
-            Interlocked.Add(ref _bytes, message.Length + item.Json.Length);
+            Kept.Enqueue((item, message.Length + item.Packed.OwnBytes));
+            Interlocked.Add(ref _bytes, message.Length + item.Packed.OwnBytes);
             ForgetDownTo(BytesMax);
         }
 

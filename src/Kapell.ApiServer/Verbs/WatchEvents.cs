@@ -28,7 +28,7 @@ internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool i
             return;
         }
 
-        BeginLine(type, item.Json.Length);
+        BeginLine(type, item.Packed.Length);
         writer.One(output.Buffer, item, withColumns: _isFirst); // only the first event has a Table's column definitions
         EndLine();
         _isFirst = false;

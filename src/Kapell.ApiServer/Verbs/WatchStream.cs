@@ -18,6 +18,10 @@ internal sealed class WatchStream(
     private const int EventsMax = 256, FlushBytes = 64 << 10;
     private static readonly TimeSpan BookmarkEvery = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan FreshnessWait = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan LostWait = TimeSpan.FromMilliseconds(100); // the revision may also be that of a new write
+
+    /// <summary>The time after a watch's timeout in which its client must read the last events, or the stream is reset.</summary>
+    private static readonly TimeSpan LastEventsWait = TimeSpan.FromSeconds(30);
 
     public async Task ServeAsync(
         HttpContext context, Selection selection, ListOptions options, ItemWriter writer, TimeSpan lifetime, CancellationToken cancellation)
@@ -41,7 +45,9 @@ internal sealed class WatchStream(
 
         bool isWatchList = opened.announceEnd && options.AllowWatchBookmarks;
         await using IWatchOutput output = await BeginAsync(context, writer.Format, isWatchList, cancellation);
-        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, output.Gone);
+        using CancellationTokenSource overdue = new(Timeout.InfiniteTimeSpan, time);
+        await using ITimer timeout = time.CreateTimer(_ => overdue.CancelAfter(LastEventsWait), null, lifetime, Timeout.InfiniteTimeSpan);
+        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, output.Gone, overdue.Token);
         try
         {
             await SendAllAsync(new WatchEvents(output, writer, isWebSocket), cache, selection, options, opened, lifetime,
@@ -50,6 +56,10 @@ internal sealed class WatchStream(
         catch (OperationCanceledException) when (output.Gone.IsCancellationRequested && !cancellation.IsCancellationRequested)
         {
             // The client closed the watch.
+        }
+        catch (OperationCanceledException) when (overdue.IsCancellationRequested)
+        {
+            context.Abort();
         }
     }
 
@@ -190,8 +200,7 @@ internal sealed class WatchStream(
         bool withState = options.SendInitialEvents ?? asked is null or 0;
         if (asked is null)
         {
-            long current = await storage.Of(selection.Definition).CurrentRevisionAsync(cancellation);
-            await home.WaitForAsync(current, FreshnessWait, cancellation);
+            await home.CatchUpAsync(FreshnessWait, cancellation);
         }
         else if (withState && asked > 0)
         {
@@ -209,6 +218,11 @@ internal sealed class WatchStream(
             {
                 (CacheSnapshot now, long at) = cache.SnapshotWithCursor(home.Revision);
                 return ([], at, now.Revision, false);
+            }
+
+            if (home.IsLost(asked.Value) && !await home.WaitForAsync(asked.Value, LostWait, cancellation))
+            {
+                throw new StatusException(Status.Expired($"resource version {asked} is from before the store was restored"));
             }
 
             return ([], cache.CursorAfter(asked.Value), asked.Value, false);

@@ -89,15 +89,12 @@ public sealed class ObjectStore
         }
     }
 
-    /// <summary>Frees the parsed form of the objects that were not read since the last call.</summary>
+    /// <summary>Packs the objects that were not read since the last call.</summary>
     internal void Shrink()
     {
-        lock (_gate)
+        foreach (KubeObject o in List())
         {
-            foreach (KubeObject o in _objects.Values)
-            {
-                o.ShrinkIfUnread();
-            }
+            o.ShrinkIfUnread();
         }
     }
 

@@ -118,6 +118,9 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
     /// <summary>For tests: true if the replica's dedicated thread is idle.</summary>
     internal bool IsResting => _taker.IsResting;
 
+    /// <summary>For tests: true if that thread may sleep through ticks.</summary>
+    internal bool IsIdle => _clock.IsIdle;
+
     /// <summary>Sets the transport to the other members. Call it before <see cref="Start"/>.</summary>
     internal void Connect(IPeerTransport transport)
     {
@@ -180,8 +183,17 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
             _turns.Read(readers);
         }
 
-        TickWhenDue();
+        bool hasTicked = TickWhenDue();
         _turns.Work();
+
+        // Only a tick makes the member idle, and only a tick looks at pending requests: under load, they come and go with each round.
+        bool wasIdle = _clock.IsIdle;
+        _clock.IsIdle = (hasTicked ? _turns.PendingProposals + _turns.PendingReads == 0 : wasIdle)
+            && _replica.IsIdleUntil(Shared.NowMilliseconds + TickClock.SlackMilliseconds);
+        if (wasIdle && !_clock.IsIdle)
+        {
+            _taker.WakeOwner();
+        }
     }
 
     void IRounds.Stopped()
@@ -299,11 +311,11 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
     }
 
     // Tick after draining the inbox, so a queued heartbeat resets the election timer before that can expire.
-    private void TickWhenDue()
+    private bool TickWhenDue()
     {
         if (!_clock.TryTick(out bool isLate))
         {
-            return;
+            return false;
         }
 
         LateHeartbeats += isLate && _replica.Raft.Role == Role.Leader ? 1 : 0;
@@ -316,6 +328,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         }
 
         _checkpoints.Consider();
+        return true;
     }
 
     /// <summary>Passes the current members to the transport, and throws to stop this member if it was removed.</summary>

@@ -3,8 +3,17 @@ namespace Kapell.Etcd.Replica.Host;
 /// <summary>Tracks when the next Raft tick is due. Only the thread that holds the replica's turn advances it.</summary>
 internal sealed class TickClock(TimeProvider time, int tickMilliseconds)
 {
+    /// <summary>How late the tick of an idle member may be. A lease that is granted meanwhile lasts at least a second.</summary>
+    public const int SlackMilliseconds = 900;
     private readonly long _length = Math.Max(1, time.TimestampFrequency * tickMilliseconds / 1000);
     private long _next;
+    private volatile bool _isIdle;
+
+    /// <summary>True while no thread needs to wake for each tick. Other work still takes a tick that is due.</summary>
+    public bool IsIdle { get => _isIdle; set => _isIdle = value; }
+
+    /// <summary>How long the replica's thread may sleep. Thread-safe.</summary>
+    public TimeSpan Sleep() => Left() + TimeSpan.FromMilliseconds(IsIdle ? SlackMilliseconds : 0);
 
     public void Start() => _next = time.GetTimestamp() + _length;
 
@@ -24,7 +33,7 @@ internal sealed class TickClock(TimeProvider time, int tickMilliseconds)
     public bool TryTick(out bool isLate)
     {
         long now = time.GetTimestamp();
-        isLate = now - _next > _length;
+        isLate = !IsIdle && now - _next > _length;
         if (now < _next)
         {
             return false;

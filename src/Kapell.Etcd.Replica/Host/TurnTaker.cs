@@ -123,7 +123,8 @@ internal sealed class TurnTaker : IDeferred, IDisposable
 
     public void Dispose() => _wake.Dispose();
 
-    private void WakeOwner()
+    /// <summary>Wakes the dedicated thread.</summary>
+    public void WakeOwner()
     {
         // Signal only once per wake-up; a turn in progress checks the inbox again before it ends.
         if (Interlocked.Exchange(ref _signaled, 1) == 0)
@@ -220,7 +221,7 @@ internal sealed class TurnTaker : IDeferred, IDisposable
             }
         }
 
-        _wake.WaitOne(_clock.Left());
+        _wake.WaitOne(_clock.Sleep());
     }
 
     private void LookAtClock()

@@ -201,6 +201,13 @@ public sealed class ReplicaMachine : IDisposable
         }
     }
 
+    /// <summary>
+    /// True if ticks have no urgent work until this time: the member leads a cluster of one, no lease expires, and nothing waits to be
+    /// freed.
+    /// </summary>
+    internal bool IsIdleUntil(long milliseconds) => _raft.Role == Role.Leader && _raft.ConfState.IsAlone && !IsMaintaining
+        && _freeUpTo == _applier.Store.CompactRevision && !_applier.Store.Leases.MayExpireUntil(milliseconds);
+
     /// <summary>The number of revocations of expired leases that this member has proposed as leader.</summary>
     public long ExpiredLeases { get; private set; }
 

@@ -139,7 +139,7 @@ internal static class CustomDefinitions
         {
             all.Add(new SubresourceDefinition
             {
-                Name = "status", Kind = kind, Verbs = GetPatchUpdate,
+                Name = "status", Kind = kind, Verbs = GetPatchUpdate, KeptMetadata = Strategies.UsersMetadata,
                 PrepareForUpdate = static (updated, old, _) => KeepAllButStatus(updated, old),
                 ValidateUpdate = type.Validate,
             });

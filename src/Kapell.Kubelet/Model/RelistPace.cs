@@ -7,6 +7,9 @@ namespace Kapell.Kubelet.Model;
 internal sealed class RelistPace
 {
     public static readonly TimeSpan Usual = TimeSpan.FromSeconds(1);
+
+    /// <summary>The pause on a node that has no pods.</summary>
+    public static readonly TimeSpan Empty = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan Quick = TimeSpan.FromMilliseconds(100);
     private int _quickLeft;
 

@@ -139,6 +139,12 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
 
     private async Task RelistAsync(CancellationToken stopping)
     {
+        // Without pods, a relist can only find orphans.
+        if (_workers.IsEmpty && _fingerprints.Count == 0 && _relistedAt is { } at && services.Time.GetElapsedTime(at) < RelistPace.Empty)
+        {
+            return;
+        }
+
         Relist.Ask();
         long begun = services.Time.GetTimestamp();
         IReadOnlyDictionary<string, RuntimeEntry> all = await services.Reader.AllAsync(stopping);

@@ -63,9 +63,9 @@ internal sealed class FieldSet
     public bool Has(IReadOnlyList<string> path)
     {
         FieldSet? node = this;
-        foreach (string element in path)
+        for (int i = 0; i < path.Count && node is not null; i++)
         {
-            node = node?.Child(element);
+            node = node.Child(path[i]);
         }
 
         return node is { Member: true };

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text.Json.Nodes;
 using Kapell.Machinery.Schemas;
 
@@ -16,14 +17,19 @@ public static class ManagedFields
         "metadata.uid", "metadata.clusterName", "metadata.generation", "metadata.managedFields", "metadata.resourceVersion");
 
     private static readonly FieldSet Status = Paths("status");
-    private static readonly FieldSet Spec = Paths("spec");
+    private static readonly ConditionalWeakTable<IReadOnlyList<string>, FieldSet> OfStatus = [];
 
     /// <summary>
     /// Records in <paramref name="new"/> what <paramref name="manager"/> changed against <paramref name="old"/> (null on create). An
     /// update that changes nothing leaves the list, times included, as it was.
     /// </summary>
     public static void OnUpdate(
-        JsonObject? old, JsonObject @new, string manager, string apiVersion, string subresource, DateTimeOffset now, TypeSchema schema)
+        JsonObject? old, JsonObject @new, string manager, string apiVersion, string subresource, DateTimeOffset now, TypeSchema schema) =>
+        OnUpdate(old, @new, manager, apiVersion, subresource, now, schema, Ignored(subresource, schema));
+
+    /// <param name="ignored">The fields that the write cannot change, because the kind's strategy restores them.</param>
+    internal static void OnUpdate(JsonObject? old, JsonObject @new, string manager, string apiVersion, string subresource,
+        DateTimeOffset now, TypeSchema schema, FieldSet ignored)
     {
         ManagerEntries entries = ManagerEntries.Decode(old, @new, subresource, schema);
         JsonObject? metadata = @new.Object("metadata");
@@ -36,18 +42,17 @@ public static class ManagedFields
 
         TypedPlace root = new(schema.OpenValue, null);
         WholeValueOwners.Expand(entries, old, root);
-        Update(entries, old ?? [], @new, ManagerId.Of(manager, false, apiVersion, subresource), apiVersion, now, schema);
+        Update(entries, old ?? [], @new, ManagerId.Of(manager, false, apiVersion, subresource), apiVersion, now, schema, ignored);
         WholeValueOwners.Exempt(entries, @new, root);
         entries.WriteTo(@new);
     }
 
-    internal static void Update(
-        ManagerEntries entries, JsonObject old, JsonObject @new, ManagerId self, string apiVersion, DateTimeOffset now, TypeSchema schema)
+    internal static void Update(ManagerEntries entries, JsonObject old, JsonObject @new, ManagerId self, string apiVersion,
+        DateTimeOffset now, TypeSchema schema, FieldSet ignored)
     {
-        FieldSet ignored = Ignored(self.Subresource, schema);
-        Comparison comparison = TypedWalks.Compare(old, @new, new TypedPlace(schema.OpenValue, null), skipsSpec: ignored == Spec);
+        Comparison comparison = TypedWalks.Compare(old, @new, new TypedPlace(schema.OpenValue, null), ignored);
         FieldSet changed = comparison.Changed;
-        FieldSet taken = changed.RecursiveDifference(ignored).Difference(Stripped), lost = changed.Union(comparison.Removed);
+        FieldSet taken = changed.Difference(Stripped), lost = changed.Union(comparison.Removed);
 
         // Most updates change only the values of their manager's own fields, whose set then stays the same object.
         ManagerEntry? own = entries.All.GetValueOrDefault(self);
@@ -65,8 +70,16 @@ public static class ManagedFields
     /// <summary>
     /// The fields that a request cannot own because the strategy resets them: status in the main resource, spec in /status.
     /// </summary>
-    internal static FieldSet Ignored(string subresource, TypeSchema schema) =>
-        subresource switch { "" when schema.Field("status") is not null => Status, "status" => Spec, _ => new FieldSet() };
+    internal static FieldSet Ignored(string subresource, TypeSchema schema) => Ignored(subresource, schema.Field("status") is not null, []);
+
+    /// <param name="keepsStatus">True if a write to the main resource cannot change the status.</param>
+    /// <param name="keptMetadata">The fields of the metadata that a write to the status cannot change.</param>
+    internal static FieldSet Ignored(string subresource, bool keepsStatus, IReadOnlyList<string> keptMetadata) => subresource switch
+    {
+        "" when keepsStatus => Status,
+        "status" => OfStatus.GetValue(keptMetadata, static kept => Paths(["spec", .. kept.Select(static name => "metadata." + name)])),
+        _ => new FieldSet(),
+    };
 
     internal static JsonObject WithoutManagedFields(JsonObject? obj)
     {

@@ -22,7 +22,13 @@ public static class ServerSideApply
     /// <exception cref="StatusException">Conflict with one cause per field, or BadRequest.</exception>
     public static JsonObject Apply(
         JsonObject? live, JsonObject config, string manager, bool force, string apiVersion, string subresource, DateTimeOffset now,
-        TypeSchema schema)
+        TypeSchema schema) =>
+        Apply(live, config, manager, force, apiVersion, subresource, now, schema, ManagedFields.Ignored(subresource, schema));
+
+    /// <param name="ignored">The fields that the write cannot change, because the kind's strategy restores them.</param>
+    internal static JsonObject Apply(
+        JsonObject? live, JsonObject config, string manager, bool force, string apiVersion, string subresource, DateTimeOffset now,
+        TypeSchema schema, FieldSet ignored)
     {
         string version = config.Text("apiVersion");
         if (version != apiVersion)
@@ -43,11 +49,11 @@ public static class ServerSideApply
         {
             // The object has no managedFields yet: assign its existing fields to the manager "before-first-apply".
             ManagerId first = ManagerId.Of("before-first-apply", false, apiVersion, subresource);
-            ManagedFields.Update(entries, [], before, first, apiVersion, now, schema);
+            ManagedFields.Update(entries, [], before, first, apiVersion, now, schema, ignored);
         }
 
         WholeValueOwners.Expand(entries, before, root);
-        Run run = new(entries, before, config, ManagerId.Of(manager, true, apiVersion, subresource), apiVersion, now, schema);
+        Run run = new(entries, before, config, ManagerId.Of(manager, true, apiVersion, subresource), apiVersion, now, schema, ignored);
         JsonObject result = run.Merged();
         List<(ManagerId Manager, FieldSet Set)> conflicts = force ? [] : run.Conflicts(result);
         if (conflicts.Count > 0 && manager == Kubectl)
@@ -163,11 +169,11 @@ public static class ServerSideApply
     /// <summary>The state of one apply operation.</summary>
     private sealed class Run(
         ManagerEntries entries, JsonObject live, JsonObject config, ManagerId self, string apiVersion, DateTimeOffset now,
-        TypeSchema schema)
+        TypeSchema schema, FieldSet ignored)
     {
         private readonly TypedPlace _root = new(schema.OpenValue, null);
         private readonly FieldSet _claimed = TypedWalks.ToFieldSet(config, new TypedPlace(schema.OpenValue, null))
-            .RecursiveDifference(ManagedFields.Ignored(self.Subresource, schema));
+            .RecursiveDifference(ignored);
 
         private readonly FieldSet? _last = entries.All.GetValueOrDefault(self)?.Set;
         private readonly string? _lastTime = entries.All.GetValueOrDefault(self)?.Time;
@@ -192,11 +198,11 @@ public static class ServerSideApply
         }
 
         public List<(ManagerId Manager, FieldSet Set)> Conflicts(JsonObject result) =>
-            entries.ConflictsWith(TypedWalks.Compare(live, result, _root).Changed, self);
+            entries.ConflictsWith(TypedWalks.Compare(live, result, _root, ignored).Changed, self);
 
         public void Settle(JsonObject result, bool create)
         {
-            Comparison comparison = TypedWalks.Compare(live, result, _root);
+            Comparison comparison = TypedWalks.Compare(live, result, _root, ignored);
             entries.TakeFromOthers(comparison.Changed.Union(comparison.Removed), self);
             bool changed = create || !JsonNode.DeepEquals(live, result);
             FieldSet set = _claimed.Difference(ManagedFields.Stripped);

@@ -7,10 +7,10 @@ internal sealed record Comparison(FieldSet Added, FieldSet Modified, FieldSet Re
 {
     public FieldSet Changed => Added.Union(Modified);
 
-    /// <summary>True for a write to the status, which cannot change the spec whatever its body says.</summary>
-    public bool SkipsSpec { get; init; }
+    /// <summary>The fields that the write cannot change whatever its body says; none is deeper than a field of the metadata.</summary>
+    public FieldSet? Ignored { get; init; }
 
-    public bool Skips(List<string> path) => path is ["f:metadata", "f:managedFields"] || (SkipsSpec && path is ["f:spec"]);
+    public bool Skips(List<string> path) => path.Count <= 2 && (path is ["f:metadata", "f:managedFields"] || Ignored?.Has(path) == true);
 }
 
 /// <summary>
@@ -30,9 +30,9 @@ internal static class TypedWalks
         return set;
     }
 
-    public static Comparison Compare(JsonObject before, JsonObject after, TypedPlace root, bool skipsSpec = false)
+    public static Comparison Compare(JsonObject before, JsonObject after, TypedPlace root, FieldSet? ignored = null)
     {
-        Comparison result = new(new FieldSet(), new FieldSet(), new FieldSet()) { SkipsSpec = skipsSpec };
+        Comparison result = new(new FieldSet(), new FieldSet(), new FieldSet()) { Ignored = ignored };
         Compare(before, after, root, [], result);
         return result;
     }

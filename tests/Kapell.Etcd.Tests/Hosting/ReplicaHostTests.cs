@@ -81,6 +81,20 @@ public sealed class ReplicaHostTests : IAsyncLifetime
         }
     }
 
+    [Fact]
+    public async Task A_lone_member_sleeps_through_ticks_until_a_lease_is_about_to_expire()
+    {
+        _time.Advance(Tick);
+        await PutAsync("takes the tick");
+        Assert.True(SpinWait.SpinUntil(() => _host.IsIdle, Patience));
+        await _host.Client.ProposeAsync(CommandKind.LeaseGrant, new LeaseGrantRequest { ID = 1, TTL = 10 },
+            TestContext.Current.CancellationToken);
+        Assert.True(_host.IsIdle);
+        _time.Advance(TimeSpan.FromSeconds(9.5));
+        await PutAsync("finds the lease due");
+        Assert.True(SpinWait.SpinUntil(() => !_host.IsIdle, Patience));
+    }
+
     private void UntilOthersRest() => Assert.True(SpinWait.SpinUntil(() => _host.IsResting, Patience));
 
     private List<Task<ApplyOutcome>> PutElsewhere(int count)

@@ -10,13 +10,14 @@ internal sealed class MemoryEtcd : IEtcdClient
     // Guards everything below.
     private readonly Lock _lock = new();
     private readonly List<EtcdEvent> _history = [];
-    private readonly SortedDictionary<string, EtcdEntry> _current = new(StringComparer.Ordinal);
+    private SortedDictionary<string, EtcdEntry> _current = new(StringComparer.Ordinal);
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _revision = 1;
     private long _compacted;
     private long _leases;
     private long _renewals;
     private long _requests;
+    private int _connection; // a watch ends when this number changes
 
     /// <summary>The number of lease keep-alives.</summary>
     public long Renewals => Interlocked.Read(ref _renewals);
@@ -123,6 +124,20 @@ internal sealed class MemoryEtcd : IEtcdClient
         return TxnAsync(new EtcdTxn([], writes, []), CancellationToken.None);
     }
 
+    /// <summary>Ends all watches, as a lost connection does. With a revision, also drops all later history, as a restore does.</summary>
+    public void Restart(long? revision = null)
+    {
+        lock (_lock)
+        {
+            _revision = revision ?? _revision;
+            _history.RemoveAll(e => e.Entry.ModRevision > _revision);
+            _current = At(_revision);
+            _connection++;
+            _changed.SetResult();
+            _changed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        }
+    }
+
     public Task CompactAsync(long revision, CancellationToken cancel)
     {
         lock (_lock)
@@ -220,11 +235,13 @@ internal sealed class MemoryEtcd : IEtcdClient
 
     private sealed class MemoryWatch(MemoryEtcd store, string prefix, long startRevision) : IEtcdWatch
     {
+        private readonly int _connection = Volatile.Read(ref store._connection);
         private volatile TaskCompletionSource _asked = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
         public async IAsyncEnumerable<EtcdWatchBatch> ReadAllAsync([EnumeratorCancellation] CancellationToken cancel)
         {
             long next = startRevision;
+            yield return new EtcdWatchBatch([], next - 1); // as a watch that does not resume reports its creation
             while (true)
             {
                 EtcdEvent[] events;
@@ -232,6 +249,11 @@ internal sealed class MemoryEtcd : IEtcdClient
                 long revision;
                 lock (store._lock)
                 {
+                    if (_connection != store._connection)
+                    {
+                        throw new EtcdException(EtcdErrorKind.Unavailable, "the watch lost its connection");
+                    }
+
                     next = next == 0 ? store._revision + 1 : next;
                     if (next <= store._compacted)
                     {

@@ -51,6 +51,23 @@ public sealed class ResourceCacheTests
     }
 
     [Fact]
+    public void Versions_of_a_large_object_are_kept_only_up_to_a_limit()
+    {
+        const int Bytes = 1 << 20, Kept = (int)(ResourceCache.RingBytesMax / Bytes);
+        byte[] json = System.Text.Encoding.UTF8.GetBytes($$"""{"metadata":{},"data":"{{new string('x', Bytes)}}"}""");
+        ResourceCache cache = new(_time, 0);
+        for (int revision = 1; revision <= Kept + 10; revision++)
+        {
+            cache.Put(StoredObject.Read("default/large", json, revision));
+        }
+
+        Assert.True(Assert.Throws<StatusException>(() => cache.CursorAfter(5)).IsGone);
+        List<CacheEvent> events = [];
+        Assert.True(cache.TryRead(new CacheReader(cache.CursorAfter(20), ""), events, int.MaxValue));
+        Assert.Equal(Kept - 10, events.Count);
+    }
+
+    [Fact]
     public void The_next_pages_of_a_list_show_the_state_of_the_first()
     {
         ResourceCache cache = new(_time, 0);

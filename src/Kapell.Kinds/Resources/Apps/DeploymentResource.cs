@@ -29,7 +29,7 @@ internal static class DeploymentResource
         Warnings = PodWarnings.Template("spec", "template"),
         ValidateUpdate = WorkloadValidation.SelectorIsImmutable,
         Subresources = [ScaleView.Subresource,
-            Strategies.Status("apps/v1 Deployment", Strategies.UpdateStatusKeepingLabels, StatusValidation.Deployment)],
+            Strategies.Status("apps/v1 Deployment", Strategies.UpdateStatusKeepingLabels, StatusValidation.Deployment, ["labels"])],
         Columns =
         [
             Columns.Name,

@@ -22,7 +22,7 @@ internal static class PodCertificateResource
         PrepareForUpdate = Strategies.UpdateWithoutStatus,
         ValidateCreate = PodCertificateValidation.Create,
         ValidateUpdate = Validating.SpecIsImmutable,
-        Subresources = [Strategies.Status($"{Group}/v1 {Kind}", PrepareStatus, PodCertificateValidation.Status)],
+        Subresources = [Strategies.Status($"{Group}/v1 {Kind}", PrepareStatus, PodCertificateValidation.Status, Strategies.UsersMetadata)],
         SelectableFields = new Dictionary<string, Func<JsonElement, string>>
         {
             ["spec.signerName"] = static o => o.Get("spec").Text("signerName"),

@@ -58,7 +58,8 @@ internal static class PodResource
                 PrepareForUpdate = UpdateResources,
                 ValidateUpdate = ValidateResize,
             },
-            Strategies.Status("v1 Pod", UpdateStatus, PodValidation.StatusUpdate) with { NeedsDefaults = false },
+            Strategies.Status("v1 Pod", UpdateStatus, PodValidation.StatusUpdate, ["deletionTimestamp", "ownerReferences"])
+                with { NeedsDefaults = false },
         ],
         SelectableFields = new Dictionary<string, Func<JsonElement, string>>
         {
@@ -142,10 +143,26 @@ internal static class PodResource
         metadata.TakeFrom("ownerReferences", before);
         KeepIfOmitted(updated.Object("status"), old.Object("status"), "resourceClaimStatuses");
         KeepIfOmitted(updated.Object("status"), old.Object("status"), "extendedResourceClaimStatus");
+        AlignAddresses(updated.ObjectOrNew("status"));
         // The QoS class is immutable: keep it if the kubelet's status update omits it.
         if (updated.ObjectOrNew("status").Text("qosClass").Length == 0 && old.Object("status").Text("qosClass") is { Length: > 0 } qos)
         {
             updated["status"]!["qosClass"] = qos;
+        }
+    }
+
+    /// <summary>Makes <c>podIP</c> the first of <c>podIPs</c>. If they differ, <c>podIP</c> wins, because old clients know only it.</summary>
+    /// <remarks>Kubernetes: pkg/apis/core/v1/conversion.go</remarks>
+    private static void AlignAddresses(JsonObject status)
+    {
+        (string one, string first) = (status.Text("podIP"), status.Items("podIPs").FirstOrDefault().Text("ip"));
+        if (one.Length > 0 && one != first)
+        {
+            status["podIPs"] = new JsonArray(new JsonObject { ["ip"] = one });
+        }
+        else if (one != first)
+        {
+            status["podIP"] = first;
         }
     }
 

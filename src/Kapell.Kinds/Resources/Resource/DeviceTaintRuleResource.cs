@@ -28,7 +28,7 @@ internal static class DeviceTaintRuleResource
         Subresources =
         [
             Strategies.Status("resource.k8s.io/v1 DeviceTaintRule", Strategies.UpdateOnlyStatus,
-                static (updated, _) => ConditionValidation.OfStatus(updated, ConditionsMax)),
+                static (updated, _) => ConditionValidation.OfStatus(updated, ConditionsMax), Strategies.UsersMetadata),
         ],
         Columns =
         [

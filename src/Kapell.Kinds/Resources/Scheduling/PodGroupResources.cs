@@ -52,7 +52,7 @@ internal static class PodGroupResources
         Subresources =
         [
             Strategies.Status($"{Group}/{Version} PodGroup", Strategies.UpdateOnlyStatus,
-                static (updated, _) => ConditionValidation.OfStatus(updated)),
+                static (updated, _) => ConditionValidation.OfStatus(updated), Strategies.UsersMetadata),
         ],
         Columns =
         [

@@ -1,0 +1,54 @@
+using Kapell.Etcd.Client;
+
+namespace Kapell.ApiServer.Storage;
+
+/// <summary>
+/// The last changes that a watch of the store has delivered. A store that was restored from a backup keeps its cluster id and may have
+/// any revision by now, so only its content shows whether the watch may resume. Not thread-safe.
+/// </summary>
+internal sealed class RecentKeys
+{
+    private const int ChangesMax = 8;
+    private readonly Queue<Change> _changes = new();
+
+    public void Clear() => _changes.Clear();
+
+    public void Add(EtcdEntry entry, bool isDelete)
+    {
+        if (_changes.Count == ChangesMax)
+        {
+            _changes.Dequeue();
+        }
+
+        _changes.Enqueue(new Change(entry.Key, isDelete ? 0 : entry.ModRevision, entry.Value));
+    }
+
+    /// <summary>True if the store has the revision, and at it each key as its last change left it.</summary>
+    /// <exception cref="EtcdException">The store did not answer, or has compacted the revision.</exception>
+    public async Task<bool> AreInAsync(IEtcdClient etcd, long revision, CancellationToken cancellation)
+    {
+        try
+        {
+            await etcd.RangeAsync(new EtcdRange("health"u8.ToArray()) { Revision = revision, CountOnly = true }, cancellation);
+            foreach (Change change in _changes.Reverse().DistinctBy(static c => Convert.ToHexString(c.Key.Span)))
+            {
+                EtcdRangeResult found = await etcd.RangeAsync(new EtcdRange(change.Key) { Revision = revision }, cancellation);
+                bool isSame = found.Entries is [var entry]
+                    ? entry.ModRevision == change.Revision && entry.Value.Span.SequenceEqual(change.Value.Span) : change.Revision == 0;
+                if (!isSame)
+                {
+                    return false;
+                }
+            }
+
+            return true;
+        }
+        catch (EtcdException e) when (e.Kind == EtcdErrorKind.FutureRevision)
+        {
+            return false;
+        }
+    }
+
+    /// <param name="Revision">0 for a deletion.</param>
+    private readonly record struct Change(ReadOnlyMemory<byte> Key, long Revision, ReadOnlyMemory<byte> Value);
+}

@@ -1,0 +1,94 @@
+using System.Buffers;
+
+namespace Kapell.Machinery;
+
+/// <summary>
+/// Immutable JSON for a cache, kept as a <see cref="Delta"/> from a similar document, its model, if one is known. The pods of one owner
+/// differ in a tenth of their bytes. Unpacking is a few copies, so a reader keeps no unpacked form.
+/// </summary>
+internal readonly struct PackedJson
+{
+    private const int BytesMin = 1024;
+
+    /// <summary>A document whose delta would exceed this fraction of its length stays whole, and becomes a model.</summary>
+    private const int DeltaShare = 4;
+
+    /// <summary>Documents of one family whose lengths differ by this much, such as pending and running pods, get separate models.</summary>
+    private const int LengthStep = 512;
+
+    // The latest models, by the hash of family and length. Any model gives a correct delta, so collisions and races cost only memory.
+    private static readonly WeakReference<byte[]>?[] Models = new WeakReference<byte[]>?[4096];
+    private readonly byte[] _model;
+    private readonly byte[]? _delta; // null: the document is _model itself
+
+    /// <summary>Wraps JSON that never changes, without packing or copying it.</summary>
+    public PackedJson(byte[] json) => (_model, Length) = (json, json.Length);
+
+    private PackedJson(byte[] model, byte[] delta, int length) => (_model, _delta, Length) = (model, delta, length);
+
+    /// <summary>The length of the unpacked JSON.</summary>
+    public int Length { get; }
+
+    /// <summary>The bytes that this document holds, without a model that it shares.</summary>
+    public int OwnBytes => (_delta ?? _model).Length;
+
+    /// <summary>Packs JSON that never changes, or wraps it if no similar document is known.</summary>
+    /// <param name="name">The object's name or key. Its stem finds the siblings: <c>web-5d8f7-x2k4p</c> is like <c>web-5d8f7-*</c>.</param>
+    public static PackedJson Of(byte[] json, ReadOnlySpan<char> name)
+    {
+        if (json.Length < BytesMin)
+        {
+            return new PackedJson(json);
+        }
+
+        ReadOnlySpan<char> stem = name[..Math.Max(0, name.LastIndexOfAny('-', '.', '/'))];
+        WeakReference<byte[]> ofFamily = Slot(string.GetHashCode(stem), json.Length), ofAll = Slot(0, json.Length);
+        if (ofFamily.TryGetTarget(out byte[]? sibling) && Delta.Of(sibling, json, json.Length / DeltaShare) is { } delta)
+        {
+            return new PackedJson(sibling, delta, json.Length);
+        }
+
+        if (ofAll.TryGetTarget(out byte[]? other) && other != sibling && Delta.Of(other, json, json.Length / DeltaShare) is { } second)
+        {
+            ofFamily.SetTarget(other);
+            return new PackedJson(other, second, json.Length);
+        }
+
+        ofFamily.SetTarget(json);
+        ofAll.SetTarget(json);
+        return new PackedJson(json);
+    }
+
+    /// <summary>Returns the JSON, which the caller must not change. Allocates if the document is packed.</summary>
+    public byte[] Unpack()
+    {
+        if (_delta is null)
+        {
+            return _model;
+        }
+
+        byte[] json = GC.AllocateUninitializedArray<byte>(Length);
+        Delta.Apply(_model, _delta, json);
+        return json;
+    }
+
+    /// <returns>The first <see cref="Length"/> bytes of <paramref name="room"/>, which now hold the JSON.</returns>
+    public Span<byte> CopyTo(Span<byte> room)
+    {
+        if (_delta is null)
+        {
+            _model.CopyTo(room);
+        }
+        else
+        {
+            Delta.Apply(_model, _delta, room);
+        }
+
+        return room[..Length];
+    }
+
+    public void WriteTo(IBufferWriter<byte> to) => to.Advance(CopyTo(to.GetSpan(Length)).Length);
+
+    private static WeakReference<byte[]> Slot(int family, int length) =>
+        Models[(uint)HashCode.Combine(family, length / LengthStep) % Models.Length] ??= new WeakReference<byte[]>(null!);
+}
