@@ -9,7 +9,6 @@ namespace Kapell.Component;
 /// <param name="forgetOldChanges">Trims an API server's watch caches, and returns the number of dropped events.</param>
 internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChanges)
 {
-    private const long BusyBytes = 64 << 20;
     private const long WorthwhileBytes = 32 << 20;
     private const long YoungBytes = 4 << 20;
 
@@ -23,7 +22,13 @@ internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChang
     private long _burst; // bytes allocated in busy intervals since the last release
     private long _kept;
 
-    /// <summary>True if less than <c>BusyBytes</c> were allocated in the last interval.</summary>
+    /// <summary>The bytes allocated in one interval from which the process counts as busy, and is not paused.</summary>
+    public long BusyBytes { get; init; } = 64 << 20;
+
+    /// <summary>Returns false if a release would pause the process for too long.</summary>
+    public Func<bool> MayPause { get; init; } = static () => true;
+
+    /// <summary>True if less than <see cref="BusyBytes"/> were allocated in the last interval.</summary>
     internal bool IsQuiet { get; private set; }
 
     public async Task RunAsync(CancellationToken stopping)
@@ -33,7 +38,7 @@ internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChang
             while (true)
             {
                 await time.DelayAsync(Interval, stopping);
-                if (IsDue(GC.GetTotalAllocatedBytes(), Environment.WorkingSet, forgetOldChanges()))
+                if (IsDue(GC.GetTotalAllocatedBytes(), Environment.WorkingSet, forgetOldChanges()) && MayPause())
                 {
                     // A blocking, compacting collection pauses the process, so it runs only when the process is idle.
                     GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);

@@ -40,7 +40,8 @@ internal sealed class EtcdWatch(
             if (!Resumes && (response is null || (response is { Created: true, Canceled: false }
                 && response.Header.Revision < _next - 1)))
             {
-                throw new EtcdException(EtcdErrorKind.Unavailable, "the watch lost its connection, or the store went back in its history");
+                throw new EtcdException(EtcdErrorKind.Unavailable, response is null ? "the watch lost its connection"
+                    : $"the member is at revision {response.Header.Revision}, behind the watch at {_next - 1}");
             }
 
             if (response is null)

@@ -45,7 +45,8 @@ internal sealed class MemberStates(EtcdClientOptions options, TimeProvider time)
     private async Task<T?> CallAsync<T>(string endpoint, Func<ChannelBase, CallOptions, AsyncUnaryCall<T>> send,
         CancellationToken cancellation) where T : class
     {
-        EtcdConnections? own = _idle.TryRemove(endpoint, out EtcdConnections? kept) ? kept : new(options with { Endpoints = [endpoint] });
+        EtcdConnections? own = _idle.TryRemove(endpoint, out EtcdConnections? kept) ? kept
+            : new(options with { Endpoints = [endpoint], SendsPings = false }); // etcd closes an idle connection that pings
         try
         {
             CallOptions call = new(deadline: (time.GetUtcNow() + options.CallTimeout).UtcDateTime, cancellationToken: cancellation);
@@ -55,7 +56,8 @@ internal sealed class MemberStates(EtcdClientOptions options, TimeProvider time)
         }
         catch (RpcException) when (!cancellation.IsCancellationRequested)
         {
-            return null;
+            // A kept connection may have died unnoticed, with a machine that is back by now.
+            return kept is null ? null : await CallAsync(endpoint, send, cancellation).ConfigureAwait(false);
         }
         finally
         {

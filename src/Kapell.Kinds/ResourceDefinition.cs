@@ -234,6 +234,6 @@ public sealed record SubresourceDefinition
     /// <summary>False if the part that this subresource writes has no defaults, so that a patch of it need not look for any.</summary>
     internal bool NeedsDefaults { get; init; } = true;
 
-    /// <summary>The fields of the metadata that <see cref="PrepareForUpdate"/> restores, and that its writers so cannot own.</summary>
+    /// <summary>The fields of the metadata that <see cref="PrepareForUpdate"/> restores, so that no writer owns them.</summary>
     internal IReadOnlyList<string> KeptMetadata { get; init; } = [];
 }

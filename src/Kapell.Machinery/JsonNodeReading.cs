@@ -11,25 +11,25 @@ namespace Kapell.Machinery;
 public static class JsonNodeReading
 {
     /// <summary>Returns an object property, or null.</summary>
-    public static JsonObject? Object(this JsonNode? node, string name) => Find(node, name) as JsonObject;
+    public static JsonObject? Object(this JsonNode? node, string name) => (node as JsonObject)?[name] as JsonObject;
 
     /// <summary>Returns an array property, or null.</summary>
-    public static JsonArray? Array(this JsonNode? node, string name) => Find(node, name) as JsonArray;
+    public static JsonArray? Array(this JsonNode? node, string name) => (node as JsonObject)?[name] as JsonArray;
 
     /// <summary>Returns a string property, or the empty string.</summary>
-    public static string Text(this JsonNode? node, string name) => Find(node, name).AsText() ?? "";
+    public static string Text(this JsonNode? node, string name) => (node as JsonObject)?[name].AsText() ?? "";
 
     /// <summary>Returns an integer property, or <paramref name="absent"/>.</summary>
-    public static long Long(this JsonNode? node, string name, long absent = 0) => Find(node, name).AsLong() ?? absent;
+    public static long Long(this JsonNode? node, string name, long absent = 0) => (node as JsonObject)?[name].AsLong() ?? absent;
 
     /// <summary>Returns a boolean property, or <paramref name="absent"/>.</summary>
-    public static bool Bool(this JsonNode? node, string name, bool absent = false) => Find(node, name).AsBool() ?? absent;
+    public static bool Bool(this JsonNode? node, string name, bool absent = false) => (node as JsonObject)?[name].AsBool() ?? absent;
 
     /// <summary>Returns an integer property, or null.</summary>
-    public static long? LongOrNull(this JsonNode? node, string name) => Find(node, name).AsLong();
+    public static long? LongOrNull(this JsonNode? node, string name) => (node as JsonObject)?[name].AsLong();
 
     /// <summary>Returns a boolean property, or null.</summary>
-    public static bool? BoolOrNull(this JsonNode? node, string name) => Find(node, name).AsBool();
+    public static bool? BoolOrNull(this JsonNode? node, string name) => (node as JsonObject)?[name].AsBool();
 
     /// <summary>Returns the nested object at a path of property names, or null.</summary>
     public static JsonObject? Object(this JsonNode? node, params ReadOnlySpan<string> path)
@@ -43,7 +43,7 @@ public static class JsonNodeReading
     }
 
     /// <summary>True if the property exists and is not null.</summary>
-    public static bool Has(this JsonNode? node, string name) => Find(node, name) is not null;
+    public static bool Has(this JsonNode? node, string name) => (node as JsonObject)?[name] is not null;
 
     /// <summary>True if the property is a non-empty array.</summary>
     public static bool HasItems(this JsonNode? node, string name) => node.Array(name) is { Count: > 0 };
@@ -120,32 +120,6 @@ public static class JsonNodeReading
             (JsonArray x, JsonArray y) => x.Count == y.Count && x.Zip(y).All(p => p.First.SameAs(p.Second)),
             _ => a.AsLong() is { } n ? n == b.AsLong() : JsonNode.DeepEquals(a, b),
         };
-    }
-
-    /// <summary>Returns a property, or null. Most objects are so small that comparing their names is faster than hashing one.</summary>
-    private static JsonNode? Find(JsonNode? node, string name)
-    {
-        if (node is not JsonObject owner)
-        {
-            return null;
-        }
-
-#if NET10_0_OR_GREATER
-        const int ScannedMax = 16;
-        if (owner.Count is <= ScannedMax and var count)
-        {
-            for (int i = 0; i < count; i++)
-            {
-                if (owner.GetAt(i) is var property && property.Key == name)
-                {
-                    return property.Value;
-                }
-            }
-
-            return null;
-        }
-#endif
-        return owner[name];
     }
 
     private static bool SameFields(JsonObject a, JsonObject b)

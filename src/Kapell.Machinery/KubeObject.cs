@@ -28,8 +28,8 @@ public sealed class KubeObject
     /// </summary>
     internal static KubeObject Sharing(byte[] json) => new((object)json);
 
-    /// <inheritdoc cref="Sharing(byte[])"/>
-    internal static KubeObject Sharing(PackedJson json) => new(json);
+    /// <summary>Wraps a valid JSON object of this namespace and name, which can then be read without unpacking it.</summary>
+    internal static KubeObject Sharing(PackedJson json, string ns, string name) => new(json) { Namespace = ns, Name = name };
 
     /// <summary>Copies an object out of a larger document, such as a list or a watch event.</summary>
     public static KubeObject From(JsonElement element) => new(JsonMarshal.GetRawUtf8Value(element));
@@ -58,10 +58,10 @@ public sealed class KubeObject
     public string Kind => field ??= Root.Text("kind");
 
     /// <summary>The <c>metadata.name</c>.</summary>
-    public string Name => field ??= MetadataText("name"u8);
+    public string Name { get => field ??= MetadataText("name"u8); private init; }
 
     /// <summary>The <c>metadata.namespace</c>; empty for a cluster-scoped object.</summary>
-    public string Namespace => field ??= MetadataText("namespace"u8);
+    public string Namespace { get => field ??= MetadataText("namespace"u8); private init; }
 
     /// <summary>The <c>metadata.uid</c>, which distinguishes the object from earlier and later ones of the same name.</summary>
     public string Uid => field ??= MetadataText("uid"u8);
@@ -134,15 +134,21 @@ public sealed class KubeObject
     /// <summary>The kind, key and resourceVersion, for logs.</summary>
     public override string ToString() => $"{Kind} {Key}@{ResourceVersion}";
 
-    /// <summary>
-    /// Drops the parsed form, which is twice the size of the JSON, and packs the JSON, unless the object was read since the last call. The
-    /// next read parses again.
-    /// </summary>
-    internal void ShrinkIfUnread()
+    /// <summary>Drops the parsed form, which is twice the size of the JSON, and packs the JSON. The next read parses again.</summary>
+    internal void Shrink()
     {
-        if (!_wasRead && _content is not PackedJson)
+        if (_content is not PackedJson)
         {
             (_content, _labels, _annotations) = (PackedJson.Of(_content as byte[] ?? Utf8.ToArray(), Name), null, null);
+        }
+    }
+
+    /// <summary>Shrinks the object unless it was read since the last call.</summary>
+    internal void ShrinkIfUnread()
+    {
+        if (!_wasRead)
+        {
+            Shrink();
         }
 
         _wasRead = false;

@@ -172,8 +172,8 @@ public sealed class LeaseTable
         return true;
     }
 
-    /// <summary>False if no lease can expire until this time.</summary>
-    public bool MayExpireUntil(long time) => _byExpiry.TryPeek(out _, out long due) && due <= time;
+    /// <summary>False if no lease can expire by this time.</summary>
+    public bool MayExpireBy(long time) => _byExpiry.TryPeek(out _, out long due) && due <= time;
 
     /// <summary>
     /// Collects up to <paramref name="max"/> expired leases. A lease that is still not revoked three seconds later is collected again.

@@ -100,9 +100,9 @@ internal static class Program
         switch (command)
         {
             case "up":
-                return await UpCommand.RunAsync(args, MachineClock.Current, output);
+                return await UpCommand.RunAsync(args, new QuietClock(MachineClock.Current), output);
             case "join":
-                return Platform.IsLinux ? await JoinCommand.RunAsync(args, MachineClock.Current, output)
+                return Platform.IsLinux ? await JoinCommand.RunAsync(args, new QuietClock(MachineClock.Current), output)
                     : throw new UpException("a node that joins a cluster runs containers, and those need Linux",
                         "kapell up, for a cluster with simulated nodes");
             case "down":
@@ -139,7 +139,7 @@ internal static class Program
                 return Platform.IsLinux ? await ImagesCommand.RunAsync(args, output, CancellationToken.None)
                     : throw new UpException("images are for containers, and those need Linux", "kapell up, for simulated nodes");
             case "cluster":
-                return await ClusterCommand.RunAsync(args, MachineClock.Current, output);
+                return await ClusterCommand.RunAsync(args, new QuietClock(MachineClock.Current), output);
             case "why":
                 return await WhyCommand.RunAsync(args, MachineClock.Current, output, CancellationToken.None);
             case "console":
@@ -248,6 +248,12 @@ internal static class Program
 
         if (component == Components.Etcd)
         {
+            // A pause delays the store's clients and heartbeats: only an almost idle member that is small may take one.
+            _ = new MemoryRelease(MachineClock.Current, static () => 0)
+            {
+                BusyBytes = 2 << 20,
+                MayPause = static () => GC.GetTotalMemory(forceFullCollection: false) <= 64 << 20 && Environment.WorkingSet <= 512 << 20,
+            }.RunAsync(stopping.Token);
             return await EtcdCommand.RunAloneAsync(args, MachineClock.Current, seed, output, Console.Error, stopping.Token);
         }
 

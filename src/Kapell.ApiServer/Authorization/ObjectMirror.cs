@@ -90,7 +90,7 @@ internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore sto
             Remove(gone);
         }
 
-        // An equal resourceVersion proves nothing: a restored store gives its revisions a second time.
+        // An equal resourceVersion proves nothing: a restored store reuses revisions.
         foreach (KubeObject item in items)
         {
             Set(item);

@@ -1,5 +1,4 @@
 using System.IO.Compression;
-using Kapell.Etcd.Rpc;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Http;
@@ -13,7 +12,6 @@ internal sealed class StreamedAnswer(HttpContext context, int code, string conte
     /// <summary>Responses of this size or more are streamed, and gzipped if the client accepts it. 128 KiB, as upstream.</summary>
     private const int ShortMax = 128 * 1024;
     private const int PieceBytes = 64 * 1024;
-    private static int _streaming; // the process's responses that have begun and not ended
     private GZipStream? _zip;
     private bool _begun;
 
@@ -47,11 +45,7 @@ internal sealed class StreamedAnswer(HttpContext context, int code, string conte
         }
     }
 
-    public void Dispose()
-    {
-        Interlocked.Add(ref _streaming, _begun ? -1 : 0);
-        Buffer.Dispose();
-    }
+    public void Dispose() => Buffer.Dispose();
 
     private async Task SendAsync(CancellationToken cancellation)
     {
@@ -59,7 +53,6 @@ internal sealed class StreamedAnswer(HttpContext context, int code, string conte
         if (!_begun)
         {
             _begun = true;
-            Interlocked.Increment(ref _streaming);
             response.StatusCode = code;
             response.ContentType = contentType;
             if (Responses.AcceptsGzip(context.Request))
@@ -76,10 +69,5 @@ internal sealed class StreamedAnswer(HttpContext context, int code, string conte
         }
 
         Buffer.Clear();
-        if (Volatile.Read(ref _streaming) > 1)
-        {
-            // Concurrent lists take turns on half of the cores, so that small requests find a free one.
-            await default(CrowdTurn);
-        }
     }
 }

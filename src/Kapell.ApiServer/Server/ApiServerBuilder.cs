@@ -145,8 +145,7 @@ internal static class ApiServerBuilder
         HealthCheck ping = new("ping", _ => Task.FromResult<string?>(null));
         IEnumerable<HealthCheck> Stores(TimeSpan patience) => parts.OtherStores.Prepend(etcd).Select((store, i) => new HealthCheck(
             i == 0 ? "etcd" : $"etcd-override-{i - 1}", cancellation => readiness.StoreHealthAsync(store, patience, cancellation)));
-        HealthCheck sync = new("informer-sync", _ => Task.FromResult(
-            mirror.IsReady && mirror.Others?.Values.All(static m => m.IsReady) != false ? null : "the caches are not filled yet"));
+        HealthCheck sync = new("informer-sync", _ => Task.FromResult(mirror.Fault));
         HealthCheck hooks = new("poststarthooks", _ => Task.FromResult(readiness.HooksPending()));
         HealthCheck shutdown = new("shutdown", _ => Task.FromResult(readiness.Shutdown()));
         HealthCheck[] keys = plugins.Count == 0 ? []

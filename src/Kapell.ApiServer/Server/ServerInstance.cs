@@ -136,7 +136,7 @@ internal sealed class ServerInstance(
             }
             catch (Exception e)
             {
-                if (e is not StatusException { IsGone: true }) // a watch ends so when the caches were loaded again
+                if (e is not StatusException { IsGone: true }) // 410 is expected after a reload of the caches
                 {
                     HttpLog.BackgroundFailed(log, name, e);
                 }

@@ -165,7 +165,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
     /// </param>
     /// <exception cref="EtcdException">The revision was compacted, or the read failed.</exception>
     public async Task<(List<StoredObject> Items, bool More, long Count, long Revision)> RangeAsync(
-        ResourceDefinition definition, string ns, string startKey, long limit, long revision, ResourceCache cache,
+        ResourceDefinition definition, string ns, string startKey, long limit, long revision, ResourceCache? cache,
         CancellationToken cancellation)
     {
         string listPrefix = PrefixOf(definition) + (ns.Length == 0 ? "" : ns + "/");
@@ -182,7 +182,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         foreach (EtcdEntry entry in result.Entries)
         {
             string key = Encoding.UTF8.GetString(entry.Key.Span[skip..]);
-            items.Add(cache.Get(key) is { } known && known.Revision == entry.ModRevision ? known : Read(definition, key, entry));
+            items.Add(cache?.Get(key) is { } known && known.Revision == entry.ModRevision ? known : Read(definition, key, entry));
         }
 
         await ConvertAsync(definition, items, cancellation);

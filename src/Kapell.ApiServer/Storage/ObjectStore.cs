@@ -37,7 +37,7 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
         try
         {
             (List<StoredObject> items, _, _,
-                long revision) = await storage.RangeAsync(resource, ns, "", 0, 0, mirror.For(resource), cancellation);
+                long revision) = await storage.RangeAsync(resource, ns, "", 0, 0, mirror.Checked(resource), cancellation);
             return (items, revision);
         }
         catch (EtcdException e)
@@ -63,7 +63,7 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
         CancellationToken cancellation)
     {
         // The cached object may be stale. Only a write proves it current; a refusal or a no-op is decided again on the stored one.
-        StoredObject? cached = resource.Custom is null ? mirror.For(resource).Get(EtcdStorage.KeyOf(key.Namespace, key.Name)) : null;
+        StoredObject? cached = resource.Custom is null ? mirror.Checked(resource)?.Get(EtcdStorage.KeyOf(key.Namespace, key.Name)) : null;
         StoredObject? current = cached ?? await storage.GetAsync(resource, key.Namespace, key.Name, cancellation);
         while (true)
         {

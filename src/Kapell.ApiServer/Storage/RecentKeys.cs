@@ -6,12 +6,18 @@ namespace Kapell.ApiServer.Storage;
 /// The last changes that a watch of the store has delivered. A store that was restored from a backup keeps its cluster id and may have
 /// any revision by now, so only its content shows whether the watch may resume. Not thread-safe.
 /// </summary>
-internal sealed class RecentKeys
+/// <param name="prefix">The server's key prefix. Its etcd user may have no right to read other keys.</param>
+internal sealed class RecentKeys(IEtcdClient etcd, byte[] prefix)
 {
     private const int ChangesMax = 8;
     private readonly Queue<Change> _changes = new();
+    private Change? _lastPut; // deletions alone prove little: a restored store may never have had those keys
 
-    public void Clear() => _changes.Clear();
+    public void Clear()
+    {
+        _changes.Clear();
+        _lastPut = null;
+    }
 
     public void Add(EtcdEntry entry, bool isDelete)
     {
@@ -20,17 +26,20 @@ internal sealed class RecentKeys
             _changes.Dequeue();
         }
 
-        _changes.Enqueue(new Change(entry.Key, isDelete ? 0 : entry.ModRevision, entry.Value));
+        Change change = new(entry.Key, isDelete ? 0 : entry.ModRevision, entry.Value);
+        _changes.Enqueue(change);
+        _lastPut = !isDelete ? change : _lastPut?.Key.Span.SequenceEqual(entry.Key.Span) == true ? null : _lastPut;
     }
 
     /// <summary>True if the store has the revision, and at it each key as its last change left it.</summary>
     /// <exception cref="EtcdException">The store did not answer, or has compacted the revision.</exception>
-    public async Task<bool> AreInAsync(IEtcdClient etcd, long revision, CancellationToken cancellation)
+    public async Task<bool> MatchesStoreAsync(long revision, CancellationToken cancellation)
     {
         try
         {
-            await etcd.RangeAsync(new EtcdRange("health"u8.ToArray()) { Revision = revision, CountOnly = true }, cancellation);
-            foreach (Change change in _changes.Reverse().DistinctBy(static c => Convert.ToHexString(c.Key.Span)))
+            await etcd.RangeAsync(new EtcdRange(prefix) { Revision = revision, CountOnly = true }, cancellation);
+            IEnumerable<Change> newestFirst = _changes.Reverse().Concat(_lastPut is { } put ? [put] : []);
+            foreach (Change change in newestFirst.DistinctBy(static c => Convert.ToHexString(c.Key.Span)))
             {
                 EtcdRangeResult found = await etcd.RangeAsync(new EtcdRange(change.Key) { Revision = revision }, cancellation);
                 bool isSame = found.Entries is [var entry]

@@ -15,7 +15,8 @@ internal static partial class StoreLog
     public static partial void MirrorBack(ILogger log, long revision);
 
     [LoggerMessage(4105, LogLevel.Warning,
-        "the store no longer has what it had at revision {Revision}, as after a restore from a backup: reading everything again")]
+        "the store has lost revision {Revision}, as after a restore from a backup: reloading the watch caches. If the store is empty, "
+            + "restart this server to create the default roles")]
     public static partial void StoreWentBack(ILogger log, long revision);
 
     [LoggerMessage(4103, LogLevel.Error, "the stored object {Key} is not readable and is left out: {Why}")]

@@ -17,6 +17,7 @@ namespace Kapell.ApiServer.Storage;
 internal sealed class StoreMirror
 {
     private const int PageSize = 1000, PagesAtOnce = 3, FailuresPerLogLine = 120;
+    private const int FailuresWhileHealthy = 20; // about eight seconds, which outlasts an election
 
     /// <summary>
     /// How long to wait for a watch event before requesting a progress notification. Writes outside the prefix raise etcd's revision
@@ -26,7 +27,7 @@ internal sealed class StoreMirror
     private static readonly TimeSpan NextQuestion = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan RetryPauseMin = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan RetryPauseMax = TimeSpan.FromMilliseconds(500);
-    private readonly RecentKeys _recent = new(); // used only by RunAsync
+    private readonly RecentKeys _recent; // used only by RunAsync
     private readonly EtcdStorage _storage;
     private readonly TimeProvider _time;
     private readonly ILogger _log;
@@ -39,13 +40,15 @@ internal sealed class StoreMirror
     private readonly Lock _lock = new();
     private TaskCompletionSource _progress = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _revision;
-    private long _lostRevision; // the highest revision of the caches before the store went back
-    private volatile bool _isFollowing; // the store has been checked since the last lost connection
+    private long _lostRevision; // the highest revision that this server had seen or written before the store went back
+    private volatile bool _isFollowing;
+    private volatile int _failures; // consecutive attempts to watch that failed
     private volatile IEtcdWatch? _watch; // null without a watch, or if etcd's progress notifications are unordered
 
     public StoreMirror(EtcdStorage storage, ResourceSet resources, TimeProvider time, ILogger log)
     {
         _storage = storage;
+        _recent = new RecentKeys(storage.Etcd, Encoding.UTF8.GetBytes(storage.Prefix));
         _time = time;
         _log = log;
         foreach (ResourceDefinition definition in resources.All)
@@ -61,6 +64,14 @@ internal sealed class StoreMirror
 
     public bool IsReady => Revision > 0;
 
+    /// <summary>False while the store may be a restored one: from a lost connection until its content has been checked.</summary>
+    public bool IsFollowing => _isFollowing;
+
+    /// <summary>The reason why the caches of all stores cannot be trusted, for <c>/readyz</c>; null if they can.</summary>
+    public string? Fault => !IsReady ? "the caches are not filled yet"
+        : !_isFollowing && _failures > FailuresWhileHealthy ? "the watch on the store keeps failing; the log has the reason"
+        : Others?.Values.Select(static other => other.Fault).FirstOrDefault(static fault => fault is not null);
+
     /// <summary>The mirrors of resources that other stores keep, by storage key; set before the first request.</summary>
     public IReadOnlyDictionary<string, StoreMirror>? Others { get; set; }
 
@@ -68,6 +79,9 @@ internal sealed class StoreMirror
     public StoreMirror Of(ResourceDefinition definition) => Others?.GetValueOrDefault(definition.StorageKey) ?? this;
 
     public ResourceCache For(ResourceDefinition definition) => Of(definition).For(definition.StorageKey);
+
+    /// <summary>The resource's cache if its revisions are known to be the store's, which after a restore they are not.</summary>
+    public ResourceCache? Checked(ResourceDefinition definition) => Of(definition).IsFollowing ? For(definition) : null;
 
     /// <summary>Trims all caches with <see cref="ResourceCache.Trim"/>, and returns the number of evicted events.</summary>
     public long Trim() => _byKey.Values.Sum(static c => c.Trim()) + (Others?.Values.Distinct().Sum(static m => m.Trim()) ?? 0);
@@ -81,8 +95,18 @@ internal sealed class StoreMirror
 
     /// <summary>Waits until the caches have all that the store has now; false on timeout.</summary>
     /// <exception cref="Machinery.StatusException">The store did not answer.</exception>
-    public async Task<bool> CatchUpAsync(TimeSpan atMost, CancellationToken cancellation) =>
-        await WaitForAsync(await _storage.CurrentRevisionAsync(cancellation), isConsistent: true, atMost, cancellation);
+    public async Task<bool> CatchUpAsync(TimeSpan atMost, CancellationToken cancellation)
+    {
+        (long cached, long current) = (Revision, await _storage.CurrentRevisionAsync(cancellation));
+        if (current < cached && cached <= Revision)
+        {
+            // The store went back, and the watch has not noticed its lost connection yet.
+            _isFollowing = false;
+            await (_watch?.RequestProgressAsync(cancellation) ?? Task.CompletedTask);
+        }
+
+        return await WaitForAsync(current, isConsistent: true, atMost, cancellation);
+    }
 
     private async Task<bool> WaitForAsync(long revision, bool isConsistent, TimeSpan atMost, CancellationToken cancellation)
     {
@@ -128,11 +152,11 @@ internal sealed class StoreMirror
         }
     }
 
-    /// <summary>Lists and watches until stopped. Relists if the store was restored, or after an error such as a compacted revision.</summary>
+    /// <summary>Lists and watches until stopped. Relists if the store was restored, or has compacted the next revision.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         bool mayResume = _isFollowing = false;
-        for (int failures = 0; ;)
+        while (true)
         {
             try
             {
@@ -143,13 +167,13 @@ internal sealed class StoreMirror
                     mayResume = true;
                 }
 
-                await FollowAsync(failures > 0, stopping);
+                await FollowAsync(stopping);
                 mayResume = false;
             }
             catch (EtcdException e)
             {
-                mayResume &= e.IsOfMember || e.Kind == EtcdErrorKind.TooManyRequests;
-                failures = _isFollowing ? 1 : failures + 1;
+                mayResume &= e.Kind != EtcdErrorKind.Compacted;
+                int failures = ++_failures;
                 _isFollowing = false;
                 if (failures % FailuresPerLogLine == 1)
                 {
@@ -164,7 +188,7 @@ internal sealed class StoreMirror
     /// <summary>Checks that the store still has the history that the caches come from. If not, the mirror is not ready any more.</summary>
     private async Task<bool> IsSameStoreAsync(CancellationToken stopping)
     {
-        if (await _recent.AreInAsync(_storage.Etcd, Revision, stopping))
+        if (await _recent.MatchesStoreAsync(Revision, stopping))
         {
             return true;
         }
@@ -257,7 +281,7 @@ internal sealed class StoreMirror
     }
 
     /// <summary>Applies the changes after <see cref="Revision"/>. Returns only if the store turns out to be restored.</summary>
-    private async Task FollowAsync(bool wasBroken, CancellationToken stopping)
+    private async Task FollowAsync(CancellationToken stopping)
     {
         await using IEtcdWatch watch = _storage.Etcd.Watch(Encoding.UTF8.GetBytes(_storage.Prefix), Revision + 1, progressNotify: true);
         (watch as EtcdWatch)?.Resumes = false; // the next connection may reach a restored store
@@ -276,8 +300,9 @@ internal sealed class StoreMirror
 
                     _isFollowing = true;
                     WakeWaiters();
-                    if (wasBroken)
+                    if (_failures > 0)
                     {
+                        _failures = 0;
                         StoreLog.MirrorBack(_log, Revision);
                     }
                 }

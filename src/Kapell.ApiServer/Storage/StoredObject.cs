@@ -231,7 +231,7 @@ internal sealed class StoredObject
 
     public JsonObject ToNode() => JsonBytes.ParseObject(Json);
 
-    public KubeObject ToKubeObject() => KubeObject.Sharing(Packed);
+    public KubeObject ToKubeObject() => KubeObject.Sharing(Packed, Namespace, Name);
 
     public bool IsIn(string ns) => Key.LastIndexOf('/') == ns.Length && Key.StartsWith(ns, StringComparison.Ordinal);
 

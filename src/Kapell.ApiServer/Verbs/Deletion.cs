@@ -25,7 +25,7 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
 
         // The cached object saves a read, but may be stale. So it counts only for a compare-and-swap, or once the store has confirmed it.
         StoredObject? cached = request.DryRun || definition.Custom?.Conversion is not null ? null
-            : mirror.For(definition).Get(EtcdStorage.KeyOf(request.Namespace, request.Name));
+            : mirror.Checked(definition)?.Get(EtcdStorage.KeyOf(request.Namespace, request.Name));
         Task<StoredObject?> ReadAsync() => storage.GetAsync(definition, request.Namespace, request.Name, request.Cancel);
         StoredObject? current = cached ?? await ReadAsync();
         async Task<bool> ReplaceIfStaleAsync() => current == cached && (current = await ReadAsync())?.Revision != cached!.Revision;

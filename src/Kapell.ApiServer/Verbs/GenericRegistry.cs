@@ -60,7 +60,7 @@ internal sealed class GenericRegistry(
         ResourceDefinition definition = request.Definition;
         // The cached object may be stale, so a failure on it is retried once with the object from etcd.
         // Kubernetes: apiserver/pkg/storage/etcd3/store.go origStateIsCurrent
-        StoredObject? current = mirror.IsReady ? mirror.For(definition).Get(EtcdStorage.KeyOf(request.Namespace, request.Name)) : null;
+        StoredObject? current = mirror.Checked(definition)?.Get(EtcdStorage.KeyOf(request.Namespace, request.Name));
         bool stale = current is not null;
         if (current is not null)
         {

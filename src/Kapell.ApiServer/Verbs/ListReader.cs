@@ -163,8 +163,8 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
             while (true)
             {
                 long page = limit > 0 && selection.IsEverything ? limit : PageSize;
-                (List<StoredObject> read, bool more, long count, long at) =
-                    await storage.RangeAsync(definition, selection.Namespace, from, page, revision, mirror.For(definition), cancellation);
+                (List<StoredObject> read, bool more, long count, long at) = await storage.RangeAsync(
+                    definition, selection.Namespace, from, page, revision, mirror.Checked(definition), cancellation);
                 revision = at;
                 for (int i = 0; i < read.Count; i++)
                 {

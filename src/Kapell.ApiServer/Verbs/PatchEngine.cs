@@ -63,6 +63,8 @@ internal sealed class PatchEngine(Decoder decoder)
 
         TypeSchema? schema = decoder.SchemaOf(definition);
         bool isCustom = definition.Custom is not null;
+        current["apiVersion"] = definition.GroupVersionKind.ApiVersion; // a custom resource may be stored in a version that was removed
+        current["kind"] = definition.Kind;
         JsonObject document = Apply(patch, current, schema, isCustom);
         if (patch.Type != PatchType.Strategic) // upstream ignores the kind in a strategic merge patch
         {

@@ -49,7 +49,8 @@ internal sealed class ResourceHandler(
                 await lists.SeeOwnWritesAsync(request.Definition, request.Cancel);
             }
 
-            found = mirror.IsReady ? mirror.For(request.Definition).Get(EtcdStorage.KeyOf(request.Namespace, request.Name)) : null;
+            found = !mirror.Of(request.Definition).IsReady ? null
+                : mirror.For(request.Definition).Get(EtcdStorage.KeyOf(request.Namespace, request.Name));
         }
 
         found ??= await storage.GetAsync(request.Definition, request.Namespace, request.Name, request.Cancel);

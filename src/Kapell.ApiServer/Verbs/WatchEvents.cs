@@ -19,8 +19,12 @@ internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool i
 
     public IWatchOutput Output => output;
 
+    /// <summary>The number of objects sent.</summary>
+    public long Count { get; private set; }
+
     public void Send(string type, StoredObject item)
     {
+        Count++;
         if (_protobuf is not null)
         {
             SendMessage(writer.Format.Transform == Transform.None ? RecentEncodings.Of(item, type, _protobuf)

@@ -20,9 +20,6 @@ internal sealed class WatchStream(
     private static readonly TimeSpan FreshnessWait = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan LostWait = TimeSpan.FromMilliseconds(100); // the revision may also be that of a new write
 
-    /// <summary>The time after a watch's timeout in which its client must read the last events, or the stream is reset.</summary>
-    private static readonly TimeSpan LastEventsWait = TimeSpan.FromSeconds(30);
-
     public async Task ServeAsync(
         HttpContext context, Selection selection, ListOptions options, ItemWriter writer, TimeSpan lifetime, CancellationToken cancellation)
     {
@@ -45,19 +42,18 @@ internal sealed class WatchStream(
 
         bool isWatchList = opened.announceEnd && options.AllowWatchBookmarks;
         await using IWatchOutput output = await BeginAsync(context, writer.Format, isWatchList, cancellation);
-        using CancellationTokenSource overdue = new(Timeout.InfiniteTimeSpan, time);
-        await using ITimer timeout = time.CreateTimer(_ => overdue.CancelAfter(LastEventsWait), null, lifetime, Timeout.InfiniteTimeSpan);
-        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, output.Gone, overdue.Token);
+        WatchEvents events = new(output, writer, isWebSocket);
+        await using StalledWatch stalled = new(lifetime, () => events.Count, time);
+        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, output.Gone, stalled.Token);
         try
         {
-            await SendAllAsync(new WatchEvents(output, writer, isWebSocket), cache, selection, options, opened, lifetime,
-                context.Connection.RemotePort, either.Token);
+            await SendAllAsync(events, cache, selection, options, opened, lifetime, context.Connection.RemotePort, either.Token);
         }
         catch (OperationCanceledException) when (output.Gone.IsCancellationRequested && !cancellation.IsCancellationRequested)
         {
             // The client closed the watch.
         }
-        catch (OperationCanceledException) when (overdue.IsCancellationRequested)
+        catch (OperationCanceledException) when (stalled.Token.IsCancellationRequested)
         {
             context.Abort();
         }
@@ -77,6 +73,7 @@ internal sealed class WatchStream(
         CancellationToken cancellation)
     {
         IWatchOutput output = events.Output;
+        long began = time.GetTimestamp();
         foreach (StoredObject item in opened.Initial)
         {
             events.Send("ADDED", item.ViewFor(selection.Definition));
@@ -95,7 +92,8 @@ internal sealed class WatchStream(
         }
 
         await output.FlushAsync(cancellation);
-        await FollowAsync(events, cache, opened.Cursor, opened.Revision, selection, options, lifetime, port, cancellation);
+        TimeSpan left = lifetime - time.GetElapsedTime(began);
+        await FollowAsync(events, cache, opened.Cursor, opened.Revision, selection, options, left, port, cancellation);
     }
 
     private Task<IWatchOutput> BeginAsync(HttpContext context, OutputFormat format, bool isWatchList, CancellationToken cancellation)
@@ -135,9 +133,8 @@ internal sealed class WatchStream(
             long progress = mirror.Of(selection.Definition).Revision;
             if (!cache.TryRead(reader, batch, EventsMax))
             {
-                // The watcher fell behind the ring, or the cache was reset: the client must relist.
-                events.Send("ERROR",
-                    JsonBytes.Of(Status.Expired("too old resource version: " + revision + " (" + progress + ")").ToJson()));
+                events.Send("ERROR", JsonBytes.Of(Status.Expired(
+                    $"too old resource version: {revision}; the watch fell behind, or the watch cache was reloaded: list again").ToJson()));
                 await output.FlushAsync(cancellation);
                 return;
             }
@@ -198,16 +195,17 @@ internal sealed class WatchStream(
         StoreMirror home = mirror.Of(selection.Definition);
         long? asked = options.Revision;
         bool withState = options.SendInitialEvents ?? asked is null or 0;
+        bool mayBeRestored = false;
         if (asked is null)
         {
-            await home.CatchUpAsync(FreshnessWait, cancellation);
+            mayBeRestored = !await home.CatchUpAsync(FreshnessWait, cancellation) && !home.IsFollowing;
         }
         else if (withState && asked > 0)
         {
             await lists.EnsureReachedAsync(selection.Definition, asked.Value, cancellation);
         }
 
-        if (!home.IsReady)
+        if (!home.IsReady || mayBeRestored)
         {
             throw new StatusException(Status.TooManyRequests("storage is (re)initializing", 1));
         }

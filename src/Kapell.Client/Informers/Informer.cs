@@ -18,6 +18,7 @@ public sealed class Informer
     private const int PendingMax = 1024;
     private const int WatchSecondsMin = 300;
     private const int ShrinkFromCount = 2000; // a smaller cache is not worth a timer
+    private const int ParsedNewestMax = 256;
     private static readonly TimeSpan ShrinkPeriod = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan SayAgainAfter = TimeSpan.FromMinutes(1); // limits repeated log lines during a long outage
     private readonly KubeClient _client;
@@ -30,6 +31,7 @@ public sealed class Informer
         new BoundedChannelOptions(PendingMax) { SingleReader = true });
     private readonly Channel<InformerHandler> _newHandlers = Channel.CreateUnbounded<InformerHandler>();
     private readonly List<InformerHandler> _handlers = []; // used only by the dispatch loop
+    private readonly Queue<KubeObject> _newest = new(); // of a large cache; used only by the dispatch loop
     private readonly TaskCompletionSource _synced = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private ITimer? _shrinker; // started by the dispatch loop
 
@@ -240,9 +242,9 @@ public sealed class Informer
     {
         KubeObject now = whole.WithoutManagedFields();
         KubeObject? old = Store.Put(now);
-        if (_shrinker is null && Store.Count >= ShrinkFromCount)
+        if (_shrinker is not null || Store.Count >= ShrinkFromCount)
         {
-            _shrinker = _time.CreateTimer(_ => Store.Shrink(), null, ShrinkPeriod, ShrinkPeriod);
+            ShrinkLater(now);
         }
 
         if (old is not null && old.Uid != now.Uid)
@@ -259,6 +261,20 @@ public sealed class Informer
         else if (old.ResourceVersion != now.ResourceVersion)
         {
             TellAll(now, h => h.OnUpdated?.Invoke(old, now));
+        }
+    }
+
+    /// <summary>
+    /// Shrinks each object soon after its handlers have seen it, while its parsed form is young and cheap to collect. The timer shrinks
+    /// those that are read again.
+    /// </summary>
+    private void ShrinkLater(KubeObject now)
+    {
+        _shrinker ??= _time.CreateTimer(_ => Store.Shrink(), null, ShrinkPeriod, ShrinkPeriod);
+        _newest.Enqueue(now);
+        if (_newest.Count > ParsedNewestMax && _newest.Dequeue() is var older && ReferenceEquals(Store.Get(older.Key), older))
+        {
+            older.Shrink();
         }
     }
 

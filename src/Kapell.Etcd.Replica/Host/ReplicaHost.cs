@@ -118,7 +118,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
     /// <summary>For tests: true if the replica's dedicated thread is idle.</summary>
     internal bool IsResting => _taker.IsResting;
 
-    /// <summary>For tests: true if that thread may sleep through ticks.</summary>
+    /// <summary>For tests: true if the replica's dedicated thread may sleep through ticks.</summary>
     internal bool IsIdle => _clock.IsIdle;
 
     /// <summary>Sets the transport to the other members. Call it before <see cref="Start"/>.</summary>

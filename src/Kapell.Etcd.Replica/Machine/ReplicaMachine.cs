@@ -206,7 +206,7 @@ public sealed class ReplicaMachine : IDisposable
     /// freed.
     /// </summary>
     internal bool IsIdleUntil(long milliseconds) => _raft.Role == Role.Leader && _raft.ConfState.IsAlone && !IsMaintaining
-        && _freeUpTo == _applier.Store.CompactRevision && !_applier.Store.Leases.MayExpireUntil(milliseconds);
+        && _freeUpTo == _applier.Store.CompactRevision && !_applier.Store.Leases.MayExpireBy(milliseconds);
 
     /// <summary>The number of revocations of expired leases that this member has proposed as leader.</summary>
     public long ExpiredLeases { get; private set; }

@@ -13,7 +13,7 @@ namespace Kapell.Kubelet.Node;
 
 /// <summary>
 /// Runs one worker per pod: for pods from the API server's watch, static pod manifests, and orphaned pods in the runtime. Relists the
-/// runtime every second, like upstream's PLEG, and wakes the workers whose pods changed.
+/// runtime every second while it has pods, like upstream's PLEG, and wakes the workers whose pods changed.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods? mirrors)

@@ -1,3 +1,10 @@
+using System.Buffers;
+using System.Text;
+using Kapell.ApiServer.Http;
+using Kapell.ApiServer.Registry;
+using Kapell.ApiServer.Storage;
+using Kapell.ApiServer.Verbs;
+using Microsoft.AspNetCore.Http;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
@@ -40,6 +47,28 @@ public sealed class AllocationBudgetTests
         }
 
         Assert.InRange(least / 1000, 1, kilobytes);
+    }
+
+    [Fact]
+    public void A_packed_object_is_listed_and_sent_to_a_watcher_without_an_allocation()
+    {
+        StoredObject[] pods = [.. Enumerable.Range(0, 100).Select(static i => StoredObject.Read($"a/p{i}", Encoding.UTF8.GetBytes(
+            $$"""{"kind":"Pod","apiVersion":"v1","metadata":{"name":"p{{i}}"},"spec":"{{new string('x', 4000)}}"}"""), i).Pack())];
+        ItemWriter writer = new(BuiltinResources.All.First(static r => r.Plural == "pods"), OutputFormat.ForErrors(
+            new DefaultHttpContext().Request), "", static () => default);
+        ArrayBufferWriter<byte> sent = new(1 << 20);
+        writer.ListItem(sent, pods[1]);
+        writer.One(sent, pods[1], withColumns: false);
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        foreach (StoredObject pod in pods)
+        {
+            writer.ListItem(sent, pod);
+            writer.One(sent, pod, withColumns: false);
+        }
+
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, pods.Length - 1);
+        Assert.InRange(sent.WrittenCount, 800_000, 1 << 20);
+        Assert.InRange(pods[^1].Packed.OwnBytes, 1, 1000);
     }
 
     private static string New(string objects, string name) => objects switch

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
+using Kapell.Etcd.Client;
 using Kapell.Kinds;
 using Kapell.Machinery;
 using Xunit;
@@ -53,6 +54,16 @@ public sealed class DiscardedChangesTests
         await using TestServer server = await StartWithThingAsync();
         await server.AddPodOnNode("p");
         Assert.Contains(reason, (await server.Patch(path, Merge, patch)).Is(422).Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task An_object_that_is_stored_in_a_removed_version_can_be_patched()
+    {
+        await using TestServer server = await StartWithThingAsync();
+        await server.Store.TxnAsync(new EtcdTxn([], [new EtcdPut("/registry/a.example/things/old"u8.ToArray(),
+            """{"apiVersion":"a.example/v1alpha1","kind":"Thing","metadata":{"name":"old","uid":"1"}}"""u8.ToArray())], []),
+            TestContext.Current.CancellationToken);
+        Assert.Equal("a.example/v1", (await server.Patch(Things + "/old", Merge, """{"spec":{"a":1}}""")).Is(200).Json.Text("apiVersion"));
     }
 
     [Theory]

@@ -1,3 +1,9 @@
+using Kapell.ApiServer.Http;
+using Kapell.ApiServer.Registry;
+using Kapell.ApiServer.Storage;
+using Kapell.Etcd.Client;
+using Kapell.Testing;
+using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
@@ -43,7 +49,7 @@ public sealed class RestoredStoreTests
         await AddAsync(server, "lost");
         Assert.Equal(["kept", "lost"], NamesOf(await server.Get(Maps)));
         server.Store.Before = static call =>
-            _ = call == "read:health" ? throw new Etcd.Client.EtcdException(Etcd.Client.EtcdErrorKind.Timeout, "no check yet") : 0;
+            _ = call == "read:/registry/" ? throw new EtcdException(EtcdErrorKind.Timeout, "no check yet") : 0;
         server.Store.Restart(backup);
         await server.Until(() => server.Get("/livez"),
             _ => Task.FromResult(server.Log.Lines.Any(static l => l.Contains("watch on the store ended", StringComparison.Ordinal))));
@@ -58,9 +64,9 @@ public sealed class RestoredStoreTests
         await AddAsync(server, "lost");
         long last = await AddAsync(server, "lost-too");
         Assert.Equal(3, NamesOf(await server.Get(Maps)).Length);
-        Task<TestAnswer> open = server.Get($"{Maps}?watch=1&resourceVersion={last}");
+        await using TestSocket open = await server.OpenSocket($"{Maps}?watch=1&resourceVersion={last}");
         server.Store.Restart(backup);
-        Assert.Contains("\"code\":410", (await WhileTimePassesAsync(server, open)).Text, StringComparison.Ordinal);
+        Assert.Contains("\"code\":410", await WhileTimePassesAsync(server, open.ReadAsync()), StringComparison.Ordinal);
         TestAnswer resumed = await server.Until(() => WhileTimePassesAsync(server, server.Get($"{Maps}?watch=1&resourceVersion={last}")),
             static a => Task.FromResult(a.Code != 429));
         Assert.Contains("before the store was restored", resumed.Text, StringComparison.Ordinal);
@@ -86,11 +92,64 @@ public sealed class RestoredStoreTests
         Assert.DoesNotContain("ERROR", events, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task The_check_of_the_store_reads_only_keys_below_the_prefix()
+    {
+        MemoryEtcd store = new()
+        {
+            Before = static call => _ = call[0] == 'w' || call.StartsWith("read:/registry/", StringComparison.Ordinal) ? 0
+                : throw new EtcdException(EtcdErrorKind.Other, "etcdserver: permission denied"),
+        };
+        await using TestServer server = await TestServer.StartAsync(store: store);
+        await AddAsync(server, "a");
+        await server.Until(() => WhileTimePassesAsync(server, server.Get(Maps + "?resourceVersion=0")),
+            static a => Task.FromResult(NamesOf(a) is ["a"]));
+        Assert.DoesNotContain(server.Log.Lines, static line => line.Contains("permission denied", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_server_whose_watch_keeps_failing_is_not_ready()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        server.Store.Before = static call => _ = call == "read:/registry/" ? throw new EtcdException(EtcdErrorKind.Other, "refused") : 0;
+        server.Store.Restart();
+        TestAnswer answer = await server.Until(() => server.Get("/readyz"), static a => Task.FromResult(a.Code != 200));
+        Assert.Contains("[-]informer-sync", answer.Text, StringComparison.Ordinal);
+        server.Store.Before = null;
+        await server.Until(() => server.Get("/readyz"), static a => Task.FromResult(a.Code == 200));
+    }
+
+    [Fact]
+    public async Task A_real_watch_does_not_resume_on_another_store_with_a_higher_revision()
+    {
+        using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
+        ending.CancelAfter(TimeSpan.FromMinutes(2));
+        await using TestStore first = await TestStore.StartAsync(ending.Token), second = await TestStore.StartAsync(ending.Token);
+        foreach ((TestStore store, string name) in new[] { (first, "lost"), (second, "a"), (second, "b") })
+        {
+            await store.Client.PutAsync("/registry/configmaps/x/" + name, """{"metadata":{}}""", cancellation: ending.Token);
+        }
+
+        TimeProvider time = TimeProvider.System;
+        using ServerMeter meter = new();
+        await using EtcdClient etcd = new(new EtcdClientOptions { Endpoints = [first.Endpoint, second.Endpoint] }, time);
+        ResourceSet kinds = new(BuiltinResources.All);
+        StoreMirror mirror = new(new EtcdStorage(etcd, "/registry", new LeaseManager(etcd, time, 60), null, new StorageMetrics(meter, time),
+            time), kinds, time, NullLogger.Instance);
+        Task running = mirror.RunAsync(ending.Token);
+        await mirror.CatchUpAsync(Timeout.InfiniteTimeSpan, ending.Token);
+        await first.StopAsync();
+        await mirror.WaitForAsync(3, Timeout.InfiniteTimeSpan, ending.Token);
+        Assert.Equal(["a", "b"], mirror.For(kinds.Find("", "configmaps")!).Snapshot(0).Items.Range("").Select(static o => o.Name));
+        await ending.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
+    }
+
     private static async Task<long> AddAsync(TestServer server, string name) =>
         long.Parse((string)(await server.Post(Maps, $$$"""{"metadata":{"name":"{{{name}}}"}}""")).Is(201)
             .Json["metadata"]!["resourceVersion"]!, null);
 
-    private static async Task<TestAnswer> WhileTimePassesAsync(TestServer server, Task<TestAnswer> request)
+    private static async Task<T> WhileTimePassesAsync<T>(TestServer server, Task<T> request)
     {
         await server.Until(() => server.Get("/livez"), _ => Task.FromResult(request.IsCompleted));
         return await request;

@@ -1,4 +1,5 @@
 using Kapell.Etcd.Client;
+using Kapell.Testing;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
@@ -9,6 +10,19 @@ public class StoreMemberTests
     private static readonly EtcdRange Range = new("a"u8.ToArray());
 
     private static readonly EtcdTxn Write = new([], [new EtcdPut("a"u8.ToArray(), "1"u8.ToArray())], []);
+
+    [Fact]
+    public async Task Kept_connections_report_a_member_as_it_is_now()
+    {
+        CancellationToken cancellation = TestContext.Current.CancellationToken;
+        await using TestStore store = await TestStore.StartAsync(cancellation);
+        using MemberStates states = new(new EtcdClientOptions { Endpoints = [store.Endpoint] }, TimeProvider.System);
+        Assert.NotNull(Assert.Single(await states.ReadAsync(cancellation)).Status);
+        await store.RestartAsync(cancellation);
+        Assert.NotNull(Assert.Single(await states.ReadAsync(cancellation)).Status);
+        await store.StopAsync();
+        Assert.Empty(await states.ReadAsync(cancellation));
+    }
 
     [Fact]
     public async Task A_read_moves_to_another_member()

@@ -151,7 +151,7 @@ internal static class PodResource
         }
     }
 
-    /// <summary>Makes <c>podIP</c> the first of <c>podIPs</c>. If they differ, <c>podIP</c> wins, because old clients know only it.</summary>
+    /// <summary>Makes <c>podIP</c> the first of <c>podIPs</c>. If they differ, <c>podIP</c> wins: old clients know only it.</summary>
     /// <remarks>Kubernetes: pkg/apis/core/v1/conversion.go</remarks>
     private static void AlignAddresses(JsonObject status)
     {
