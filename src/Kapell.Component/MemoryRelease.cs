@@ -22,7 +22,7 @@ internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChang
     private long _burst; // bytes allocated in busy intervals since the last release
     private long _kept;
 
-    /// <summary>The bytes allocated in one interval from which the process counts as busy, and is not paused.</summary>
+    /// <summary>A process that allocates this many bytes in one interval is busy, and is not paused.</summary>
     public long BusyBytes { get; init; } = 64 << 20;
 
     /// <summary>Returns false if a release would pause the process for too long.</summary>

@@ -54,10 +54,11 @@ internal sealed class MemberStates(EtcdClientOptions options, TimeProvider time)
             own = _idle.TryAdd(endpoint, own) ? null : own;
             return answer;
         }
-        catch (RpcException) when (!cancellation.IsCancellationRequested)
+        catch (RpcException e) when (!cancellation.IsCancellationRequested)
         {
-            // A kept connection may have died unnoticed, with a machine that is back by now.
-            return kept is null ? null : await CallAsync(endpoint, send, cancellation).ConfigureAwait(false);
+            // A kept connection may be half-open after the member's reboot, and is then reset at once.
+            return kept is null || e.StatusCode == StatusCode.DeadlineExceeded ? null
+                : await CallAsync(endpoint, send, cancellation).ConfigureAwait(false);
         }
         finally
         {

@@ -28,7 +28,7 @@ public sealed class KubeObject
     /// </summary>
     internal static KubeObject Sharing(byte[] json) => new((object)json);
 
-    /// <summary>Wraps a valid JSON object of this namespace and name, which can then be read without unpacking it.</summary>
+    /// <summary>Wraps a valid JSON object. The given namespace and name are read without unpacking it.</summary>
     internal static KubeObject Sharing(PackedJson json, string ns, string name) => new(json) { Namespace = ns, Name = name };
 
     /// <summary>Copies an object out of a larger document, such as a list or a watch event.</summary>

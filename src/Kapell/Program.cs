@@ -248,7 +248,7 @@ internal static class Program
 
         if (component == Components.Etcd)
         {
-            // A pause delays the store's clients and heartbeats: only an almost idle member that is small may take one.
+            // A GC pause delays the store's clients and heartbeats, so only a small and almost idle member releases memory.
             _ = new MemoryRelease(MachineClock.Current, static () => 0)
             {
                 BusyBytes = 2 << 20,

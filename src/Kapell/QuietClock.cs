@@ -1,14 +1,15 @@
 namespace Kapell.Cli;
 
 /// <summary>
-/// A clock for a process that is mostly idle. A timer may fire late by a sixteenth of its duration, up to a quarter of a second, so that
-/// many share one wake-up. .NET's own timers wake two threads several times for each that fires, and also for those that were cancelled.
+/// A clock for a process that is mostly idle. A timer may fire late by a sixteenth of its duration, up to an eighth of a second, so that
+/// many share one wake-up. .NET's own timers wake two threads several times for each that fires.
 /// </summary>
 internal sealed class QuietClock : TimeProvider
 {
     private const int SlackShare = 16;
-    private static readonly TimeSpan SlackMax = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan SlackMax = TimeSpan.FromMilliseconds(125);
     private static readonly TimeSpan SleepMax = TimeSpan.FromHours(1);
+    private static readonly TimeSpan WaitMax = TimeSpan.FromMilliseconds(uint.MaxValue - 1); // as for .NET's timers
     private readonly TimeProvider _inner;
     private readonly long _began;
     private readonly object _gate = new(); // guards the fields below and those of each timer; the thread waits on it
@@ -39,9 +40,9 @@ internal sealed class QuietClock : TimeProvider
         return timer;
     }
 
-    private void Schedule(QuietTimer timer, TimeSpan wait)
+    private void Schedule(QuietTimer timer, TimeSpan from, TimeSpan wait)
     {
-        (timer.Due, timer.Order) = (Now + wait, ++_scheduled);
+        (timer.Due, timer.Order) = (from + wait, ++_scheduled);
         timer.Latest = timer.Due + (wait / SlackShare < SlackMax ? wait / SlackShare : SlackMax);
         _timers.Add(timer);
         if (timer.Latest < _wakeAt)
@@ -61,7 +62,7 @@ internal sealed class QuietClock : TimeProvider
                 while (_timers.Min is { } timer && timer.Due <= now)
                 {
                     _timers.Remove(timer);
-                    timer.Fire();
+                    timer.Fire(now);
                 }
 
                 _wakeAt = now + SleepMax;
@@ -94,13 +95,15 @@ internal sealed class QuietClock : TimeProvider
         {
             ArgumentOutOfRangeException.ThrowIfLessThan(dueTime, Timeout.InfiniteTimeSpan);
             ArgumentOutOfRangeException.ThrowIfLessThan(period, Timeout.InfiniteTimeSpan);
+            ArgumentOutOfRangeException.ThrowIfGreaterThan(dueTime, WaitMax);
+            ArgumentOutOfRangeException.ThrowIfGreaterThan(period, WaitMax);
             lock (clock._gate)
             {
                 clock._timers.Remove(this);
                 _period = period;
                 if (!_isDisposed && dueTime != Timeout.InfiniteTimeSpan)
                 {
-                    clock.Schedule(this, dueTime);
+                    clock.Schedule(this, clock.Now, dueTime);
                 }
 
                 return !_isDisposed;
@@ -108,11 +111,11 @@ internal sealed class QuietClock : TimeProvider
         }
 
         /// <summary>Queues the callback. The caller holds the clock's lock.</summary>
-        public void Fire()
+        public void Fire(TimeSpan now)
         {
             if (_period > TimeSpan.Zero)
             {
-                clock.Schedule(this, _period);
+                clock.Schedule(this, Due + _period > now ? Due : now, _period); // missed periods are not caught up
             }
 
             _calls++;
@@ -128,7 +131,7 @@ internal sealed class QuietClock : TimeProvider
             }
         }
 
-        /// <summary>Also waits for a callback that is running.</summary>
+        /// <summary>Stops the timer, and waits for a callback that is running.</summary>
         public ValueTask DisposeAsync()
         {
             lock (clock._gate)

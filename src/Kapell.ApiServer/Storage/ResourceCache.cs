@@ -162,6 +162,9 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         }
     }
 
+    /// <summary>True if the reader has not read the newest event.</summary>
+    public bool HasMore(CacheReader reader) => reader.Cursor < Volatile.Read(ref _next);
+
     /// <summary>Waits for an event of the reader's topic or for <see cref="Interrupt"/>, and skips the events before.</summary>
     public ValueTask<bool> WaitAsync(CacheReader reader)
     {

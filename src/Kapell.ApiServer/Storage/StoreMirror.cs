@@ -17,7 +17,6 @@ namespace Kapell.ApiServer.Storage;
 internal sealed class StoreMirror
 {
     private const int PageSize = 1000, PagesAtOnce = 3, FailuresPerLogLine = 120;
-    private const int FailuresWhileHealthy = 20; // about eight seconds, which outlasts an election
 
     /// <summary>
     /// How long to wait for a watch event before requesting a progress notification. Writes outside the prefix raise etcd's revision
@@ -27,6 +26,8 @@ internal sealed class StoreMirror
     private static readonly TimeSpan NextQuestion = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan RetryPauseMin = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan RetryPauseMax = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan BrokenMax = TimeSpan.FromSeconds(8); // outlasts an election
+    private static readonly TimeSpan SteadyAfter = TimeSpan.FromSeconds(1); // a watch that ends sooner has not ended the outage
     private readonly RecentKeys _recent; // used only by RunAsync
     private readonly EtcdStorage _storage;
     private readonly TimeProvider _time;
@@ -42,14 +43,16 @@ internal sealed class StoreMirror
     private long _revision;
     private long _lostRevision; // the highest revision that this server had seen or written before the store went back
     private volatile bool _isFollowing;
-    private volatile int _failures; // consecutive attempts to watch that failed
+    private long _followingSince, _brokenSince; // timestamps
+    private int _failures; // the attempts to watch that failed in this outage
+    private bool _isOutageLogged;
     private volatile IEtcdWatch? _watch; // null without a watch, or if etcd's progress notifications are unordered
 
     public StoreMirror(EtcdStorage storage, ResourceSet resources, TimeProvider time, ILogger log)
     {
         _storage = storage;
         _recent = new RecentKeys(storage.Etcd, Encoding.UTF8.GetBytes(storage.Prefix));
-        _time = time;
+        (_time, _brokenSince) = (time, time.GetTimestamp());
         _log = log;
         foreach (ResourceDefinition definition in resources.All)
         {
@@ -67,9 +70,9 @@ internal sealed class StoreMirror
     /// <summary>False while the store may be a restored one: from a lost connection until its content has been checked.</summary>
     public bool IsFollowing => _isFollowing;
 
-    /// <summary>The reason why the caches of all stores cannot be trusted, for <c>/readyz</c>; null if they can.</summary>
+    /// <summary>The reason why the caches of any store cannot be trusted, for <c>/readyz</c>; null if they can.</summary>
     public string? Fault => !IsReady ? "the caches are not filled yet"
-        : !_isFollowing && _failures > FailuresWhileHealthy ? "the watch on the store keeps failing; the log has the reason"
+        : !_isFollowing && _time.GetElapsedTime(Volatile.Read(ref _brokenSince)) > BrokenMax ? "the watch on the store is not running"
         : Others?.Values.Select(static other => other.Fault).FirstOrDefault(static fault => fault is not null);
 
     /// <summary>The mirrors of resources that other stores keep, by storage key; set before the first request.</summary>
@@ -80,7 +83,7 @@ internal sealed class StoreMirror
 
     public ResourceCache For(ResourceDefinition definition) => Of(definition).For(definition.StorageKey);
 
-    /// <summary>The resource's cache if its revisions are known to be the store's, which after a restore they are not.</summary>
+    /// <summary>The resource's cache; null until the store has been checked for a restore.</summary>
     public ResourceCache? Checked(ResourceDefinition definition) => Of(definition).IsFollowing ? For(definition) : null;
 
     /// <summary>Trims all caches with <see cref="ResourceCache.Trim"/>, and returns the number of evicted events.</summary>
@@ -101,7 +104,7 @@ internal sealed class StoreMirror
         if (current < cached && cached <= Revision)
         {
             // The store went back, and the watch has not noticed its lost connection yet.
-            _isFollowing = false;
+            StopFollowing();
             await (_watch?.RequestProgressAsync(cancellation) ?? Task.CompletedTask);
         }
 
@@ -155,7 +158,7 @@ internal sealed class StoreMirror
     /// <summary>Lists and watches until stopped. Relists if the store was restored, or has compacted the next revision.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
-        bool mayResume = _isFollowing = false;
+        bool mayResume = false;
         while (true)
         {
             try
@@ -174,9 +177,9 @@ internal sealed class StoreMirror
             {
                 mayResume &= e.Kind != EtcdErrorKind.Compacted;
                 int failures = ++_failures;
-                _isFollowing = false;
                 if (failures % FailuresPerLogLine == 1)
                 {
+                    _isOutageLogged = true;
                     StoreLog.MirrorBroken(_log, e.Message);
                 }
 
@@ -298,11 +301,12 @@ internal sealed class StoreMirror
                         return;
                     }
 
+                    _followingSince = _time.GetTimestamp();
                     _isFollowing = true;
                     WakeWaiters();
-                    if (_failures > 0)
+                    if (_isOutageLogged)
                     {
-                        _failures = 0;
+                        _isOutageLogged = false;
                         StoreLog.MirrorBack(_log, Revision);
                     }
                 }
@@ -334,7 +338,19 @@ internal sealed class StoreMirror
         finally
         {
             _watch = null;
+            StopFollowing();
         }
+    }
+
+    private void StopFollowing()
+    {
+        if (_isFollowing && _time.GetElapsedTime(_followingSince) > SteadyAfter)
+        {
+            Volatile.Write(ref _brokenSince, _time.GetTimestamp());
+            _failures = 0;
+        }
+
+        _isFollowing = false;
     }
 
     private void Advance(long revision)

@@ -65,7 +65,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
                 to.Write("]}"u8);
                 break;
             case Transform.PartialMetadata:
-                Partial(to, stored);
+                Partial(to, stored.Json);
                 break;
             default:
                 stored.Packed.WriteTo(to);
@@ -101,7 +101,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
                 TableRow(to, item);
                 break;
             case Transform.PartialMetadataList:
-                Partial(to, item);
+                Partial(to, item.Json);
                 break;
             case Transform.None when definition.Custom is null:
                 WithoutKind(to, item.Packed);
@@ -223,26 +223,27 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
     private void TableRow(IBufferWriter<byte> to, StoredObject stored)
     {
         // Only a custom column can show managedFields.
-        KubeObject shown = definition.Custom is null ? stored.ToKubeObject().WithoutManagedFields() : stored.ToKubeObject();
+        byte[] json = stored.Json;
+        KubeObject shown = definition.Custom is null ? KubeObject.Sharing(json).WithoutManagedFields() : KubeObject.Sharing(json);
         to.Write("{\"cells\":"u8);
         to.Write(JsonBytes.Of(TableColumns.Cells(definition, shown.Root, now())));
         if (includeObject == "Object")
         {
             to.Write(",\"object\":"u8);
-            stored.Packed.WriteTo(to);
+            to.Write(json);
         }
         else if (includeObject != "None")
         {
             to.Write(",\"object\":"u8);
-            Partial(to, stored);
+            Partial(to, json);
         }
 
         to.Write("}"u8);
     }
 
-    private void Partial(IBufferWriter<byte> to, StoredObject stored)
+    private void Partial(IBufferWriter<byte> to, byte[] json)
     {
-        RawJson metadata = new(stored.Json);
+        RawJson metadata = new(json);
         metadata.MoveTo("metadata"u8);
         to.Write(PartialHead);
         to.Write(metadata.Value);

@@ -91,7 +91,7 @@ internal sealed class ResourceHandler(
         // The default timeout has jitter, so that watches opened together do not all reconnect together.
         TimeSpan lifetime = asked.TimeoutSeconds is > 0
             ? TimeSpan.FromSeconds(Math.Min(asked.TimeoutSeconds.Value, 86400))
-            : options.MinRequestTimeout * (1 + random());
+            : Client.Waits.ForTimer(options.MinRequestTimeout * (1 + random()));
         context.AddWarnings(Unreadable(selection));
         await watches.ServeAsync(context, selection, asked, writer, lifetime, cancellation);
     }

@@ -14,7 +14,7 @@ internal sealed class StalledWatch : IAsyncDisposable
     {
         _eventsSent = eventsSent;
         _timer = time.CreateTimer(_ => Check(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-        _timer.Change(Client.Waits.ForTimer(lifetime), Timeout.InfiniteTimeSpan);
+        _timer.Change(lifetime, Timeout.InfiniteTimeSpan);
     }
 
     /// <summary>Cancelled when the watch has stalled.</summary>

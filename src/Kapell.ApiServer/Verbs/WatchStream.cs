@@ -134,7 +134,7 @@ internal sealed class WatchStream(
             if (!cache.TryRead(reader, batch, EventsMax))
             {
                 events.Send("ERROR", JsonBytes.Of(Status.Expired(
-                    $"too old resource version: {revision}; the watch fell behind, or the watch cache was reloaded: list again").ToJson()));
+                    $"too old resource version: {revision} ({progress}); the watch fell behind, or its cache was reloaded").ToJson()));
                 await output.FlushAsync(cancellation);
                 return;
             }
@@ -159,6 +159,11 @@ internal sealed class WatchStream(
             if (batch.Count > 0)
             {
                 await output.FlushAsync(cancellation);
+                if (time.GetElapsedTime(started) >= lifetime && cache.HasMore(reader))
+                {
+                    return; // without a bookmark, which would skip the unsent events
+                }
+
                 continue;
             }
 

@@ -31,7 +31,7 @@ public sealed class Informer
         new BoundedChannelOptions(PendingMax) { SingleReader = true });
     private readonly Channel<InformerHandler> _newHandlers = Channel.CreateUnbounded<InformerHandler>();
     private readonly List<InformerHandler> _handlers = []; // used only by the dispatch loop
-    private readonly Queue<KubeObject> _newest = new(); // of a large cache; used only by the dispatch loop
+    private readonly Queue<(ObjectKey Key, string Version)> _newest = new(); // the objects to shrink; used only by the dispatch loop
     private readonly TaskCompletionSource _synced = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private ITimer? _shrinker; // started by the dispatch loop
 
@@ -265,14 +265,15 @@ public sealed class Informer
     }
 
     /// <summary>
-    /// Shrinks each object soon after its handlers have seen it, while its parsed form is young and cheap to collect. The timer shrinks
+    /// Shrinks each object soon after its handlers have seen it, before the GC promotes its parsed form. The timer shrinks
     /// those that are read again.
     /// </summary>
     private void ShrinkLater(KubeObject now)
     {
         _shrinker ??= _time.CreateTimer(_ => Store.Shrink(), null, ShrinkPeriod, ShrinkPeriod);
-        _newest.Enqueue(now);
-        if (_newest.Count > ParsedNewestMax && _newest.Dequeue() is var older && ReferenceEquals(Store.Get(older.Key), older))
+        _newest.Enqueue((now.Key, now.ResourceVersion));
+        if (_newest.Count > ParsedNewestMax && _newest.Dequeue() is var (key, version) && Store.Get(key) is { } older
+            && older.ResourceVersion == version)
         {
             older.Shrink();
         }
