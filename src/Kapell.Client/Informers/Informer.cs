@@ -159,6 +159,10 @@ public sealed class Informer
 
                 await _time.DelayAsync(wait, cancellation).OffContext();
             }
+            catch (Exception) when (cancellation.IsCancellationRequested)
+            {
+                break; // a request that fails just as the informer stops is no failure of the informer
+            }
         }
 
         cancellation.ThrowIfCancellationRequested();

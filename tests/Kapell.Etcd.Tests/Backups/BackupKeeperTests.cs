@@ -63,6 +63,7 @@ public sealed class BackupKeeperTests : IDisposable
     {
         await LiveAsync("old", async life =>
         {
+            await UntilAsync(() => life.Keeper!.TakenSeconds > 0); // Without an entry in the backup's log, only the term is compared.
             await life.PutAsync("old", 5);
             await life.UntilSafeAsync();
         });

@@ -84,15 +84,24 @@ public sealed class ReplicaHostTests : IAsyncLifetime
     [Fact]
     public async Task A_lone_member_sleeps_through_ticks_until_a_lease_is_about_to_expire()
     {
-        _time.Advance(Tick);
-        await PutAsync("takes the tick");
-        Assert.True(SpinWait.SpinUntil(() => _host.IsIdle, Patience));
-        await _host.Client.ProposeAsync(CommandKind.LeaseGrant, new LeaseGrantRequest { ID = 1, TTL = 10 },
-            TestContext.Current.CancellationToken);
+        // A tick frees what was compacted two ticks ago, so a new member is idle from its second tick on.
+        await PassAsync(Tick);
+        await PassAsync(Tick);
         Assert.True(_host.IsIdle);
-        _time.Advance(TimeSpan.FromSeconds(9.5));
-        await PutAsync("finds the lease due");
-        Assert.True(SpinWait.SpinUntil(() => !_host.IsIdle, Patience));
+        await _host.Client.ProposeAsync(CommandKind.LeaseGrant, new LeaseGrantRequest { ID = 1, TTL = 100 * 3600 },
+            TestContext.Current.CancellationToken);
+        await PassAsync(50 * Tick);
+        Assert.True(_host.IsIdle);
+        await PassAsync((50 * Tick) - TimeSpan.FromSeconds(0.5));
+        Assert.False(_host.IsIdle);
+    }
+
+    /// <summary>Advances the clock, and returns when a round has begun and ended after that.</summary>
+    private async Task PassAsync(TimeSpan span)
+    {
+        _time.Advance(span);
+        await _host.Shared.OwnAsync(static _ => 0, TestContext.Current.CancellationToken);
+        await _host.Shared.OwnAsync(static _ => 0, TestContext.Current.CancellationToken);
     }
 
     private void UntilOthersRest() => Assert.True(SpinWait.SpinUntil(() => _host.IsResting, Patience));
