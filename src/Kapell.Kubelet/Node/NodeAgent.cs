@@ -139,7 +139,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
 
     private async Task RelistAsync(CancellationToken stopping)
     {
-        // Without pods, a relist can only find orphans.
+        // A node without pods relists rarely: the runtime can then only report orphaned containers.
         if (_workers.IsEmpty && _fingerprints.Count == 0 && _relistedAt is { } at && services.Time.GetElapsedTime(at) < RelistPace.Empty
             && services.Time.GetUtcNow() - _leftoversAt <= LeftoversEvery)
         {
