@@ -1,0 +1,73 @@
+using System.Diagnostics;
+using System.Runtime.CompilerServices;
+
+namespace Kapell.TestKit;
+
+/// <summary>Polls for a state that comes later. An exception of a callback ends the wait.</summary>
+public static class Wait
+{
+    private const int PauseMaxMilliseconds = 250;
+
+    /// <summary>
+    /// The default deadline. Only a failing test waits this long, so it leaves room for a very busy machine. A test of how long something
+    /// takes uses a fake clock instead.
+    /// </summary>
+    public static TimeSpan Deadline { get; } = TimeSpan.FromMinutes(2);
+
+    /// <summary>Returns the first state that <paramref name="holds"/> accepts.</summary>
+    /// <param name="describe">Formats the last state for the failure's message. The default is <c>ToString</c>.</param>
+    /// <exception cref="TimeoutException">The deadline has passed.</exception>
+    public static async Task<T> ForAsync<T>(
+        Func<Task<T>> read,
+        Func<T, bool> holds,
+        Func<T, string?>? describe = null,
+        TimeSpan? within = null,
+        [CallerArgumentExpression(nameof(holds))] string what = "")
+    {
+        TimeSpan deadline = within ?? Deadline;
+        Stopwatch watch = Stopwatch.StartNew();
+        while (true)
+        {
+            // The last read begins after the deadline, so a stalled test process does not fail on an old state.
+            bool isLast = watch.Elapsed >= deadline;
+            T state = await read().WaitAsync(deadline + Deadline);
+            if (holds(state))
+            {
+                return state;
+            }
+
+            if (isLast)
+            {
+                string? last = describe is null ? state?.ToString() : describe(state);
+                throw new TimeoutException($"Timed out after {deadline.TotalSeconds} s waiting for: {what}\nLast state: {last ?? "null"}");
+            }
+
+            await Task.Delay((int)Math.Clamp(watch.ElapsedMilliseconds / 20, 5, PauseMaxMilliseconds));
+        }
+    }
+
+    /// <param name="state">Describes the state for the failure's message.</param>
+    public static Task UntilAsync(
+        Func<Task<bool>> holds,
+        Func<string?>? state = null,
+        TimeSpan? within = null,
+        [CallerArgumentExpression(nameof(holds))] string what = "") =>
+        ForAsync(holds, static isSo => isSo, _ => state?.Invoke() ?? "false", within, what);
+
+    /// <param name="state">Describes the state for the failure's message.</param>
+    public static Task UntilAsync(
+        Func<bool> holds,
+        Func<string?>? state = null,
+        TimeSpan? within = null,
+        [CallerArgumentExpression(nameof(holds))] string what = "") =>
+        UntilAsync(() => Task.FromResult(holds()), state, within, what);
+
+    /// <summary>Blocks the calling thread, for tests that are not asynchronous.</summary>
+    public static void Until(Func<bool> holds, Func<string?>? state = null, [CallerArgumentExpression(nameof(holds))] string what = "")
+    {
+        if (!SpinWait.SpinUntil(holds, Deadline) && !holds())
+        {
+            throw new TimeoutException($"Timed out after {Deadline.TotalSeconds} s waiting for: {what}\nLast state: {state?.Invoke()}");
+        }
+    }
+}
