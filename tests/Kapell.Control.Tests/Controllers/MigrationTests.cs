@@ -2,7 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.Control.Tests.Bench;
 using Kapell.Controllers.StorageMigrations;
 using Kapell.Core.Pods;
-using Kapell.Fields;
+using Kapell.Differential.Api;
 using Kapell.Machinery;
 
 namespace Kapell.Control.Tests.Controllers;

@@ -1,7 +1,6 @@
 using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Control.Tests.Bench;
-using Kapell.Fields;
 using Kapell.Machinery.Yaml;
 using Kapell.Scheduler.Configuration;
 

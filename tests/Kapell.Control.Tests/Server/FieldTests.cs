@@ -3,13 +3,13 @@ using System.Text;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Kapell.Control.Tests.Bench;
-using Kapell.Fields;
+using Kapell.Differential.Api;
 using Kapell.Machinery;
 
 namespace Kapell.Control.Tests.Server;
 
 /// <summary>
-/// Tests defaulting and validation of each field of each kind with typical mistakes. <c>tests/upstream/fields</c> compares the same objects
+/// Tests defaulting and validation of each field of each kind with typical mistakes. <c>Kapell.Differential</c> compares the same objects
 /// with an upstream server; the approved files hold the responses that were compared.
 /// </summary>
 public sealed partial class FieldTests

@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.OpenApi;
-using Kapell.Fields;
+using Kapell.Differential.Api;
 using Kapell.Machinery;
 using Kapell.Machinery.Protobuf;
 

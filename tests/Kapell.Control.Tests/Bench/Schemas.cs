@@ -1,6 +1,6 @@
 using System.Text.Json.Nodes;
 
-namespace Kapell.Fields;
+namespace Kapell.Control.Tests.Bench;
 
 /// <summary>The OpenAPI schemas of a server, used to find the fields that a sample object does not set.</summary>
 internal sealed class Schemas(JsonObject all)

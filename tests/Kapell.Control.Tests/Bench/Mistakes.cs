@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 
-namespace Kapell.Fields;
+namespace Kapell.Control.Tests.Bench;
 
 /// <summary>One change of a valid object: the field at <paramref name="Path"/> is set to <paramref name="Value"/> or removed.</summary>
 internal sealed record Mistake(string Path, string Value, string Json);

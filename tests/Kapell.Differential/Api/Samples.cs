@@ -4,7 +4,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Machinery.Yaml;
 
-namespace Kapell.Fields;
+namespace Kapell.Differential.Api;
 
 /// <summary>The valid objects of <c>Data/objects.yaml</c>.</summary>
 internal static class Samples
