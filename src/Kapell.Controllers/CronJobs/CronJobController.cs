@@ -36,7 +36,12 @@ internal sealed class CronJobController : IReconciler<ObjectKey>
         _jobs.AddIndex(Owners.ControllerIndexName, Owners.ControllerIndex);
         _queue = context.Queue();
         _events = context.RecorderFor("cronjob-controller", _client);
-        _crons.AddHandler(InformerHandler.ForAll(c => _queue.Add(c.Key)));
+        _crons.AddHandler(new InformerHandler
+        {
+            OnAdded = c => _queue.Add(c.Key),
+            OnUpdated = CronJobUpdated,
+            OnDeleted = c => _queue.Add(c.Key),
+        });
         _jobs.AddHandler(InformerHandler.ForAll(j =>
         {
             if (Owners.ControllerOf(j) is { Kind: "CronJob" } r)
@@ -70,9 +75,15 @@ internal sealed class CronJobController : IReconciler<ObjectKey>
 
         JsonObject status = cron.Status.Object();
         IReadOnlyList<KubeObject> jobs = _jobs.Store.ByIndex(Owners.ControllerIndexName, cron.Uid);
+        Exception? cleanupFailure = null; // a Job that cannot be deleted does not stop the schedule
         foreach (KubeObject old in CronJobPlan.Surplus(cron, jobs))
         {
-            await DeleteJobAsync(cron, old, cancellation);
+            Exception? failure = await Retries.FailureOfAsync(DeleteJobAsync(cron, old, cancellation));
+            cleanupFailure ??= failure;
+            if (failure is null)
+            {
+                RemoveActive(status, old.Uid);
+            }
         }
 
         await LookAtJobsAsync(cron, jobs, status, cancellation);
@@ -86,7 +97,61 @@ internal sealed class CronJobController : IReconciler<ObjectKey>
             await UpdateStatusAsync(cron, status, cancellation);
         }
 
-        return new ReconcileResult(again);
+        if (again is { } wait)
+        {
+            _queue.AddAfter(key, wait);
+        }
+
+        if (cleanupFailure is not null)
+        {
+            throw cleanupFailure;
+        }
+
+        return ReconcileResult.Done;
+    }
+
+    // A new schedule is first synced at its next time, so the edit itself starts no Job for a time that has passed.
+    // Kubernetes: pkg/controller/cronjob/cronjob_controllerv2.go updateCronJob
+    private void CronJobUpdated(KubeObject old, KubeObject cron)
+    {
+        bool isSame = old.Spec.Text("schedule") == cron.Spec.Text("schedule") && old.Spec.Text("timeZone") == cron.Spec.Text("timeZone");
+        if (isSame)
+        {
+            _queue.Add(cron.Key);
+        }
+        else if (ZoneOf(cron) is { } zone && Evaluate(cron, zone, _time.GetUtcNow()).Wait is { } wait)
+        {
+            _queue.AddAfter(cron.Key, wait);
+        }
+    }
+
+    /// <summary>Returns the time that is due and the delay until the next one. A bad schedule has neither, and gets a warning.</summary>
+    private (DueTime Due, TimeSpan? Wait) Evaluate(KubeObject cron, Zone zone, DateTimeOffset now)
+    {
+        string text = cron.Spec.Text("schedule");
+        if (text.Contains("TZ", StringComparison.Ordinal))
+        {
+            _events.Warning(cron, "UnsupportedSchedule", $"CRON_TZ or TZ used in schedule \"{text}\" is not officially supported, see "
+                + "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/ for more details");
+        }
+
+        CronSchedule? schedule = null;
+        try
+        {
+            schedule = CronSchedule.Parse(text);
+            DueTime due = CronJobPlan.Due(cron, schedule, zone, now);
+            return (due, CronJobPlan.Upcoming(cron, due, schedule, zone, now) - now + AfterTime);
+        }
+        catch (FormatException e) when (schedule is null)
+        {
+            _events.Warning(cron, "UnparseableSchedule", $"unparseable schedule: \"{text}\" : {e.Message}");
+        }
+        catch (FormatException e)
+        {
+            _events.Warning(cron, "InvalidSchedule", $"invalid schedule: {text} : {e.Message}");
+        }
+
+        return default;
     }
 
     private async Task LookAtJobsAsync(KubeObject cron, IReadOnlyList<KubeObject> jobs, JsonObject status, CancellationToken cancellation)
@@ -136,26 +201,13 @@ internal sealed class CronJobController : IReconciler<ObjectKey>
     /// <summary>Creates the Job that is due, if any. Returns the delay until the next scheduled time.</summary>
     private async Task<TimeSpan?> ScheduleAsync(KubeObject cron, JsonObject status, CancellationToken cancellation)
     {
-        if (cron.Spec.Bool("suspend") || ZoneOf(cron) is not { } zone)
+        if (ZoneOf(cron) is not { } zone || cron.Spec.Bool("suspend"))
         {
             return null;
         }
 
         DateTimeOffset now = _time.GetUtcNow();
-        CronSchedule schedule;
-        DueTime due;
-        try
-        {
-            schedule = CronSchedule.Parse(cron.Spec.Text("schedule"));
-            due = CronJobPlan.Due(cron, schedule, zone, now);
-        }
-        catch (FormatException e)
-        {
-            _events.Warning(cron, "UnparseableSchedule", $"unparseable schedule: \"{cron.Spec.Text("schedule")}\" : {e.Message}");
-            return null;
-        }
-
-        TimeSpan? wait = CronJobPlan.Upcoming(cron, due, schedule, zone, now) is { } next ? next - now + AfterTime : null;
+        (DueTime due, TimeSpan? wait) = Evaluate(cron, zone, now);
         if (due.ManyMissed)
         {
             _events.Warning(cron, "TooManyMissedTimes",
@@ -181,7 +233,7 @@ internal sealed class CronJobController : IReconciler<ObjectKey>
         }
 
         await ReplaceAsync(cron, status, cancellation);
-        await StartAsync(cron, status, at, zone, cancellation);
+        await StartAsync(cron, status, at, cron.Spec.Has("timeZone") ? zone : Zone.Utc, cancellation);
         return wait;
     }
 
@@ -214,14 +266,11 @@ internal sealed class CronJobController : IReconciler<ObjectKey>
         catch (StatusException e) when (e.IsAlreadyExists)
         {
             // Either an earlier sync created the Job and its status update was lost, or the Job is unrelated and is left alone.
-            KubeObject? there = await GetJobAsync(new ObjectKey(cron.Namespace, CronJobPlan.JobName(cron, at)), cancellation);
-            if (there is null || !Owners.IsControlledBy(there, cron) || JobView.FinishedCondition(there) is not null)
+            job = await _client.GetAsync(Resources.Jobs, new ObjectKey(cron.Namespace, CronJobPlan.JobName(cron, at)), cancellation);
+            if (!Owners.IsControlledBy(job, cron))
             {
-                status["lastScheduleTime"] = Times.Text(at);
                 return;
             }
-
-            job = there;
         }
         catch (StatusException e)
         {
@@ -287,6 +336,11 @@ internal sealed class CronJobController : IReconciler<ObjectKey>
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
             // The Job was already deleted or recreated.
+        }
+        catch (StatusException e)
+        {
+            _events.Warning(cron, "FailedDelete", $"Deleted job: {e.Message}");
+            throw;
         }
     }
 

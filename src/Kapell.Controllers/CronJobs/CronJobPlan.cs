@@ -16,9 +16,10 @@ internal static class CronJobPlan
 {
     public const string ScheduledAt = "batch.kubernetes.io/cronjob-scheduled-timestamp";
     private const int MissedMany = 100;
+    private const string NoInterval = "time difference between two schedules is less than 1 second";
 
     /// <summary>Returns the most recent scheduled time since status.lastScheduleTime.</summary>
-    /// <exception cref="FormatException">Two scheduled times are less than a second apart.</exception>
+    /// <exception cref="FormatException">The schedule is never due, or two of its times are less than a second apart.</exception>
     public static DueTime Due(KubeObject cron, CronSchedule schedule, Zone zone, DateTimeOffset now)
     {
         DateTimeOffset earliest = LastRun(cron);
@@ -28,7 +29,13 @@ internal static class CronJobPlan
             earliest = bound;
         }
 
-        if (earliest > now || schedule.Next(earliest, zone) is not { } first || first > now)
+        if (earliest > now)
+        {
+            return new DueTime(null, false);
+        }
+
+        DateTimeOffset first = schedule.Next(earliest, zone) ?? throw new FormatException(NoInterval);
+        if (first > now)
         {
             return new DueTime(null, false);
         }
@@ -41,10 +48,10 @@ internal static class CronJobPlan
         double between = Math.Round((second - first).TotalSeconds);
         if (between < 1)
         {
-            throw new FormatException("time difference between two schedules is less than 1 second");
+            throw new FormatException(NoInterval);
         }
 
-        bool many = (now - first).TotalSeconds / between > MissedMany && !limited;
+        bool many = (now - first).TotalSeconds / between >= MissedMany;
         return new DueTime(Newest(schedule, zone, first, now, between), many);
     }
 
@@ -85,13 +92,14 @@ internal static class CronJobPlan
         {
             KubeObject[] finished =
             [
-                .. jobs.Where(j => !j.IsDeleting && JobView.FinishedCondition(j)?.Text("type") == type)
-                    .OrderBy(j => j.Status.Text("startTime"), StringComparer.Ordinal).ThenBy(j => j.Name, StringComparer.Ordinal),
+                .. jobs.Where(j => JobView.FinishedCondition(j)?.Text("type") == type)
+                    .OrderBy(j => !j.Status.Has("startTime"))
+                    .ThenBy(j => j.Status.Text("startTime"), StringComparer.Ordinal).ThenBy(j => j.Name, StringComparer.Ordinal),
             ];
             surplus.AddRange(finished.Take((int)Math.Max(0, finished.Length - cron.Spec.Long(field, absent))));
         }
 
-        return surplus;
+        return surplus.FindAll(j => !j.IsDeleting);
     }
 
     private static DateTimeOffset LastRun(KubeObject cron) =>

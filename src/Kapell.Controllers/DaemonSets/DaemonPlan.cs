@@ -16,13 +16,13 @@ internal sealed record DaemonChanges(IReadOnlyList<string> CreateOn, IReadOnlyLi
 /// <remarks>Kubernetes: pkg/controller/daemon/daemon_controller.go, update.go</remarks>
 internal static class DaemonPlan
 {
-    /// <param name="mayReplace">Returns true if a failed pod may be deleted now, because its node's back-off has expired.</param>
+    /// <param name="mayReplace">Returns true if a pod that has ended may be deleted now.</param>
     public static DaemonChanges Changes(
-        KubeObject set, IReadOnlyList<KubeObject> nodes, IReadOnlyList<KubeObject> pods, string hash, DateTimeOffset now,
+        KubeObject set, IReadOnlyList<KubeObject> nodes, IReadOnlyList<KubeObject> pods, DaemonRevision revision, DateTimeOffset now,
         Func<KubeObject, bool> mayReplace)
     {
-        ILookup<string, KubeObject> byNode = pods.ToLookup(DaemonPods.TargetNode, StringComparer.Ordinal);
-        bool surge = MaxSurge(set, nodes.Count) > 0;
+        ILookup<string, KubeObject> byNode = ByNode(pods);
+        bool surge = MaxSurge(set, 1) > 0;
         List<string> create = [];
         List<KubeObject> delete = [];
         foreach (KubeObject node in nodes)
@@ -35,11 +35,11 @@ internal static class DaemonPlan
                 continue;
             }
 
-            delete.AddRange(here.Where(p => p.IsFinished() && !p.IsDeleting && (p.Phase() == "Succeeded" || mayReplace(p))));
-            KubeObject[] running = [.. here.Where(p => p.IsActive()).OrderBy(p => p.NodeName().Length == 0).ThenBy(p => p.Created())];
-            delete.AddRange(surge ? SurplusWithSurge(set, running, hash, now) : running.Skip(1));
-            // A terminating pod still holds its host ports and names, so its replacement waits until it is removed.
-            if (shouldRun && here.Length == 0)
+            delete.AddRange(here.Where(p => p.IsFinished() && !p.IsDeleting && mayReplace(p)));
+            KubeObject[] running = [.. here.Where(p => p.IsActive())];
+            delete.AddRange(surge ? SurplusWithSurge(set, running, revision.Hash, now) : running.Skip(1));
+            // A terminating pod still holds its host ports and names, so without surge its replacement waits until it is removed.
+            if (shouldRun && (surge ? running : here).Length == 0)
             {
                 create.Add(node.Name);
             }
@@ -48,7 +48,8 @@ internal static class DaemonPlan
         // Delete unscheduled pods whose target node no longer exists.
         // Kubernetes: pkg/controller/daemon/daemon_controller.go getUnscheduledPodsWithoutNode
         HashSet<string> names = [.. nodes.Select(n => n.Name)];
-        delete.AddRange(pods.Where(p => p.NodeName().Length == 0 && !p.IsDeleting && !names.Contains(DaemonPods.TargetNode(p))));
+        IEnumerable<KubeObject> stranded = byNode.Where(here => !names.Contains(here.Key)).SelectMany(here => here);
+        delete.AddRange(stranded.Where(p => p.NodeName().Length == 0 && !p.IsDeleting));
         return new DaemonChanges(create, delete);
     }
 
@@ -56,31 +57,35 @@ internal static class DaemonPlan
     /// Computes the next step of a rolling update. Without surge, unavailable old pods are deleted at once and available ones within
     /// maxUnavailable. With surge, new pods are created within maxSurge, and an old pod is deleted once its replacement is available.
     /// </summary>
-    public static DaemonChanges Roll(KubeObject set, IReadOnlyList<KubeObject> nodes, IReadOnlyList<KubeObject> pods, string hash,
-        DateTimeOffset now)
+    public static DaemonChanges Roll(KubeObject set, IReadOnlyList<KubeObject> nodes, IReadOnlyList<KubeObject> pods,
+        DaemonRevision revision, DateTimeOffset now)
     {
         if (set.Spec.Get("updateStrategy").Text("type") == "OnDelete")
         {
             return new DaemonChanges([], []);
         }
 
-        KubeObject[] wanted = [.. nodes.Where(n => DaemonPods.Fits(set, n).ShouldRun)];
-        ILookup<string, KubeObject> byNode = pods.Where(p => p.IsActive()).ToLookup(DaemonPods.TargetNode, StringComparer.Ordinal);
-        long surge = MaxSurge(set, wanted.Length);
-        return surge > 0 ? RollWithSurge(set, wanted, byNode, hash, now, surge) : RollWithout(set, wanted, byNode, hash, now);
+        // The update also covers the pods that only stay on a node, for example after a NoSchedule taint.
+        HashSet<string> wanted = [.. nodes.Where(n => DaemonPods.Fits(set, n).ShouldRun).Select(n => n.Name)];
+        ILookup<string, KubeObject> byNode = ByNode(pods);
+        NodePods[] all = [.. wanted.Union(byNode.Select(here => here.Key)).Order(StringComparer.Ordinal).Select(node => new NodePods(
+            node,
+            Old: [.. byNode[node].Where(p => !p.IsDeleting && !revision.IsCurrent(p))],
+            New: [.. byNode[node].Where(p => !p.IsDeleting && revision.IsCurrent(p))]))];
+        long surge = MaxSurge(set, wanted.Count);
+        return surge > 0 ? RollWithSurge(set, all, wanted, now, surge) : RollWithout(set, all, wanted.Count, now);
     }
 
-    public static JsonObject Status(KubeObject set, IReadOnlyList<KubeObject> nodes, IReadOnlyList<KubeObject> pods, string hash,
-        DateTimeOffset now)
+    public static JsonObject Status(KubeObject set, IReadOnlyList<KubeObject> nodes, IReadOnlyList<KubeObject> pods,
+        DaemonRevision revision, DateTimeOffset now)
     {
-        ILookup<string, KubeObject> byNode = pods.ToLookup(DaemonPods.TargetNode, StringComparer.Ordinal);
+        ILookup<string, KubeObject> byNode = ByNode(pods);
         long minReady = set.Spec.Long("minReadySeconds");
         long desired = 0, current = 0, misplaced = 0, ready = 0, available = 0, updated = 0;
         foreach (KubeObject node in nodes)
         {
             bool shouldRun = DaemonPods.Fits(set, node).ShouldRun;
-            KubeObject? pod = byNode[node.Name].OrderBy(p => p.IsDeleting).ThenByDescending(p => p.IsReady()).ThenBy(p => p.Created())
-                .FirstOrDefault();
+            KubeObject? pod = byNode[node.Name].FirstOrDefault();
             if (!shouldRun)
             {
                 misplaced += pod is null ? 0 : 1;
@@ -94,9 +99,9 @@ internal static class DaemonPlan
             }
 
             current++;
-            ready += pod.IsReady() && !pod.IsDeleting ? 1 : 0;
-            available += pod.IsAvailable(minReady, now) && !pod.IsDeleting ? 1 : 0;
-            updated += pod.Labels.GetValueOrDefault(DaemonPods.HashLabel) == hash ? 1 : 0;
+            ready += pod.IsReady() ? 1 : 0;
+            available += pod.IsAvailable(minReady, now) ? 1 : 0;
+            updated += revision.IsCurrent(pod) ? 1 : 0;
         }
 
         JsonObject status = set.Status.Object();
@@ -107,24 +112,27 @@ internal static class DaemonPlan
         status.SetOrRemove("numberAvailable", available);
         status.SetOrRemove("numberUnavailable", desired - available);
         status.SetOrRemove("updatedNumberScheduled", updated);
-        status.SetOrRemove("observedGeneration", set.Generation);
         return status;
     }
 
-    private static DaemonChanges RollWithout(
-        KubeObject set, KubeObject[] wanted, ILookup<string, KubeObject> byNode, string hash, DateTimeOffset now)
+    /// <summary>Groups pods by node: bound pods first, then the oldest. A pod that has ended and is being deleted is left out.</summary>
+    private static ILookup<string, KubeObject> ByNode(IEnumerable<KubeObject> pods) => pods
+        .Where(p => !(p.IsDeleting && p.IsFinished()) && DaemonPods.TargetNode(p).Length > 0)
+        .OrderBy(p => p.NodeName().Length == 0).ThenBy(p => p.Created()).ThenBy(p => p.Name, StringComparer.Ordinal)
+        .ToLookup(DaemonPods.TargetNode, StringComparer.Ordinal);
+
+    private static DaemonChanges RollWithout(KubeObject set, NodePods[] nodes, int wanted, DateTimeOffset now)
     {
-        long max = IntOrPercent.Scale(Rolling(set).Get("maxUnavailable"), wanted.Length, roundUp: true, absent: 1);
+        long max = IntOrPercent.Scale(Rolling(set).Get("maxUnavailable"), wanted, roundUp: true, absent: 1);
         long minReady = set.Spec.Long("minReadySeconds");
         long unavailable = 0;
         List<KubeObject> broken = [], candidates = [];
-        foreach (KubeObject node in wanted)
+        foreach (NodePods node in nodes)
         {
-            (KubeObject? old, KubeObject? fresh, bool clear) = OldAndNew(byNode[node.Name], hash);
-            KubeObject? only = clear && (old is null || fresh is null) ? old ?? fresh : null;
-            bool available = only is not null && only.IsAvailable(minReady, now);
+            KubeObject[] here = [.. node.Old, .. node.New];
+            bool available = here is [{ } only] && only.IsAvailable(minReady, now);
             unavailable += available ? 0 : 1;
-            if (old is not null && only == old)
+            if (node is { Old: [{ } old], New: [] })
             {
                 (available ? candidates : broken).Add(old);
             }
@@ -133,38 +141,41 @@ internal static class DaemonPlan
         return new DaemonChanges([], [.. broken, .. candidates.Take((int)Math.Max(0, max - unavailable))]);
     }
 
-    private static DaemonChanges RollWithSurge(
-        KubeObject set, KubeObject[] wanted, ILookup<string, KubeObject> byNode, string hash, DateTimeOffset now, long max)
+    private static DaemonChanges RollWithSurge(KubeObject set, NodePods[] nodes, HashSet<string> wanted, DateTimeOffset now, long max)
     {
         long minReady = set.Spec.Long("minReadySeconds");
-        long surging = 0;
+        int surging = 0, availableNodes = 0;
         List<string> atOnce = [], candidates = [];
-        List<KubeObject> delete = [];
-        foreach (KubeObject node in wanted)
+        List<KubeObject> delete = [], unwanted = [];
+        foreach (NodePods node in nodes)
         {
-            (KubeObject? old, KubeObject? fresh, bool clear) = OldAndNew(byNode[node.Name], hash);
-            if (!clear)
+            if (node.Old.Length > 1 || node.New.Length > 1)
             {
                 surging++;
-            }
-            else if (old is null)
-            {
                 continue;
             }
-            else if (fresh is null)
+
+            bool available = node.Old.Concat(node.New).FirstOrDefault()?.IsAvailable(minReady, now) == true;
+            availableNodes += available ? 1 : 0;
+            switch (node)
             {
-                (old.IsAvailable(minReady, now) ? candidates : atOnce).Add(node.Name);
-            }
-            else if (fresh.IsAvailable(minReady, now))
-            {
-                delete.Add(old);
-            }
-            else
-            {
-                surging++;
+                case { Old: [_], New: [] } when wanted.Contains(node.Name):
+                    (available ? candidates : atOnce).Add(node.Name);
+                    break;
+                case { Old: [{ } old], New: [] }:
+                    (available ? unwanted : delete).Add(old);
+                    break;
+                case { Old: [{ } old], New: [{ } fresh] } when fresh.IsAvailable(minReady, now):
+                    delete.Add(old);
+                    break;
+                case { Old: [_], New: [_] }:
+                    surging++;
+                    break;
             }
         }
 
+        // An available pod that gets no replacement is deleted only while more pods are available than desired.
+        delete.AddRange(unwanted.Take(availableNodes - wanted.Count));
         return new DaemonChanges([.. atOnce, .. candidates.Take((int)Math.Max(0, max - surging))], delete);
     }
 
@@ -184,16 +195,12 @@ internal static class DaemonPlan
         return delete;
     }
 
-    private static (KubeObject? Old, KubeObject? New, bool Clear) OldAndNew(IEnumerable<KubeObject> pods, string hash)
-    {
-        KubeObject[] fresh = [.. pods.Where(p => p.Labels.GetValueOrDefault(DaemonPods.HashLabel) == hash)];
-        KubeObject[] old = [.. pods.Where(p => p.Labels.GetValueOrDefault(DaemonPods.HashLabel) != hash)];
-        return fresh.Length > 1 || old.Length > 1 ? (null, null, false) : (old.FirstOrDefault(), fresh.FirstOrDefault(), true);
-    }
-
     private static JsonElement Rolling(KubeObject set) => set.Spec.Get("updateStrategy", "rollingUpdate");
 
     private static long MaxSurge(KubeObject set, int wanted) =>
         set.Spec.Get("updateStrategy").Text("type") == "OnDelete" ? 0
             : IntOrPercent.Scale(Rolling(set).Get("maxSurge"), wanted, roundUp: true, absent: 0);
+
+    /// <summary>The outdated and the current pods of one node, without terminating ones.</summary>
+    private sealed record NodePods(string Name, KubeObject[] Old, KubeObject[] New);
 }

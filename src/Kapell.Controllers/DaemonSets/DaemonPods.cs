@@ -12,7 +12,6 @@ namespace Kapell.Controllers.DaemonSets;
 internal static class DaemonPods
 {
     public const string HashLabel = "controller-revision-hash";
-    private const string GenerationLabel = "pod-template-generation";
 
     private static readonly (string Key, string Effect)[] Tolerated =
     [
@@ -67,12 +66,12 @@ internal static class DaemonPods
             .SelectMany(f => f.Items("values").Select(v => v.GetString() ?? "")).FirstOrDefault() ?? "";
     }
 
-    public static JsonObject Make(KubeObject set, string node, string hash)
+    public static JsonObject Make(KubeObject set, string node, DaemonRevision revision)
     {
         JsonObject pod = PodControl.FromTemplate(set.Spec.Get("template"), set);
         JsonObject labels = pod.Child("metadata").Child("labels");
-        labels[HashLabel] = hash;
-        labels[GenerationLabel] = set.Generation.ToString(CultureInfo.InvariantCulture);
+        labels[HashLabel] = revision.Hash;
+        labels.SetOrRemove(DaemonRevision.GenerationLabel, revision.Generation ?? "");
         JsonObject spec = pod.Child("spec");
         spec["tolerations"] = new JsonArray([.. Tolerations(set.Spec.Get("template", "spec"))]);
         JsonObject required = spec.Child("affinity").Child("nodeAffinity").Child("requiredDuringSchedulingIgnoredDuringExecution");
@@ -81,20 +80,9 @@ internal static class DaemonPods
             ["matchFields"] = new JsonArray(
                 new JsonObject { ["key"] = "metadata.name", ["operator"] = "In", ["values"] = new JsonArray(node) }),
         };
-        if (required["nodeSelectorTerms"] is JsonArray { Count: > 0 } terms)
-        {
-            // Terms are ORed, so each must require the node's name.
-            // Kubernetes: pkg/controller/daemon/util ReplaceDaemonSetPodNodeNameNodeAffinity
-            foreach (JsonObject term in terms.OfType<JsonObject>())
-            {
-                term["matchFields"] = pin["matchFields"]!.DeepClone(); // set above
-            }
-        }
-        else
-        {
-            required["nodeSelectorTerms"] = new JsonArray(pin);
-        }
-
+        // The template's terms are dropped, because the controller has checked them.
+        // Kubernetes: pkg/controller/daemon/util ReplaceDaemonSetPodNodeNameNodeAffinity
+        required["nodeSelectorTerms"] = new JsonArray(pin);
         return pod;
     }
 
@@ -105,7 +93,17 @@ internal static class DaemonPods
             ? [.. Tolerated, ("node.kubernetes.io/network-unavailable", "NoSchedule")] : Tolerated;
         foreach ((string key, string effect) in extra)
         {
-            all.Add(new JsonObject { ["key"] = key, ["operator"] = "Exists", ["effect"] = effect });
+            JsonObject[] own = [.. all.OfType<JsonObject>()
+                .Where(t => (string?)t["key"] == key && (string?)t["operator"] == "Exists" && (string?)t["effect"] == effect)];
+            foreach (JsonObject toleration in own)
+            {
+                toleration.Remove("tolerationSeconds"); // a daemon pod is never evicted for these taints
+            }
+
+            if (own.Length == 0)
+            {
+                all.Add(new JsonObject { ["key"] = key, ["operator"] = "Exists", ["effect"] = effect });
+            }
         }
 
         return all;

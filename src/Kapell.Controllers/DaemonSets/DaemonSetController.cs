@@ -3,6 +3,8 @@ using Kapell.Client;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
+using Kapell.Controllers.Nodes;
+using Kapell.Controllers.ReplicaSets;
 using Kapell.Controllers.Running;
 using Kapell.Controllers.Shared;
 using Kapell.Core.Pods;
@@ -53,7 +55,9 @@ internal sealed class DaemonSetController : IReconciler<ObjectKey>
             OnAdded = s => _queue.Add(s.Key), OnUpdated = (_, s) => _queue.Add(s.Key), OnDeleted = s => _expectations.Forget(s.Key),
         });
         _pods.AddHandler(new InformerHandler { OnAdded = PodAdded, OnUpdated = PodChanged, OnDeleted = PodGone });
-        _nodes.AddHandler(new InformerHandler { OnAdded = _ => AddAll(), OnUpdated = NodeUpdated, OnDeleted = _ => AddAll() });
+        _pods.AddIndex(TaintEvictionController.NodeIndex, static p => [p.NodeName()]);
+        _revisions.AddHandler(InformerHandler.ForAll(AddOwnerOrAdopters));
+        _nodes.AddHandler(new InformerHandler { OnAdded = NodeChanged, OnUpdated = NodeUpdated, OnDeleted = _ => AddAll() });
     }
 
     public string Name => "daemonset-controller";
@@ -76,37 +80,41 @@ internal sealed class DaemonSetController : IReconciler<ObjectKey>
         LabelMatch selector = LabelMatch.Of(set.Spec.Get("selector"));
         if (selector.IsEmpty)
         {
+            _events.Warning(set, "SelectingAll", "This daemon set is selecting all pods. A non-empty selector is required.");
             return ReconcileResult.Done;
         }
 
         IReadOnlyList<KubeObject> nodes = [.. _nodes.List().OrderBy(n => n.Name, StringComparer.Ordinal)];
         bool mayChange = _expectations.Satisfied(key); // read before listing, or the list could lack an observed pod
-        List<KubeObject> pods = await _claims.ClaimAsync(set, selector, p => !p.IsFinished(), cancellation);
+        List<KubeObject> pods = await _claims.ClaimAsync(set, selector, _ => true, cancellation);
         if (set.IsDeleting)
         {
             return ReconcileResult.Done;
         }
 
         RevisionState revisions = await _history.SyncAsync(set, selector, cancellation);
-        string hash = RevisionHistory.HashOf(revisions.Update, DaemonPods.HashLabel);
+        DaemonRevision revision = DaemonRevision.Of(set, revisions);
+        DateTimeOffset now = _time.GetUtcNow();
+        JsonObject status = DaemonPlan.Status(set, nodes, pods, revision, now);
         Exception? failure = null;
         if (mayChange)
         {
-            DaemonChanges changes = DaemonPlan.Changes(set, nodes, pods, hash, _time.GetUtcNow(), p => MayReplace(set, p));
-            failure = await ApplyAsync(set, changes, hash, cancellation);
-            if (failure is null && changes.IsEmpty)
+            DaemonChanges changes = DaemonPlan.Changes(set, nodes, pods, revision, now, p => MayReplace(set, p));
+            if (changes.IsEmpty)
             {
-                failure = await ApplyAsync(set, DaemonPlan.Roll(set, nodes, pods, hash, _time.GetUtcNow()), hash, cancellation);
+                changes = DaemonPlan.Roll(set, nodes, pods, revision, now);
             }
 
-            HashSet<string> live = [.. pods.Select(p => p.Labels.GetValueOrDefault(DaemonPods.HashLabel, ""))];
-            await _history.TruncateAsync(
-                set, revisions, revisions.All.Where(r => live.Contains(RevisionHistory.HashOf(r, DaemonPods.HashLabel))).Select(r => r.Name)
-                    .ToHashSet(), cancellation);
+            failure = await ApplyAsync(set, changes, revision, cancellation);
+            failure ??= await Retries.FailureOfAsync(TruncateAsync(set, revisions, pods, cancellation));
+            status.SetOrRemove("observedGeneration", set.Generation);
         }
 
-        JsonObject status = DaemonPlan.Status(set, nodes, pods, hash, _time.GetUtcNow());
-        status.SetOrRemove("collisionCount", revisions.Collisions);
+        if (revisions.Collisions > 0)
+        {
+            status["collisionCount"] = revisions.Collisions;
+        }
+
         await UpdateStatusAsync(set, status, cancellation);
         if (failure is not null)
         {
@@ -114,15 +122,31 @@ internal sealed class DaemonSetController : IReconciler<ObjectKey>
         }
 
         long minReady = set.Spec.Long("minReadySeconds");
-        return minReady > 0 && pods.Any(p => p.IsReady() && !p.IsAvailable(minReady, _time.GetUtcNow()))
-            ? ReconcileResult.After(BoundedTime.Seconds(minReady)) : ReconcileResult.Done;
+        return minReady > 0 && pods.Any(p => p.IsReady() && !p.IsAvailable(minReady, now))
+            ? ReconcileResult.After(ReplicaSetController.UntilAvailable(pods, minReady, now)) : ReconcileResult.Done;
+    }
+
+    // Old revisions that pods use are kept, but unlike those of a StatefulSet they count against the limit.
+    private Task TruncateAsync(KubeObject set, RevisionState revisions, List<KubeObject> pods, CancellationToken cancellation)
+    {
+        HashSet<string> live = [.. pods.Select(p => p.Labels.GetValueOrDefault(DaemonPods.HashLabel, ""))];
+        KubeObject[] old = [.. revisions.All.Where(r => r.Name != revisions.Update.Name)];
+        return _history.TruncateAsync(set, old.Where(r => !live.Contains(DaemonRevision.HashOf(r))), old.Length, cancellation);
     }
 
     // Back off before replacing a failed pod, or a node that rejects the pod would cause a hot loop.
     // Kubernetes: pkg/controller/daemon/daemon_controller.go failedPodsBackoff
     private bool MayReplace(KubeObject set, KubeObject pod)
     {
-        string key = $"{set.Uid}/{pod.NodeName()}";
+        string node = DaemonPods.TargetNode(pod);
+        if (pod.Phase() == "Succeeded")
+        {
+            _events.Normal(set, "SucceededDaemonPod",
+                $"Found succeeded daemon pod {pod.Namespace}/{pod.Name} on node {node}, will try to delete it");
+            return true;
+        }
+
+        string key = $"{set.Uid}/{set.Status.Long("observedGeneration")}/{node}";
         TimeSpan wait = _failures.Next(key, pod.Uid);
         if (wait > TimeSpan.Zero)
         {
@@ -131,39 +155,25 @@ internal sealed class DaemonSetController : IReconciler<ObjectKey>
         }
 
         _events.Warning(set, "FailedDaemonPod",
-            $"Found failed daemon pod {pod.Namespace}/{pod.Name} on node {pod.NodeName()}, will try to kill it");
+            $"Found failed daemon pod {pod.Namespace}/{pod.Name} on node {node}, will try to kill it");
         return true;
     }
 
-    private async Task<Exception?> ApplyAsync(KubeObject set, DaemonChanges changes, string hash, CancellationToken cancellation)
+    private async Task<Exception?> ApplyAsync(KubeObject set, DaemonChanges changes, DaemonRevision revision,
+        CancellationToken cancellation)
     {
         string[] create = [.. changes.CreateOn.Take(BurstReplicas)];
         KubeObject[] delete = [.. changes.Delete.Take(BurstReplicas)];
         _expectations.ExpectCreations(set.Key, create.Length);
-        _expectations.ExpectDeletions(set.Key, delete.Select(p => p.Uid));
         (int succeeded, Exception? failure) = await PodControl.SlowStartAsync(
-            create.Length, i => _podControl.CreateAsync(set, DaemonPods.Make(set, create[i], hash), cancellation));
+            create.Length, i => _podControl.CreateAsync(set, DaemonPods.Make(set, create[i], revision), cancellation));
         for (int i = succeeded; i < create.Length; i++)
         {
             _expectations.CreationObserved(set.Key);
         }
 
-        foreach (KubeObject pod in delete)
-        {
-            try
-            {
-                if (!await _podControl.DeleteAsync(set, pod, cancellation))
-                {
-                    _expectations.DeletionObserved(set.Key, pod.Uid);
-                }
-            }
-            catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
-            {
-                _expectations.DeletionObserved(set.Key, pod.Uid);
-                failure ??= e;
-            }
-        }
-
+        (_, Exception? deleteFailure) = await _podControl.DeleteAllAsync(set, delete, _expectations, cancellation);
+        failure ??= deleteFailure;
         return failure is StatusException s && PodControl.IsNamespaceTerminating(s) ? null : failure;
     }
 
@@ -192,6 +202,10 @@ internal sealed class DaemonSetController : IReconciler<ObjectKey>
             _expectations.CreationObserved(set.Key);
             _queue.Add(set.Key);
         }
+        else
+        {
+            AddOwnerOrAdopters(pod);
+        }
     }
 
     private void PodChanged(KubeObject old, KubeObject pod)
@@ -205,9 +219,26 @@ internal sealed class DaemonSetController : IReconciler<ObjectKey>
         {
             PodGone(pod);
         }
-        else if (OwnerOf(pod) is { } set)
+        else
         {
-            _queue.Add(set.Key);
+            AddOwnerOrAdopters(pod);
+        }
+    }
+
+    private void AddOwnerOrAdopters(KubeObject child)
+    {
+        OwnerReference? owner = Owners.ControllerOf(child);
+        if (owner is { Kind: "DaemonSet", Name: string name })
+        {
+            _queue.Add(new ObjectKey(child.Namespace, name));
+        }
+        else if (owner is null)
+        {
+            foreach (KubeObject set in _sets.Store.List(child.Namespace)
+                .Where(s => LabelMatch.Of(s.Spec.Get("selector")).Matches(child.Labels)))
+            {
+                _queue.Add(set.Key);
+            }
         }
     }
 
@@ -225,7 +256,23 @@ internal sealed class DaemonSetController : IReconciler<ObjectKey>
         if (old.Spec.Get("taints").ToString() != node.Spec.Get("taints").ToString()
             || old.Metadata.Get("labels").ToString() != node.Metadata.Get("labels").ToString())
         {
-            AddAll();
+            NodeChanged(node);
+        }
+    }
+
+    // Kubernetes: pkg/controller/daemon/daemon_controller.go syncNodeUpdate
+    private void NodeChanged(KubeObject node)
+    {
+        HashSet<string?> present =
+            [.. _pods.Store.ByIndex(TaintEvictionController.NodeIndex, node.Name).Select(p => Owners.ControllerOf(p)?.Uid)];
+        foreach (KubeObject set in _sets.List())
+        {
+            (bool shouldRun, bool mayStay) = DaemonPods.Fits(set, node);
+            bool needsSync = present.Contains(set.Uid) ? !mayStay || set.Status.Long("numberMisscheduled") > 0 : shouldRun;
+            if (needsSync)
+            {
+                _queue.Add(set.Key);
+            }
         }
     }
 

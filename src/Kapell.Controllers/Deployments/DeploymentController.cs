@@ -16,6 +16,7 @@ internal sealed class DeploymentController : IReconciler<ObjectKey>
     private readonly Informer _pods;
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly Claims _claims;
+    private readonly PendingWrites _pending;
     private readonly Rollout _rollout;
 
     private DeploymentController(ControllerContext context)
@@ -26,7 +27,8 @@ internal sealed class DeploymentController : IReconciler<ObjectKey>
         _pods = context.Informers.For(Resources.Pods);
         _queue = context.Queue();
         _claims = new Claims(client, Resources.Deployments, Resources.ReplicaSets, _replicaSets);
-        _rollout = new Rollout(client, context.RecorderFor("deployment-controller", client), _pods, context.Time);
+        _pending = new PendingWrites(client, _replicaSets);
+        _rollout = new Rollout(client, context.RecorderFor("deployment-controller", client), _pods, _pending, context.Time);
         _replicaSets.AddIndex(Owners.ControllerIndexName, Owners.ControllerIndex);
         _pods.AddIndex(Owners.ControllerIndexName, Owners.ControllerIndex);
         _deployments.AddHandler(InformerHandler.ForAll(d => _queue.Add(d.Key)));
@@ -60,7 +62,13 @@ internal sealed class DeploymentController : IReconciler<ObjectKey>
     {
         if (_deployments.Get(key) is not { } d)
         {
+            _pending.Forget(key);
             return ReconcileResult.Done;
+        }
+
+        if (await _pending.IsCacheBehindAsync(key, cancellation))
+        {
+            return PendingWrites.Wait;
         }
 
         LabelMatch selector = LabelMatch.Of(d.Spec.Get("selector"));

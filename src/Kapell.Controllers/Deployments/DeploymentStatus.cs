@@ -26,16 +26,15 @@ internal static class DeploymentStatus
         status.SetOrRemove("updatedReplicas", fresh?.Status.Long("replicas") ?? 0);
         status.SetOrRemove("readyReplicas", all.Sum(s => s.Status.Long("readyReplicas")));
         status.SetOrRemove("availableReplicas", available);
-        status.SetOrRemove("terminatingReplicas", all.Sum(s => s.Status.Long("terminatingReplicas")));
+        status["terminatingReplicas"] = all.Sum(s => s.Status.Long("terminatingReplicas"));
         status.SetOrRemove("unavailableReplicas", Math.Max(0, all.Sum(s => s.Spec.Long("replicas", 1)) - available));
         if (available >= bounds.MinAvailable)
         {
-            Conditions.Set(status, "Available", "True", "MinimumReplicasAvailable", "Deployment has minimum availability.", now, true);
+            SetCondition(status, "Available", "True", "MinimumReplicasAvailable", "Deployment has minimum availability.", now);
         }
         else
         {
-            Conditions.Set(status, "Available", "False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability.",
-                now, true);
+            SetCondition(status, "Available", "False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability.", now);
         }
 
         return status;
@@ -57,20 +56,33 @@ internal static class DeploymentStatus
             string subject = fresh is null ? $"Deployment \"{d.Name}\"" : $"ReplicaSet \"{fresh.Name}\"";
             if (IsComplete(d, status))
             {
-                Conditions.Set(status, "Progressing", "True", NewSetAvailable, $"{subject} has successfully progressed.", now, true);
+                SetCondition(status, "Progressing", "True", NewSetAvailable, $"{subject} has successfully progressed.", now);
             }
             else if (IsProgressing(d, status))
             {
                 Conditions.Replace(status, "Progressing", "True", "ReplicaSetUpdated", $"{subject} is progressing.", now, true);
+                MoveToEnd(status, "Progressing");
             }
             else if (HasTimedOut(d, status, now))
             {
-                Conditions.Set(status, "Progressing", "False", TimedOut, $"{subject} has timed out progressing.", now, true);
+                SetCondition(status, "Progressing", "False", TimedOut, $"{subject} has timed out progressing.", now);
             }
         }
 
         SetFailure(status, all, fresh, now);
         return status;
+    }
+
+    /// <summary>Sets a condition. A changed one becomes the last of the list. Returns true if it changed.</summary>
+    public static bool SetCondition(JsonObject status, string type, string value, string reason, string message, DateTimeOffset now)
+    {
+        bool changed = Conditions.Set(status, type, value, reason, message, now, withUpdateTime: true);
+        if (changed)
+        {
+            MoveToEnd(status, type);
+        }
+
+        return changed;
     }
 
     public static bool IsComplete(KubeObject d, JsonObject status)
@@ -93,6 +105,15 @@ internal static class DeploymentStatus
 
         TimeSpan left = since.PlusSeconds(d.Spec.Long("progressDeadlineSeconds", NoDeadline)) - now;
         return (left > TimeSpan.Zero ? left : TimeSpan.Zero) + TimeSpan.FromSeconds(1);
+    }
+
+    private static void MoveToEnd(JsonObject status, string type)
+    {
+        if (Conditions.Find(status, type) is { Parent: JsonArray conditions } condition)
+        {
+            conditions.Remove(condition);
+            conditions.Add((JsonNode)condition);
+        }
     }
 
     private static bool IsProgressing(KubeObject d, JsonObject status)
@@ -124,7 +145,7 @@ internal static class DeploymentStatus
             .FirstOrDefault(c => c.ValueKind == System.Text.Json.JsonValueKind.Object);
         if (failure.ValueKind == System.Text.Json.JsonValueKind.Object)
         {
-            Conditions.Set(status, "ReplicaFailure", failure.Text("status"), failure.Text("reason"), failure.Text("message"), now, true);
+            SetCondition(status, "ReplicaFailure", failure.Text("status"), failure.Text("reason"), failure.Text("message"), now);
         }
         else
         {

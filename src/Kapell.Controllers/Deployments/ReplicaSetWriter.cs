@@ -8,13 +8,15 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Deployments;
 
 /// <summary>Performs the deployment controller's writes to ReplicaSets.</summary>
-internal sealed class ReplicaSetWriter(KubeClient client, EventRecorder events)
+internal sealed class ReplicaSetWriter(KubeClient client, EventRecorder events, PendingWrites pending)
 {
+    private const int NameMax = 253;
+
     /// <summary>
     /// Scales a ReplicaSet and updates its desired-replicas and max-replicas annotations. Returns the updated ReplicaSet.
     /// </summary>
     /// <remarks>Kubernetes: pkg/controller/deployment/sync.go scaleReplicaSet</remarks>
-    public async Task<KubeObject> ScaleAsync(KubeObject d, KubeObject set, long size, bool tell, CancellationToken cancellation)
+    public async Task<KubeObject> ScaleAsync(KubeObject d, KubeObject set, long size, CancellationToken cancellation)
     {
         RolloutBounds bounds = RolloutBounds.Of(d);
         long old = set.Spec.Long("replicas", 1);
@@ -31,8 +33,9 @@ internal sealed class ReplicaSetWriter(KubeClient client, EventRecorder events)
         JsonObject annotations = json.Child("metadata").Child("annotations");
         annotations[Revisions.Desired] = desired;
         annotations[Revisions.Max] = max;
+        pending.Changing(d, set);
         KubeObject written = await client.UpdateAsync(Resources.ReplicaSets, set.Key, json, cancellation);
-        if (old != size && tell)
+        if (old != size)
         {
             events.Normal(d, "ScalingReplicaSet", $"Scaled {(size > old ? "up" : "down")} replica set {set.Name} from {old} to {size}");
         }
@@ -55,11 +58,15 @@ internal sealed class ReplicaSetWriter(KubeClient client, EventRecorder events)
         JsonObject json = set.ToNode();
         json.Child("metadata")["annotations"] = Documents.Map(annotations);
         json.Child("spec").SetOrRemove("minReadySeconds", minReady);
+        pending.Changing(d, set);
         return await client.UpdateAsync(Resources.ReplicaSets, set.Key, json, cancellation);
     }
 
-    public Task<KubeObject> CreateAsync(JsonObject set, string ns, CancellationToken cancellation) =>
-        client.CreateAsync(Resources.ReplicaSets, ns, set, cancellation);
+    public Task<KubeObject> CreateAsync(KubeObject d, string name, JsonObject set, CancellationToken cancellation)
+    {
+        pending.Creating(d, name);
+        return client.CreateAsync(Resources.ReplicaSets, d.Namespace, set, cancellation);
+    }
 
     public async Task DeleteAsync(KubeObject set, CancellationToken cancellation)
     {
@@ -96,7 +103,7 @@ internal sealed class ReplicaSetWriter(KubeClient client, EventRecorder events)
             ["kind"] = "ReplicaSet",
             ["metadata"] = new JsonObject
             {
-                ["name"] = d.Name + "-" + hash,
+                ["name"] = d.Name[..Math.Min(d.Name.Length, NameMax - 1 - hash.Length)] + "-" + hash,
                 ["namespace"] = d.Namespace,
                 ["labels"] = template["metadata"]!["labels"]!.DeepClone(), // metadata and labels were created above
                 ["annotations"] = Documents.Map(

@@ -19,7 +19,7 @@ internal static class Revisions
 
     private static readonly HashSet<string> NotCopied =
     [
-        "kubectl.kubernetes.io/last-applied-configuration", Revision, History, Desired, Max, "deprecated.deployment.rollback.to",
+        "kubectl.kubernetes.io/last-applied-configuration", Revision, History, Desired, Max, Rollback.Annotation,
     ];
 
     public static long RevisionOf(KubeObject o) => Number(o, Revision);
@@ -75,7 +75,7 @@ internal static class Revisions
         Dictionary<string, string> result = new(current, StringComparer.Ordinal);
         foreach ((string key, string value) in deployment.Annotations)
         {
-            if (!NotCopied.Contains(key))
+            if (IsCopied(key))
             {
                 result[key] = value;
             }
@@ -102,7 +102,18 @@ internal static class Revisions
     }
 
     public static SetSize Size(KubeObject set) => new(
-        set.Name, set.Spec.Long("replicas", 1), set.Status.Long("availableReplicas"), set.Created(), Number(set, Max));
+        set.Name, set.Spec.Long("replicas", 1), set.Status.Long("availableReplicas"), set.Created(), Number(set, Max))
+    {
+        IsStatusOutdated = set.Status.Long("observedGeneration", set.Generation) < set.Generation,
+    };
+
+    /// <summary>True if the ReplicaSet has replicas and was last scaled for another spec.replicas of the Deployment.</summary>
+    public static bool IsScaledForOtherSize(KubeObject deployment, KubeObject set) => set.Spec.Long("replicas", 1) > 0
+        && int.TryParse(set.Annotations.GetValueOrDefault(Desired), NumberStyles.None, CultureInfo.InvariantCulture, out int desired)
+        && desired != deployment.Spec.Long("replicas", 1);
+
+    /// <summary>True for an annotation that a Deployment and its new ReplicaSet share.</summary>
+    public static bool IsCopied(string annotation) => !NotCopied.Contains(annotation);
 
     private static string AppendHistory(string history, string revision)
     {

@@ -11,9 +11,10 @@ namespace Kapell.Controllers.Deployments;
 
 /// <summary>Syncs one Deployment: performs at most one rollout step and updates the status.</summary>
 /// <remarks>Kubernetes: pkg/controller/deployment/sync.go, rolling.go, recreate.go</remarks>
-internal sealed class Rollout(KubeClient client, EventRecorder events, Informer pods, TimeProvider time)
+internal sealed class Rollout(KubeClient client, EventRecorder events, Informer pods, PendingWrites pending, TimeProvider time)
 {
-    private readonly ReplicaSetWriter _writer = new(client, events);
+    private readonly ReplicaSetWriter _writer = new(client, events, pending);
+    private readonly Rollback _rollback = new(client, events);
 
     /// <summary>A Deployment and its ReplicaSets during one sync, updated after each write.</summary>
     private sealed class Pass(KubeObject deployment, List<KubeObject> old, KubeObject? fresh)
@@ -56,19 +57,28 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
     public async Task<TimeSpan?> SyncAsync(KubeObject d, List<KubeObject> sets, CancellationToken cancellation)
     {
         KubeObject? fresh = Revisions.FindNew(d, sets);
-        Pass pass = new(d, [.. sets.Where(s => s.Uid != fresh?.Uid)], fresh);
+        Pass pass = new(d, [.. sets.Where(s => s != fresh).OrderBy(s => s.Created()).ThenBy(s => s.Name, StringComparer.Ordinal)], fresh);
         if (d.IsDeleting)
         {
+            await EnsureNewAsync(pass, create: false, cancellation);
             return await SyncStatusAsync(pass, withProgress: false, cancellation);
         }
 
         await NotePauseAsync(pass, cancellation);
         bool paused = d.Spec.Bool("paused");
-        if (paused || IsScaling(pass))
+        long? rollbackTo = Rollback.Requested(d);
+        if (!paused && rollbackTo is { } revision)
+        {
+            await EnsureNewAsync(pass, create: true, cancellation);
+            await _rollback.RunAsync(pass.Deployment, pass.All, revision, cancellation);
+            return null;
+        }
+
+        if (paused || sets.Exists(s => Revisions.IsScaledForOtherSize(d, s)))
         {
             await EnsureNewAsync(pass, create: false, cancellation);
             await ScaleAsync(pass, cancellation);
-            if (paused)
+            if (paused && rollbackTo is null)
             {
                 await CleanUpAsync(pass, cancellation);
             }
@@ -91,7 +101,7 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
                 : RolloutMath.NewReplicas(bounds, recreate: false, size, pass.All.Sum(s => s.Spec.Long("replicas", 1)));
             if (wanted != size)
             {
-                pass.Put(await _writer.ScaleAsync(pass.Deployment, fresh, wanted, tell: true, cancellation));
+                pass.Put(await _writer.ScaleAsync(pass.Deployment, fresh, wanted, cancellation));
                 return;
             }
         }
@@ -99,9 +109,18 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
         List<KubeObject> active = [.. pass.Old.Where(IsActive)];
         List<(string Name, long Replicas)> down = RolloutMath.ScaleDownOld(
             bounds, [.. active.Select(Revisions.Size)], pass.New is { } n ? Revisions.Size(n) : null);
-        foreach ((string name, long replicas) in down)
+        try
         {
-            pass.Put(await _writer.ScaleAsync(pass.Deployment, active.First(s => s.Name == name), replicas, tell: true, cancellation));
+            foreach ((string name, long replicas) in down)
+            {
+                pass.Put(await _writer.ScaleAsync(pass.Deployment, active.First(s => s.Name == name), replicas, cancellation));
+            }
+        }
+        catch (StatusException e) when (!e.IsConflict)
+        {
+            // A rollout whose scale-down is refused still reports its replicas and its progress deadline.
+            await SyncStatusAsync(pass, withProgress: true, cancellation);
+            throw;
         }
 
         if (down.Count == 0 && DeploymentStatus.IsComplete(pass.Deployment, pass.Deployment.Status.Object()))
@@ -116,7 +135,7 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
         bool scaled = false;
         foreach (KubeObject old in pass.Old.Where(IsActive).ToArray())
         {
-            pass.Put(await _writer.ScaleAsync(pass.Deployment, old, 0, tell: true, cancellation));
+            pass.Put(await _writer.ScaleAsync(pass.Deployment, old, 0, cancellation));
             scaled = true;
         }
 
@@ -128,7 +147,7 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
         await EnsureNewAsync(pass, create: true, cancellation);
         if (pass.New is { } fresh)
         {
-            pass.Put(await _writer.ScaleAsync(pass.Deployment, fresh, pass.Deployment.Spec.Long("replicas", 1), tell: true, cancellation));
+            await ScaleToFullAsync(pass, fresh, cancellation);
         }
 
         if (DeploymentStatus.IsComplete(pass.Deployment, pass.Deployment.Status.Object()))
@@ -170,7 +189,7 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
         bool isNew = true;
         try
         {
-            pass.New = await _writer.CreateAsync(wanted, d.Namespace, cancellation);
+            pass.New = await _writer.CreateAsync(d, name, wanted, cancellation);
         }
         catch (StatusException e) when (e.IsAlreadyExists)
         {
@@ -225,7 +244,7 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
         RolloutBounds bounds = RolloutBounds.Of(d);
         if (ActiveOrLatest(pass) is { } only)
         {
-            pass.Put(await _writer.ScaleAsync(d, only, bounds.Replicas, tell: true, cancellation));
+            await ScaleToFullAsync(pass, only, cancellation);
             return;
         }
 
@@ -233,7 +252,7 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
         {
             foreach (KubeObject old in pass.Old.Where(IsActive).ToArray())
             {
-                pass.Put(await _writer.ScaleAsync(d, old, 0, tell: true, cancellation));
+                pass.Put(await _writer.ScaleAsync(d, old, 0, cancellation));
             }
 
             return;
@@ -248,7 +267,17 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
         foreach ((string name, long size) in RolloutMath.Proportional(bounds, [.. active.Select(Revisions.Size)],
             d.Status.Long("replicas")))
         {
-            pass.Put(await _writer.ScaleAsync(d, active.First(s => s.Name == name), size, tell: true, cancellation));
+            pass.Put(await _writer.ScaleAsync(d, active.First(s => s.Name == name), size, cancellation));
+        }
+    }
+
+    // A ReplicaSet of the right size keeps its annotations, unless they would make every sync a scaling event and so stall the rollout.
+    private async Task ScaleToFullAsync(Pass pass, KubeObject set, CancellationToken cancellation)
+    {
+        long replicas = pass.Deployment.Spec.Long("replicas", 1);
+        if (set.Spec.Long("replicas", 1) != replicas || Revisions.IsScaledForOtherSize(pass.Deployment, set))
+        {
+            pass.Put(await _writer.ScaleAsync(pass.Deployment, set, replicas, cancellation));
         }
     }
 
@@ -261,14 +290,11 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
         KubeObject[] active = [.. pass.All.Where(IsActive)];
         return active.Length switch
         {
-            0 => pass.New ?? pass.Old.OrderByDescending(s => s.Created()).FirstOrDefault(),
+            0 => pass.New ?? pass.Old.LastOrDefault(),
             1 => active[0],
             _ => null,
         };
     }
-
-    private static bool IsScaling(Pass pass) => pass.All.Any(s => IsActive(s) && s.Annotations.ContainsKey(Revisions.Desired)
-        && Revisions.Number(s, Revisions.Desired) != pass.Deployment.Spec.Long("replicas", 1));
 
     private static bool IsActive(KubeObject set) => set.Spec.Long("replicas", 1) > 0;
 
@@ -311,7 +337,7 @@ internal sealed class Rollout(KubeClient client, EventRecorder events, Informer 
     private async Task NoteProgressAsync(Pass pass, string value, string reason, string message, CancellationToken cancellation)
     {
         JsonObject status = pass.Deployment.Status.Object();
-        if (Conditions.Set(status, "Progressing", value, reason, message, time.GetUtcNow(), withUpdateTime: true))
+        if (DeploymentStatus.SetCondition(status, "Progressing", value, reason, message, time.GetUtcNow()))
         {
             pass.Deployment = await WriteStatusAsync(pass.Deployment, status, cancellation);
         }

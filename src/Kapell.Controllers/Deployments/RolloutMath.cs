@@ -5,7 +5,14 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Deployments;
 
 /// <summary>The fields of a ReplicaSet that the rollout calculations use.</summary>
-internal readonly record struct SetSize(string Name, long Replicas, long Available, DateTimeOffset Created, long MaxReplicasAnnotation);
+internal readonly record struct SetSize(string Name, long Replicas, long Available, DateTimeOffset Created, long MaxReplicasAnnotation)
+{
+    /// <summary>True if the status was written for an earlier spec.</summary>
+    public bool IsStatusOutdated { get; init; }
+
+    /// <summary>True if <see cref="Available"/> may count pods that a scale-down has deleted or is about to delete.</summary>
+    public bool Lags => IsStatusOutdated || Available > Replicas;
+}
 
 /// <summary>The limits of a rolling update: maxSurge and maxUnavailable, resolved against spec.replicas.</summary>
 /// <remarks>Kubernetes: pkg/controller/deployment/util/deployment_util.go ResolveFenceposts</remarks>
@@ -59,13 +66,19 @@ internal static class RolloutMath
 
     /// <summary>
     /// Computes the scale-down of old ReplicaSets: unavailable pods first, which costs no availability, then as many available ones as
-    /// maxUnavailable allows. Returns only the ReplicaSets that change.
+    /// maxUnavailable allows. Returns only the ReplicaSets that change, and none while the status of an old one lags.
     /// </summary>
     /// <remarks>Kubernetes: pkg/controller/deployment/rolling.go reconcileOldReplicaSets</remarks>
     public static List<(string Name, long Replicas)> ScaleDownOld(RolloutBounds bounds, IReadOnlyList<SetSize> old, SetSize? fresh)
     {
+        if (old.Any(s => s.Lags))
+        {
+            return [];
+        }
+
+        long freshAvailable = fresh is { Lags: false } known ? known.Available : 0;
         long total = old.Sum(s => s.Replicas) + (fresh?.Replicas ?? 0);
-        long freshUnavailable = (fresh?.Replicas ?? 0) - (fresh?.Available ?? 0);
+        long freshUnavailable = (fresh?.Replicas ?? 0) - freshAvailable;
         long maxDown = total - bounds.MinAvailable - freshUnavailable;
         if (old.Sum(s => s.Replicas) == 0 || maxDown <= 0)
         {
@@ -83,7 +96,7 @@ internal static class RolloutMath
             down += step;
         }
 
-        long available = sets.Sum(s => s.Available) + (fresh?.Available ?? 0);
+        long available = sets.Sum(s => s.Available) + freshAvailable;
         long left = available - bounds.MinAvailable;
         for (int i = 0; i < sets.Length && left > 0; i++)
         {
@@ -104,9 +117,8 @@ internal static class RolloutMath
     {
         long allowed = bounds.Replicas > 0 ? bounds.MaxTotal : 0;
         long toAdd = allowed - active.Sum(s => s.Replicas);
-        SetSize[] sets = toAdd > 0
-            ? [.. active.OrderByDescending(s => s.Replicas).ThenByDescending(s => s.Created)]
-            : [.. active.OrderByDescending(s => s.Replicas).ThenBy(s => s.Created)];
+        IEnumerable<SetSize> oldestFirst = active.OrderBy(s => s.Created).ThenBy(s => s.Name, StringComparer.Ordinal);
+        SetSize[] sets = [.. (toAdd > 0 ? oldestFirst.Reverse() : oldestFirst).OrderByDescending(s => s.Replicas)];
         List<(string Name, long Replicas)> sizes = [];
         long added = 0;
         foreach (SetSize set in sets)

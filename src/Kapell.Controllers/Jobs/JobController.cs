@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Client.Events;
@@ -27,7 +28,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
     private readonly EventRecorder _events;
     private readonly Claims _claims;
     private readonly JobStatusWriter _writer;
-    private readonly JobPods _jobPods;
+    private readonly ConcurrentDictionary<ObjectKey, JobBackoff> _backoffs = new();
     private readonly FinalizerRemovals _freed = new();
     private readonly WrittenJobVersions _written;
     private readonly TimeProvider _time;
@@ -42,11 +43,11 @@ internal sealed class JobController : IReconciler<ObjectKey>
         _expectations = new Expectations(_time);
         _events = context.RecorderFor("job-controller", client);
         _podControl = new PodControl(client, _events);
-        _jobPods = new JobPods(context.RandomFor());
         _written = new WrittenJobVersions(_time);
         _writer = new JobStatusWriter(client, _freed, _written, _time);
         _claims = new Claims(client, Resources.Jobs, Resources.Pods, _pods);
         _pods.AddIndex(Owners.ControllerIndexName, Owners.ControllerIndex);
+        _jobs.AddHandler(new InformerHandler { OnDeleted = j => Forget(j.Key) }); // a new Job may have the name by the next sync
         _jobs.AddHandler(InformerHandler.ForAll(j => _queue.Add(j.Key)));
         _pods.AddHandler(new InformerHandler
         {
@@ -76,8 +77,7 @@ internal sealed class JobController : IReconciler<ObjectKey>
     {
         if (_jobs.Get(key) is not { } job)
         {
-            _expectations.Forget(key);
-            _written.Forget(key);
+            Forget(key);
             return ReconcileResult.Done;
         }
 
@@ -86,8 +86,9 @@ internal sealed class JobController : IReconciler<ObjectKey>
             return ReconcileResult.After(CacheWait); // stale cache; the watch usually requeues the Job sooner
         }
 
-        if (job.IsManagedElsewhere())
+        if (job.IsManagedElsewhere() || JobView.FinishedCondition(job) is not null)
         {
+            Forget(key);
             return ReconcileResult.Done;
         }
 
@@ -96,53 +97,85 @@ internal sealed class JobController : IReconciler<ObjectKey>
         IReadOnlySet<string> freed = _freed.Snapshot(), deleted = _expectations.UnobservedDeletions(key);
         List<KubeObject> pods = await _claims.ClaimAsync(job, LabelMatch.Of(job.Spec.Get("selector")), _ => true, cancellation,
             JobView.TrackingFinalizer);
-        if (JobView.FinishedCondition(job) is not null)
+        if (!pods.TrueForAll(p => Owners.IsControlledBy(p, job)))
         {
-            await _writer.FreeAsync(pods.Where(p => p.HasTracking()), cancellation);
-            return ReconcileResult.Done;
+            return ReconcileResult.After(CacheWait); // an adopted pod can be counted once the cache shows its finalizer
         }
 
         DateTimeOffset now = _time.GetUtcNow();
         JobCount count = JobCount.Of(job, pods, freed);
-        DateTimeOffset? started = Times.TryParse(job.Status.Text("startTime"), out DateTimeOffset t) ? t : null;
-        JobEnd? end = PendingEnd(job) ?? JobPlan.End(job, count, pods, started, now);
-        TimeSpan? again = null;
-        List<KubeObject> active = [.. count.Active];
-        if (end is not null)
+        JobBackoff backoff = _backoffs.GetOrAdd(key, static _ => new JobBackoff());
+        backoff.Observe([.. count.NewSucceeded, .. count.NewFailed, .. count.Ignored]);
+        JobProgress progress = new(job, count);
+        if (!mayScale)
         {
-            // The active pods of a failed Job are counted as failures, as in upstream; those of a complete Job are not.
-            active.RemoveAll(p => deleted.Contains(p.Uid));
-            if (active.Count > 0)
-            {
-                await DeleteAsync(job, active, isCounted: end.Failed, cancellation);
-            }
+            progress.Terminating += progress.Active.RemoveAll(p => deleted.Contains(p.Uid));
+        }
 
-            active.Clear();
+        DateTimeOffset started = Times.TryParse(job.Status.Text("startTime"), out DateTimeOffset t) ? t : now;
+        Exception? failure = null;
+        if ((PendingEnd(job) ?? JobPlan.End(job, count, pods, started, now)) is { } end)
+        {
+            failure = await DeleteAsync(progress, [.. progress.Active], isCounted: end.Failed, cancellation);
+            progress.End = mayScale && progress.Active.Count == 0 ? end : null;
         }
         else if (mayScale && !job.IsDeleting)
         {
-            again = await ScaleAsync(job, count, pods, active, cancellation);
+            failure = await ScaleAsync(progress, pods, backoff.Left(now), cancellation);
+            progress.SuspensionChanged = job.Spec.Bool("suspend") != (job.Condition("Suspended").Text("status") == "True");
         }
 
-        JobProgress progress = new(job, count, active, end, pods.Any(p => !p.IsFinished()));
-        bool finished = await _writer.WriteAsync(progress, pods, cancellation);
-        TellSuspension(job);
-        if (finished && end is not null)
+        RequeueAfter(job, DeadlineIn(job, started, now));
+        Tell(progress, finished: await _writer.WriteAsync(progress, cancellation));
+        if (failure is not null && !(failure is StatusException e && PodControl.IsNamespaceTerminating(e)))
         {
-            _events.Record(job, end.Failed ? "Warning" : "Normal", end.Failed ? end.Reason : "Completed",
-                end.Failed ? end.Message : "Job completed");
+            throw failure;
         }
 
-        return new ReconcileResult(Sooner(again, DeadlineIn(job, started, now)));
+        return ReconcileResult.Done;
     }
 
-    private void TellSuspension(KubeObject job)
+    private void Forget(ObjectKey key)
     {
-        bool was = job.Condition("Suspended").Text("status") == "True", now = job.Spec.Bool("suspend");
-        if (was != now)
+        _expectations.Forget(key);
+        _written.Forget(key);
+        _backoffs.TryRemove(key, out _);
+    }
+
+    private void RequeueAfter(KubeObject job, TimeSpan? wait)
+    {
+        if (wait is { } time)
         {
-            _events.Normal(job, now ? "Suspended" : "Resumed", now ? "Job suspended" : "Job resumed");
+            _queue.AddAfter(job.Key, time);
         }
+    }
+
+    private void Tell(JobProgress progress, bool finished)
+    {
+        KubeObject job = progress.Job;
+        if (progress.SuspensionChanged)
+        {
+            bool suspended = job.Spec.Bool("suspend");
+            _events.Normal(job, suspended ? "Suspended" : "Resumed", suspended ? "Job suspended" : "Job resumed");
+        }
+
+        if (!finished)
+        {
+            return;
+        }
+
+        if (progress.End is { Failed: true } end)
+        {
+            _events.Warning(job, end.Reason, end.Message);
+            return;
+        }
+
+        if (progress.Count.Succeeded > job.Completions())
+        {
+            _events.Warning(job, "TooManySucceededPods", "Too many succeeded pods running after completion count reached");
+        }
+
+        _events.Normal(job, "Completed", "Job completed");
     }
 
     /// <summary>
@@ -161,68 +194,60 @@ internal sealed class JobController : IReconciler<ObjectKey>
         return null;
     }
 
-    private async Task<TimeSpan?> ScaleAsync(KubeObject job, JobCount count, List<KubeObject> pods, List<KubeObject> active,
-        CancellationToken cancellation)
+    private async Task<Exception?> ScaleAsync(JobProgress progress, List<KubeObject> pods, TimeSpan backoff, CancellationToken cancellation)
     {
-        long wanted = JobPlan.WantedActive(job, count);
-        if (JobPlan.Surplus(job, active, wanted) is { Count: > 0 } doomed)
+        KubeObject job = progress.Job;
+        long wanted = JobPlan.WantedActive(job, progress.Count);
+        if (JobPlan.Surplus(job, progress.Active, wanted) is { Count: > 0 } doomed)
         {
-            // Remove the tracking finalizer from surplus pods first, so that they are not counted as failed.
-            // Kubernetes: pkg/controller/job/job_controller.go deleteJobPods
-            await DeleteAsync(job, doomed, isCounted: false, cancellation);
-            active.RemoveAll(doomed.Contains);
-            return null;
+            return await DeleteAsync(progress, doomed, isCounted: false, cancellation);
         }
 
-        int missing = (int)Math.Min(JobPlan.Missing(job, count, wanted, active.Count), PodsAtOnceMax);
+        int missing = (int)Math.Min(JobPlan.Missing(job, progress.Count, wanted, progress.Active.Count), PodsAtOnceMax);
         if (missing <= 0)
         {
             return null;
         }
 
-        TimeSpan backoff = job.HasBackoffPerIndex() ? TimeSpan.Zero : JobPlan.Backoff(job, pods, _time.GetUtcNow());
-        return backoff > TimeSpan.Zero ? backoff : await CreateAsync(job, count, pods, active, missing, cancellation);
+        if (backoff > TimeSpan.Zero && !job.HasBackoffPerIndex())
+        {
+            RequeueAfter(job, backoff);
+            return null;
+        }
+
+        return await CreateAsync(job, progress.Count, pods, progress.Active, missing, cancellation);
     }
 
-    /// <param name="isCounted">True to keep the tracking finalizer, so that the pods are counted as failed.</param>
-    private async Task DeleteAsync(KubeObject job, List<KubeObject> doomed, bool isCounted, CancellationToken cancellation)
+    /// <param name="isCounted">False to remove the tracking finalizer first, so that the pods are not counted as failed.</param>
+    /// <remarks>Kubernetes: pkg/controller/job/job_controller.go deleteJobPods, deleteActivePods</remarks>
+    private async Task<Exception?> DeleteAsync(JobProgress progress, List<KubeObject> pods, bool isCounted, CancellationToken cancellation)
     {
-        _expectations.ExpectDeletions(job.Key, doomed.Select(p => p.Uid));
-        try
+        Exception? first = null;
+        if (!isCounted)
         {
-            if (!isCounted)
-            {
-                await _writer.FreeAsync(doomed, cancellation);
-            }
-
-            foreach (KubeObject pod in doomed)
-            {
-                if (!await _podControl.DeleteAsync(job, pod, cancellation))
-                {
-                    _expectations.DeletionObserved(job.Key, pod.Uid);
-                }
-            }
+            (pods, first) = await _writer.FreeAsync(pods, cancellation);
+            progress.Count.Tracked.RemoveAll(pods.ToHashSet().Contains);
         }
-        catch
+
+        foreach (KubeObject[] batch in pods.Chunk(PodsAtOnceMax))
         {
-            // Clear the expectations, or the next sync would wait for deletions that never happened.
-            foreach (KubeObject pod in doomed)
-            {
-                _expectations.DeletionObserved(job.Key, pod.Uid);
-            }
-
-            throw;
+            (List<KubeObject> deleted, Exception? failure) =
+                await _podControl.DeleteAllAsync(progress.Job, batch, _expectations, cancellation);
+            progress.Terminating += progress.Active.RemoveAll(deleted.ToHashSet().Contains);
+            first ??= failure;
         }
+
+        return first;
     }
 
-    private async Task<TimeSpan?> CreateAsync(
+    private async Task<Exception?> CreateAsync(
         KubeObject job, JobCount count, List<KubeObject> pods, List<KubeObject> active, int missing, CancellationToken cancellation)
     {
         TimeSpan? wait = null;
         IReadOnlyList<int> indexes = job.IsIndexed() ? JobPlan.NextIndexes(job, count, pods, missing, _time.GetUtcNow(), out wait) : [];
         missing = job.IsIndexed() ? indexes.Count : missing;
         _expectations.ExpectCreations(job.Key, missing);
-        JsonObject[] documents = [.. Enumerable.Range(0, missing).Select(i => _jobPods.Make(
+        JsonObject[] documents = [.. Enumerable.Range(0, missing).Select(i => JobPods.Make(
             job, job.IsIndexed() ? indexes[i] : null, job.IsIndexed() ? count.Held.GetValueOrDefault(indexes[i]) : null))];
         List<KubeObject> created = [];
         (int succeeded, Exception? failure) = await PodControl.SlowStartAsync(missing, async i =>
@@ -239,17 +264,13 @@ internal sealed class JobController : IReconciler<ObjectKey>
         }
 
         active.AddRange(created);
-        if (failure is not null && !(failure is StatusException e && PodControl.IsNamespaceTerminating(e)))
-        {
-            throw failure;
-        }
-
-        return wait;
+        RequeueAfter(job, wait);
+        return failure;
     }
 
-    private static TimeSpan? DeadlineIn(KubeObject job, DateTimeOffset? started, DateTimeOffset now)
+    private static TimeSpan? DeadlineIn(KubeObject job, DateTimeOffset start, DateTimeOffset now)
     {
-        if (!job.Spec.Has("activeDeadlineSeconds") || started is not { } start || job.Spec.Bool("suspend"))
+        if (!job.Spec.Has("activeDeadlineSeconds") || job.Spec.Bool("suspend"))
         {
             return null;
         }
@@ -257,8 +278,6 @@ internal sealed class JobController : IReconciler<ObjectKey>
         TimeSpan left = start.PlusSeconds(job.Spec.Long("activeDeadlineSeconds")) - now;
         return left > TimeSpan.Zero ? left : null;
     }
-
-    private static TimeSpan? Sooner(TimeSpan? a, TimeSpan? b) => a is null ? b : b is null || a < b ? a : b;
 
     private void Notice(KubeObject pod, bool created, bool gone = false)
     {

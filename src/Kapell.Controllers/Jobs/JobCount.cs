@@ -1,6 +1,5 @@
 using System.Globalization;
 using Kapell.Controllers.Shared;
-using Kapell.Core.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Controllers.Jobs;
@@ -9,6 +8,9 @@ namespace Kapell.Controllers.Jobs;
 internal sealed record JobCount
 {
     public List<KubeObject> Active { get; } = [];
+
+    /// <summary>The pods that still have the tracking finalizer.</summary>
+    public List<KubeObject> Tracked { get; } = [];
 
     /// <summary>The succeeded pods that have not been counted yet.</summary>
     public List<KubeObject> NewSucceeded { get; } = [];
@@ -34,8 +36,6 @@ internal sealed record JobCount
 
     public long Failed { get; set; }
 
-    public long Ready { get; set; }
-
     /// <summary>The number of pods that are being deleted and have not finished yet.</summary>
     public long Terminating { get; set; }
 
@@ -59,7 +59,7 @@ internal sealed record JobCount
         };
         foreach (KubeObject pod in pods)
         {
-            count.Add(job, pod, completions, isOld: oldSucceeded.Contains(pod.Uid) || oldFailed.Contains(pod.Uid),
+            count.Add(job, pod, isOld: oldSucceeded.Contains(pod.Uid) || oldFailed.Contains(pod.Uid),
                 isFree: !pod.HasTracking() || freed?.Contains(pod.Uid) == true);
         }
 
@@ -67,18 +67,21 @@ internal sealed record JobCount
             ? count.CompletedIndexes.Count
             : job.Status.Long("succeeded") + oldSucceeded.Count + count.NewSucceeded.Count;
         count.Failed = job.Status.Long("failed") + oldFailed.Count + count.NewFailed.Count;
-        count.Ready = count.Active.Count(p => p.IsReady());
         if (job.HasBackoffPerIndex())
         {
-            count.Hold(pods);
+            count.Hold();
         }
 
         return count;
     }
 
-    private void Add(KubeObject job, KubeObject pod, long completions, bool isOld, bool isFree)
+    private void Add(KubeObject job, KubeObject pod, bool isOld, bool isFree)
     {
-        bool inRange = !job.IsIndexed() || (pod.CompletionIndex() >= 0 && pod.CompletionIndex() < completions);
+        if (!isFree)
+        {
+            Tracked.Add(pod);
+        }
+
         if (pod.IsActive())
         {
             Active.Add(pod);
@@ -86,7 +89,7 @@ internal sealed record JobCount
         }
 
         Terminating += pod.IsDeleting && !pod.IsFinished() ? 1 : 0;
-        if (isFree || !inRange)
+        if (isFree || !pod.IsInRange(job))
         {
             return;
         }
@@ -119,14 +122,14 @@ internal sealed record JobCount
         }
     }
 
-    private void Hold(IReadOnlyList<KubeObject> pods)
+    private void Hold()
     {
-        foreach (KubeObject pod in NewFailed.Concat(Ignored))
+        HashSet<int> running = [.. Active.Select(p => p.CompletionIndex())];
+        foreach (KubeObject pod in NewFailed.Concat(Ignored).OrderBy(p => p.AllIndexFailures()).ThenBy(p => p.FinishedAt()))
         {
             int index = pod.CompletionIndex();
             bool settled = CompletedIndexes.Contains(index) || FailedIndexes!.Contains(index); // not null with backoffLimitPerIndex
-            bool followed = pods.Any(p => p.CompletionIndex() == index && p.AllIndexFailures() > pod.AllIndexFailures());
-            if (!settled && !followed)
+            if (!settled && !running.Contains(index))
             {
                 Held[index] = pod;
             }

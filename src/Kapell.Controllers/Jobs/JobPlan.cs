@@ -11,9 +11,6 @@ internal sealed record JobEnd(bool Failed, string Reason, string Message);
 /// <remarks>Kubernetes: pkg/controller/job/job_controller.go, success_policy.go</remarks>
 internal static class JobPlan
 {
-    private static readonly TimeSpan BackoffFirst = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan BackoffMax = TimeSpan.FromMinutes(10);
-
     /// <summary>Returns the Job's outcome, or null if it is not finished.</summary>
     public static JobEnd? End(KubeObject job, JobCount count, IReadOnlyList<KubeObject> pods, DateTimeOffset? started, DateTimeOffset now)
     {
@@ -23,7 +20,7 @@ internal static class JobPlan
         }
 
         long limit = job.Spec.Long("backoffLimit", 6);
-        if (count.Failed > limit || RestartedTooOften(job, count, limit))
+        if (count.Failed > limit || RestartedTooOften(job, pods, limit))
         {
             return new JobEnd(true, "BackoffLimitExceeded", "Job has reached the specified backoff limit");
         }
@@ -62,10 +59,10 @@ internal static class JobPlan
         if (job.Completions() is not { } completions)
         {
             // After the first success the work queue is assumed to be empty, so no new pod is started.
-            return count.Succeeded > 0 ? Math.Min(count.Active.Count, job.Parallelism()) : job.Parallelism();
+            return count.Succeeded > 0 ? count.Active.Count : job.Parallelism();
         }
 
-        return Math.Max(0, Math.Min(completions - count.Succeeded - (count.FailedIndexes?.Count ?? 0), job.Parallelism()));
+        return Math.Max(0, Math.Min(completions - count.Succeeded, job.Parallelism()));
     }
 
     /// <summary>Returns the number of pods to create. Terminating pods occupy their slot if the Job replaces only failed pods.</summary>
@@ -73,8 +70,8 @@ internal static class JobPlan
         wanted - active - (job.ReplacesOnlyFailed() ? count.Terminating : 0);
 
     /// <summary>
-    /// Returns the lowest indexes that are neither finished nor running. With backoffLimitPerIndex, indexes in back-off are skipped, and
-    /// <paramref name="wait"/> is the time until the first of them is due.
+    /// Returns the lowest indexes that are neither finished nor running. With backoffLimitPerIndex, indexes in back-off keep their slot,
+    /// and <paramref name="wait"/> is the time until the first of them is due.
     /// </summary>
     public static IReadOnlyList<int> NextIndexes(
         KubeObject job, JobCount count, IEnumerable<KubeObject> pods, int number, DateTimeOffset now, out TimeSpan? wait)
@@ -84,7 +81,7 @@ internal static class JobPlan
         List<int> next = [];
         wait = null;
         long completions = job.Completions() ?? 0;
-        for (long at = Free(0); at < completions && next.Count < number; at = Free(at + 1))
+        for (long at = Free(0); at < completions && number > 0; at = Free(at + 1))
         {
             int i = (int)at;
             if (busy.Contains(i))
@@ -92,8 +89,9 @@ internal static class JobPlan
                 continue;
             }
 
+            number--;
             TimeSpan left = count.Held.TryGetValue(i, out KubeObject? failed)
-                ? Left(failed.FinishedAt(), failed.AllIndexFailures() + 1, now) : TimeSpan.Zero;
+                ? JobBackoff.Left(failed.FinishedAt(), failed.AllIndexFailures() + 1, now) : TimeSpan.Zero;
             if (left <= TimeSpan.Zero)
             {
                 next.Add(i);
@@ -122,23 +120,6 @@ internal static class JobPlan
         }
     }
 
-    /// <summary>
-    /// Returns the remaining back-off after pod failures: 10 s, doubled for each failure since the last success, at most 10 min.
-    /// </summary>
-    public static TimeSpan Backoff(KubeObject job, IEnumerable<KubeObject> pods, DateTimeOffset now)
-    {
-        KubeObject[] ended = [.. pods.Where(p => p.Phase() == "Succeeded" || p.HasFailed(job)).OrderByDescending(p => p.FinishedAt())];
-        int failures = ended.TakeWhile(p => p.Phase() != "Succeeded").Count();
-        return failures == 0 ? TimeSpan.Zero : Left(ended[0].FinishedAt(), failures, now);
-    }
-
-    private static TimeSpan Left(DateTimeOffset since, long failures, DateTimeOffset now)
-    {
-        TimeSpan wait = failures > 10 ? BackoffMax : BackoffFirst * Math.Pow(2, failures - 1);
-        TimeSpan left = since.Plus(wait < BackoffMax ? wait : BackoffMax) - now;
-        return left > TimeSpan.Zero ? left : TimeSpan.Zero;
-    }
-
     private static string? FailJob(KubeObject job, IReadOnlyList<KubeObject> pods)
     {
         if (!job.Spec.Has("podFailurePolicy"))
@@ -157,14 +138,14 @@ internal static class JobPlan
         return null;
     }
 
-    private static bool RestartedTooOften(KubeObject job, JobCount count, long limit)
+    private static bool RestartedTooOften(KubeObject job, IReadOnlyList<KubeObject> pods, long limit)
     {
         if (job.Spec.Get("template", "spec").Text("restartPolicy") != "OnFailure")
         {
             return false;
         }
 
-        long restarts = count.Active.Sum(p =>
+        long restarts = pods.Where(p => p.Phase() is "Running" or "Pending").Sum(p =>
             p.Status.Items("initContainerStatuses").Concat(p.Status.Items("containerStatuses")).Sum(c => c.Long("restartCount")));
         return limit == 0 ? restarts > 0 : restarts >= limit;
     }
@@ -175,7 +156,7 @@ internal static class JobPlan
     public static List<KubeObject> Surplus(KubeObject job, IReadOnlyList<KubeObject> active, long wanted)
     {
         static List<KubeObject> Beyond(IReadOnlyList<KubeObject> pods, long kept) =>
-            pods.Count > kept ? ReplicaSets.PodRanking.ToDelete(pods, pods, (int)(pods.Count - kept)) : [];
+            pods.Count > kept ? [.. ReplicaSets.PodRanking.ForJob(pods.OrderBy(p => p.CompletionIndex())).SkipLast((int)kept)] : [];
         List<KubeObject> misplaced = !job.IsIndexed() ? [] : [.. active.GroupBy(static p => p.CompletionIndex())
             .SelectMany(g => Beyond([.. g], g.Key >= 0 && g.Key < job.Spec.Long("completions") ? 1 : 0))];
         return [.. misplaced, .. Beyond([.. active.Except(misplaced)], wanted)];

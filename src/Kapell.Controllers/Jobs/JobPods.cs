@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
-using Kapell.Base;
 using Kapell.Controllers.Shared;
 using Kapell.Machinery;
 
@@ -8,13 +7,12 @@ namespace Kapell.Controllers.Jobs;
 
 /// <summary>Builds a Job's pods, with the tracking finalizer and, for an indexed Job, the completion index.</summary>
 /// <remarks>Kubernetes: pkg/controller/job/indexed_job_utils.go</remarks>
-internal sealed class JobPods(Prng random)
+internal static class JobPods
 {
-    private const string Alphabet = "bcdfghjklmnpqrstvwxz2456789";
-    private readonly Lock _gate = new(); // guards the random source
+    private const int GenerateNameMax = 58; // the API server cuts a longer prefix, and the index with it
 
     /// <param name="failed">With backoffLimitPerIndex, the failed pod that the new one replaces.</param>
-    public JsonObject Make(KubeObject job, int? index, KubeObject? failed)
+    public static JsonObject Make(KubeObject job, int? index, KubeObject? failed)
     {
         JsonObject pod = PodControl.FromTemplate(job.Spec.Get("template"), job);
         JsonObject metadata = pod.Child("metadata");
@@ -24,7 +22,11 @@ internal sealed class JobPods(Prng random)
             metadata["finalizers"] = finalizers;
         }
 
-        finalizers.Add((JsonNode)JobView.TrackingFinalizer);
+        if (!finalizers.Any(f => (string?)f == JobView.TrackingFinalizer))
+        {
+            finalizers.Add((JsonNode)JobView.TrackingFinalizer);
+        }
+
         if (index is { } i)
         {
             AddIndex(job, pod, metadata, i.ToString(CultureInfo.InvariantCulture));
@@ -34,12 +36,12 @@ internal sealed class JobPods(Prng random)
         return pod;
     }
 
-    private void AddIndex(KubeObject job, JsonObject pod, JsonObject metadata, string index)
+    private static void AddIndex(KubeObject job, JsonObject pod, JsonObject metadata, string index)
     {
         metadata.Child("annotations")[JobView.IndexAnnotation] = index;
         metadata.Child("labels")[JobView.IndexAnnotation] = index;
-        metadata.Remove("generateName");
-        metadata["name"] = $"{job.Name}-{index}-{Suffix()}";
+        string suffix = $"-{index}-";
+        metadata["generateName"] = job.Name[..Math.Min(job.Name.Length, GenerateNameMax - suffix.Length)] + suffix;
         JsonObject spec = pod.Child("spec");
         spec["hostname"] = $"{job.Name}-{index}";
         foreach (string list in (string[])["initContainers", "containers"])
@@ -86,20 +88,6 @@ internal sealed class JobPods(Prng random)
         if (env.Parent is null)
         {
             container["env"] = env;
-        }
-    }
-
-    private string Suffix()
-    {
-        lock (_gate)
-        {
-            return string.Create(5, random, static (span, r) =>
-            {
-                for (int i = 0; i < span.Length; i++)
-                {
-                    span[i] = Alphabet[r.NextInt(0, Alphabet.Length)];
-                }
-            });
         }
     }
 }

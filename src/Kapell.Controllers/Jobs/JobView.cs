@@ -51,6 +51,10 @@ internal static class JobView
 
     public static bool HasTracking(this KubeObject pod) => pod.Metadata.Items("finalizers").Any(f => f.GetString() == TrackingFinalizer);
 
+    /// <summary>False for a pod of an indexed Job whose index is missing or not below spec.completions.</summary>
+    public static bool IsInRange(this KubeObject pod, KubeObject job) =>
+        !job.IsIndexed() || (pod.CompletionIndex() >= 0 && pod.CompletionIndex() < job.Completions());
+
     /// <summary>Returns the pod's completion index, or -1 if it has none.</summary>
     public static int CompletionIndex(this KubeObject pod) =>
         pod.Annotations.TryGetValue(IndexAnnotation, out string? text)
@@ -64,9 +68,7 @@ internal static class JobView
     public static DateTimeOffset FinishedAt(this KubeObject pod)
     {
         static DateTimeOffset? Time(string text) => Times.TryParse(text, out DateTimeOffset time) ? time : null;
-        IEnumerable<JsonElement> sidecars = pod.Status.Items("initContainerStatuses").Where(s =>
-            pod.Spec.Items("initContainers").Any(c => c.Text("name") == s.Text("name") && c.Text("restartPolicy") == "Always"));
-        DateTimeOffset?[] ends = [.. pod.Status.Items("containerStatuses").Concat(sidecars)
+        DateTimeOffset?[] ends = [.. pod.Status.Items("containerStatuses").Concat(pod.SidecarStatuses())
             .Select(static c => Time(c.Get("state", "terminated").Text("finishedAt")))];
         JsonElement ready = pod.Condition("Ready");
         return (Array.TrueForAll(ends, static e => e is not null) ? ends.Max() : null)

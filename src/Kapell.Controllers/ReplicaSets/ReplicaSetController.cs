@@ -73,19 +73,26 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
         }
 
         bool mayChange = _expectations.Satisfied(key);
+        IReadOnlySet<string> deleted = _expectations.UnobservedDeletions(key);
         LabelMatch selector = _kind.SelectorOf(rs);
         List<KubeObject> claimed = await _claims.ClaimAsync(rs, selector, p => p.IsActive(), cancellation);
-        List<KubeObject> pods = [.. claimed.Where(p => p.IsActive())];
+        // A deleted pod that the cache still shows is not reported as available, or a rollout would count on it.
+        List<KubeObject> pods = [.. claimed.Where(p => p.IsActive() && (mayChange || !deleted.Contains(p.Uid)))];
+        int terminating = claimed.Count(static p => !p.IsFinished()) - pods.Count;
         Exception? failure = null;
         (string, string)? condition = null;
         if (mayChange && !rs.IsDeleting)
         {
             long wanted = rs.Spec.Long("replicas", 1);
             failure = await ScaleAsync(rs, pods, wanted, cancellation);
-            condition = failure is null ? null : (pods.Count < wanted ? "FailedCreate" : "FailedDelete", failure.Message);
+            if (failure is not null)
+            {
+                condition = pods.Count < wanted ? ("FailedCreate", failure.Message)
+                    : ("FailedDelete", "unable to delete pods: " + failure.Message);
+            }
         }
 
-        KubeObject? updated = await UpdateStatusAsync(rs, pods, condition, mayChange, cancellation);
+        KubeObject? updated = await UpdateStatusAsync(rs, pods, terminating, condition, mayChange, cancellation);
         if (failure is not null)
         {
             throw failure;
@@ -133,46 +140,17 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
 
     private async Task<Exception?> DeleteAsync(KubeObject rs, List<KubeObject> pods, int count, CancellationToken cancellation)
     {
-        List<KubeObject> doomed = PodRanking.ToDelete(pods, Related(rs, pods), count);
-        _expectations.ExpectDeletions(rs.Key, doomed.Select(p => p.Uid));
-        Exception? failure = null;
-        foreach (Task<(KubeObject Pod, Exception? Failure)> task in doomed.Select(p => DeleteOneAsync(rs, p, cancellation)).ToArray())
-        {
-            (KubeObject pod, Exception? e) = await task;
-            if (e is not null)
-            {
-                _expectations.DeletionObserved(rs.Key, pod.Uid);
-                failure ??= e;
-            }
-        }
-
-        return failure;
-    }
-
-    private async Task<(KubeObject Pod, Exception? Failure)> DeleteOneAsync(KubeObject rs, KubeObject pod, CancellationToken cancellation)
-    {
-        try
-        {
-            if (!await _podControl.DeleteAsync(rs, pod, cancellation))
-            {
-                _expectations.DeletionObserved(rs.Key, pod.Uid);
-            }
-
-            return (pod, null);
-        }
-        catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
-        {
-            return (pod, e);
-        }
+        List<KubeObject> doomed = PodRanking.ToDelete(pods, Related(rs), count);
+        return (await _podControl.DeleteAllAsync(rs, doomed, _expectations, cancellation)).Failure;
     }
 
     // The pods of all ReplicaSets of the same Deployment are used to find crowded nodes.
     // Kubernetes: pkg/controller/replicaset/replica_set.go getIndirectlyRelatedPods
-    private List<KubeObject> Related(KubeObject rs, List<KubeObject> own)
+    private List<KubeObject> Related(KubeObject rs)
     {
         if (Owners.ControllerOf(rs) is not { } controller)
         {
-            return own;
+            return [];
         }
 
         return
@@ -183,14 +161,13 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
     }
 
     private async Task<KubeObject?> UpdateStatusAsync(
-        KubeObject rs, List<KubeObject> pods, (string, string)? failure, bool counted, CancellationToken cancellation)
+        KubeObject rs, List<KubeObject> pods, int terminating, (string, string)? failure, bool counted, CancellationToken cancellation)
     {
         // If this sync did not try to scale, the existing ReplicaFailure condition is kept.
         JsonObject status = ReplicaSetStatus.Of(rs, pods, counted ? failure : Failure(rs), _time.GetUtcNow());
         if (_kind == ReplicaKind.ReplicaSet)
         {
-            status.SetOrRemove("terminatingReplicas",
-                _pods.Store.ByIndex(Owners.ControllerIndexName, rs.Uid).Count(static p => p.IsDeleting && !p.IsFinished()));
+            status["terminatingReplicas"] = terminating;
         }
 
         if (JsonNode.DeepEquals(status, rs.Status.Object()))

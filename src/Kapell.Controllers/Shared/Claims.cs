@@ -12,10 +12,17 @@ namespace Kapell.Controllers.Shared;
 /// <remarks>Kubernetes: pkg/controller/controller_ref_manager.go</remarks>
 internal sealed class Claims(KubeClient client, GroupVersionResource ownerResource, GroupVersionResource childResource, Informer children)
 {
-    /// <param name="extraFinalizer">A finalizer to add on adoption (batch.kubernetes.io/job-tracking), or empty.</param>
-    public async Task<List<KubeObject>> ClaimAsync(
-        KubeObject owner, LabelMatch selector, Func<KubeObject, bool> mayAdopt, CancellationToken cancellation, string extraFinalizer = "")
+    /// <summary>A rule for an owner and a child that must hold besides the selector.</summary>
+    public Func<KubeObject, KubeObject, bool> IsMember { get; init; } = static (_, _) => true;
+
+    /// <param name="mayChangeOwner">False for a child that is neither adopted nor released.</param>
+    /// <param name="extraFinalizer">A finalizer that is added on adoption and removed on release, or empty.</param>
+    /// <exception cref="StatusException">The cached owner is stale, so the sync must not replace the orphans.</exception>
+    public async Task<List<KubeObject>> ClaimAsync(KubeObject owner, LabelMatch selector, Func<KubeObject, bool> mayChangeOwner,
+        CancellationToken cancellation, string extraFinalizer = "")
     {
+        // Orphans are read first, or a child whose adoption reaches the cache between the two reads would be in neither list.
+        IReadOnlyList<KubeObject> orphans = children.Store.ByIndex(Owners.ControllerIndexName, "orphan/" + owner.Namespace);
         List<KubeObject> owned = [];
         foreach (KubeObject child in children.Store.ByIndex(Owners.ControllerIndexName, owner.Uid))
         {
@@ -24,13 +31,13 @@ internal sealed class Claims(KubeClient client, GroupVersionResource ownerResour
                 continue;
             }
 
-            if (selector.Matches(child.Labels))
+            if (selector.Matches(child.Labels) && IsMember(owner, child))
             {
                 owned.Add(child);
             }
-            else if (!owner.IsDeleting)
+            else if (!owner.IsDeleting && mayChangeOwner(child))
             {
-                await ReleaseAsync(owner, child, cancellation);
+                await ReleaseAsync(owner, child, extraFinalizer, cancellation);
             }
         }
 
@@ -40,9 +47,10 @@ internal sealed class Claims(KubeClient client, GroupVersionResource ownerResour
         }
 
         bool asked = false;
-        foreach (KubeObject orphan in children.Store.ByIndex(Owners.ControllerIndexName, "orphan/" + owner.Namespace))
+        foreach (KubeObject orphan in orphans)
         {
-            if (orphan.IsDeleting || !selector.Matches(orphan.Labels) || !mayAdopt(orphan))
+            if (orphan.IsDeleting || !selector.Matches(orphan.Labels) || !IsMember(owner, orphan) || !mayChangeOwner(orphan)
+                || owned.Exists(o => o.Key == orphan.Key))
             {
                 continue;
             }
@@ -52,7 +60,7 @@ internal sealed class Claims(KubeClient client, GroupVersionResource ownerResour
                 KubeObject fresh = await client.GetAsync(ownerResource, owner.Key, cancellation);
                 if (fresh.Uid != owner.Uid || fresh.IsDeleting)
                 {
-                    return owned;
+                    throw Retries.Conflict($"{owner.Kind} {owner.Key} cannot adopt {orphan.Name}: it has just been deleted");
                 }
 
                 asked = true;
@@ -88,7 +96,7 @@ internal sealed class Claims(KubeClient client, GroupVersionResource ownerResour
         }
     }
 
-    private async Task ReleaseAsync(KubeObject owner, KubeObject child, CancellationToken cancellation)
+    private async Task ReleaseAsync(KubeObject owner, KubeObject child, string extraFinalizer, CancellationToken cancellation)
     {
         JsonObject patch = new()
         {
@@ -97,6 +105,11 @@ internal sealed class Claims(KubeClient client, GroupVersionResource ownerResour
                 ["uid"] = child.Uid, ["ownerReferences"] = new JsonArray(new JsonObject { ["$patch"] = "delete", ["uid"] = owner.Uid }),
             },
         };
+        if (extraFinalizer.Length > 0)
+        {
+            patch.Child("metadata")["$deleteFromPrimitiveList/finalizers"] = new JsonArray(extraFinalizer);
+        }
+
         try
         {
             await client.PatchAsync(childResource, child.Key, PatchKind.Strategic, patch, cancellation);

@@ -51,8 +51,35 @@ internal sealed class PodControl(KubeClient client, EventRecorder events)
         }
     }
 
+    /// <summary>Deletes pods concurrently and expects their deletion. Returns those that are deleted, and the first failure.</summary>
+    public async Task<(List<KubeObject> Deleted, Exception? Failure)> DeleteAllAsync(
+        KubeObject owner, IReadOnlyList<KubeObject> pods, Expectations expectations, CancellationToken cancellation)
+    {
+        expectations.ExpectDeletions(owner.Key, pods.Select(p => p.Uid));
+        Task<bool>[] requests = [.. pods.Select(p => DeleteAsync(owner, p, cancellation))];
+        List<KubeObject> deleted = [];
+        Exception? first = null;
+        foreach ((KubeObject pod, Task<bool> request) in pods.Zip(requests))
+        {
+            Exception? failure = await Retries.FailureOfAsync(request);
+            if (failure is null)
+            {
+                deleted.Add(pod);
+            }
+
+            if (failure is not null || !await request)
+            {
+                expectations.DeletionObserved(owner.Key, pod.Uid);
+            }
+
+            first ??= failure;
+        }
+
+        return (deleted, first);
+    }
+
     /// <summary>Deletes a pod. Returns false if it was already deleted or recreated.</summary>
-    public async Task<bool> DeleteAsync(KubeObject owner, KubeObject pod, CancellationToken cancellation)
+    private async Task<bool> DeleteAsync(KubeObject owner, KubeObject pod, CancellationToken cancellation)
     {
         try
         {

@@ -36,6 +36,9 @@ internal static class PodView
     public static DateTimeOffset Created(this KubeObject o) =>
         Times.TryParse(o.Metadata.Text("creationTimestamp"), out DateTimeOffset t) ? t : DateTimeOffset.MinValue;
 
+    public static IEnumerable<JsonElement> SidecarStatuses(this KubeObject pod) => pod.Status.Items("initContainerStatuses")
+        .Where(s => pod.Spec.Items("initContainers").Any(c => c.Text("name") == s.Text("name") && c.Text("restartPolicy") == "Always"));
+
     public static long MaxRestarts(this KubeObject pod) =>
         pod.Status.Items("containerStatuses").Select(c => c.Long("restartCount")).DefaultIfEmpty(0).Max();
 }

@@ -19,9 +19,10 @@ internal sealed record RevisionState(KubeObject Update, long Collisions, IReadOn
 /// <param name="hashLabel">The label that holds a revision's hash.</param>
 internal sealed class RevisionHistory(KubeClient client, GroupVersionResource ownerResource, Informer revisions, string hashLabel)
 {
+    private const int PrefixMax = 223;
     private readonly Claims _claims = new(client, ownerResource, Resources.ControllerRevisions, revisions);
 
-    public static string HashOf(KubeObject revision, string hashLabel) => revision.Labels.GetValueOrDefault(hashLabel, "");
+    public static string HashOf(KubeObject revision, string hashLabel) => revision.Labels.GetValueOrDefault(hashLabel, revision.Name);
 
     public static long Number(KubeObject revision) => revision.Root.Long("revision");
 
@@ -51,7 +52,7 @@ internal sealed class RevisionHistory(KubeClient client, GroupVersionResource ow
     public async Task<RevisionState> SyncAsync(KubeObject owner, LabelMatch selector, CancellationToken cancellation)
     {
         List<KubeObject> all = await _claims.ClaimAsync(owner, selector, _ => true, cancellation);
-        all.Sort(static (a, b) => Number(a) != Number(b) ? Number(a).CompareTo(Number(b)) : string.CompareOrdinal(a.Name, b.Name));
+        all = [.. all.OrderBy(Number).ThenBy(r => r.Created()).ThenBy(r => r.Name, StringComparer.Ordinal)];
         JsonNode patch = Patch(owner.Spec.Get("template"));
         long collisions = owner.Status.Long("collisionCount");
         KubeObject? same = all.FindLast(r => Matches(r, patch));
@@ -66,12 +67,17 @@ internal sealed class RevisionHistory(KubeClient client, GroupVersionResource ow
         return new RevisionState(made, collisions, [.. all, made]);
     }
 
-    /// <summary>Deletes the oldest revisions that are not <paramref name="live"/> (by name) beyond the limit.</summary>
-    public async Task TruncateAsync(KubeObject owner, RevisionState state, IReadOnlySet<string> live, CancellationToken cancellation)
+    /// <summary>Deletes as many unused revisions, oldest first, as the history exceeds revisionHistoryLimit.</summary>
+    /// <param name="length">The number of revisions that count against the limit.</param>
+    public async Task TruncateAsync(KubeObject owner, IEnumerable<KubeObject> unused, int length, CancellationToken cancellation)
     {
         long limit = owner.Spec.Long("revisionHistoryLimit", 10);
-        KubeObject[] old = [.. state.All.Where(r => r.Name != state.Update.Name && !live.Contains(r.Name)).OrderBy(Number)];
-        foreach (KubeObject revision in old.Take((int)Math.Max(0, old.Length - limit)))
+        if (limit < 0)
+        {
+            return; // a StatefulSet's negative limit keeps every revision
+        }
+
+        foreach (KubeObject revision in unused.OrderBy(Number).Take((int)Math.Max(0, length - limit)))
         {
             try
             {
@@ -107,8 +113,8 @@ internal sealed class RevisionHistory(KubeClient client, GroupVersionResource ow
             {
                 // Either the cache does not show our own revision yet, or the hash collided and the next name is tried.
                 KubeObject there = await client.GetAsync(Resources.ControllerRevisions,
-                    new ObjectKey(owner.Namespace, owner.Name + "-" + hash), cancellation);
-                if (Matches(there, patch) && Owners.IsControlledBy(there, owner))
+                    new ObjectKey(owner.Namespace, NameOf(owner, hash)), cancellation);
+                if (Matches(there, patch))
                 {
                     return (there, collisions);
                 }
@@ -118,13 +124,15 @@ internal sealed class RevisionHistory(KubeClient client, GroupVersionResource ow
         }
     }
 
+    private static string NameOf(KubeObject owner, string hash) => $"{owner.Name[..Math.Min(owner.Name.Length, PrefixMax)]}-{hash}";
+
     private static JsonObject Make(KubeObject owner, JsonNode patch, long number, string hash, string hashLabel)
     {
         JsonObject labels = owner.Spec.Get("template", "metadata", "labels").Object();
         labels[hashLabel] = hash;
         JsonObject metadata = new()
         {
-            ["name"] = owner.Name + "-" + hash, ["namespace"] = owner.Namespace, ["labels"] = labels,
+            ["name"] = NameOf(owner, hash), ["namespace"] = owner.Namespace, ["labels"] = labels,
             ["ownerReferences"] = new JsonArray(Owners.ControllerReference(owner)),
         };
         if (owner.Annotations.Count > 0)

@@ -5,19 +5,34 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.StatefulSets;
 
-/// <summary>The actions of one StatefulSet sync: pods to create (by ordinal), delete or relabel, and claims to check.</summary>
+/// <summary>The action of a sync for one ordinal of a StatefulSet.</summary>
+internal enum ReplicaAction
+{
+    Create,
+
+    /// <summary>The pod has ended, and is deleted to be created again.</summary>
+    Delete,
+
+    /// <summary>The pod must become available or be removed. Only the claims of a pending pod are checked.</summary>
+    Wait,
+
+    /// <summary>The pod's identity, volumes and claim owners are checked.</summary>
+    Repair,
+}
+
+/// <summary>The phases of one StatefulSet sync, in order. A phase runs only if no write of an earlier one has failed.</summary>
 internal sealed record StatefulStep
 {
-    public List<int> Create { get; } = [];
+    /// <summary>The ordinals that the sync reaches, lowest first.</summary>
+    public List<(int Ordinal, KubeObject? Pod, ReplicaAction Action)> Replicas { get; } = [];
 
-    public List<KubeObject> Delete { get; } = [];
+    /// <summary>The pods outside the ordinals, whose claims follow whenScaled. Empty while a replica blocks the scale-down.</summary>
+    public List<KubeObject> Condemned { get; } = [];
 
-    public List<(KubeObject Pod, int Ordinal)> Repair { get; } = [];
+    /// <summary>The condemned pods that are deleted now.</summary>
+    public List<KubeObject> ScaledDown { get; } = [];
 
-    /// <summary>The ordinals of pending pods, whose claims may be missing.</summary>
-    public List<int> Pending { get; } = [];
-
-    /// <summary>The pods in <see cref="Delete"/> that a rolling update replaces.</summary>
+    /// <summary>The pods that a rolling update deletes.</summary>
     public List<KubeObject> Updated { get; } = [];
 }
 
@@ -50,11 +65,6 @@ internal static class StatefulPlan
         }
 
         condemned.Sort((a, b) => StatefulPods.Ordinal(set, b.Name).CompareTo(StatefulPods.Ordinal(set, a.Name)));
-        if (set.IsDeleting)
-        {
-            return step;
-        }
-
         bool ordered = set.Spec.Text("podManagementPolicy") != "Parallel";
         bool blocked = Replicas(set, replicas, start, ordered, now, step);
         blocked = blocked || Condemned(set, condemned, ordered, now, step);
@@ -81,8 +91,7 @@ internal static class StatefulPlan
         return ordinal - (long)StatefulPods.Start(set) < below ? current : update;
     }
 
-    public static JsonObject Status(
-        KubeObject set, KubeObject current, KubeObject update, IReadOnlyList<KubeObject> pods, StatefulStep step, DateTimeOffset now)
+    public static JsonObject Status(KubeObject set, string current, string update, IReadOnlyList<KubeObject> pods, DateTimeOffset now)
     {
         long replicas = 0, ready = 0, available = 0, atCurrent = 0, updated = 0;
         foreach (KubeObject pod in pods.Where(p => p.Phase().Length > 0))
@@ -92,17 +101,16 @@ internal static class StatefulPlan
             available += pod.IsRunningAndReady() && pod.IsAvailable(set.Spec.Long("minReadySeconds"), now) ? 1 : 0;
             if (!pod.IsDeleting)
             {
-                atCurrent += StatefulPods.RevisionOf(pod) == current.Name ? 1 : 0;
-                updated += StatefulPods.RevisionOf(pod) == update.Name ? 1 : 0;
+                atCurrent += StatefulPods.RevisionOf(pod) == current ? 1 : 0;
+                updated += StatefulPods.RevisionOf(pod) == update ? 1 : 0;
             }
         }
 
-        atCurrent -= step.Updated.Count(p => StatefulPods.RevisionOf(p) == current.Name);
-        string currentName = current.Name;
+        string currentName = current;
         bool rolling = set.Spec.Get("updateStrategy").Text("type") != "OnDelete";
-        if (rolling && updated == replicas && ready == replicas && replicas == set.Spec.Long("replicas", 1) && step.Updated.Count == 0)
+        if (rolling && updated == replicas && ready == replicas && replicas == set.Spec.Long("replicas", 1))
         {
-            (atCurrent, currentName) = (updated, update.Name);
+            (atCurrent, currentName) = (updated, update);
         }
 
         JsonObject status = set.Status.Object();
@@ -112,8 +120,8 @@ internal static class StatefulPlan
         status["availableReplicas"] = available;
         status.SetOrRemove("currentReplicas", atCurrent);
         status.SetOrRemove("updatedReplicas", updated);
-        status["currentRevision"] = currentName;
-        status["updateRevision"] = update.Name;
+        status.SetOrRemove("currentRevision", currentName);
+        status.SetOrRemove("updateRevision", update);
         return status;
     }
 
@@ -122,8 +130,9 @@ internal static class StatefulPlan
     {
         for (int i = 0; i < replicas.Length; i++)
         {
-            bool stop = Replica(set, replicas[i], start + i, ordered, now, step);
-            if (stop && ordered)
+            ReplicaAction action = ActionFor(set, replicas[i], ordered, now);
+            step.Replicas.Add((start + i, replicas[i], action));
+            if (ordered && action != ReplicaAction.Repair)
             {
                 return true;
             }
@@ -132,47 +141,27 @@ internal static class StatefulPlan
         return false;
     }
 
-    private static bool Replica(KubeObject set, KubeObject? pod, int ordinal, bool ordered, DateTimeOffset now, StatefulStep step)
+    private static ReplicaAction ActionFor(KubeObject set, KubeObject? pod, bool ordered, DateTimeOffset now)
     {
         if (pod is null)
         {
-            step.Create.Add(ordinal);
-            return true;
+            return ReplicaAction.Create;
         }
 
         // Succeeded pods are recreated too, because a StatefulSet never completes.
         if (pod.IsFinished())
         {
-            if (!pod.IsDeleting)
-            {
-                step.Delete.Add(pod);
-            }
-
-            return true;
+            return pod.IsDeleting ? ReplicaAction.Wait : ReplicaAction.Delete;
         }
 
-        if (pod.Phase() == "Pending")
-        {
-            step.Pending.Add(ordinal);
-        }
-
-        if (ordered && (pod.IsDeleting || !IsAvailable(set, pod, now)))
-        {
-            return true;
-        }
-
-        if (!StatefulPods.Matches(set, pod, ordinal))
-        {
-            step.Repair.Add((pod, ordinal));
-        }
-
-        return false;
+        return ordered && !IsAvailable(set, pod, now) ? ReplicaAction.Wait : ReplicaAction.Repair;
     }
 
     // With OrderedReady this runs only when all remaining pods are available. An unavailable condemned pod is deleted only if it is the
     // lowest unavailable one.
     private static bool Condemned(KubeObject set, List<KubeObject> condemned, bool ordered, DateTimeOffset now, StatefulStep step)
     {
+        step.Condemned.AddRange(condemned);
         KubeObject? firstUnavailable = condemned.FindLast(p => !IsAvailable(set, p, now));
         foreach (KubeObject pod in condemned)
         {
@@ -191,7 +180,7 @@ internal static class StatefulPlan
                 return true;
             }
 
-            step.Delete.Add(pod);
+            step.ScaledDown.Add(pod);
             if (ordered)
             {
                 return true;
@@ -218,7 +207,6 @@ internal static class StatefulPlan
             if (replicas[i] is { IsDeleting: false } pod && StatefulPods.RevisionOf(pod) != update.Name && !pod.IsFinished()
                 && (!IsAvailable(set, pod, now) || left-- > 0))
             {
-                step.Delete.Add(pod);
                 step.Updated.Add(pod);
             }
         }

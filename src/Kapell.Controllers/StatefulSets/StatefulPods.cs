@@ -40,7 +40,6 @@ internal static class StatefulPods
         JsonElement template = JsonDocument.Parse(JsonBytes.Of(RevisionHistory.Template(revision))).RootElement;
         JsonObject pod = PodControl.FromTemplate(template, set);
         JsonObject metadata = pod.Child("metadata");
-        metadata.Remove("generateName");
         metadata["name"] = PodName(set, ordinal);
         metadata["namespace"] = set.Namespace;
         JsonObject labels = metadata.Child("labels");
@@ -87,24 +86,36 @@ internal static class StatefulPods
         return claims;
     }
 
-    /// <summary>True if the pod's identity labels and claims match its ordinal. An adopted or edited pod may lack the labels.</summary>
-    public static bool Matches(KubeObject set, KubeObject pod, int ordinal)
+    /// <summary>True if the pod has its name label. An adopted or edited pod may lack it.</summary>
+    public static bool HasIdentity(KubeObject pod) => pod.Labels.GetValueOrDefault(NameLabel) == pod.Name;
+
+    /// <summary>True if the pod has a volume for each claim of its ordinal.</summary>
+    public static bool HasStorage(KubeObject set, KubeObject pod, int ordinal)
     {
         Dictionary<string, string> claims = pod.Spec.Items("volumes").Where(v => v.Has("persistentVolumeClaim"))
             .ToDictionary(v => v.Text("name"), v => v.Get("persistentVolumeClaim").Text("claimName"), StringComparer.Ordinal);
-        return pod.Labels.GetValueOrDefault(NameLabel) == pod.Name && pod.Labels.GetValueOrDefault(IndexLabel) == Text(ordinal)
-            && set.Spec.Items("volumeClaimTemplates").Select(t => t.Get("metadata").Text("name"))
-                .All(t => claims.GetValueOrDefault(t) == ClaimName(set, t, ordinal));
+        return set.Spec.Items("volumeClaimTemplates").Select(t => t.Get("metadata").Text("name"))
+            .All(t => claims.GetValueOrDefault(t) == ClaimName(set, t, ordinal));
     }
 
-    /// <summary>Builds the patch that restores a pod's identity labels.</summary>
-    public static JsonObject IdentityPatch(KubeObject pod, int ordinal) => new()
+    /// <summary>
+    /// Returns the pod with its identity labels and claims. The API server refuses other volumes, which blocks the StatefulSet until the
+    /// user deletes the pod.
+    /// </summary>
+    public static JsonObject Repaired(KubeObject set, KubeObject pod, int ordinal)
     {
-        ["metadata"] = new JsonObject
+        JsonObject json = pod.ToNode();
+        JsonObject labels = json.Child("metadata").Child("labels");
+        labels[NameLabel] = pod.Name;
+        labels[IndexLabel] = Text(ordinal);
+        if (!HasStorage(set, pod, ordinal))
         {
-            ["uid"] = pod.Uid, ["labels"] = new JsonObject { [NameLabel] = pod.Name, [IndexLabel] = Text(ordinal) },
-        },
-    };
+            JsonObject spec = json.Child("spec");
+            spec["volumes"] = Volumes(set, ordinal, spec["volumes"] as JsonArray);
+        }
+
+        return json;
+    }
 
     private static JsonArray Volumes(KubeObject set, int ordinal, JsonArray? own)
     {

@@ -1,8 +1,8 @@
 using System.Text.Json.Nodes;
 using Kapell.Client;
-using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
+using Kapell.Controllers.ReplicaSets;
 using Kapell.Controllers.Running;
 using Kapell.Controllers.Shared;
 using Kapell.Core.Pods;
@@ -17,7 +17,6 @@ namespace Kapell.Controllers.StatefulSets;
 /// <remarks>Kubernetes: pkg/controller/statefulset</remarks>
 internal sealed class StatefulSetController : IReconciler<ObjectKey>
 {
-    private static readonly TimeSpan ClaimsAgain = TimeSpan.FromSeconds(1);
     private readonly KubeClient _client;
     private readonly Informer _sets;
     private readonly Informer _pods;
@@ -25,9 +24,8 @@ internal sealed class StatefulSetController : IReconciler<ObjectKey>
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly Informer _volumeClaims;
     private readonly Claims _claims;
-    private readonly ClaimOwners _claimOwners;
+    private readonly StatefulWriter _writer;
     private readonly RevisionHistory _history;
-    private readonly EventRecorder _events;
     private readonly TimeProvider _time;
 
     private StatefulSetController(ControllerContext context)
@@ -38,15 +36,18 @@ internal sealed class StatefulSetController : IReconciler<ObjectKey>
         _pods = context.Informers.For(Resources.Pods);
         _revisions = context.Informers.For(Resources.ControllerRevisions);
         _volumeClaims = context.Informers.For(Resources.PersistentVolumeClaims);
-        _claimOwners = new ClaimOwners(_client, _volumeClaims);
         _queue = context.Queue();
-        _events = context.RecorderFor("statefulset-controller", _client);
+        _writer = new StatefulWriter(_client, context.RecorderFor("statefulset-controller", _client), _pods, _volumeClaims);
         _pods.AddIndex(Owners.ControllerIndexName, Owners.ControllerIndex);
         _revisions.AddIndex(Owners.ControllerIndexName, Owners.ControllerIndex);
-        _claims = new Claims(_client, Resources.StatefulSets, Resources.Pods, _pods);
+        _claims = new Claims(_client, Resources.StatefulSets, Resources.Pods, _pods)
+        {
+            IsMember = static (set, pod) => StatefulPods.Ordinal(set, pod.Name) >= 0,
+        };
         _history = new RevisionHistory(_client, Resources.StatefulSets, _revisions, StatefulPods.HashLabel);
         _sets.AddHandler(InformerHandler.ForAll(s => _queue.Add(s.Key)));
-        _pods.AddHandler(new InformerHandler { OnAdded = Notice, OnUpdated = (_, p) => Notice(p), OnDeleted = Notice });
+        _pods.AddHandler(new InformerHandler { OnAdded = Notice, OnUpdated = PodUpdated, OnDeleted = Notice });
+        _volumeClaims.AddHandler(new InformerHandler { OnUpdated = (_, claim) => ClaimChanged(claim), OnDeleted = ClaimChanged });
     }
 
     public string Name => "statefulset-controller";
@@ -63,150 +64,49 @@ internal sealed class StatefulSetController : IReconciler<ObjectKey>
     {
         if (_sets.Get(key) is not { } set)
         {
+            _writer.Forget(key);
             return ReconcileResult.Done;
+        }
+
+        if (await _writer.IsCacheBehindAsync(key, cancellation))
+        {
+            return PendingWrites.Wait;
         }
 
         LabelMatch selector = LabelMatch.Of(set.Spec.Get("selector"));
-        List<KubeObject> pods = await _claims.ClaimAsync(set, selector, p => StatefulPods.Ordinal(set, p.Name) >= 0, cancellation);
+        List<KubeObject> pods = await _claims.ClaimAsync(set, selector, _ => true, cancellation);
+        DateTimeOffset now = _time.GetUtcNow();
         if (set.IsDeleting)
         {
-            return ReconcileResult.Done;
+            JsonObject status = StatefulPlan.Status(set, set.Status.Text("currentRevision"), set.Status.Text("updateRevision"), pods, now);
+            await UpdateStatusAsync(set, status, cancellation);
         }
-
-        RevisionState revisions = await _history.SyncAsync(set, selector, cancellation);
-        KubeObject current = revisions.All.FirstOrDefault(r => r.Name == set.Status.Text("currentRevision")) ?? revisions.Update;
-        await _claimOwners.SetAsync(set, pods, cancellation);
-        StatefulStep step = StatefulPlan.Next(set, revisions.Update, pods, _time.GetUtcNow());
-        bool waits = step.Create.RemoveAll(n => _claimOwners.AreGoing(set, n)) > 0;
-        Exception? failure = await ApplyAsync(set, current, revisions.Update, step, cancellation);
-        JsonObject status = StatefulPlan.Status(set, current, revisions.Update, pods, step, _time.GetUtcNow());
-        status["collisionCount"] = revisions.Collisions;
-        await UpdateStatusAsync(set, status, cancellation);
-        HashSet<string> live = [current.Name, .. pods.Select(StatefulPods.RevisionOf)];
-        await _history.TruncateAsync(set, revisions, live, cancellation);
-        if (failure is not null)
+        else
         {
-            throw failure;
-        }
-
-        if (waits)
-        {
-            return ReconcileResult.After(ClaimsAgain);
+            await SyncAsync(set, await _history.SyncAsync(set, selector, cancellation), pods, now, cancellation);
         }
 
         long minReady = set.Spec.Long("minReadySeconds");
-        return minReady > 0 && pods.Any(p => p.IsReady() && !p.IsAvailable(minReady, _time.GetUtcNow()))
-            ? ReconcileResult.After(BoundedTime.Seconds(minReady)) : ReconcileResult.Done;
+        return minReady > 0 && pods.Any(p => p.IsReady() && !p.IsAvailable(minReady, now))
+            ? ReconcileResult.After(ReplicaSetController.UntilAvailable(pods, minReady, now)) : ReconcileResult.Done;
     }
 
-    private async Task<Exception?> ApplyAsync(KubeObject set, KubeObject current, KubeObject update, StatefulStep step,
+    private async Task SyncAsync(KubeObject set, RevisionState revisions, List<KubeObject> pods, DateTimeOffset now,
         CancellationToken cancellation)
     {
-        Exception? failure = null;
-        async Task TryAsync(Func<Task> action)
+        KubeObject update = revisions.Update;
+        KubeObject current = revisions.All.FirstOrDefault(r => r.Name == set.Status.Text("currentRevision")) ?? update;
+        StatefulStep step = StatefulPlan.Next(set, update, pods, now);
+        Exception? failure = await Retries.FailureOfAsync(_writer.ApplyAsync(set, current, update, step, cancellation));
+        JsonObject status = StatefulPlan.Status(set, current.Name, update.Name, pods, now);
+        status["collisionCount"] = revisions.Collisions;
+        await UpdateStatusAsync(set, status, cancellation);
+        HashSet<string> live = [current.Name, update.Name, .. pods.Select(StatefulPods.RevisionOf)];
+        KubeObject[] unused = [.. revisions.All.Where(r => !live.Contains(r.Name))];
+        await _history.TruncateAsync(set, unused, unused.Length, cancellation);
+        if (failure is not null && !(failure is StatusException e && PodControl.IsNamespaceTerminating(e)))
         {
-            try
-            {
-                await action();
-            }
-            catch (Exception e) when (e is StatusException or HttpRequestException or IOException or TimeoutException)
-            {
-                failure ??= e;
-            }
-        }
-
-        foreach (int ordinal in step.Create)
-        {
-            await TryAsync(() => CreateAsync(set, StatefulPlan.RevisionFor(set, current, update, ordinal), ordinal, cancellation));
-        }
-
-        foreach (int ordinal in step.Pending)
-        {
-            await TryAsync(() => CreateClaimsAsync(set, ordinal, cancellation));
-        }
-
-        foreach ((KubeObject pod, int ordinal) in step.Repair)
-        {
-            await TryAsync(() => _client.PatchAsync(Resources.Pods, pod.Key, PatchKind.Strategic, StatefulPods.IdentityPatch(pod, ordinal),
-                cancellation));
-        }
-
-        foreach (KubeObject pod in step.Delete)
-        {
-            await TryAsync(() => DeleteAsync(set, pod, cancellation));
-        }
-
-        return failure is StatusException s && PodControl.IsNamespaceTerminating(s) ? null : failure;
-    }
-
-    private async Task CreateAsync(KubeObject set, KubeObject revision, int ordinal, CancellationToken cancellation)
-    {
-        string name = StatefulPods.PodName(set, ordinal);
-        await CreateClaimsAsync(set, ordinal, cancellation);
-        try
-        {
-            await _client.CreateAsync(Resources.Pods, set.Namespace, StatefulPods.Make(set, revision, ordinal), cancellation);
-            _events.Normal(set, "SuccessfulCreate", $"create Pod {name} in StatefulSet {set.Name} successful");
-        }
-        catch (StatusException e) when (e.IsAlreadyExists)
-        {
-            // Either the cache does not show our own pod yet, or another owner's pod has the name, which is an error and is retried.
-            if (_pods.Get(new ObjectKey(set.Namespace, name)) is { } there && !Owners.IsControlledBy(there, set))
-            {
-                throw;
-            }
-        }
-        catch (StatusException e)
-        {
-            if (!PodControl.IsNamespaceTerminating(e))
-            {
-                _events.Warning(set, "FailedCreate", $"create Pod {name} in StatefulSet {set.Name} failed error: {e.Message}");
-            }
-
-            throw;
-        }
-    }
-
-    private async Task CreateClaimsAsync(KubeObject set, int ordinal, CancellationToken cancellation)
-    {
-        foreach (JsonObject claim in StatefulPods.Claims(set, ordinal))
-        {
-            // StatefulPods.Claims always sets metadata.name.
-            string what = $"create Claim {claim["metadata"]!["name"]} Pod {StatefulPods.PodName(set, ordinal)} in StatefulSet {set.Name}";
-            try
-            {
-                await _client.CreateAsync(Resources.PersistentVolumeClaims, set.Namespace, claim, cancellation);
-                _events.Normal(set, "SuccessfulCreate", what + " success");
-            }
-            catch (StatusException e) when (e.IsAlreadyExists)
-            {
-                // A claim outlives its pod and is reused by the next pod of that ordinal.
-            }
-            catch (StatusException e)
-            {
-                _events.Warning(set, "FailedCreate", $"{what} failed error: {e.Message}");
-                throw;
-            }
-        }
-    }
-
-    private async Task DeleteAsync(KubeObject set, KubeObject pod, CancellationToken cancellation)
-    {
-        try
-        {
-            // The resourceVersion precondition prevents a repeated delete when a stale cache still shows the pod as running.
-            await _client.DeleteAsync(Resources.Pods, pod.Key,
-                new DeleteOptions { PreconditionUid = pod.Uid, PreconditionResourceVersion = pod.ResourceVersion }, cancellation);
-            _events.Normal(set, "SuccessfulDelete", $"delete Pod {pod.Name} in StatefulSet {set.Name} successful");
-        }
-        catch (StatusException e) when (e.IsNotFound || e.IsConflict)
-        {
-            // The pod was already deleted or has changed.
-        }
-        catch (StatusException e)
-        {
-            _events.Warning(set, "FailedDelete", $"delete Pod {pod.Name} in StatefulSet {set.Name} failed error: {e.Message}");
-            throw;
+            throw failure;
         }
     }
 
@@ -218,6 +118,29 @@ internal sealed class StatefulSetController : IReconciler<ObjectKey>
             json["status"] = status;
             await _client.UpdateStatusAsync(Resources.StatefulSets, set.Key, json, cancellation);
         }
+    }
+
+    // A missing pod may wait for its claim to be released or removed. The claim's name is TEMPLATE-POD.
+    private void ClaimChanged(KubeObject claim)
+    {
+        foreach (KubeObject set in _sets.Store.List(claim.Namespace))
+        {
+            int at = claim.Name.LastIndexOf($"-{set.Name}-", StringComparison.Ordinal);
+            if (at >= 0 && _pods.Get(new ObjectKey(claim.Namespace, claim.Name[(at + 1)..])) is null)
+            {
+                _queue.Add(set.Key);
+            }
+        }
+    }
+
+    private void PodUpdated(KubeObject old, KubeObject pod)
+    {
+        if (Owners.ControllerOf(old) is { Kind: "StatefulSet" } former && former != Owners.ControllerOf(pod))
+        {
+            Notice(old);
+        }
+
+        Notice(pod);
     }
 
     private void Notice(KubeObject pod)

@@ -136,13 +136,10 @@ internal sealed partial class Snapshot
     {
         yield return (o.Uid, $"<{o.Kind}>");
         string prefix = o.Metadata.Text("generateName");
-        if (prefix.Length > 0 && o.Name.StartsWith(prefix, StringComparison.Ordinal))
+        bool hasOrdinal = o.Labels.ContainsKey("apps.kubernetes.io/pod-index");
+        if (prefix.Length > 0 && o.Name.StartsWith(prefix, StringComparison.Ordinal) && !hasOrdinal)
         {
             yield return (o.Name, prefix + "*");
-        }
-        else if (o.Kind == "Pod" && RandomEnd().Match(o.Name) is { Success: true } end)
-        {
-            yield return (o.Name, o.Name[..end.Index] + "-*");
         }
     }
 
@@ -165,9 +162,6 @@ internal sealed partial class Snapshot
     /// <summary>Matches the suffix (scheduled minute) in the name of a CronJob's Job.</summary>
     [GeneratedRegex(@"-\d{8}\b")]
     private static partial Regex Minute();
-
-    [GeneratedRegex("-[bcdfghjklmnpqrstvwxz2456789]{5}$")]
-    private static partial Regex RandomEnd();
 
     [GeneratedRegex(@"Time$|At$|podIP|config.seen|timeAdded$|Timestamp$|eneration$|^revision$|\.(reason|message)$|"
         + @"collisionCount$|annotations\.deployment")]

@@ -10,6 +10,7 @@ namespace Kapell.Kube.Tests.Controllers;
 public sealed class DaemonAndBudgetTests
 {
     private static readonly DateTimeOffset Now = new(2026, 1, 1, 1, 0, 0, TimeSpan.Zero);
+    private static readonly DaemonRevision New = new("new");
     private static readonly KubeObject[] Nodes = [Node("n1"), Node("n2"), Node("n3")];
 
     [Fact]
@@ -24,7 +25,7 @@ public sealed class DaemonAndBudgetTests
     public void A_failed_pod_is_replaced_only_when_its_back_off_is_over()
     {
         KubeObject[] pods = [Doc.Pod("a", "Failed"), Pod("b", "n2"), Pod("c", "n3")];
-        Assert.Empty(DaemonPlan.Changes(Set(), Nodes, pods, "new", Now, _ => false).Delete);
+        Assert.Empty(DaemonPlan.Changes(Set(), Nodes, pods, New, Now, _ => false).Delete);
         Assert.Single(Changes(Set(), pods).Delete);
     }
 
@@ -36,7 +37,7 @@ public sealed class DaemonAndBudgetTests
         Assert.Equal(["a", "b"], Roll(Set("\"rollingUpdate\":{\"maxUnavailable\":\"50%\"}"), pods).Delete.Select(p => p.Name));
         Assert.Equal(["b"], Roll(Set(), [pods[0], Pod("b", "n2", "old", ready: false), pods[2]]).Delete.Select(p => p.Name));
         Assert.Empty(Roll(Set(), [Pod("a", "n1", ready: false), pods[1], pods[2]]).Delete);
-        Assert.True(DaemonPlan.Roll(Set(type: "OnDelete"), Nodes, pods, "new", Now).IsEmpty);
+        Assert.True(DaemonPlan.Roll(Set(type: "OnDelete"), Nodes, pods, New, Now).IsEmpty);
     }
 
     [Fact]
@@ -89,9 +90,9 @@ public sealed class DaemonAndBudgetTests
         Assert.Equal(("3", "1"), (status["currentHealthy"]!.ToString(), status["disruptionsAllowed"]!.ToString()));
     }
 
-    private static DaemonChanges Changes(KubeObject set, KubeObject[] pods) => DaemonPlan.Changes(set, Nodes, pods, "new", Now, _ => true);
+    private static DaemonChanges Changes(KubeObject set, KubeObject[] pods) => DaemonPlan.Changes(set, Nodes, pods, New, Now, _ => true);
 
-    private static DaemonChanges Roll(KubeObject set, KubeObject[] pods) => DaemonPlan.Roll(set, Nodes, pods, "new", Now);
+    private static DaemonChanges Roll(KubeObject set, KubeObject[] pods) => DaemonPlan.Roll(set, Nodes, pods, New, Now);
 
     private static KubeObject Set(string strategy = "\"x\":0", string type = "RollingUpdate") => Doc.Of($$$"""
         {"apiVersion":"apps/v1","kind":"DaemonSet","metadata":{"name":"d","namespace":"default","uid":"d"},

@@ -53,7 +53,7 @@ public sealed class ExtremeValueTests
         JobCount count = JobCount.Of(job, [pod, Ended(time)]);
         _ = JobPlan.End(job, count, [pod], Times.TryParse(time, out DateTimeOffset t) ? t : null, Now);
         _ = JobPlan.WantedActive(job, count);
-        _ = JobPlan.Backoff(job, [pod, Ended(time)], Now);
+        _ = JobBackoff.Left(Ended(time).FinishedAt(), 1, Now);
         Assert.InRange(JobPlan.NextIndexes(job, count, [pod], 10, Now, out _).Count, 0, 10);
         _ = TtlAfterFinishedController.ExpiresAt(job);
     }
@@ -72,8 +72,8 @@ public sealed class ExtremeValueTests
             """{"apiVersion":"apps/v1","kind":"ControllerRevision","metadata":{"name":"s-1","namespace":"default"}}""");
         KubeObject[] pods = [Ready(n, time), Doc.Pod("s-2147483647")];
         StatefulStep step = StatefulPlan.Next(set, revision, pods, Now);
-        Assert.InRange(step.Create.Count, size > 0 ? 1 : 0, 500);
-        _ = StatefulPlan.Status(set, revision, revision, pods, step, Now);
+        Assert.InRange(step.Replicas.Count(r => r.Action == ReplicaAction.Create), size > 0 ? 1 : 0, 500);
+        _ = StatefulPlan.Status(set, revision.Name, revision.Name, pods, Now);
         _ = StatefulPlan.RevisionFor(set, revision, revision, 0);
     }
 
@@ -105,9 +105,9 @@ public sealed class ExtremeValueTests
         KubeObject set = With(n, time,
             """{"apiVersion":"apps/v1","kind":"DaemonSet","metadata":{"name":"d"},"spec":{"minReadySeconds":INT,"updateStrategy":{"rollingUpdate":{"maxUnavailable":INT,"maxSurge":INT}},"template":{"spec":{}}}}""");
         KubeObject pod = Ready(n, time, ""","tolerations":[{"key":"k","operator":"Exists","tolerationSeconds":NUM}]""");
-        _ = DaemonPlan.Changes(set, [node], [pod], "h", Now, _ => true);
-        _ = DaemonPlan.Roll(set, [node], [pod], "h", Now);
-        _ = DaemonPlan.Status(set, [node], [pod], "h", Now);
+        _ = DaemonPlan.Changes(set, [node], [pod], new("h"), Now, _ => true);
+        _ = DaemonPlan.Roll(set, [node], [pod], new("h"), Now);
+        _ = DaemonPlan.Status(set, [node], [pod], new("h"), Now);
         Assert.NotNull(NodeTaints.EvictionTime(pod, node, Now));
         KubeObject budget = With(n, time,
             """{"apiVersion":"policy/v1","kind":"PodDisruptionBudget","metadata":{"name":"b"},"spec":{"maxUnavailable":INT,"minAvailable":NUM},"status":{"disruptedPods":{"s-0":"TIME"}}}""");

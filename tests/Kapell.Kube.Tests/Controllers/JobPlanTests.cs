@@ -79,12 +79,14 @@ public sealed class JobPlanTests
     public void The_next_pod_waits_longer_after_each_failure()
     {
         KubeObject failed = Doc.Pod("a", "Failed");
-        Assert.Equal(TimeSpan.FromSeconds(10),
-            JobPlan.Backoff(Job("", ""), [failed], failed.Metadata.GetProperty("creationTimestamp").GetDateTimeOffset()));
-        Assert.Equal(TimeSpan.FromSeconds(20),
-            JobPlan.Backoff(Job("", ""), [failed, Doc.Pod("b", "Failed")],
-                failed.Metadata.GetProperty("creationTimestamp").GetDateTimeOffset()));
-        Assert.Equal(TimeSpan.Zero, JobPlan.Backoff(Job("", ""), [Doc.Pod("c", "Succeeded")], Now));
+        JobBackoff backoff = new();
+        backoff.Observe([failed]);
+        Assert.Equal(TimeSpan.FromSeconds(10), backoff.Left(failed.FinishedAt()));
+        backoff.Observe([failed, Doc.Pod("b", "Failed")]);
+        backoff.Observe([]); // the pods are deleted
+        Assert.Equal(TimeSpan.FromSeconds(20), backoff.Left(failed.FinishedAt()));
+        backoff.Observe([Doc.Pod("c", "Succeeded")]);
+        Assert.Equal(TimeSpan.Zero, backoff.Left(failed.FinishedAt()));
     }
 
     private static KubeObject Job(string spec, string status) => Doc.Of($$"""

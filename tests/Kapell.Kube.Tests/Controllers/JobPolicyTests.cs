@@ -56,7 +56,7 @@ public sealed class JobPolicyTests
         Assert.Equal("1", count.FailedIndexes!.ToString());
         Assert.Equal([0], count.Held.Keys);
         Assert.Equal((1, 0), IndexFailure.After(job, count.Held[0]));
-        Assert.Equal(2, JobPlan.WantedActive(job, count));
+        Assert.Equal([0, 2], JobPlan.NextIndexes(job, count, [], (int)JobPlan.WantedActive(job, count), Now, out _));
     }
 
     [Fact]
@@ -70,6 +70,7 @@ public sealed class JobPolicyTests
         Assert.Equal(TimeSpan.FromSeconds(6), wait);
         Assert.Equal([0, 1, 2], JobPlan.NextIndexes(job, count, [failed], 3, end.AddSeconds(10), out wait));
         Assert.Null(wait);
+        Assert.Empty(JobPlan.NextIndexes(job, count, [failed], 1, end.AddSeconds(4), out _)); // index 0 keeps the only slot
     }
 
     [Theory]

@@ -59,6 +59,15 @@ public sealed class RolloutMathTests
     private static string Hash(string template) =>
         Kapell.Controllers.Shared.TemplateHash.Of(Revisions.WithoutHash(Doc.Of(template).Root), null);
 
+    [Fact]
+    public void A_lagging_status_gives_no_room_to_scale_down()
+    {
+        RolloutBounds bounds = new(4, 1, 1);
+        Assert.Empty(RolloutMath.ScaleDownOld(bounds, [Set("old", 4, 10)], Set("new", 1, 0)));
+        Assert.Empty(RolloutMath.ScaleDownOld(bounds, [Set("old", 4, 4) with { IsStatusOutdated = true }], Set("new", 1, 0)));
+        Assert.Empty(RolloutMath.ScaleDownOld(bounds, [Set("old", 3, 3)], Set("new", 2, 6)));
+    }
+
     private static SetSize Set(string name, long replicas, long available, int day = 1, long max = 0) =>
         new(name, replicas, available, new DateTimeOffset(2026, 1, day, 0, 0, 0, TimeSpan.Zero), max);
 }

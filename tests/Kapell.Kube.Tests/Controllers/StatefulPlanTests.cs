@@ -27,8 +27,7 @@ public sealed class StatefulPlanTests
     [Fact]
     public void A_set_shrinks_from_the_top_and_waits_for_each()
     {
-        StatefulStep step = Next(Set(replicas: 1), [Pod(0), Pod(1), Pod(2)]);
-        Assert.Equal(["s-2"], step.Delete.Select(p => p.Name));
+        Assert.Equal(["s-2"], Next(Set(replicas: 1), [Pod(0), Pod(1), Pod(2)]).Delete.Select(p => p.Name));
         Assert.Empty(Next(Set(replicas: 1), [Pod(0), Pod(1), Pod(2, going: true)]).Delete);
     }
 
@@ -62,10 +61,10 @@ public sealed class StatefulPlanTests
     public void A_finished_update_makes_the_new_revision_the_current_one()
     {
         KubeObject[] pods = [Pod(0), Pod(1), Pod(2)];
-        JsonObject status = StatefulPlan.Status(Set(), Old, New, pods, new StatefulStep(), Now);
+        JsonObject status = StatefulPlan.Status(Set(), Old.Name, New.Name, pods, Now);
         Assert.Equal(("s-new", "s-new", "3"),
             (status["currentRevision"]!.ToString(), status["updateRevision"]!.ToString(), status["currentReplicas"]!.ToString()));
-        status = StatefulPlan.Status(Set(), Old, New, [Pod(0, "s-old"), Pod(1), Pod(2)], new StatefulStep(), Now);
+        status = StatefulPlan.Status(Set(), Old.Name, New.Name, [Pod(0, "s-old"), Pod(1), Pod(2)], Now);
         Assert.Equal(("s-old", "1", "2"),
             (status["currentRevision"]!.ToString(), status["currentReplicas"]!.ToString(), status["updatedReplicas"]!.ToString()));
     }
@@ -85,7 +84,13 @@ public sealed class StatefulPlanTests
         Assert.Equal(("data-s-1", "web"), (claim["metadata"]!["name"]!.ToString(), claim["metadata"]!["labels"]!["app"]!.ToString()));
     }
 
-    private static StatefulStep Next(KubeObject set, KubeObject[] pods) => StatefulPlan.Next(set, New, pods, Now);
+    private static (List<int> Create, List<KubeObject> Delete) Next(KubeObject set, KubeObject[] pods)
+    {
+        StatefulStep step = StatefulPlan.Next(set, New, pods, Now);
+        IEnumerable<KubeObject> ended = step.Replicas.Where(r => r.Action == ReplicaAction.Delete).Select(r => r.Pod!);
+        return ([.. step.Replicas.Where(r => r.Action == ReplicaAction.Create).Select(r => r.Ordinal)],
+            [.. ended, .. step.ScaledDown, .. step.Updated]);
+    }
 
     private static KubeObject Set(string more = "\"x\":0", int replicas = 3) => Doc.Of($$$"""
         {"apiVersion":"apps/v1","kind":"StatefulSet","metadata":{"name":"s","namespace":"default","uid":"s","generation":1},
