@@ -8,6 +8,7 @@ using Kapell.Cluster.Pki;
 using Kapell.Storage;
 using Kapell.Testing;
 using Xunit;
+using Wait = Kapell.TestKit.Wait;
 
 namespace Kapell.Cluster.Tests;
 
@@ -109,24 +110,21 @@ public sealed partial class EnvtestTests : IDisposable
     private static async Task HealthyAsync(Process process, string address, HttpClient? client = null)
     {
         using HttpClient anybody = new(Trusting());
-        for (int tries = 0; ; tries++)
+        await Wait.UntilAsync(IsHealthyAsync, what: address);
+
+        async Task<bool> IsHealthyAsync()
         {
             Assert.False(process.HasExited);
-            Assert.True(tries < 2000, address);
             try
             {
                 using HttpResponseMessage answer = await (client ?? anybody).GetAsync(new Uri(address), None);
-                if (answer.StatusCode == HttpStatusCode.OK)
-                {
-                    return;
-                }
+                return answer.StatusCode == HttpStatusCode.OK;
             }
             catch (HttpRequestException)
             {
                 // The program is not listening yet.
+                return false;
             }
-
-            await Task.Delay(50, None);
         }
     }
 

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text.Json.Nodes;
+using Kapell.TestKit;
 
 namespace Kapell.Consul.Tests;
 
@@ -65,7 +66,7 @@ public sealed class AgentTests
     public async Task Checks_follow_their_targets_and_a_critical_instance_leaves_DNS()
     {
         await using TestAgent agent = await TestAgent.DevAsync("enable_script_checks = true");
-        using TcpListener listener = new(IPAddress.Loopback, TestAgent.FreePort());
+        using TcpListener listener = new(IPAddress.Loopback, Ports.Next());
         listener.Start();
         await agent.PutAsync("agent/service/register",
             $$$"""{"Name":"db","Check":{"TCP":"{{{listener.LocalEndpoint}}}","Interval":"1s"}}""");
@@ -112,7 +113,7 @@ public sealed class AgentTests
         await agent.PutAsync("kv/k", "v");
         ulong index = (await agent.GetAsync("kv/k")).Index;
         await agent.UntilAsync("kv/copy?raw", static a => a.Text.Contains("dg==", StringComparison.Ordinal));
-        await TestAgent.UntilAsync(
+        await Wait.UntilAsync(
             () => Task.FromResult(File.Exists(seen) && File.ReadAllText(seen).EndsWith($"}}\n{index}\n", StringComparison.Ordinal)),
             () => agent.Log);
         File.WriteAllText(agent.ConfigFile, head + "service { name = \"third\" }\nservic = 1");

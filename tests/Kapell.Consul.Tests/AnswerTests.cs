@@ -16,11 +16,7 @@ public sealed partial class AnswerTests
 
     [Theory]
     [MemberData(nameof(Files))]
-    public Task Consul_gives_the_same_answers(string name)
-    {
-        Assert.SkipWhen(TestAgent.Peer is null, "needs KAPELL_CONSUL");
-        return CheckAsync(name, TestAgent.Peer);
-    }
+    public Task Consul_gives_the_same_answers(string name) => CheckAsync(name, TestAgent.Peer);
 
     /// <summary>Returns status, headers and body, with sorted fields and without indexes, times and hashes.</summary>
     internal static string Show(Answer answer, Func<string, string>? index = null)

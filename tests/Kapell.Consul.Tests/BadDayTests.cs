@@ -1,3 +1,5 @@
+using Kapell.TestKit;
+
 namespace Kapell.Consul.Tests;
 
 /// <summary>Large writes, lost files and bad messages.</summary>
@@ -15,7 +17,7 @@ public sealed class BadDayTests
 
         await agent.PutAsync("session/destroy/" + session);
         string next = await agent.SessionAsync();
-        await TestAgent.UntilAsync(async () => (await agent.SendAsync("PUT", $"kv/big/2?acquire={next}")).Text == "true", () => agent.Log);
+        await Wait.UntilAsync(async () => (await agent.SendAsync("PUT", $"kv/big/2?acquire={next}")).Text == "true", () => agent.Log);
         string reads = string.Join(',', Enumerable.Repeat("""{"KV":{"Verb":"get-tree","Key":""}}""", 2));
         Assert.Contains("results are larger", (await agent.SendAsync("PUT", "txn", $"[{reads}]")).Text);
         Assert.DoesNotContain("no longer the leader", agent.Log);
@@ -70,9 +72,9 @@ public sealed class BadDayTests
         File.WriteAllText(seen, "");
         File.AppendAllText(agent.ConfigFile, $$"""watches = [{ type = "event", args = ["sh", "-c", "cat >>{{seen}}"] }]""");
         await agent.PutAsync("agent/reload");
-        await TestAgent.UntilAsync(() => Task.FromResult(File.ReadAllText(seen).Length > 0), () => agent.Log);
+        await Wait.UntilAsync(() => Task.FromResult(File.ReadAllText(seen).Length > 0), () => agent.Log);
         await agent.PutAsync("event/fire/new");
-        await TestAgent.UntilAsync(() => Task.FromResult(File.ReadAllText(seen).Contains("new", StringComparison.Ordinal)),
+        await Wait.UntilAsync(() => Task.FromResult(File.ReadAllText(seen).Contains("new", StringComparison.Ordinal)),
             () => agent.Log);
         Assert.DoesNotContain("old", File.ReadAllText(seen));
     }

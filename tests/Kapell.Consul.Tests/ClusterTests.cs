@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.TestKit;
 
 namespace Kapell.Consul.Tests;
 
@@ -20,7 +21,7 @@ public sealed class ClusterTests
         await client.UntilAsync("health/state/passing", static answer => answer.Json.AsArray().Count == 4);
 
         // A client learns of servers with its next report.
-        await TestAgent.UntilAsync(() => Task.FromResult(
+        await Wait.UntilAsync(() => Task.FromResult(
             JsonNode.Parse(File.ReadAllText(Path.Combine(client.Data, "agent.json")))!["Servers"]!.AsArray().Count == 3), () => client.Log);
         string session = await client.SessionAsync("""{"TTL":"1h"}""");
         await client.PutAsync($"kv/lock?acquire={session}", "1");
@@ -28,7 +29,7 @@ public sealed class ClusterTests
         ulong index = (await follower.GetAsync("kv/lock")).Index;
         Task<Answer[]> waiting = Task.WhenAll(client.GetAsync($"kv/lock?index={index}"), follower.GetAsync($"kv/lock?index={index}"));
         await leader.StopAsync();
-        await TestAgent.UntilAsync(async () => (await client.SendAsync("PUT", $"kv/lock?acquire={session}", "2")).Text == "true",
+        await Wait.UntilAsync(async () => (await client.SendAsync("PUT", $"kv/lock?acquire={session}", "2")).Text == "true",
             () => client.Log);
         Assert.All(await waiting,
             answer => Assert.Equal(("Mg==", session), ((string)answer.Json[0]!["Value"]!, (string)answer.Json[0]!["Session"]!)));
@@ -47,7 +48,7 @@ public sealed class ClusterTests
     internal static async Task<TestAgent> LeaderAsync(TestAgent[] servers)
     {
         int at = -1;
-        await TestAgent.UntilAsync(
+        await Wait.UntilAsync(
             async () => (at = Array.FindIndex(await Task.WhenAll(servers.Select(static s => s.GetAsync("agent/self"))),
             static self => (string)self.Json["Stats"]!["consul"]!["leader"]! == "true")) >= 0, static () => "nobody leads");
         return servers[at];
@@ -139,11 +140,11 @@ public sealed class JoiningTests
         Configure(impostor, "client", Acl + server.Join);
         await Task.WhenAll(server.StartAsync(), client.StartAsync(), impostor.StartAsync());
         await client.UntilAsync("catalog/node/c", static a => a.Text != "null", "root");
-        await TestAgent.UntilAsync(async () => (await client.SendAsync("PUT", "agent/service/register", """{"Name":"x"}""")).Status == 403,
+        await Wait.UntilAsync(async () => (await client.SendAsync("PUT", "agent/service/register", """{"Name":"x"}""")).Status == 403,
             () => client.Log);
         await client.PutAsync("agent/service/register", """{"Name":"web"}""", "root");
         await server.UntilAsync("catalog/service/web", static a => a.Json.AsArray().Count == 1, "root");
-        await TestAgent.UntilAsync(() => Task.FromResult(impostor.Log.Contains("is not a server's", StringComparison.Ordinal)),
+        await Wait.UntilAsync(() => Task.FromResult(impostor.Log.Contains("is not a server's", StringComparison.Ordinal)),
             () => impostor.Log);
         Assert.DoesNotContain("PRIVATE KEY",
             File.ReadAllText(Path.Combine(impostor.Data, "agent.json")) + File.ReadAllText(Path.Combine(client.Data, "agent.json")));

@@ -14,8 +14,8 @@ public sealed partial class RandomCallTests
     [MemberData(nameof(Seeds))]
     public async Task Keys_transactions_and_sessions_behave_as_in_Consul(ulong seed)
     {
-        Assert.SkipWhen(TestAgent.Peer is null, "needs KAPELL_CONSUL");
-        await using TestAgent ours = await TestAgent.DevAsync(), theirs = await TestAgent.DevAsync(program: TestAgent.Peer);
+        string consul = TestAgent.Peer;
+        await using TestAgent ours = await TestAgent.DevAsync(), theirs = await TestAgent.DevAsync(program: consul);
         await theirs.UntilAsync("health/service/consul", static a => a.Text.Contains("serfHealth", StringComparison.Ordinal));
         Assert.Equal(await PlayAsync(theirs, seed), await PlayAsync(ours, seed));
     }

@@ -5,6 +5,7 @@ using System.Net.Sockets;
 using System.Text.Json.Nodes;
 using Kapell.Consul.Hosting;
 using Kapell.Network.Dns;
+using Kapell.TestKit;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Consul.Tests;
@@ -19,14 +20,11 @@ internal sealed record Answer(int Status, string Text, IReadOnlyDictionary<strin
 /// <summary>An agent on loopback: ours in this process, or Consul's program.</summary>
 internal sealed class TestAgent : IAsyncDisposable, ILoggerFactory, ILogger
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
     private static readonly HttpClient Http = new(new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false });
 
-    // Below the ephemeral ports and those of labs, so that no other test takes one while an agent restarts.
-    private static int s_port = 12_000 + (Environment.ProcessId % 16 * 400);
     private readonly string? _program;
     private readonly ConcurrentQueue<string> _log = [];
-    private readonly int _http = FreePort(), _dns = FreePort(), _store = FreePort();
+    private readonly int _http = Ports.Next(), _dns = Ports.Next(), _store = Ports.Next();
     private CancellationTokenSource _stop = new();
     private Process? _process;
 
@@ -37,8 +35,8 @@ internal sealed class TestAgent : IAsyncDisposable, ILoggerFactory, ILogger
         File.WriteAllText(ConfigFile, configuration);
     }
 
-    /// <summary>Consul 1.7.3, if KAPELL_CONSUL names its program.</summary>
-    public static string? Peer { get; } = Environment.GetEnvironmentVariable("KAPELL_CONSUL");
+    /// <summary>The program of Consul 1.7.3. Without it, the test that asks skips.</summary>
+    public static string Peer => Environment.GetEnvironmentVariable("KAPELL_CONSUL") ?? Programs.Upstream("consul");
 
     public string Name { get; }
 
@@ -48,7 +46,7 @@ internal sealed class TestAgent : IAsyncDisposable, ILoggerFactory, ILogger
 
     public string Data => Path.Combine(Folder, "data");
 
-    public int AgentPort { get; } = FreePort();
+    public int AgentPort { get; } = Ports.Next();
 
     public string Join => $"retry_join = [\"127.0.0.1:{AgentPort}\"]\n";
 
@@ -65,32 +63,6 @@ internal sealed class TestAgent : IAsyncDisposable, ILoggerFactory, ILogger
         await agent.StartAsync();
         await agent.UntilAsync("status/leader", static a => a.Text.Length > 3);
         return agent;
-    }
-
-    public static int FreePort()
-    {
-        while (true)
-        {
-            int port = Interlocked.Increment(ref s_port);
-            try
-            {
-                using TcpListener probe = new(IPAddress.Loopback, port);
-                probe.Start();
-                return port;
-            }
-            catch (SocketException)
-            {
-                continue;
-            }
-        }
-    }
-
-    public static async Task UntilAsync(Func<Task<bool>> isSo, Func<string> state)
-    {
-        for (Stopwatch waited = Stopwatch.StartNew(); !await isSo(); await Task.Delay(25))
-        {
-            Assert.True(waited.Elapsed < Patience, state());
-        }
     }
 
     /// <summary>Starts the agent, and waits until it answers or has ended.</summary>
@@ -110,7 +82,7 @@ internal sealed class TestAgent : IAsyncDisposable, ILoggerFactory, ILogger
             _log.Enqueue(said.ToString());
             return code;
         });
-        await UntilAsync(async () => Ended.IsCompleted || (await SendAsync("GET", "agent/nothing")).Status > 0, () => Log);
+        await Wait.UntilAsync(async () => Ended.IsCompleted || (await SendAsync("GET", "agent/nothing")).Status > 0, () => Log);
     }
 
     public async Task StopAsync()
@@ -157,7 +129,7 @@ internal sealed class TestAgent : IAsyncDisposable, ILoggerFactory, ILogger
     public async Task<Answer> UntilAsync(string path, Func<Answer, bool> isSo, string token = "")
     {
         Answer answer = null!;
-        await UntilAsync(async () => (answer = await GetAsync(path, token)).Status is 200 or 404 && isSo(answer),
+        await Wait.UntilAsync(async () => (answer = await GetAsync(path, token)).Status is 200 or 404 && isSo(answer),
             () => $"{Name}: {path} still gives {answer.Status} {answer.Text}\n{Log}");
         return answer;
     }

@@ -17,6 +17,7 @@ using Kapell.Mvcc;
 using Kapell.Raft;
 using Kapell.Storage;
 using Kapell.Storage.Wal;
+using Kapell.TestKit;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
@@ -156,7 +157,7 @@ public sealed class HostileInputTests
             Responder.Stream((":method", "GET"), (":path", "x")));
         ((IHttp2Request)call).End();
         Assert.Equal(Http2ErrorCode.InternalError,
-            await responder.WasReset.Task.WaitAsync(TimeSpan.FromSeconds(10), TestContext.Current.CancellationToken));
+            await responder.WasReset.Task.WaitAsync(Wait.Deadline, TestContext.Current.CancellationToken));
     }
 
     [Fact]

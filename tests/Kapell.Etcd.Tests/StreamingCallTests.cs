@@ -4,6 +4,7 @@ using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Calls;
 using Kapell.Etcd.Rpc.Http2;
 using Kapell.Etcd.Tests.Http2;
+using Kapell.TestKit;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
@@ -15,7 +16,7 @@ namespace Kapell.Etcd.Tests;
 /// </summary>
 public sealed class StreamingCallTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan Patience = Wait.Deadline;
     private static readonly Marshaller<byte[]> Bytes = Marshallers.Create(static b => b, static b => b);
     private readonly CallCounter _calls = new();
     private readonly Responder _responder = new();
@@ -87,7 +88,7 @@ public sealed class StreamingCallTests
         });
         call.End();
         await ended.Task.WaitAsync(Patience, Cancellation);
-        Assert.True(SpinWait.SpinUntil(() => _responder.Trailers is not null, Patience));
+        Wait.Until(() => _responder.Trailers is not null);
         Assert.Equal(1, Ended(StatusCode.OK));
         Assert.Contains("grpc-status", _responder.Trailers, StringComparison.Ordinal);
     }

@@ -1,4 +1,5 @@
 using Kapell.Etcd.Client;
+using Kapell.TestKit;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 
@@ -42,7 +43,7 @@ public sealed class CacheTests : StoreTest
         await writer.PutAsync("c/new", "v");
         await writer.CompactAsync(await writer.PutAsync("d", "v"), Late);
         Assert.Equal(["c/old", "c/watched"], cache.Current.Entries.Keys);
-        await UntilAsync(() =>
+        await Wait.UntilAsync(() =>
         {
             time.Advance(TimeSpan.FromSeconds(1));
             return cache.Current.Entries.ContainsKey("c/new");

@@ -1,5 +1,6 @@
 using Kapell.Etcd.Client;
 using Kapell.Etcd.Extensions;
+using Kapell.TestKit;
 using Medallion.Threading;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
@@ -52,7 +53,7 @@ public sealed class HostTests : StoreTest
         Assert.Null(locks.TryAcquireLock("a"));
         await Assert.ThrowsAsync<TimeoutException>(async () => await locks.AcquireLockAsync("a", TimeSpan.FromMilliseconds(10)));
         await Etcd.DeletePrefixAsync("locks/a/");
-        await UntilAsync(() => held.HandleLostToken.IsCancellationRequested);
+        await Wait.UntilAsync(() => held.HandleLostToken.IsCancellationRequested);
     }
 
     [Fact]
@@ -68,7 +69,7 @@ public sealed class HostTests : StoreTest
         Assert.Contains("a listener", (await failure.Task.WaitAsync(Late)).Message);
         Assert.Equal("2", configuration["Limits:Orders"]);
         await Etcd.DeleteAsync("shop/Limits/Orders");
-        await UntilAsync(() => configuration["Limits:Orders"] is null);
+        await Wait.UntilAsync(() => configuration["Limits:Orders"] is null);
     }
 
     [Fact]
@@ -76,12 +77,12 @@ public sealed class HostTests : StoreTest
     {
         using Replica first = new(Etcd), second = new(Etcd);
         await first.StartAsync(Late);
-        await UntilAsync(() => first.Leads);
+        await Wait.UntilAsync(() => first.Leads);
         await second.StartAsync(Late);
         await UntilKeysAsync("e/", 2);
         Assert.False(second.Leads);
         await first.StopAsync(Late);
-        await UntilAsync(() => second.Leads);
+        await Wait.UntilAsync(() => second.Leads);
         Assert.False(first.Leads);
         await second.StopAsync(Late);
     }

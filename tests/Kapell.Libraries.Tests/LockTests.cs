@@ -2,6 +2,7 @@ using Google.Protobuf;
 using Grpc.Net.Client;
 using Kapell.Etcd.Client;
 using Kapell.Etcd.Protocol.Locks;
+using Kapell.TestKit;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 
@@ -63,7 +64,7 @@ public sealed class LockTests : StoreTest
         await using EtcdLock held = await EtcdLock.AcquireAsync(Etcd, "l", Hour, Late);
         Assert.Null(held.LostReason);
         await Etcd.DeleteAsync(held.Key);
-        await UntilAsync(() => held.Lost.IsCancellationRequested);
+        await Wait.UntilAsync(() => held.Lost.IsCancellationRequested);
         Assert.Contains("was deleted", held.LostReason?.Message);
     }
 
@@ -103,13 +104,13 @@ public sealed class LockTests : StoreTest
         for (int renewal = 1; renewal <= 5; renewal++)
         {
             time.Advance(third);
-            await UntilAsync(() => time.Count(third) > renewal);
+            await Wait.UntilAsync(() => time.Count(third) > renewal);
         }
 
         Assert.False(session.Lost.IsCancellationRequested);
         await Etcd.LeaseRevokeAsync(session.Lease, Late);
         time.Advance(third);
-        await UntilAsync(() => session.Lost.IsCancellationRequested);
+        await Wait.UntilAsync(() => session.Lost.IsCancellationRequested);
         Assert.Equal(EtcdErrorKind.LeaseNotFound, Assert.IsType<EtcdException>(session.LostReason).Kind);
     }
 
@@ -129,7 +130,7 @@ public sealed class LockTests : StoreTest
             return Task.Delay(Timeout.InfiniteTimeSpan, leading);
         }, stop.Token);
         Assert.Equal("a", await NextAsync());
-        await UntilAsync(() => terms == 1);
+        await Wait.UntilAsync(() => terms == 1);
         string key = (await Etcd.GetPrefixAsync("e/")).Single().KeyText();
         Task<EtcdLock> other = election.CampaignAsync("b", Late);
         await UntilKeysAsync("e/", 2);
@@ -138,7 +139,7 @@ public sealed class LockTests : StoreTest
 
         await UntilKeysAsync("e/", 2);
         await (await other).DisposeAsync();
-        await UntilAsync(() => terms == 2);
+        await Wait.UntilAsync(() => terms == 2);
         Assert.Equal("a", await election.GetLeaderAsync());
         await stop.CancelAsync();
         await running;

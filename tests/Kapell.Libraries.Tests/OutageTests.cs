@@ -2,6 +2,7 @@ using Kapell.Client;
 using Kapell.Etcd.Client;
 using Kapell.Etcd.Extensions;
 using Kapell.Testing;
+using Kapell.TestKit;
 using Microsoft.Extensions.Configuration;
 using Xunit;
 
@@ -31,7 +32,7 @@ public sealed class OutageTests : StoreTest
 
         address.SwitchTo(new Uri(other.Endpoint).Port);
         Assert.Equal(["c/new"], (await cache.WaitUntilAsync(static s => s.Entries.ContainsKey("c/new"), Late)).Entries.Keys);
-        await UntilAsync(() => configuration["new"] == "v" && held.Lost.IsCancellationRequested);
+        await Wait.UntilAsync(() => configuration["new"] == "v" && held.Lost.IsCancellationRequested);
         Assert.Null(configuration["old"]);
     }
 

@@ -1,5 +1,6 @@
 using Kapell.Etcd.Client;
 using Kapell.Testing;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Libraries.Tests;
@@ -26,18 +27,8 @@ public abstract class StoreTest : IAsyncLifetime
         GC.SuppressFinalize(this);
     }
 
-    protected async Task UntilAsync(Func<Task<bool>> holds)
-    {
-        while (!await holds())
-        {
-            await Task.Delay(10, Late);
-        }
-    }
-
-    protected Task UntilAsync(Func<bool> holds) => UntilAsync(() => Task.FromResult(holds()));
-
     protected Task UntilKeysAsync(string prefix, int count) =>
-        UntilAsync(async () => (await Etcd.GetPrefixAsync(prefix, Late)).Count == count);
+        Wait.UntilAsync(async () => (await Etcd.GetPrefixAsync(prefix, Late)).Count == count);
 
     protected EtcdClient Connect(string settings = "", TimeProvider? time = null) =>
         new(EtcdClientOptions.Parse($"{Store.ConnectionString};{settings}"), time ?? TimeProvider.System);

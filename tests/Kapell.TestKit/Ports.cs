@@ -8,9 +8,9 @@ namespace Kapell.TestKit;
 /// </summary>
 public static class Ports
 {
-    // Node ports start at 30000, and Linux's ephemeral ports, which any connection may take, at 32768.
-    private const int First = 20_000;
-    private const int Count = 10_000;
+    // The range lies between the fixed ports of the shell tests, and below those of kapell lab, node ports and ephemeral ports.
+    private const int First = 13_400;
+    private const int Count = 3_000;
 
     // An abstract Unix socket reserves each number against other test processes, also while its server is down. Like a port, its name
     // belongs to the network namespace, and the kernel frees it when the process ends.

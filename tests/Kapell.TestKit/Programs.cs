@@ -9,6 +9,11 @@ public static class Programs
     /// <summary>The program under test: <c>KAPELL_PROGRAM</c>, else the build of this checkout.</summary>
     public static string Kapell { get; } = Variable("KAPELL_PROGRAM") ?? Built("src/Kapell", "kapell");
 
+    /// <summary>The etcd in <c>PATH</c>, which is Debian's in CI, or null.</summary>
+    public static string? Etcd { get; } = OnPath("etcd");
+
+    public static string? Etcdctl { get; } = OnPath("etcdctl");
+
     /// <summary>The folder of upstream's programs: <c>KAPELL_UPSTREAM</c>, else where <c>./test</c> installs them.</summary>
     public static string UpstreamFolder { get; } = Variable("KAPELL_UPSTREAM") ?? Checkout.PathOf("artifacts/upstream/bin");
 
@@ -20,7 +25,7 @@ public static class Programs
     public static string Upstream(string name)
     {
         string path = Path.Combine(UpstreamFolder, name);
-        Assert.SkipUnless(File.Exists(path), $"needs upstream's {name}: set KAPELL_UPSTREAM, or install micromamba and run ./test slow");
+        Assert.SkipUnless(File.Exists(path), $"needs upstream's {name}: set KAPELL_UPSTREAM, or install micromamba and run ./test");
         return path;
     }
 

@@ -6,8 +6,8 @@ using Xunit;
 namespace Kapell.TestKit;
 
 /// <summary>
-/// A child process that ends on disposal. Its output goes to a file in <c>artifacts/test-results/logs</c>, which stays until the next run
-/// of <c>./test</c>, and its last lines appear in the report of a failed test.
+/// A child process that ends on disposal. Its output goes to a file in <c>artifacts/test-results/logs</c>, which <c>./test</c> keeps
+/// for a day, and its last lines appear in the report of a failed test.
 /// </summary>
 public sealed class TestProcess : IAsyncDisposable
 {
@@ -66,17 +66,19 @@ public sealed class TestProcess : IAsyncDisposable
         return new TestProcess(Process.Start(start)!, name, logFile);
     }
 
-    /// <summary>Runs a program to its end, and returns its output. An exit code other than 0 fails the test.</summary>
+    /// <summary>Runs a program to its end, and returns its standard output. An exit code other than 0 fails the test.</summary>
     public static async Task<string> RunAsync(string program, params IEnumerable<string> arguments)
     {
-        await using TestProcess process = Start(program, arguments);
-        int code = await process.ExitCodeAsync();
-        if (code != 0)
-        {
-            Assert.Fail($"{program} {string.Join(' ', arguments)} ended with {code}. {process.Tail}");
-        }
+        Outcome outcome = await CaptureAsync(program, arguments);
+        Assert.True(outcome.ExitCode == 0, $"{program} {string.Join(' ', arguments)}: {outcome}");
+        return outcome.Output;
+    }
 
-        return process.Output;
+    /// <summary>Repeats a program until it ends with 0, and returns its standard output.</summary>
+    public static async Task<string> UntilSuccessAsync(string program, params IEnumerable<string> arguments)
+    {
+        string command = $"{program} {string.Join(' ', arguments)}";
+        return (await Wait.ForAsync(() => CaptureAsync(program, arguments), static o => o.ExitCode == 0, what: command)).Output;
     }
 
     /// <summary>Waits for a condition, such as readiness, and fails at once if the process ends first.</summary>
@@ -135,6 +137,19 @@ public sealed class TestProcess : IAsyncDisposable
         _process.Dispose();
     }
 
+    private static async Task<Outcome> CaptureAsync(string program, IEnumerable<string> arguments)
+    {
+        using TestFolder folder = new();
+        string output = folder.PathOf("output");
+        await using TestProcess process =
+            Start("/bin/sh", ["-c", "exec \"$@\" >\"$0\"", output, program, .. arguments], name: Path.GetFileName(program));
+        Outcome outcome = new(await process.ExitCodeAsync(), File.ReadAllText(output), process.Output);
+        File.Delete(process.LogFile);
+        return outcome;
+    }
+
     [DllImport("libc", EntryPoint = "kill")]
     private static extern int Kill(int process, int signal);
+
+    private sealed record Outcome(int ExitCode, string Output, string Errors);
 }

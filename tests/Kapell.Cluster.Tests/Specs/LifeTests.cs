@@ -7,6 +7,7 @@ using System.Threading.Channels;
 using Kapell.Client;
 using Kapell.Cluster.Tests.Testing;
 using Kapell.Machinery;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Specs;
@@ -247,7 +248,7 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
     {
         while (true)
         {
-            WatchEvent change = await events.ReadAsync(None).AsTask().WaitAsync(TimeSpan.FromSeconds(30), None);
+            WatchEvent change = await events.ReadAsync(None).AsTask().WaitAsync(Wait.Deadline, None);
             Assert.Equal(about.Uid, change.Object.Uid);
             if (change.Type == type)
             {

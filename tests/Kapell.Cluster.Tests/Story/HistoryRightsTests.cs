@@ -10,6 +10,7 @@ using Kapell.Story.Asking;
 using Kapell.Story.History;
 using Kapell.Testing;
 using Xunit;
+using Wait = Kapell.TestKit.Wait;
 
 namespace Kapell.Cluster.Tests.Story;
 
@@ -29,7 +30,7 @@ public sealed class HistoryRightsTests(HistoryRightsTests.Running cluster) : ICl
         await SendAsync(HttpMethod.Delete, "/api/v1/namespaces/reused/configmaps/old");
         await SendAsync(HttpMethod.Delete, "/api/v1/namespaces/reused");
         await SendAsync(HttpMethod.Put, "/api/v1/namespaces/reused/finalize", """{"metadata":{"name":"reused"},"spec":{}}""");
-        await UntilAsync(async () => (await SendAsync(HttpMethod.Get, "/api/v1/namespaces/reused")).StartsWith("404",
+        await Wait.UntilAsync(async () => (await SendAsync(HttpMethod.Get, "/api/v1/namespaces/reused")).StartsWith("404",
             StringComparison.Ordinal));
         await TenantAsync("reused", "carol", "\"get\",\"list\"");
         await CreateAsync("/api/v1/namespaces/reused/configmaps", """{"metadata":{"name":"new"}}""");
@@ -83,7 +84,7 @@ public sealed class HistoryRightsTests(HistoryRightsTests.Running cluster) : ICl
         Assert.Matches("^200 .*not-recorded", await GetAsync($"/kapell/at/{write.At.ToUnixTimeMilliseconds()}{path}"));
 
         string[] documents = [];
-        await UntilAsync(async () =>
+        await Wait.UntilAsync(async () =>
         {
             // A large object fills the block, which is then written at once.
             await CreateAsync($"/api/v1/namespaces/{resource}/configmaps",
@@ -108,7 +109,7 @@ public sealed class HistoryRightsTests(HistoryRightsTests.Running cluster) : ICl
         }
 
         JsonNode[] events = [];
-        await UntilAsync(async () =>
+        await Wait.UntilAsync(async () =>
         {
             string log = await File.ReadAllTextAsync(ClusterAudit.LogFile(cluster.Layout), Token);
             events = [.. log.Split('\n').SkipLast(1).Select(static l => JsonNode.Parse(l)!)
@@ -131,7 +132,7 @@ public sealed class HistoryRightsTests(HistoryRightsTests.Running cluster) : ICl
                 """);
         }
 
-        await UntilAsync(async () => (await SendAsync(HttpMethod.Post, "/apis/example.com/v1alpha1/namespaces/default/earlys",
+        await Wait.UntilAsync(async () => (await SendAsync(HttpMethod.Post, "/apis/example.com/v1alpha1/namespaces/default/earlys",
             """{"apiVersion":"example.com/v1alpha1","kind":"Xearly","metadata":{"name":"bird"}}""")).StartsWith("201",
                 StringComparison.Ordinal));
         Assert.Equal("earlys", (await WriteAsync("default", "bird", "created")).Resource);
@@ -182,7 +183,7 @@ public sealed class HistoryRightsTests(HistoryRightsTests.Running cluster) : ICl
               "subjects":[{"kind":"User","name":"{{user}}"}]}
             """);
         string probe = $"/api/v1/namespaces/{ns}/configmaps{(verbs.Contains("get", StringComparison.Ordinal) ? "/none" : "")}";
-        await UntilAsync(async () => !(await GetAsync(probe, user)).StartsWith("403", StringComparison.Ordinal));
+        await Wait.UntilAsync(async () => !(await GetAsync(probe, user)).StartsWith("403", StringComparison.Ordinal));
     }
 
     private Task NamespaceAsync(string name) => CreateAsync("/api/v1/namespaces", $$"""{"metadata":{"name":"{{name}}"} }""");
@@ -190,7 +191,7 @@ public sealed class HistoryRightsTests(HistoryRightsTests.Running cluster) : ICl
     private async Task<ObjectWrite> WriteAsync(string ns, string name, string deed)
     {
         ObjectWrite? write = null;
-        await UntilAsync(async () =>
+        await Wait.UntilAsync(async () =>
             (write = (await new HistoryClient(cluster.Client).AskAsync(new HistoryQuery { Namespace = ns, Name = name }, Token))
             .Writes.LastOrDefault(w => w.Deed == deed)) is not null);
         return write!;
@@ -200,7 +201,7 @@ public sealed class HistoryRightsTests(HistoryRightsTests.Running cluster) : ICl
     private async Task CreateAsync(string path, string json)
     {
         string answer = "";
-        await UntilAsync(async () =>
+        await Wait.UntilAsync(async () =>
             !(answer = await SendAsync(HttpMethod.Post, path, json)).Contains("being terminated", StringComparison.Ordinal));
         Assert.StartsWith("201", answer, StringComparison.Ordinal);
     }
@@ -219,16 +220,6 @@ public sealed class HistoryRightsTests(HistoryRightsTests.Running cluster) : ICl
 
         using HttpResponseMessage answer = await cluster.Client.SendAsync(request, Token);
         return $"{(int)answer.StatusCode} {await answer.Content.ReadAsStringAsync(Token)}";
-    }
-
-    private static async Task UntilAsync(Func<Task<bool>> condition)
-    {
-        long began = TimeProvider.System.GetTimestamp();
-        while (!await condition())
-        {
-            Assert.True(TimeProvider.System.GetElapsedTime(began) < TimeSpan.FromMinutes(2), "the condition was not met in two minutes");
-            await Task.Delay(50, Token);
-        }
     }
 
     /// <summary>A store, an API server that also encrypts service accounts, and the history.</summary>
@@ -263,7 +254,7 @@ public sealed class HistoryRightsTests(HistoryRightsTests.Running cluster) : ICl
             _host = new ClusterHost(options, new NoNodes(), TimeProvider.System, TextWriter.Null);
             await _host.StartAsync(Token);
             Client = new KubeClient(Kubeconfig.LoadRestConfig(Layout.Kubeconfig), TimeProvider.System);
-            await UntilAsync(() => Task.FromResult(HistoryFile.All(Layout.History) is [{ Complete: not null }]));
+            await Wait.UntilAsync(() => Task.FromResult(HistoryFile.All(Layout.History) is [{ Complete: not null }]));
         }
 
         public async ValueTask DisposeAsync()

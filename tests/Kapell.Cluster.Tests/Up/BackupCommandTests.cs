@@ -9,6 +9,7 @@ using Kapell.Machinery;
 using Kapell.Storage.Backups;
 using Kapell.Testing;
 using Xunit;
+using Wait = Kapell.TestKit.Wait;
 
 namespace Kapell.Cluster.Tests.Up;
 
@@ -280,10 +281,6 @@ public sealed class BackupCommandTests : IAsyncLifetime
 
     private async Task UntilAsync(GroupVersionResource resource, string name, Func<KubeObject?, bool> holds)
     {
-        for (int polls = 0; !holds(await FindAsync(resource, name)); polls++)
-        {
-            Assert.True(polls < 3000, $"{resource.Resource}/{name} is {(await FindAsync(resource, name))?.Root}");
-            await Task.Delay(20, None);
-        }
+        await Wait.ForAsync(() => FindAsync(resource, name), holds, static found => $"{found?.Root}", what: $"{resource.Resource}/{name}");
     }
 }

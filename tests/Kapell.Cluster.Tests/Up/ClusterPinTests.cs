@@ -7,6 +7,7 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
+using Wait = Kapell.TestKit.Wait;
 
 namespace Kapell.Cluster.Tests.Up;
 
@@ -100,11 +101,9 @@ public sealed class ClusterPinTests : IDisposable
             $"--listen-peer-urls={peer}", $"--initial-advertise-peer-urls={peer}", $"--initial-cluster=m={peer}", "--unsafe-no-fsync",
         ], TimeProvider.System, (ulong)peerPort, NullLoggerFactory.Instance, TextWriter.Null, stopping), Cancellation);
         EtcdClientOptions options = new() { Endpoints = [url] };
-        while (await EtcdStatus.ReadAsync(options, TimeProvider.System, Cancellation) is not { Leader: not 0 })
-        {
-            Assert.False(member.IsCompleted);
-            await Task.Delay(20, Cancellation);
-        }
+        await Wait.UntilAsync(async () =>
+            member.IsCompleted || await EtcdStatus.ReadAsync(options, TimeProvider.System, Cancellation) is { Leader: not 0 });
+        Assert.False(member.IsCompleted);
 
         return member;
     }

@@ -1,4 +1,5 @@
 using Kapell.Cluster.DataFolder;
+using Kapell.TestKit;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
@@ -30,10 +31,7 @@ public sealed class ComponentSupervisorTests : IDisposable
 
             return 1;
         }, static () => [], startsAgain: true);
-        while (Record.Exception(parts.ThrowIfEnded) is null)
-        {
-            await Task.Delay(10, TestContext.Current.CancellationToken);
-        }
+        await Wait.UntilAsync(() => Record.Exception(parts.ThrowIfEnded) is not null);
 
         Assert.StartsWith("scheduler ended", Assert.Throws<UpException>(parts.ThrowIfEnded).Why, StringComparison.Ordinal);
         time.Advance(TimeSpan.FromSeconds(11));

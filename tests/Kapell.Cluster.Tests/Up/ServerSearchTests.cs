@@ -5,6 +5,7 @@ using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
 using Kapell.Cluster.Pki;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
@@ -24,7 +25,7 @@ public sealed class ServerSearchTests : IDisposable
     public async Task The_servers_of_the_own_cluster_answer_and_others_do_not()
     {
         ClusterLayout own = Cluster("own"), other = Cluster("other");
-        int port = FreePort();
+        int port = Ports.Next();
         using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(Cancellation);
         Task answering = new ServerAnswers(own, port, static () => Notice, TimeProvider.System).ServeAsync(ending.Token);
         ServerSearch search = new(port, static () => [IPAddress.Loopback], TimeProvider.System);
@@ -61,8 +62,8 @@ public sealed class ServerSearchTests : IDisposable
         listener.Start();
         ServerSearch search = new(1, static () => [], TimeProvider.System);
         int taken = ((IPEndPoint)listener.LocalEndpoint).Port;
-        Assert.True(await search.AnyAcceptsAsync([$"127.0.0.1:{FreePort()}", $"127.0.0.1:{taken}"], Cancellation));
-        Assert.False(await search.AnyAcceptsAsync([$"127.0.0.1:{FreePort()}"], Cancellation));
+        Assert.True(await search.AnyAcceptsAsync([$"127.0.0.1:{Ports.Next()}", $"127.0.0.1:{taken}"], Cancellation));
+        Assert.False(await search.AnyAcceptsAsync([$"127.0.0.1:{Ports.Next()}"], Cancellation));
         Assert.False(await search.AnyAcceptsAsync([], Cancellation));
     }
 
@@ -74,8 +75,6 @@ public sealed class ServerSearchTests : IDisposable
 
     private static X509Certificate2 Certificate(ClusterLayout cluster, string name) =>
         TlsCertificate.FromPemFile(cluster.PkiFile(name + ".crt"), cluster.PkiFile(name + ".key"));
-
-    private static int FreePort() => MachineCheck.FreePort(0);
 
     private ClusterLayout Cluster(string name)
     {

@@ -1,11 +1,13 @@
 using System.Globalization;
 using Google.Protobuf;
 using Kapell.Etcd.Protocol;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>Tests backup and restore of a store under continuous writes.</summary>
+[Trait("Members", "own")]
 public sealed class BackupTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
@@ -98,15 +100,13 @@ public sealed class BackupTests
     {
         long now = TimeProvider.System.GetUtcNow().ToUnixTimeSeconds() + 1;
         const string name = "\nkapell_etcd_backup_reaches_seconds ";
-        long reaches = 0;
-        using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(Cancellation);
-        late.CancelAfter(TimeSpan.FromSeconds(60));
-        while (reaches <= now)
+        await Wait.ForAsync(ReachAsync, reaches => reaches > now);
+
+        async Task<long> ReachAsync()
         {
-            await Task.Delay(TimeSpan.FromMilliseconds(100), late.Token);
             (_, string metrics) = await store.HttpGetAsync("/metrics");
             int at = metrics.IndexOf(name, StringComparison.Ordinal) + name.Length;
-            reaches = long.Parse(metrics[at..metrics.IndexOf('\n', at)], CultureInfo.InvariantCulture);
+            return long.Parse(metrics[at..metrics.IndexOf('\n', at)], CultureInfo.InvariantCulture);
         }
     }
 

@@ -2,11 +2,13 @@ using System.Net.Security;
 using System.Numerics;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>Tests TLS with an intermediate CA, as certificate issuers in clusters use, and with a certificate revocation list.</summary>
+[Trait("Members", "own")]
 public sealed class CertificateChainTests : IDisposable
 {
     private static readonly DateTimeOffset From = DateTimeOffset.UtcNow.AddDays(-1);
@@ -41,7 +43,7 @@ public sealed class CertificateChainTests : IDisposable
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
     public async Task Client_and_server_verify_a_chain_with_only_the_root_CA(StoreKind kind)
     {
-        string url = $"https://127.0.0.1:{FreePorts.Next()}";
+        string url = $"https://127.0.0.1:{Ports.Next()}";
         using StoreProcess store = await StartAsync(kind, url);
         Assert.True(await IsServedAsync(url));
         Assert.False(await IsServedAsync(url, withChain: false));
@@ -51,7 +53,7 @@ public sealed class CertificateChainTests : IDisposable
     [MemberData(nameof(StorePair.Both), MemberType = typeof(StorePair))]
     public async Task Changes_of_the_revocation_list_apply_without_a_restart(StoreKind kind)
     {
-        string url = $"https://127.0.0.1:{FreePorts.Next()}";
+        string url = $"https://127.0.0.1:{Ports.Next()}";
         WriteRevoked();
         using StoreProcess store = await StartAsync(kind, url, "--client-crl-file", InDirectory("revoked.crl"));
         Assert.True(await IsServedAsync(url));

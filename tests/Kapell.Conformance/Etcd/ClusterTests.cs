@@ -4,11 +4,13 @@ using System.Net;
 using Google.Protobuf;
 using Grpc.Core;
 using Kapell.Etcd.Protocol;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>Tests the guarantees of a three-member cluster while members join, leave and crash.</summary>
+[Trait("Members", "own")]
 public sealed class ClusterTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;

@@ -7,6 +7,7 @@ using Xunit;
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>Tests the detection of members whose data has diverged.</summary>
+[Trait("Members", "own")]
 public sealed class ComparisonTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;

@@ -7,6 +7,7 @@ using Xunit;
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>Tests members without a leader, learners, and the last survivor of a cluster.</summary>
+[Trait("Members", "own")]
 public sealed class LeaderlessTests
 {
     private const string NoLeader = "Unavailable: etcdserver: no leader";

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Threading.Channels;
 using Grpc.Core;
 using Kapell.Etcd.Protocol;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
@@ -9,7 +10,7 @@ namespace Kapell.Conformance.Etcd;
 /// <summary>Creates and cancels watches on one stream while keys change, and records each watch's responses in order.</summary>
 internal sealed class LiveWatches : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan Patience = Wait.Deadline;
     private readonly CancellationTokenSource _ended;
     private readonly AsyncDuplexStreamingCall<WatchRequest, WatchResponse> _call;
     private readonly Channel<WatchResponse> _answers = Channel.CreateUnbounded<WatchResponse>();
@@ -52,16 +53,7 @@ internal sealed class LiveWatches : IDisposable
     /// <summary>Waits until this stream and <paramref name="expected"/> have delivered the same responses and events.</summary>
     public async Task UntilSameAsync(LiveWatches expected)
     {
-        long begun = Environment.TickCount64;
-        while (expected.Told() != Told())
-        {
-            if (Environment.TickCount64 - begun > Patience.TotalMilliseconds)
-            {
-                Assert.Equal(expected.Told(), Told());
-            }
-
-            await Task.Delay(10, _ended.Token);
-        }
+        await Wait.UntilAsync(() => expected.Told() == Told(), () => $"expected:\n{expected.Told()}\nactual:\n{Told()}");
     }
 
     public void Dispose()

@@ -3,6 +3,7 @@ using Grpc.Core;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Protocol.Elections;
 using Kapell.Etcd.Protocol.Locks;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
@@ -170,19 +171,11 @@ public sealed class LockTests(StorePair stores)
 
     private static async Task UntilValueAsync(StoreClient store, string value)
     {
-        using PeriodicTimer pace = new(TimeSpan.FromMilliseconds(20));
-        while ((await store.RangeAsync(store.All())).Kvs.All(kv => kv.Value.ToStringUtf8() != value))
-        {
-            await pace.WaitForNextTickAsync(Cancellation);
-        }
+        await Wait.ForAsync(() => store.RangeAsync(store.All()), range => range.Kvs.Any(kv => kv.Value.ToStringUtf8() == value));
     }
 
     private static async Task UntilAsync(StoreClient store, int keys)
     {
-        using PeriodicTimer pace = new(TimeSpan.FromMilliseconds(20));
-        while ((await store.RangeAsync(store.All())).Kvs.Count != keys)
-        {
-            await pace.WaitForNextTickAsync(Cancellation);
-        }
+        await Wait.ForAsync(() => store.RangeAsync(store.All()), range => range.Kvs.Count == keys);
     }
 }

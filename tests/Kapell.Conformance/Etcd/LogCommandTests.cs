@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Google.Protobuf;
 using Kapell.Etcd.Protocol;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;

@@ -6,6 +6,7 @@ using Xunit;
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>Kapell starts from a data directory written by an older version.</summary>
+[Trait("Members", "own")]
 public sealed class OlderVersionTests
 {
     // The segment's full size; the archive omits its trailing zeros.

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
@@ -30,7 +31,7 @@ internal sealed class ProxyProcess : IDisposable
             : (Programs.Kapell, ["etcd"]);
         for (int attempt = 1; ; attempt++)
         {
-            string address = string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{FreePorts.Next()}");
+            string address = string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{Ports.Next()}");
             ProgramRun run = ProgramRun.Start(
                 program, [.. command, "grpc-proxy", "start", "--endpoints", endpoints, "--listen-addr", address, "--advertise-client-url",
                     "", .. more]);

@@ -1,6 +1,7 @@
 using Grpc.Core;
 using Grpc.Net.Client;
 using Kapell.Etcd.Protocol;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
@@ -41,7 +42,7 @@ public sealed class ProxyTests
         }
 
         // The proxy cancels a merged watch at the member only after it has passed on that watch's events.
-        await UntilAsync(async () => Value((await direct.HttpGetAsync("/metrics")).Body, "etcd_debugging_mvcc_watcher_total") == "1");
+        await Wait.UntilAsync(async () => Value((await direct.HttpGetAsync("/metrics")).Body, "etcd_debugging_mvcc_watcher_total") == "1");
         Assert.Equal("1", Value(await proxy.GetAsync("/metrics", Cancellation), "etcd_debugging_mvcc_watcher_total"));
         Assert.Equal($"{Clients - 1}",
             Value(await proxy.GetAsync("/proxy/metrics", Cancellation), "etcd_grpc_proxy_watchers_coalescing_total"));
@@ -50,7 +51,7 @@ public sealed class ProxyTests
             watcher.Dispose();
         }
 
-        await UntilAsync(async () =>
+        await Wait.UntilAsync(async () =>
             Value(await member.Http.GetStringAsync(new Uri("/metrics", UriKind.Relative), Cancellation),
                 "etcd_debugging_mvcc_watcher_total") == "0");
     }
@@ -105,7 +106,7 @@ public sealed class ProxyTests
     public async Task A_member_that_is_down_is_skipped_and_reported_when_no_other_is_left()
     {
         using StoreProcess member = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation);
-        string dead = $"http://127.0.0.1:{FreePorts.Next()}";
+        string dead = $"http://127.0.0.1:{Ports.Next()}";
         using ProxyProcess proxy = await ProxyProcess.StartAsync($"{dead},{member.Url}", Cancellation);
         using GrpcChannel channel = GrpcChannel.ForAddress(proxy.Url);
         KV.KVClient keys = new(channel);
@@ -121,7 +122,7 @@ public sealed class ProxyTests
         member.Kill();
 
         // The proxy may still send a put over the killed member's old connection, which fails with another error than a new dial.
-        await UntilAsync(async () => !(await StoreClient.RefusalAsync(keys.PutAsync(put, cancellationToken: Cancellation)))
+        await Wait.UntilAsync(async () => !(await StoreClient.RefusalAsync(keys.PutAsync(put, cancellationToken: Cancellation)))
             .Contains($"the connection to {member.Url} broke", StringComparison.Ordinal));
         RpcException end = await Assert.ThrowsAsync<RpcException>(() => keys.PutAsync(put, cancellationToken: Cancellation).ResponseAsync);
         Assert.Equal(StatusCode.Unavailable, end.StatusCode);
@@ -230,16 +231,6 @@ public sealed class ProxyTests
 
     private static string Value(string metrics, string name) =>
         metrics.Split('\n').First(l => l.StartsWith(name + " ", StringComparison.Ordinal))[(name.Length + 1)..];
-
-    private static async Task UntilAsync(Func<Task<bool>> holds)
-    {
-        using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(Cancellation);
-        late.CancelAfter(TimeSpan.FromSeconds(20));
-        while (!await holds())
-        {
-            await Task.Delay(20, late.Token);
-        }
-    }
 
     private sealed class Watcher(GrpcChannel channel, Metadata? headers = null) : IDisposable
     {

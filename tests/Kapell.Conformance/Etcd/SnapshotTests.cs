@@ -1,11 +1,13 @@
 using Google.Protobuf;
 using Grpc.Core;
 using Kapell.Etcd.Protocol;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>A snapshot saved by Kapell or etcd can be restored by either without loss.</summary>
+[Trait("Members", "own")]
 public sealed class SnapshotTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;

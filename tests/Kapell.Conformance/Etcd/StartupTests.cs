@@ -1,11 +1,13 @@
 using System.Net;
 using System.Net.Sockets;
 using Grpc.Core;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>A member that cannot start prints the reason in one line and exits with a non-zero code.</summary>
+[Trait("Members", "own")]
 public sealed class StartupTests
 {
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
@@ -74,7 +76,7 @@ public sealed class StartupTests
         (int exit, string said) = await RunAsync(
             kind,
             ["--data-dir", folder, "--listen-client-urls", url, "--advertise-client-urls", url, "--listen-peer-urls",
-                $"http://127.0.0.1:{FreePorts.Next()}"]);
+                $"http://127.0.0.1:{Ports.Next()}"]);
         Assert.Equal(1, exit);
         Assert.Contains($"listen tcp 127.0.0.1:{port}: bind: address already in use", said, StringComparison.Ordinal);
         Assert.DoesNotContain("   at ", said, StringComparison.Ordinal); // No stack trace.
@@ -154,7 +156,7 @@ public sealed class StartupTests
         using StoreProcess one = await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation, null, "--socket-reuse-port");
         string folder = StoreProcess.NewDirectory();
         string[] same = ["--data-dir", folder, "--listen-client-urls", one.Url, "--advertise-client-urls", one.Url, "--listen-peer-urls",
-            $"http://127.0.0.1:{FreePorts.Next()}"];
+            $"http://127.0.0.1:{Ports.Next()}"];
         (int exit, string said) = await RunAsync(StoreKind.Kapell, same);
         Assert.Equal(1, exit);
         Assert.Contains("address already in use", said, StringComparison.Ordinal);
@@ -255,7 +257,7 @@ public sealed class StartupTests
 
     private static Task<(int Exit, string Said)> StartOnAsync(string data)
     {
-        string url = $"http://127.0.0.1:{FreePorts.Next()}";
+        string url = $"http://127.0.0.1:{Ports.Next()}";
         return RunAsync(StoreKind.Kapell, ["--data-dir", data, "--listen-client-urls", url, "--advertise-client-urls", url]);
     }
 

@@ -3,11 +3,13 @@ using System.Text;
 using Google.Protobuf;
 using Grpc.Core;
 using Kapell.Etcd.Protocol;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>Graceful shutdown: a member completes the requests in flight and tells its clients that it is stopping.</summary>
+[Trait("Members", "own")]
 public sealed class StoppingTests
 {
     private const int Writers = 32;
@@ -24,10 +26,7 @@ public sealed class StoppingTests
             using (StoreClient client = new(await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation, directory)))
             {
                 Task<StatusCode>[] writers = [.. Enumerable.Range(0, Writers).Select(w => WriteUntilRefusedAsync(client, w, answered))];
-                while (answered.Sum() < 200 && !writers.Any(static w => w.IsCompleted))
-                {
-                    await Task.Delay(1, Cancellation);
-                }
+                await Wait.UntilAsync(() => answered.Sum() >= 200 || writers.Any(static w => w.IsCompleted));
 
                 client.Process.Terminate();
                 Assert.All(await Task.WhenAll(writers), static code => Assert.Equal(StatusCode.Unavailable, code));

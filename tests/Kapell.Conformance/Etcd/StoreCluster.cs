@@ -3,6 +3,7 @@ using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
 using Kapell.Etcd.Protocol;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
@@ -180,33 +181,22 @@ internal sealed class StoreCluster : IDisposable
     /// <summary>Polls the condition for up to a minute; a gRPC error counts as false.</summary>
     public async Task UntilAsync(string what, Func<Task<bool>> condition)
     {
-        using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(Cancellation);
-        late.CancelAfter(TimeSpan.FromSeconds(60));
-        using PeriodicTimer pace = new(TimeSpan.FromMilliseconds(50));
-        string last = "";
-        while (true)
+        string lastError = "";
+        await Wait.UntilAsync(HoldsAsync, () => $"{lastError}\n{Logs()}", what: what);
+
+        string Logs() => string.Join("\n",
+            _nodes.Select(n => $"== n{n.Index}\n" + (n.Run?.Said is { } s ? s[Math.Max(0, s.Length - 1500)..] : "not running")));
+
+        async Task<bool> HoldsAsync()
         {
             try
             {
-                if (await condition())
-                {
-                    return;
-                }
+                return await condition();
             }
             catch (RpcException e)
             {
-                last = e.Status.Detail;
-            }
-
-            try
-            {
-                await pace.WaitForNextTickAsync(late.Token);
-            }
-            catch (OperationCanceledException)
-            {
-                string said = string.Join("\n",
-                    _nodes.Select(n => $"== n{n.Index}\n" + (n.Run?.Said is { } s ? s[Math.Max(0, s.Length - 1500)..] : "not running")));
-                Assert.Fail($"not within a minute: {what}; {last}\n{said}");
+                lastError = e.Status.Detail;
+                return false;
             }
         }
     }
@@ -244,6 +234,6 @@ internal sealed class StoreCluster : IDisposable
 
         public ProgramRun? Run { get; set; }
 
-        public static string FreeUrl() => string.Create(CultureInfo.InvariantCulture, $"http://127.0.0.1:{FreePorts.Next()}");
+        public static string FreeUrl() => string.Create(CultureInfo.InvariantCulture, $"http://127.0.0.1:{Ports.Next()}");
     }
 }

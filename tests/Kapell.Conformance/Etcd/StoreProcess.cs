@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
@@ -80,7 +81,7 @@ internal sealed class StoreProcess : IDisposable
 
     private static (ProgramRun Run, int Port) Launch(StoreKind kind, string data, string[] more)
     {
-        int port = FreePorts.Next();
+        int port = Ports.Next();
         string client = string.Create(CultureInfo.InvariantCulture, $"http://127.0.0.1:{port}");
 
         // Kapell and etcd advertise the same peer URL, so that they derive the same IDs; each really listens on a free port.
@@ -88,7 +89,7 @@ internal sealed class StoreProcess : IDisposable
         List<string> args =
         [
             "--data-dir", data, "--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls",
-            string.Create(CultureInfo.InvariantCulture, $"http://127.0.0.1:{FreePorts.Next()}"),
+            string.Create(CultureInfo.InvariantCulture, $"http://127.0.0.1:{Ports.Next()}"),
             "--initial-advertise-peer-urls", peer, "--initial-cluster", "default=" + peer, "--max-txn-ops", "16",
             .. more,
         ];

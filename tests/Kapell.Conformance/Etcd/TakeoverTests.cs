@@ -4,6 +4,7 @@ using Xunit;
 namespace Kapell.Conformance.Etcd;
 
 /// <summary>Tests <c>kapell etcd</c> on a data directory that the installed etcd has written.</summary>
+[Trait("Members", "own")]
 public sealed class TakeoverTests
 {
     private const int Writers = 8;

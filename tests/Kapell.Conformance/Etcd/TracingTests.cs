@@ -6,6 +6,7 @@ using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
 using Kapell.Etcd.Protocol;
+using Kapell.TestKit;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
@@ -26,7 +27,7 @@ public sealed class TracingTests
     public async Task A_call_adds_a_span_to_the_trace_of_its_client()
     {
         ConcurrentQueue<byte[]> sent = [];
-        int port = FreePorts.Next();
+        int port = Ports.Next();
         await using WebApplication collector = await CollectAsync(port, sent);
         using StoreProcess store = await StoreProcess.StartAsync(
             StoreKind.Kapell, Cancellation, null, "--enable-distributed-tracing", $"--distributed-tracing-address=127.0.0.1:{port}",
@@ -60,7 +61,7 @@ public sealed class TracingTests
     [Fact]
     public async Task An_unreachable_collector_does_not_block_requests()
     {
-        int nobody = FreePorts.Next();
+        int nobody = Ports.Next();
         using StoreProcess store = await StoreProcess.StartAsync(
             StoreKind.Kapell, Cancellation, null, "--enable-distributed-tracing", "--distributed-tracing-sampling-rate=1000000",
             string.Create(CultureInfo.InvariantCulture, $"--distributed-tracing-address=127.0.0.1:{nobody}"));

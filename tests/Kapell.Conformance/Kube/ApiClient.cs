@@ -3,6 +3,7 @@ using System.Net.Http.Headers;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json.Nodes;
+using Kapell.TestKit;
 
 namespace Kapell.Conformance.Kube;
 
@@ -95,7 +96,7 @@ internal sealed class ApiClient : IDisposable
 /// <summary>The events of one watch, in order.</summary>
 internal sealed class WatchReader(HttpResponseMessage response, Stream stream) : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Patience = Wait.Deadline;
     private readonly StreamReader _lines = new(stream);
 
     /// <summary>Reads the next event and returns its type and object.</summary>

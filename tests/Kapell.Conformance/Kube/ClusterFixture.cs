@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using Kapell.Conformance.Etcd;
 using Kapell.Etcd.Client;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Kube;
@@ -10,7 +10,6 @@ namespace Kapell.Conformance.Kube;
 public abstract class ClusterFixture : IAsyncLifetime
 {
     private const int StartAttempts = 3;
-    private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(60);
     private readonly Certificates _certificates = new();
     private readonly string _directory = Directory.CreateTempSubdirectory("kapell-conformance-").FullName;
     private readonly List<ApiClient> _clients = [];
@@ -89,9 +88,9 @@ public abstract class ClusterFixture : IAsyncLifetime
 
     private async Task StartAsync()
     {
-        _storePort = FreePorts.Next();
+        _storePort = Ports.Next();
         _store = StartStore(Directory.CreateDirectory(Path.Combine(_directory, $"store-{_storePort}")).FullName, _storePort,
-            FreePorts.Next());
+            Ports.Next());
         _uri = StartServer();
         Admin = As("admin", "system:masters");
         Alice = As("alice", "staff");
@@ -111,7 +110,7 @@ public abstract class ClusterFixture : IAsyncLifetime
 
     private Uri StartServer()
     {
-        int port = FreePorts.Next();
+        int port = Ports.Next();
         _servers.Add(ServerProcess.Start(Programs.Kapell, _directory,
             "apiserver", $"--etcd-servers=http://127.0.0.1:{_storePort}", $"--secure-port={port}", "--bind-address=127.0.0.1",
             "--tls-cert-file=server.crt", "--tls-private-key-file=server.key", "--client-ca-file=ca.crt", "--authorization-mode=Node,RBAC",
@@ -122,17 +121,19 @@ public abstract class ClusterFixture : IAsyncLifetime
 
     private async Task UntilReady(ApiClient client)
     {
-        using CancellationTokenSource late = new(StartPatience);
-        while (!await IsReady(client))
+        await Wait.UntilAsync(IsReadyAsync, Logs);
+
+        string Logs() => $"store: {_store!.Said}\napiserver: {string.Join('\n', _servers.Select(s => s.Said))}";
+
+        async Task<bool> IsReadyAsync()
         {
-            if (_store!.HasExited || _servers.Any(s => s.HasExited) || late.IsCancellationRequested)
+            bool isReady = await IsReady(client);
+            if (!isReady && (_store!.HasExited || _servers.Any(s => s.HasExited)))
             {
-                throw new InvalidOperationException(
-                    $"not ready.\nstore: {_store.Said}\napiserver: {string.Join('\n', _servers.Select(s => s.Said))}");
+                throw new InvalidOperationException($"not ready.\n{Logs()}");
             }
 
-            using PeriodicTimer pause = new(TimeSpan.FromMilliseconds(50));
-            await pause.WaitForNextTickAsync(CancellationToken.None);
+            return isReady;
         }
     }
 

@@ -1,3 +1,4 @@
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Kube;
@@ -52,7 +53,7 @@ public abstract class SecurityTests(ClusterFixture cluster)
             """)).Is(201);
         ApiClient carol = cluster.As("carol", "team");
         string maps = $"/api/v1/namespaces/{ns}/configmaps";
-        await Eventually(async () => (await carol.Get(maps)).Code == 200);
+        await Wait.UntilAsync(async () => (await carol.Get(maps)).Code == 200);
         (await carol.Post(maps, """{"metadata":{"name":"a"}}""")).Is(201);
         (await carol.Delete(maps + "/a")).Fails(403, "Forbidden",
             $"configmaps \"a\" is forbidden: User \"carol\" cannot delete resource \"configmaps\" in API group \"\" in the namespace "
@@ -79,7 +80,7 @@ public abstract class SecurityTests(ClusterFixture cluster)
             """)).Is(201);
         ApiClient dora = cluster.As("dora");
         const string Wide = """{"metadata":{"name":"w"},"rules":[{"apiGroups":[""],"resources":["secrets"],"verbs":["get"]}]}""";
-        await Eventually(async () => (await dora.Post(rbac + "/roles?dryRun=All", Wide))["message"].Contains("attempting to grant",
+        await Wait.UntilAsync(async () => (await dora.Post(rbac + "/roles?dryRun=All", Wide))["message"].Contains("attempting to grant",
             StringComparison.Ordinal));
         Answer refused = (await dora.Post(rbac + "/roles", Wide)).Is(403);
         Assert.Equal("roles.rbac.authorization.k8s.io \"w\" is forbidden: user \"dora\" (groups=[\"system:authenticated\"]) is attempting "
@@ -98,15 +99,5 @@ public abstract class SecurityTests(ClusterFixture cluster)
             "nodes is forbidden: User \"bob\" cannot list resource \"nodes\" in API group \"\" at the cluster scope");
         (await cluster.Alice.Send("GET", "/api/v1/nodes", null, headers: ("Impersonate-User", "bob"))).Fails(403, "Forbidden",
             "users \"bob\" is forbidden: User \"alice\" cannot impersonate resource \"users\" in API group \"\" at the cluster scope");
-    }
-
-    private static async Task Eventually(Func<Task<bool>> holds)
-    {
-        using CancellationTokenSource late = new(TimeSpan.FromSeconds(20));
-        using PeriodicTimer pause = new(TimeSpan.FromMilliseconds(20));
-        while (!await holds())
-        {
-            await pause.WaitForNextTickAsync(late.Token);
-        }
     }
 }

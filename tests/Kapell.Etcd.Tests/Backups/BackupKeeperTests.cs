@@ -7,6 +7,7 @@ using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Etcd.Replica.Host;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Storage;
+using Kapell.TestKit;
 using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
 
@@ -16,7 +17,7 @@ namespace Kapell.Etcd.Tests.Backups;
 public sealed class BackupKeeperTests : IDisposable
 {
     private const ulong Cluster = 7;
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Patience = Wait.Deadline;
 
     // Backup timestamps have a resolution of one second, and the keeper writes a time mark every second: run the clock faster.
     private static readonly QuickClock Time = new(20);
@@ -63,7 +64,7 @@ public sealed class BackupKeeperTests : IDisposable
     {
         await LiveAsync("old", async life =>
         {
-            await UntilAsync(() => life.Keeper!.TakenSeconds > 0); // Without an entry in the backup's log, only the term is compared.
+            await Wait.UntilAsync(() => life.Keeper!.TakenSeconds > 0); // Without an entry in the backup's log, only the term is compared.
             await life.PutAsync("old", 5);
             await life.UntilSafeAsync();
         });
@@ -105,7 +106,7 @@ public sealed class BackupKeeperTests : IDisposable
     {
         await LiveAsync("same", async life =>
         {
-            await UntilAsync(() => life.Keeper!.TakenSeconds > 0); // Only writes after the full backup go into its log.
+            await Wait.UntilAsync(() => life.Keeper!.TakenSeconds > 0); // Only writes after the full backup go into its log.
             await life.PutAsync("k", 10);
             await life.UntilSafeAsync();
         });
@@ -137,7 +138,7 @@ public sealed class BackupKeeperTests : IDisposable
     {
         await LiveAsync("cut", async life =>
         {
-            await UntilAsync(() => life.Keeper!.TakenSeconds > 0);
+            await Wait.UntilAsync(() => life.Keeper!.TakenSeconds > 0);
             await Task.Delay(TimeSpan.FromSeconds(2), Time, TestContext.Current.CancellationToken); // two more rounds of the keeper
             Assert.Equal(0, life.Keeper!.ReachesSeconds);
         }, members: 2);
@@ -203,16 +204,6 @@ public sealed class BackupKeeperTests : IDisposable
         return BackupRestore.Run(_disk, Backups, point, settings, _warnings.Add);
     }
 
-    private static async Task UntilAsync(Func<bool> isSo)
-    {
-        using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
-        late.CancelAfter(Patience);
-        while (!isSo())
-        {
-            await Task.Delay(TimeSpan.FromMilliseconds(50), Time, late.Token);
-        }
-    }
-
     private sealed record Life(ReplicaHost Host, BackupKeeper? Keeper)
     {
         public async Task PutAsync(string key, int count)
@@ -228,7 +219,7 @@ public sealed class BackupKeeperTests : IDisposable
         public async Task UntilSafeAsync()
         {
             long now = Time.GetUtcNow().ToUnixTimeSeconds();
-            await UntilAsync(() => Keeper!.ReachesSeconds > now);
+            await Wait.UntilAsync(() => Keeper!.ReachesSeconds > now);
         }
     }
 }

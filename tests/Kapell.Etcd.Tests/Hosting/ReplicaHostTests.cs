@@ -6,6 +6,7 @@ using Kapell.Etcd.Replica.Host;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Etcd.Rpc;
 using Kapell.Storage;
+using Kapell.TestKit;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
@@ -18,7 +19,7 @@ namespace Kapell.Etcd.Tests.Hosting;
 /// </summary>
 public sealed class ReplicaHostTests : IAsyncLifetime
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan Patience = Wait.Deadline;
     private static readonly TimeSpan Tick = TimeSpan.FromHours(1);
 
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("kapell-host-");
@@ -104,7 +105,7 @@ public sealed class ReplicaHostTests : IAsyncLifetime
         await _host.Shared.OwnAsync(static _ => 0, TestContext.Current.CancellationToken);
     }
 
-    private void UntilOthersRest() => Assert.True(SpinWait.SpinUntil(() => _host.IsResting, Patience));
+    private void UntilOthersRest() => Wait.Until(() => _host.IsResting);
 
     private List<Task<ApplyOutcome>> PutElsewhere(int count)
     {

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Net;
 using System.Net.Sockets;
 using Kapell.Etcd.Rpc.Sockets;
+using Kapell.TestKit;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Hosting;
@@ -50,6 +51,6 @@ public sealed class SocketBlocksTests
         await app.StartAsync(TestContext.Current.CancellationToken);
         using TcpClient client = new();
         await client.ConnectAsync(IPEndPoint.Parse(new Uri(app.Urls.Single()).Authority), TestContext.Current.CancellationToken);
-        Assert.IsType<SocketBlocks>(await pool.Task.WaitAsync(TimeSpan.FromSeconds(10), TestContext.Current.CancellationToken));
+        Assert.IsType<SocketBlocks>(await pool.Task.WaitAsync(Wait.Deadline, TestContext.Current.CancellationToken));
     }
 }

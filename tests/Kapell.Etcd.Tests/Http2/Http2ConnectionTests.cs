@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Buffers.Binary;
 using CsCheck;
 using Kapell.Etcd.Rpc.Http2;
+using Kapell.TestKit;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 using static Kapell.Etcd.Tests.Http2.Http2Peer;
@@ -65,7 +66,7 @@ public sealed class Http2ConnectionTests
         await peer.SendAsync([.. Preface, .. wrong]);
         List<(FrameHead Head, byte[] Payload)> frames = await peer.UntilAsync(f => f.Head.Type == FrameType.GoAway);
         Assert.Equal((uint)code, BinaryPrimitives.ReadUInt32BigEndian(frames[^1].Payload.AsSpan(4)));
-        await peer.Running.WaitAsync(TimeSpan.FromSeconds(10), Cancellation);
+        await peer.Running.WaitAsync(Wait.Deadline, Cancellation);
     }
 
     /// <summary>Each case lists name and value pairs that are appended to <c>GET http /</c> as literal header fields.</summary>
@@ -112,7 +113,7 @@ public sealed class Http2ConnectionTests
         Task sending = peer.SendAsync(flood.WrittenSpan.ToArray());
         List<(FrameHead Head, byte[] Payload)> frames = await peer.UntilAsync(f => f.Head.Type == FrameType.GoAway);
         Assert.Equal((uint)Http2ErrorCode.EnhanceYourCalm, BinaryPrimitives.ReadUInt32BigEndian(frames[^1].Payload.AsSpan(4)));
-        await peer.Running.WaitAsync(TimeSpan.FromSeconds(10), Cancellation);
+        await peer.Running.WaitAsync(Wait.Deadline, Cancellation);
         await sending;
     }
 
@@ -145,7 +146,7 @@ public sealed class Http2ConnectionTests
                 byte[] all = [.. Preface, .. Frame(4, 0, 0), .. frames.SelectMany(static f => f)];
                 peer.SendAsync(all).Wait(TimeSpan.FromSeconds(10));
                 peer.EndAsync().Wait(TimeSpan.FromSeconds(10));
-                Assert.True(peer.Running.Wait(TimeSpan.FromSeconds(10)));
+                Assert.True(peer.Running.Wait(Wait.Deadline));
             },
             iter: 2000);
     }

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using Kapell.Etcd.Rpc.Http2;
+using Kapell.TestKit;
 using Microsoft.AspNetCore.Connections;
 using Xunit;
 
@@ -10,7 +11,7 @@ namespace Kapell.Etcd.Tests.Http2;
 public sealed class Http2OutputTests
 {
     private const int Large = 5 << 20;
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan Patience = Wait.Deadline;
 
     private readonly Pipe _wire = new(new PipeOptions(pauseWriterThreshold: 1, resumeWriterThreshold: 1));
     private readonly Http2Output _output;

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using Kapell.Etcd.Rpc.Http2;
+using Kapell.TestKit;
 using Microsoft.AspNetCore.Connections;
 using Xunit;
 using static Kapell.Etcd.Tests.Http2.Http2Peer;
@@ -22,10 +23,10 @@ public sealed class StreamWindowTests : IHttp2Request
         Task running = new Http2Connection(context, new Http2Options { Begin = (_, _) => this }, TimeProvider.System).RunAsync();
         await toServer.Writer.WriteAsync(
             (byte[])[.. Preface, .. Frame(4, 0, 0), .. Frame(1, 5, 1, Get), .. Frame(8, 0, 1, Number(int.MaxValue))], cancellation);
-        await _aborted.Task.WaitAsync(TimeSpan.FromSeconds(10), cancellation);
+        await _aborted.Task.WaitAsync(Wait.Deadline, cancellation);
         Assert.False(running.IsCompleted);
         await toServer.Writer.CompleteAsync();
-        await running.WaitAsync(TimeSpan.FromSeconds(10), cancellation);
+        await running.WaitAsync(Wait.Deadline, cancellation);
     }
 
     bool IHttp2Request.Data(ReadOnlySequence<byte> piece) => true;

@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using System.Text;
 using Kapell.Etcd.Rpc.Http2;
 using Kapell.Etcd.Rpc.Sockets;
+using Kapell.TestKit;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -16,7 +17,7 @@ namespace Kapell.Etcd.Tests.Sockets;
 /// <summary>Tests the event-loop transport over loopback sockets, with plain bytes instead of HTTP/2 frames.</summary>
 public sealed class LoopTransportTests : IAsyncDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan Patience = Wait.Deadline;
     private const int FullRoom = 128 << 10; // The size of the transport's read buffer.
     private static readonly byte[] Preface = "PRI "u8.ToArray();
     private readonly FakeTimeProvider _time = new();

@@ -2,6 +2,7 @@ using System.Net;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Client.Informers;
+using Kapell.TestKit;
 using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
 
@@ -37,7 +38,7 @@ public sealed class InformerRelistTests
         informers.For(Resources.Pods);
         using CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
         Task running = informers.RunAsync(stop.Token);
-        Assert.DoesNotContain("resourceVersion", await relisted.Task.WaitAsync(TimeSpan.FromSeconds(10), stop.Token),
+        Assert.DoesNotContain("resourceVersion", await relisted.Task.WaitAsync(Wait.Deadline, stop.Token),
             StringComparison.Ordinal);
         await stop.CancelAsync();
         await running;

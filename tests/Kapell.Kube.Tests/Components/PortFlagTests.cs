@@ -10,6 +10,7 @@ using Kapell.Component.Ports;
 using Kapell.Component.Settings;
 using Kapell.Kube.Tests.Client;
 using Kapell.Kube.Tests.Server;
+using Kapell.TestKit;
 using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
 
@@ -33,9 +34,7 @@ public sealed class PortFlagTests : IDisposable
                 .ToJsonString()
             : """{"metadata":{},"status":{"allowed":false}}"""));
         _api = _server.Client(TimeProvider.System);
-        using TcpListener free = new(IPAddress.Loopback, 0);
-        free.Start();
-        _port = ((IPEndPoint)free.LocalEndpoint).Port;
+        _port = Ports.Next();
     }
 
     public void Dispose()
@@ -91,11 +90,7 @@ public sealed class PortFlagTests : IDisposable
     {
         await using SecurePort port = await StartAsync(new DelegationOptions { LooksUp = true });
         using X509Certificate2 admin = _users.Sign("CN=admin, O=system:masters", TestAuthority.ForClients);
-        string answer;
-        while ((answer = await AskAsync(admin)).Contains("system:anonymous", StringComparison.Ordinal))
-        {
-            await Task.Delay(10, None);
-        }
+        string answer = await Wait.ForAsync(() => AskAsync(admin), static a => !a.Contains("system:anonymous", StringComparison.Ordinal));
 
         Assert.StartsWith("200 \nkube-x flagz", answer, StringComparison.Ordinal);
     }

@@ -9,6 +9,7 @@ using Kapell.Component.Metrics;
 using Kapell.Component.Ports;
 using Kapell.Kube.Tests.Client;
 using Kapell.Machinery;
+using Kapell.TestKit;
 using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
 
@@ -35,7 +36,7 @@ public sealed class SecurePortTests : IDisposable
     [Fact]
     public async Task Health_is_public_and_metrics_need_authorization()
     {
-        int port = FreePort();
+        int port = Ports.Next();
         await using SecurePort? served = await StartAsync(port, isDemanded: true);
         Assert.Equal("200 ok", await AskAsync(port, "/healthz", ""));
         _trouble = "the lease is lost";
@@ -75,13 +76,6 @@ public sealed class SecurePortTests : IDisposable
             + "1\ntest_seconds_bucket{le=\"+Inf\"} 1\ntest_seconds_sum 1.5\ntest_seconds_count 1\n",
             written, StringComparison.Ordinal);
         Assert.Contains("# TYPE test_depth gauge\ntest_depth 7\n", written, StringComparison.Ordinal);
-    }
-
-    private static int FreePort()
-    {
-        using TcpListener listener = new(IPAddress.Loopback, 0);
-        listener.Start();
-        return ((IPEndPoint)listener.LocalEndpoint).Port;
     }
 
     /// <summary>Fakes an API server that accepts the token <c>good</c>, whose user may read metrics.</summary>

@@ -9,6 +9,7 @@ using Kapell.Machinery.Yaml;
 using Kapell.Network.Proxy;
 using Kapell.Scheduler;
 using Kapell.Scheduler.Configuration;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Flags;
@@ -74,9 +75,8 @@ public sealed partial class UpstreamNamesTests
     public async Task No_flag_in_the_help_of_an_installed_program_is_unknown(string program)
     {
         string? folder = Environment.GetEnvironmentVariable("KUBERNETES_PROGRAMS");
-        Assert.SkipWhen(folder is null, "KUBERNETES_PROGRAMS names no folder with upstream's programs");
-        using Process help = Process.Start(
-            new ProcessStartInfo(Path.Combine(folder, program), "--help") { RedirectStandardOutput = true })!;
+        string path = folder is null ? Programs.Upstream(program) : Path.Combine(folder, program);
+        using Process help = Process.Start(new ProcessStartInfo(path, "--help") { RedirectStandardOutput = true })!;
         string text = await help.StandardOutput.ReadToEndAsync(TestContext.Current.CancellationToken);
         string[] names = [.. FlagLine().Matches(text).Select(static m => m.Groups[1].Value)];
         Assert.Contains("version", names);

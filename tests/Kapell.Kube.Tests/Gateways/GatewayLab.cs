@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Net;
-using System.Net.NetworkInformation;
 using System.Security.Cryptography;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
@@ -10,6 +9,7 @@ using Kapell.Machinery;
 using Kapell.Network.Gateways;
 using Kapell.Network.Ingress;
 using Kapell.Testing;
+using Kapell.TestKit;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
@@ -29,10 +29,6 @@ internal sealed class GatewayLab : IAsyncDisposable
     private static readonly string[] Kinds =
         ["GatewayClass", "Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "ReferenceGrant", "BackendTLSPolicy"];
 
-    // Listeners open long after their ports are chosen. So each lab takes the next range, below the ports of kapell lab (from 20000) and
-    // the ephemeral ones.
-    private static int _firstPort = RandomNumberGenerator.GetInt32(11000, 18000);
-
     private readonly CancellationTokenSource _stop = new();
     private readonly List<Task<int>> _ingresses = [];
     private readonly IngressPort _proxy;
@@ -42,12 +38,7 @@ internal sealed class GatewayLab : IAsyncDisposable
     public GatewayLab()
     {
         (Backends, _proxy) = (new(Address), new(new(IPAddress.Loopback, 0), null, ProxyAsync, TimeProvider.System));
-        HashSet<int> used = [.. IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners().Select(static l => l.Port)];
-        do
-        {
-            FirstPort = IsForeign ? 21000 : Interlocked.Add(ref _firstPort, PortCount + 2);
-        }
-        while (!IsForeign && Enumerable.Range(FirstPort - 2, PortCount + 2).Any(used.Contains));
+        FirstPort = IsForeign ? 21000 : Ports.Consecutive(PortCount + 2) + 2;
     }
 
     public static bool IsForeign => Setting("KUBECONFIG") is not null;

@@ -9,6 +9,7 @@ using Kapell.Controllers.BootstrapTokens;
 using Kapell.Core.Tokens;
 using Kapell.Kube.Tests.Server;
 using Kapell.Machinery;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Joining;
@@ -118,11 +119,8 @@ public sealed class InvitationTests : IAsyncLifetime
 
     private async Task SignedByAsync(string token)
     {
-        while (ClusterInfo.IsSigned(await Client.GetAsync(Resources.ConfigMaps, ClusterInfo.Key, None),
-            BootstrapToken.Parse(token)!) != true)
-        {
-            await Task.Delay(5, None);
-        }
+        await Wait.UntilAsync(async () =>
+            ClusterInfo.IsSigned(await Client.GetAsync(Resources.ConfigMaps, ClusterInfo.Key, None), BootstrapToken.Parse(token)!) == true);
     }
 
     private async Task SignAsync()

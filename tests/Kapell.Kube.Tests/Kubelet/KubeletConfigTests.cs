@@ -6,6 +6,7 @@ using Kapell.Kubelet.Files;
 using Kapell.Kubelet.Flags;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Node;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
@@ -29,8 +30,7 @@ public sealed partial class KubeletConfigTests : IDisposable
     [Fact]
     public async Task The_help_of_an_installed_kubelet_names_no_other_flag_and_the_same_switches()
     {
-        string? program = Environment.GetEnvironmentVariable("KUBELET");
-        Assert.SkipWhen(program is null, "KUBELET names no kubelet of upstream");
+        string program = Environment.GetEnvironmentVariable("KUBELET") ?? Programs.Upstream("kubelet");
         MatchCollection theirs = FlagLine().Matches(await new HostPrograms("", TimeProvider.System).RunAsync(program, ["--help"], default));
         Assert.Equal(["help"], theirs.Select(static m => m.Groups[1].Value).Except(_flags.Table.Flags.Names));
         Assert.All(theirs.Where(static m => !m.Groups[2].Success && m.Groups[1].Value != "help"),

@@ -2,6 +2,7 @@ using System.Net;
 using System.Text.Json.Nodes;
 using Kapell.Kube.Tests.Client;
 using Kapell.Machinery;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
@@ -33,7 +34,7 @@ internal sealed class OnePodServer : HttpMessageHandler
     {
         for (; _seen < count; _seen++)
         {
-            Assert.True(await _patched.WaitAsync(TimeSpan.FromSeconds(30), TestContext.Current.CancellationToken));
+            Assert.True(await _patched.WaitAsync(Wait.Deadline, TestContext.Current.CancellationToken));
         }
     }
 

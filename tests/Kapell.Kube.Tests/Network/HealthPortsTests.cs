@@ -1,7 +1,7 @@
 using System.Net;
-using System.Net.Sockets;
 using Kapell.Machinery;
 using Kapell.Network.Proxy;
+using Kapell.TestKit;
 using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
 
@@ -13,10 +13,7 @@ public sealed class HealthPortsTests
     [Fact]
     public async Task A_node_says_whether_it_has_endpoints_of_the_service()
     {
-        using TcpListener probe = new(IPAddress.Loopback, 0);
-        probe.Start();
-        int port = ((IPEndPoint)probe.LocalEndpoint).Port;
-        probe.Stop();
+        int port = Ports.Next();
         ObjectKey service = new("default", "web");
         await using HealthPorts ports = new(IPAddress.Loopback, NullLogger.Instance);
         using HttpClient client = new() { BaseAddress = new Uri($"http://127.0.0.1:{port}") };

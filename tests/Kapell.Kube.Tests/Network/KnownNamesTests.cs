@@ -6,6 +6,7 @@ using Kapell.Kube.Tests.Client;
 using Kapell.Kube.Tests.Kubelet;
 using Kapell.Machinery;
 using Kapell.Network.Dns;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Network;
@@ -77,10 +78,7 @@ public sealed partial class KnownNamesTests : IDisposable
         using CancellationTokenSource stop = new();
         Task reading = informers.RunAsync(stop.Token),
             keeping = new ZoneFile(StateFile, TimeProvider.System, log).KeepAsync(zone, stop.Token);
-        while (!File.Exists(StateFile))
-        {
-            await Task.Delay(10, None);
-        }
+        await Wait.UntilAsync(() => File.Exists(StateFile));
 
         await stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => keeping);

@@ -5,6 +5,7 @@ using Kapell.Controllers;
 using Kapell.Kube.Tests.Server;
 using Kapell.Machinery;
 using Kapell.Scheduler;
+using Kapell.TestKit;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
@@ -100,20 +101,20 @@ internal sealed class SchedulerRun : IAsyncDisposable
     public async Task<JsonObject> UntilAsync(string path, Func<JsonObject, bool> holds)
     {
         string last = "";
-        for (int i = 0; i < 3000; i++)
+        return (await Wait.ForAsync(ReadAsync, found => found is not null && holds(found), _ => last, what: path))!;
+
+        async Task<JsonObject?> ReadAsync()
         {
             Assert.False(_running.IsCompleted && _output.ToString().Length > 0, _output.ToString());
             using HttpResponseMessage answer = await _http.GetAsync(path, TestContext.Current.CancellationToken);
             last = await answer.Content.ReadAsStringAsync(TestContext.Current.CancellationToken);
-            if (answer.IsSuccessStatusCode && holds(last.StartsWith('{') ? JsonNode.Parse(last)!.AsObject() : []))
+            if (!answer.IsSuccessStatusCode)
             {
-                return last.StartsWith('{') ? JsonNode.Parse(last)!.AsObject() : [];
+                return null;
             }
 
-            await Task.Delay(20, TestContext.Current.CancellationToken);
+            return last.StartsWith('{') ? JsonNode.Parse(last)!.AsObject() : [];
         }
-
-        throw new TimeoutException($"{path}: still not what the test waits for: {last}");
     }
 
     public async ValueTask DisposeAsync()

@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Audit;
 using Kapell.Client;
+using Kapell.TestKit;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 
@@ -65,7 +66,7 @@ public sealed class AuditLogTests : IDisposable
         AuditLog log = new(new AuditLogOptions(Current, 1, 1, 0) { Form = new(Compresses: true) }, _time, _log);
         Task running = Task.Run(() => log.RunAsync(stop.Token), CancellationToken.None);
         await log.WriteAsync(new JsonObject { ["a"] = new string('a', Megabyte) }, stop.Token);
-        SpinWait.SpinUntil(() => Names() == Rotated + ".gz" || running.IsCompleted);
+        Wait.Until(() => Names() == Rotated + ".gz" || running.IsCompleted);
         await stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
         using StreamReader plain = new(
@@ -112,6 +113,6 @@ public sealed class AuditLogTests : IDisposable
 
     private string Names() => string.Join(' ', _folder.GetFiles().Select(static f => f.Name).Order(StringComparer.Ordinal));
 
-    private static void WaitFor(string path, long bytes) => Assert.True(
-        SpinWait.SpinUntil(() => new FileInfo(path) is { Exists: true } file && file.Length == bytes, TimeSpan.FromMinutes(1)), path);
+    private static void WaitFor(string path, long bytes) =>
+        Wait.Until(() => new FileInfo(path) is { Exists: true } file && file.Length == bytes, what: $"{bytes} bytes in {path}");
 }

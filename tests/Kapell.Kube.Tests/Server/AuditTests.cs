@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
@@ -107,11 +108,7 @@ public sealed class AuditTests : IDisposable
 
     private async Task<JsonNode[]> RecordsAsync(int count)
     {
-        while (count > 0 && (!File.Exists(Log)
-            || (await File.ReadAllLinesAsync(Log, TestContext.Current.CancellationToken)).Length < count))
-        {
-            await Task.Delay(5, TestContext.Current.CancellationToken);
-        }
+        await Wait.UntilAsync(() => count == 0 || (File.Exists(Log) && File.ReadAllLines(Log).Length >= count));
 
         return count == 0 ? [] : [.. (await File.ReadAllLinesAsync(Log, TestContext.Current.CancellationToken)).Select(
             static l => JsonNode.Parse(l)!)];

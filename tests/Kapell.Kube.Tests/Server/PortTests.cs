@@ -5,6 +5,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Kapell.Base;
 using Kapell.Client.Certificates;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
@@ -56,7 +57,7 @@ public class PortTests
     {
         await using TestPort port = await TestPort.StartAsync();
         using HttpClient client = port.Client(null, Version.Parse(version));
-        await Until(async () => await Ask("/healthz", 10) == HttpStatusCode.OK); // /healthz is 500 until startup has finished
+        await Wait.UntilAsync(async () => await Ask("/healthz", 10) == HttpStatusCode.OK); // /healthz is 500 until startup has finished
         Assert.Equal(HttpStatusCode.OK, await Ask("/healthz", 900_000));
         Assert.Equal(HttpStatusCode.OK, await Ask("/healthz?x=" + new string('a', 60_000), 10));
         Assert.Equal(HttpStatusCode.RequestHeaderFieldsTooLarge, await Ask("/healthz", 1_100_000));
@@ -108,21 +109,13 @@ public class PortTests
         await using TestPort port = await TestPort.StartAsync();
         using HttpClient client = port.Client(null);
         client.DefaultRequestHeaders.Add("Authorization", "Bearer admin");
-        await Until(async () => (await client.GetAsync("/api/v1/namespaces/default")).IsSuccessStatusCode);
+        await Wait.UntilAsync(async () => (await client.GetAsync("/api/v1/namespaces/default")).IsSuccessStatusCode);
         using HttpResponseMessage response = await client.PostAsync(
             "/api/v1/namespaces/default/configmaps",
             new StringContent("""{"metadata":{"name":"a"},"größe":1}""", Encoding.UTF8, "application/json"));
         Assert.Equal(HttpStatusCode.Created, response.StatusCode);
         string raw = response.Headers.NonValidated["Warning"].ToString();
         Assert.Equal("299 - \"unknown field \\\"größe\\\"\"", Encoding.UTF8.GetString(Encoding.Latin1.GetBytes(raw)));
-    }
-
-    private static async Task Until(Func<Task<bool>> holds)
-    {
-        while (!await holds())
-        {
-            await Task.Delay(5, TestContext.Current.CancellationToken);
-        }
     }
 
     private static async Task<(int Code, string User)> WhoAmI(TestPort port, X509Certificate2 certificate,
