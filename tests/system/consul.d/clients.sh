@@ -129,10 +129,15 @@ with_node() {
     })()'
 }
 
-clients() {
+program() {
   ln -s "$program" consul
   start agent ./consul agent -dev -hcl 'service { name = "web", port = 8500, tags = ["v1"] }'
   says "the agent starts through a link named consul" "agent running" cat agent.log || return
   ! has consul || with_program
+  return 0
+}
+
+clients() {
+  program || return
   for client in ${CLIENTS:-vault patroni nomad traefik prometheus node}; do ! has "$client" || "with_$client"; done
 }

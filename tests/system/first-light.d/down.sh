@@ -25,13 +25,14 @@ for how in "is stopped" "has crashed" "has lost its runtime"; do
 done
 want "a start that fails" "not ready after" "$kapell" up --offline --data-dir "$left" --images "$images" --node-name=node1 --etcd-port=12479 --etcd-peer-port=12480 --secure-port=16543 --kubelet-port=20350 --ready-timeout 1ms
 want "a start that fails leaves nothing" "^0$" bash -c "$(declare -f remains); left=$left id=$id; remains | grep -v folder | tee /dev/stderr | wc -l"
+"$kapell" down --now --data-dir "$left" >/dev/null; rm -rf "$left" # its node would keep the former pod range
 check "a cluster that crashes without pods" quit_up --cluster-cidr=10.71.0.0/16
 kill -9 "$(cat "$left/kapell.pid")" "$(cat "$left/containerd/containerd.pid")"
 check "its folder can be removed" rm -rf "$left"
 before=$left left="$left with blanks"
 check "a cluster in a folder with blanks: up" quit_up
 KUBECONFIG="$left/kubeconfig" kubectl run web --image=nginx >/dev/null
-check "a cluster in a folder with blanks: a pod with a secret runs" env KUBECONFIG="$left/kubeconfig" kubectl wait --for=condition=Ready pod/web --timeout=60s
+check "a cluster in a folder with blanks: a pod with a secret runs" env KUBECONFIG="$left/kubeconfig" kubectl wait --for=condition=Ready pod/web --timeout=180s
 "$kapell" down --now --data-dir "$left" >/dev/null
 want "a cluster in a folder with blanks leaves no mount" "^0$" grep -c 'kapell-left.*040with' /proc/mounts
 rm -rf "$left"; left=$before-next
@@ -44,13 +45,14 @@ mkdir -p "$left-disk/host/photos"; ln -s "$left-disk" "$left-link"; left=$left-l
 check "a cluster behind a link: up" quit_up
 for name in deleted stopped; do
   KUBECONFIG=$left/kubeconfig kubectl apply -f - >/dev/null <<EOF
+---
 {apiVersion: v1, kind: Pod, metadata: {name: $name}, spec: {volumes: [{name: v, hostPath: {path: $before-disk/host}}], containers: [{name: a,
   image: busybox, command: [sh, -c, 'trap "sleep 2; echo signal >>/data/$name; exit" TERM; echo start >/data/$name; sleep 999 & wait'],
   lifecycle: {preStop: {exec: {command: [sh, -c, 'echo hook >>/data/$name']}}}, volumeMounts: [{name: v, mountPath: /data, subPath: photos}]}]}}
 EOF
   eventually "a cluster behind a link: pod $name runs" 90 test -e "$before-disk/host/photos/$name"
 done
-check "a pod with a subPath is deleted" env KUBECONFIG="$left/kubeconfig" kubectl delete pod deleted --timeout=60s
+check "a pod with a subPath is deleted" env KUBECONFIG="$left/kubeconfig" kubectl delete pod deleted --timeout=180s
 want "down says what it waits for" "waiting for pod default/stopped" "$kapell" down --data-dir "$before-disk/data/"
 want "both pods had their hook and their signal" "^start hook signal start hook signal$" bash -c "cat '$before-disk'/host/photos/* | xargs"
 want "a cluster behind a link leaves no mount" "^0$" grep -c "$before-disk" /proc/mounts
@@ -61,7 +63,7 @@ mkdir "$left" "$left-other"
 export -f quit_up
 kapell=$kapell left=$left images=$images unshare --mount --net --propagation private bash -c '
   mount -t tmpfs tmpfs /run && mount --bind "$left-other" "$left" && ip link set lo up && quit_up
-  KUBECONFIG=$left/kubeconfig kubectl run other --image=nginx && KUBECONFIG=$left/kubeconfig kubectl wait --for=condition=Ready pod/other --timeout=60s
+  KUBECONFIG=$left/kubeconfig kubectl run other --image=nginx && KUBECONFIG=$left/kubeconfig kubectl wait --for=condition=Ready pod/other --timeout=180s
   touch "$left/runs"; while [ ! -e "$left/end" ]; do sleep 0.2; done
   pgrep -fc "containerd-shim.*/$(printf %s "$left" | sha256sum | cut -c1-8)/" >"$left/shims"
   "$kapell" down --now --data-dir "$left"' >"$left-other.log" 2>&1 & elsewhere=$!

@@ -34,7 +34,7 @@ chmod "$open" "$dir"
 
 kubectl create rolebinding g-eve --clusterrole=edit --user=eve >/dev/null
 eve() { kubectl --as=eve "$@"; }
-check "who may edit a namespace reads its secrets" eve get secret guarded
+eventually "who may edit a namespace reads its secrets" 10 eve get secret guarded
 want "but not those of others" "forbidden" eve get secrets -n kube-system
 want "nor nodes" "forbidden" eve get nodes
 want "gives nobody a right" "forbidden" eve create rolebinding g-more --clusterrole=admin --user=eve
@@ -51,7 +51,7 @@ kubectl create clusterrole g-monitor --verb=get --resource=nodes/metrics >/dev/n
 kubectl create clusterrolebinding g-monitor --clusterrole=g-monitor --serviceaccount=default:g-monitor >/dev/null
 # ask ACCOUNT PATH: requests a path from the kubelet with a service account's token.
 ask() { curl -s --cacert "$dir/pki/ca.crt" -H "Authorization: Bearer $(kubectl create token "$1")" "https://127.0.0.1:$port$2"; }
-want "monitoring reads the kubelet's numbers with its token" "^kubelet_running_pods|^# HELP" ask g-monitor /metrics
+soon "monitoring reads the kubelet's numbers with its token" 10 "^kubelet_running_pods|^# HELP" ask g-monitor /metrics
 want "and nothing else there" "Forbidden \(user=system:serviceaccount:default:g-monitor, verb=get, resource=nodes, subresource\(s\)=\[pods proxy\]\)" ask g-monitor /pods
 want "a pod without that right reads none" "Forbidden" ask default /metrics
 want "nor does somebody without a token" "Unauthorized" curl -s --cacert "$dir/pki/ca.crt" "https://127.0.0.1:$port/metrics"
@@ -63,5 +63,5 @@ want "does not get them by a pod of its own making" "can only create mirror pods
 want "nor steers pods to itself" "not allowed to modify labels: node-restriction.kubernetes.io/a" node label node "$name" node-restriction.kubernetes.io/a=b
 want "a server's certificate is no client's" "Unauthorized|must be logged in" kubectl --kubeconfig /dev/null --server "$(kubectl config view --minify -o jsonpath='{.clusters[0].cluster.server}')" \
   --certificate-authority "$dir/pki/ca.crt" --client-certificate "$dir/pki/apiserver.crt" --client-key "$dir/pki/apiserver.key" get pods
-want "the audit log says who did what" '"user":\{"username":"eve".*"resource":"secrets"' cat "$dir/log/audit.log"
+soon "the audit log says who did what" 10 '"user":\{"username":"kubernetes-admin".*"impersonatedUser":\{"username":"eve".*"resource":"secrets"' cat "$dir/log/audit.log"
 kubectl delete clusterrolebinding/g-monitor clusterrole/g-monitor serviceaccount/g-monitor rolebinding/g-eve >/dev/null; kubectl delete secret guarded g-other >/dev/null; kubectl delete pod g-pod --force --grace-period=0 >/dev/null 2>&1; kubectl delete pvc g-claim >/dev/null

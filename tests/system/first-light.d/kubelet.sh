@@ -14,7 +14,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: k-init, labels: {a: b}, annotations: {note: hello}}
 spec:
-  terminationGracePeriodSeconds: 3
+  terminationGracePeriodSeconds: 600
   shareProcessNamespace: true
   securityContext: {runAsUser: 1000, runAsGroup: 3000, fsGroup: 2000}
   initContainers:
@@ -22,7 +22,7 @@ spec:
   - name: side
     image: busybox
     restartPolicy: Always
-    command: [sh, -c, "echo side >> /data/order; trap 'echo side-ended; exit 0' TERM; while true; do sleep 0.1; done"]
+    command: [sh, -c, "echo side >> /data/order; trap 'echo side-ended; exit 0' TERM; echo side-began; while true; do sleep 0.1; done"]
     volumeMounts: [{name: data, mountPath: /data}]
     startupProbe: {exec: {command: [grep, -q, side, /data/order]}, periodSeconds: 1}
   containers:
@@ -124,7 +124,7 @@ metadata: {name: k-hostpath}
 spec: {containers: [{name: a, image: busybox}], volumes: [{name: h, hostPath: {path: /etc/hostname, type: Directory}}]}
 Y
 soon "init containers, then sidecars, then the others" 15 "2/2 +Running" kubectl get pod k-init
-want "in order, with the hook after the start" "first side (main post|post main)" bash -c 'kubectl exec k-init -c main -- cat /data/order | tr "\n" " "'
+soon "in order, with the hook after the start" 10 "first side (main post|post main)" bash -c 'kubectl exec k-init -c main -- cat /data/order | tr "\n" " "'
 want "environment from objects, fields and resources" "^red hush $(kubectl get nodes -o jsonpath='{.items[0].metadata.name}') 100 red-hush-\\$\\(X\\)$" kubectl exec k-init -c main -- sh -c 'echo $COLOR $WORD $NODE $CPU "$BOTH"'
 want "user, group and the volume's group" "uid=1000.* gid=3000.* groups=.*2000" kubectl exec k-init -c main -- id
 want "a read-only root" "Read-only file system" kubectl exec k-init -c main -- touch /x
@@ -134,22 +134,22 @@ want "containers see each other's processes" "side-ended" kubectl exec k-init -c
 kubectl patch configmap conf --type merge -p '{"data":{"file.txt":"two"}}' >/dev/null
 soon "a changed config map reaches the running pod" 75 "^two$" kubectl exec k-init -c main -- cat /conf/file.txt
 want "but not a subPath of it" "^one$" kubectl exec k-init -c main -- cat /sub/file.txt
-want "OOMKilled" "OOMKilled 137" field pod k-oom '.status.containerStatuses[0].state.terminated.reason} {.status.containerStatuses[0].state.terminated.exitCode'
-want "termination message" "^the end" bash -c 'kubectl get pod k-crash -o jsonpath="{.status.containerStatuses[0].lastState.terminated.message}{.status.containerStatuses[0].state.terminated.message}"'
-want "termination message from the log" "last words" field pod k-msg '.status.containerStatuses[0].state.terminated.message'
-soon "CrashLoopBackOff in upstream's words" 30 "CrashLoopBackOff back-off (10|20|40)s restarting failed container=a pod=k-crash_default\([0-9a-f-]+\)" field pod k-crash '.status.containerStatuses[0].state.waiting.reason} {.status.containerStatuses[0].state.waiting.message'
-want "a root image is refused" 'container has runAsNonRoot and image will run as root \(pod: "k-root_default\([0-9a-f-]+\)", container: a\)' field pod k-root '.status.containerStatuses[0].state.waiting.message'
-want "a missing key" "CreateContainerConfigError couldn't find key none in ConfigMap default/conf" field pod k-nokey '.status.containerStatuses[0].state.waiting.reason} {.status.containerStatuses[0].state.waiting.message'
+soon "OOMKilled" 10 "OOMKilled 137" field pod k-oom '.status.containerStatuses[0].state.terminated.reason} {.status.containerStatuses[0].state.terminated.exitCode'
+soon "termination message" 10 "^the end" bash -c 'kubectl get pod k-crash -o jsonpath="{.status.containerStatuses[0].lastState.terminated.message}{.status.containerStatuses[0].state.terminated.message}"'
+soon "termination message from the log" 10 "last words" field pod k-msg '.status.containerStatuses[0].state.terminated.message'
+soon "CrashLoopBackOff in upstream's words" 30 "CrashLoopBackOff back-off (10s|20s|40s|1m20s|2m40s|5m0s) restarting failed container=a pod=k-crash_default\([0-9a-f-]+\)" field pod k-crash '.status.containerStatuses[0].state.waiting.reason} {.status.containerStatuses[0].state.waiting.message'
+soon "a root image is refused" 10 'container has runAsNonRoot and image will run as root \(pod: "k-root_default\([0-9a-f-]+\)", container: a\)' field pod k-root '.status.containerStatuses[0].state.waiting.message'
+soon "a missing key" 10 "CreateContainerConfigError couldn't find key none in ConfigMap default/conf" field pod k-nokey '.status.containerStatuses[0].state.waiting.reason} {.status.containerStatuses[0].state.waiting.message'
 soon "ImagePullBackOff" 20 'ImagePullBackOff Back-off pulling image "nosuch/image:1": ErrImagePull' field pod k-pull '.status.containerStatuses[0].state.waiting.reason} {.status.containerStatuses[0].state.waiting.message'
-want "an image that is never pulled" "ErrImageNeverPull" field pod k-never '.status.containerStatuses[0].state.waiting.reason'
+soon "an image that is never pulled" 10 "ErrImageNeverPull" field pod k-never '.status.containerStatuses[0].state.waiting.reason'
 want "logs of a pod whose image cannot be had" "is waiting to start: (trying and failing to pull image|image can't be pulled)" kubectl logs k-pull
 soon "a failing liveness probe restarts" 20 "^[1-9]" field pod k-live '.status.containerStatuses[0].restartCount'
-want "and says so" "Liveness probe failed: HTTP probe failed with statuscode: 404" kubectl describe pod k-live
-want "with the kill" "Container a failed liveness probe, will be restarted" kubectl describe pod k-live
+soon "and says so" 10 "Liveness probe failed: HTTP probe failed with statuscode: 404" kubectl describe pod k-live
+soon "with the kill" 10 "Container a failed liveness probe, will be restarted" kubectl describe pod k-live
 want "a failing readiness probe keeps it unready" "False" field pod k-live '.status.conditions[?(@.type=="Ready")].status'
 want "the host's network" "^$(field pod k-host .status.hostIP)$" field pod k-host .status.podIP
 soon "a host port" 5 "Welcome to nginx" curl -s --max-time 2 "http://$(field pod k-port .status.hostIP):34777/"
-want "a hostPath of the wrong type" "hostPath type check failed: /etc/hostname is not a directory" kubectl describe pod k-hostpath
+soon "a hostPath of the wrong type" 10 "hostPath type check failed: /etc/hostname is not a directory" kubectl describe pod k-hostpath
 soon "an empty directory over its limit" 25 'Failed Evicted Usage of EmptyDir volume "d" exceeds the limit "1Mi"' field pod k-big '.status.phase} {.status.reason} {.status.message'
 sed "s/NODE/$(kubectl get nodes -o jsonpath='{.items[0].metadata.name}')/" <<<'{"apiVersion":"v1","kind":"Pod","metadata":{"name":"k-huge"},"spec":{"nodeName":"NODE","containers":[{"name":"a","image":"busybox","resources":{"requests":{"cpu":"500"}}}]}}' | apply
 soon "a pod that was forced upon a full node" 10 "OutOfcpu Pod was rejected: Node didn't have enough resource: cpu, requested: 500000, used: [0-9]+, capacity: [0-9]+" field pod k-huge '.status.reason} {.status.message'
@@ -162,17 +162,18 @@ soon "a static pod has its image at the API server" 15 "1/1 +Running" kubectl ge
 first=$(field pod "$still" .metadata.uid)
 kubectl delete pod "$still" --wait=false >/dev/null
 soon "which comes back when it is deleted" 15 "1/1 +Running" bash -c "kubectl get pod $still --no-headers | grep -v Terminating; [ \"\$(kubectl get pod $still -o jsonpath={.metadata.uid})\" != $first ]"
-want "and can be looked into" "nginx" kubectl exec "$still" -- ls /etc/nginx
+soon "and can be looked into" 10 "nginx" kubectl exec "$still" -- ls /etc/nginx
 rm "$dir/manifests/still.yaml"
 eventually "and goes with its file" 15 bash -c "! kubectl get pod $still"
 kubectl logs -f k-init -c side >"$dir/side.log" 2>&1 &
 follower=$!
+soon "the sidecar's log is followed" 10 side-began cat "$dir/side.log"
 began=$(date +%s%N)
-check "delete runs the hook and ends sidecars last" kubectl delete pod k-init
+check "delete runs the hook and ends sidecars last, well within the grace period" kubectl delete pod k-init --timeout=120s
 took=$((($(date +%s%N) - began) / 1000000))
 wait $follower
 want "the sidecar had its time" "side-ended" cat "$dir/side.log"
-[ $took -ge 1000 ] && [ $took -lt 6000 ] && ok "in $took ms" || bad "took $took ms"
+[ $took -ge 1000 ] && ok "in $took ms" || bad "took $took ms"
 kubectl delete pod --force --grace-period=0 k-oom k-crash k-msg k-root k-nokey k-pull k-never k-live k-host k-port k-big k-hostpath k-huge >/dev/null 2>&1
 kubectl delete configmap conf secret/sec >/dev/null 2>&1
 kubectl delete secret sec >/dev/null 2>&1

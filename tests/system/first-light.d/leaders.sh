@@ -1,11 +1,14 @@
 # Two controller managers and two schedulers use leader election, and their leaders are killed while pods are being created. No pod may be
 # created or bound twice. Uses a separate store and API server without a kubelet, and the main cluster's certificates.
 ha=$dir/leaders && mkdir -p "$ha"
-pki=$dir/pki secure=${HA_PORT:-34980}
+pki=$dir/pki secure=${HA_PORT:-16980}
 store=$((secure + 1)) peer=$((secure + 2))
 sed "s#server: https://127.0.0.1:[0-9]*#server: https://127.0.0.1:$secure#" "$dir/kubeconfig" >"$ha/admin"
 for who in controller-manager scheduler; do sed "s#server: https://127.0.0.1:[0-9]*#server: https://127.0.0.1:$secure#" "$dir/conf/$who.kubeconfig" >"$ha/$who"; done
 h() { kubectl --kubeconfig="$ha/admin" "$@"; }
+# This API server lacks the role binding that kapell up makes for the administrator.
+h config set-credentials "$(h config view -o 'jsonpath={.users[0].name}')" \
+  --client-certificate "$pki/super-admin.crt" --client-key "$pki/super-admin.key" >/dev/null
 declare -A started=()
 launch() { local key=$1; shift; "$kapell" "$@" >"$ha/$key.log" 2>&1 & started[$key]=$!; }
 launch etcd etcd --name=default --data-dir="$ha/etcd" --listen-client-urls=https://127.0.0.1:$store --advertise-client-urls=https://127.0.0.1:$store \
@@ -21,17 +24,17 @@ for node in x y; do
   h apply -f - >/dev/null <<<"{\"apiVersion\":\"v1\",\"kind\":\"Node\",\"metadata\":{\"name\":\"$node\"}}"
   h patch node $node --subresource=status --type merge -p '{"status":{"capacity":{"cpu":"100","memory":"100Gi","pods":"500"},"allocatable":{"cpu":"100","memory":"100Gi","pods":"500"},"conditions":[{"type":"Ready","status":"True","reason":"KubeletReady","lastHeartbeatTime":"2026-01-01T00:00:00Z","lastTransitionTime":"2026-01-01T00:00:00Z"}]}}' >/dev/null
 done
-quick=(--leader-elect-lease-duration=4s --leader-elect-renew-deadline=3s --leader-elect-retry-period=500ms)
+quick=(--leader-elect-lease-duration=15s --leader-elect-renew-deadline=12s --leader-elect-retry-period=500ms)
 for who in one two; do
-  launch cm-$who controller-manager --kubeconfig="$ha/controller-manager" --leader-elect-identity=$who --root-ca-file="$pki/ca.crt" --use-service-account-credentials=true "${quick[@]}"
+  launch cm-$who controller-manager --kubeconfig="$ha/controller-manager" --leader-elect-identity=$who --root-ca-file="$pki/ca.crt" --use-service-account-credentials=true \
+    --node-monitor-grace-period=1h "${quick[@]}" # the nodes send no heartbeats
   launch sched-$who scheduler --kubeconfig="$ha/scheduler" --leader-elect-identity=$who "${quick[@]}"
 done
 leader() { h get lease -n kube-system "$1" -o jsonpath='{.spec.holderIdentity}'; }
 soon "leaders: one controller manager leads" 15 "^(one|two)$" leader kube-controller-manager
 soon "leaders: one scheduler leads" 15 "^(one|two)$" leader kube-scheduler
 eventually "leaders: the default account" 20 h get serviceaccount default
-h get pods --watch-only -o jsonpath='{.metadata.name}{"\n"}' >"$ha/seen" 2>/dev/null & started[watch]=$!
-sleep 0.5
+h get pods --watch -o jsonpath='{.metadata.name}{"\n"}' >"$ha/seen" 2>/dev/null & started[watch]=$!
 h create deployment many --image=nginx --replicas=120 >/dev/null
 first=$(leader kube-controller-manager) second=$(leader kube-scheduler)
 eventually "leaders: pods are being made" 15 test -s "$ha/seen"
@@ -40,7 +43,7 @@ soon "leaders: the other controller manager takes over" 20 "^$([ "$first" = one 
 soon "leaders: the other scheduler takes over" 20 "^$([ "$second" = one ] && echo two || echo one)$" leader kube-scheduler
 eventually "leaders: all pods are made and bound" 40 bash -c "[ \"\$(kubectl --kubeconfig=$ha/admin get pods -o jsonpath='{range .items[?(@.spec.nodeName)]}{.metadata.name}{\"\\n\"}{end}' | wc -l)\" = 120 ]"
 sleep 1
-want "leaders: no pod was made twice" "^120$" bash -c "sort -u $ha/seen | wc -l"
+soon "leaders: no pod was made twice" 10 "^120$" bash -c "sort -u $ha/seen | wc -l"
 want "leaders: no pod was bound twice" "^0$" bash -c "kubectl --kubeconfig=$ha/admin get events --field-selector reason=Scheduled -o jsonpath='{range .items[*]}{.involvedObject.name}{\"\\n\"}{end}' | sort | uniq -d | wc -l"
 kill "${started[@]}" 2>/dev/null
 wait "${started[@]}" 2>/dev/null

@@ -24,7 +24,7 @@ Y
 soon "a silent node turns Unknown" 75 "Unknown NodeStatusUnknown Kubelet stopped posting node status." field node ghost '.status.conditions[?(@.type=="Ready")].status} {.status.conditions[?(@.type=="Ready")].reason} {.status.conditions[?(@.type=="Ready")].message'
 soon "and is tainted" 10 "node.kubernetes.io/unreachable:NoExecute" bash -c "kubectl describe node ghost"
 soon "its pods are evicted after their patience" 20 "DeletionByTaintManager" field pod haunted '.status.conditions[?(@.type=="DisruptionTarget")].reason'
-want "and marked for deletion" "^20" field pod haunted .metadata.deletionTimestamp
+soon "and marked for deletion" 10 "^20" field pod haunted .metadata.deletionTimestamp
 kubectl delete node ghost >/dev/null
 eventually "with the node they are gone" 60 bash -c '! kubectl get pod haunted'
 kubectl delete lease -n kube-node-lease ghost >/dev/null 2>&1

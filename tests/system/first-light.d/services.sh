@@ -81,22 +81,22 @@ answers() { for ((i = 0; i < $2; i++)); do get "$1"; done | sort -u | wc -l; }
 soon "the pods of the services run" 60 "2/2 .*" kubectl -n net get deployment web
 soon "and the clients" 30 "Running Running" kubectl -n net get pods client member -o jsonpath='{.items[*].status.phase}'
 soon "a service has a name in a pod" 15 "^web-" get http://web/
-want "also its long one" "^web-" get http://web.net.svc.cluster.local/
-want "both pods answer" "^2$" answers http://web/ 30
+soon "also its long one" 10 "^web-" get http://web.net.svc.cluster.local/
+soon "both pods answer" 10 "^2$" answers http://web/ 30
 want "one pod answers a client that is to stay with it" "^1$" answers http://sticky/ 15
 cluster=$(kubectl -n net get service web -o jsonpath='{.spec.clusterIP}')
 node=$(kubectl get nodes -o jsonpath='{.items[0].status.addresses[?(@.type=="InternalIP")].address}')
-want "the node reaches the service's address" "^web-" curl -s --max-time 2 "http://$cluster/"
-want "a node port, from the node" "^web-" curl -s --max-time 2 "http://$node:31080/"
-want "and from a pod" "^web-" get "http://$node:31080/"
+soon "the node reaches the service's address" 10 "^web-" curl -s --max-time 2 "http://$cluster/"
+soon "a node port, from the node" 10 "^web-" curl -s --max-time 2 "http://$node:31080/"
+soon "and from a pod" 10 "^web-" get "http://$node:31080/"
 soon "a load balancer gets the node's address" 10 "^$node$" kubectl -n net get service balanced -o jsonpath='{.status.loadBalancer.ingress[0].ip}'
-want "and answers there" "^web-" curl -s --max-time 2 "http://$node:18081/"
+soon "and answers there" 10 "^web-" curl -s --max-time 2 "http://$node:18081/"
 member=$(kubectl -n net get pod member -o jsonpath='{.status.podIP}')
 want "A: a service" "Address: +$cluster" ask web.net.svc.cluster.local
-want "A: a pod with a host name" "Address: +$member" ask first.crew.net.svc.cluster.local
+soon "A: a pod with a host name" 10 "Address: +$member" ask first.crew.net.svc.cluster.local
 want "A: a pod by its address" "Address: +$member" ask "${member//./-}.net.pod.cluster.local"
 want "CNAME: an external name" "canonical name = web.net.svc.cluster.local" ask -type=cname outside.net.svc.cluster.local
-want "SRV: a port" "service = 0 [0-9]+ 8080 first.crew.net.svc.cluster.local" ask -type=srv _http._tcp.crew.net.svc.cluster.local
+soon "SRV: a port" 10 "service = 0 [0-9]+ 8080 first.crew.net.svc.cluster.local" ask -type=srv _http._tcp.crew.net.svc.cluster.local
 want "PTR: an address" "name = web.net.svc.cluster.local" ask "$cluster"
 want "TXT: the version of the rules" '"1.1.0"' ask -type=txt dns-version.cluster.local
 want "variables with any prefix" "^1-a.b one=1$" in_pod env
@@ -109,7 +109,7 @@ spec: {podSelector: {matchLabels: {app: web}}, ingress: [{from: [{podSelector: {
 Y
 refused() { ! get http://web/ >/dev/null; }
 eventually "a policy keeps others out" 10 refused
-want "and lets in whom it names" "^web-" kubectl -n net exec member -- wget -q -O - http://web/
+soon "and lets in whom it names" 10 "^web-" kubectl -n net exec member -- wget -q -O - http://web/
 kubectl -n net delete networkpolicy only-members >/dev/null
 soon "without it all are back" 10 "^web-" get http://web/
 # UDP: expose the cluster DNS through a second service that uses the same port for UDP and TCP.

@@ -26,11 +26,17 @@ while time.time() < begun + float(os.environ.get("MAX", "15")):
         due = time.time() + 0.5
     if steps and due and time.time() > due:
         step = steps.pop(0)
-        if step == "RESIZE":
+        text = step.encode().decode("unicode_escape").encode()
+        if step.startswith("AWAIT "):
+            if text.removeprefix(b"AWAIT ") not in out:
+                steps.insert(0, step)
+        elif step == "KILL":
+            os.kill(pid, signal.SIGKILL)
+        elif step == "RESIZE":
             size(40, 120)
             os.kill(pid, signal.SIGWINCH)
         else:
-            os.write(fd, step.encode().decode("unicode_escape").encode())
+            os.write(fd, text)
         due = time.time() + 0.5
 else:
     os.kill(pid, signal.SIGKILL)

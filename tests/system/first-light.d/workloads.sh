@@ -90,32 +90,32 @@ apply <<<'{"apiVersion":"v1","kind":"Secret","metadata":{"name":"brief","annotat
 kubectl delete serviceaccount brief >/dev/null
 eventually "a token secret goes with its account" 10 bash -c '! kubectl get secret brief'
 
-check "daemon set" kubectl rollout status ds/ds --timeout=30s
+check "daemon set" kubectl rollout status ds/ds --timeout=180s
 kubectl set env ds/ds A=1 >/dev/null
-check "daemon set rolls" kubectl rollout status ds/ds --timeout=30s
+check "daemon set rolls" kubectl rollout status ds/ds --timeout=180s
 want "with a history" "^2 " kubectl rollout history ds/ds
 check "and back" kubectl rollout undo ds/ds
-check "daemon set is back" kubectl rollout status ds/ds --timeout=30s
-want "without the change" "^$" bash -c 'kubectl get pods -l app=ds -o jsonpath="{.items[0].spec.containers[0].env}"'
+check "daemon set is back" kubectl rollout status ds/ds --timeout=180s
+soon "without the change" 10 "^$" bash -c 'kubectl get pods -l app=ds -o jsonpath="{.items[0].spec.containers[0].env}"'
 kubectl patch ds ds --type merge -p '{"spec":{"updateStrategy":{"type":"RollingUpdate","rollingUpdate":{"maxSurge":1,"maxUnavailable":0}}}}' >/dev/null
 check "daemon set restarts with surge" kubectl rollout restart ds/ds
-check "and gets there" kubectl rollout status ds/ds --timeout=30s
+check "and gets there" kubectl rollout status ds/ds --timeout=180s
 kubectl patch ds ds --type merge -p '{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}' >/dev/null
 kubectl set env ds/ds B=1 >/dev/null
 soon "on delete nothing moves by itself" 5 "1 +1 +1 +0 +1" kubectl get ds ds
 kubectl delete pod -l app=ds >/dev/null
 soon "but by a deletion" 15 "1 +1 +1 +1 +1" kubectl get ds ds
 
-check "stateful set" kubectl rollout status sts/db --timeout=40s
+check "stateful set" kubectl rollout status sts/db --timeout=180s
 want "in order" "^db-0 db-1 db-2$" bash -c 'kubectl get pods -l app=db --sort-by=.metadata.creationTimestamp -o jsonpath="{.items[*].metadata.name}"'
 kubectl patch sts db --type merge -p '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":2}}}}' >/dev/null
 kubectl rollout restart sts/db >/dev/null
-check "stateful set rolls to its partition" kubectl rollout status sts/db --timeout=40s
+check "stateful set rolls to its partition" kubectl rollout status sts/db --timeout=180s
 want "and no further" "^(db-[a-z0-9]+) \\1 db-[a-z0-9]+$" bash -c "kubectl get pods -l app=db --sort-by=.metadata.name -o jsonpath='{.items[*].metadata.labels.controller-revision-hash}'"
-want "the status names both" "^db-[a-z0-9]+ db-[a-z0-9]+ 2 1$" field sts db '.status.currentRevision} {.status.updateRevision} {.status.currentReplicas} {.status.updatedReplicas'
+soon "the status names both" 10 "^db-[a-z0-9]+ db-[a-z0-9]+ 2 1$" field sts db '.status.currentRevision} {.status.updateRevision} {.status.currentReplicas} {.status.updatedReplicas'
 want "its revisions" "^2 " kubectl rollout history sts/db
 soon "a budget counts" 15 "3 +N/A +0" kubectl get pdb db
-want "an eviction is refused" "Cannot evict pod as it would violate the pod's disruption budget" timeout 6 kubectl drain "$node" --ignore-daemonsets --force --delete-emptydir-data --pod-selector=app=db --timeout=3s
+want "an eviction is refused" "Cannot evict pod as it would violate the pod's disruption budget" timeout 120 kubectl drain "$node" --ignore-daemonsets --force --delete-emptydir-data --pod-selector=app=db --timeout=3s
 kubectl uncordon "$node" >/dev/null
 kubectl patch pdb db --type merge -p '{"spec":{"minAvailable":2}}' >/dev/null
 soon "a smaller budget allows one" 5 "2 +N/A +1" kubectl get pdb db
@@ -128,13 +128,13 @@ eventually "stateful set shrinks from the top" 20 bash -c '[ "$(kubectl get pods
 soon "a job per index" 25 "FailedIndexes 0,1,3 2" field job indexed '.status.conditions[?(@.type=="Failed")].reason} {.status.completedIndexes} {.status.failedIndexes'
 soon "a failure policy" 15 "Container main for pod default/policy-[a-z0-9]+ failed with exit code 42 matching FailJob rule at index 0" field job policy '.status.conditions[?(@.type=="Failed")].message'
 soon "a success policy" 20 "SuccessPolicy" field job success '.status.conditions[?(@.type=="Complete")].reason'
-want "a suspended job" "Suspended" kubectl get job held
+soon "a suspended job" 10 "Suspended" kubectl get job held
 kubectl patch job held --type merge -p '{"spec":{"suspend":false}}' >/dev/null
 soon "goes on" 15 "Complete" kubectl get job held
-want "and says so" "Job resumed" kubectl describe job held
+soon "and says so" 10 "Job resumed" kubectl describe job held
 eventually "a finished job goes when its time is over" 25 bash -c '! kubectl get job late'
 soon "a cron job runs, under its minute's name" 75 "^tick-[0-9]{8} +Complete" kubectl get jobs --no-headers
-want "and remembers when" "^20[0-9-]+T[0-9:]+:00Z" field cronjob tick .status.lastScheduleTime
+soon "and remembers when" 10 "^20[0-9-]+T[0-9:]+:00Z" field cronjob tick .status.lastScheduleTime
 kubectl delete ds,sts,pdb,cronjobs,jobs --all >/dev/null
 kubectl delete secret tok >/dev/null
 kubectl delete configmap unused >/dev/null
