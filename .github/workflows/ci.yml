@@ -19,6 +19,7 @@ jobs:
     - name: Test
       run: |
         chmod o+x "$HOME"
+        echo "needs upstream's | this runner has no micromamba" >>tests/skips.txt
         sudo env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" TEST_SKIPS=listed ./test
   packages:
     runs-on: ubuntu-24.04

@@ -1,0 +1,20 @@
+using Kapell.SystemTests.Harness;
+
+namespace Kapell.SystemTests;
+
+[Trait(Suite.Name, Suite.Slow)]
+[Collection(Lanes.Clusters)]
+public sealed class ClusterTests
+{
+    [Fact(Explicit = true)]
+    public Task Conformance_specs_hold_with_real_containers() => Script.Named("pod-specs").RunAsync();
+
+    [Fact(Explicit = true)]
+    public Task Services_recover_after_a_partition() => Script.Named("cuts").RunAsync();
+
+    [Fact(Explicit = true)]
+    public Task The_metrics_of_kube_prometheus_exist() => Script.Named("monitoring").RunAsync();
+
+    [Fact(Explicit = true)]
+    public Task A_dual_stack_cluster_carries_both_families() => Script.Named("ipv6", "ipv4,ipv6").RunAsync();
+}

@@ -1,0 +1,20 @@
+// System tests mostly wait, so all lanes run at once, however few processors there are.
+[assembly: Xunit.v3.Parallelization(MaxThreads = 8)]
+
+namespace Kapell.SystemTests.Harness;
+
+/// <summary>The test collections. The tests of a lane run one at a time, beside the other lanes. Any other class is its own lane.</summary>
+public static class Lanes
+{
+    /// <summary>The quick suite, which shares the processors with the unit tests.</summary>
+    public const string Quick = "quick";
+
+    /// <summary>Tests with whole clusters in a lab or as a process.</summary>
+    public const string Clusters = "clusters";
+
+    /// <summary>Tests that measure how long clients wait. This lane runs after all others.</summary>
+    public const string Alone = "alone";
+
+    [CollectionDefinition(Alone, DisableParallelization = true)]
+    public sealed class AloneDefinition;
+}

@@ -1,0 +1,42 @@
+using System.Reflection;
+using Kapell.SystemTests.Harness;
+using Kapell.TestKit;
+
+namespace Kapell.SystemTests;
+
+/// <summary>Checks that the harness and the kit report failures: a green run means nothing otherwise.</summary>
+[Trait(Suite.Name, Suite.Quick)]
+public sealed class HarnessTests
+{
+    [Theory]
+    [InlineData("echo ok 1; echo not ok 2; echo why; echo ok 3; echo done", "not ok 2\nwhy")]
+    [InlineData("echo ok 1", "did not come to its end")]
+    [InlineData("echo ok 1; echo done; exit 3", "ended with 3")]
+    [InlineData("echo done", "checked nothing")]
+    public async Task A_script_fails(string commands, string reason)
+    {
+        (_, string? fault) = await new Script("done", "sh", "-c", commands).ExecuteAsync();
+        Assert.StartsWith(reason, fault, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_hung_script_is_ended()
+    {
+        (_, string? fault) = await new Script("done", "sleep", "infinity") { Limit = TimeSpan.FromSeconds(1) }.ExecuteAsync();
+        Assert.StartsWith("killed; its limit was 1 s", fault, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_wait_that_times_out_names_its_condition_and_the_last_state()
+    {
+        TimeoutException timeout = await Assert.ThrowsAsync<TimeoutException>(
+            () => Wait.ForAsync(() => Task.FromResult(2), replicas => replicas == 3, within: TimeSpan.Zero));
+        Assert.EndsWith("replicas == 3\nLast state: 2", timeout.Message, StringComparison.Ordinal);
+    }
+
+    /// <summary><c>./test</c> would never run a class without a suite.</summary>
+    [Fact]
+    public void Every_class_belongs_to_a_suite() => Assert.All(
+        typeof(HarnessTests).Assembly.GetTypes().Where(static type => type.GetMethods().Any(m => m.IsDefined(typeof(FactAttribute)))),
+        static type => Assert.Contains(type.GetCustomAttributes<TraitAttribute>(), static trait => trait.Name == Suite.Name));
+}

@@ -1,0 +1,62 @@
+using Kapell.SystemTests.Harness;
+
+namespace Kapell.SystemTests;
+
+/// <summary>Long runs for a release.</summary>
+[Trait(Suite.Name, Suite.Soak)]
+[Collection(Lanes.Alone)]
+public sealed class SoakTests
+{
+    [Fact(Explicit = true)]
+    public Task Every_firewall() => RunAsync(Script.Named("firewalls"));
+
+    [Fact(Explicit = true)]
+    public Task Idle_after_a_flood_of_pods() => RunAsync(Script.Named("idle-again", "pods"));
+
+    [Fact(Explicit = true)]
+    public Task Idle_after_a_flood_of_definitions() => RunAsync(Script.Named("idle-again", "definitions"));
+
+    [Fact(Explicit = true)]
+    public Task The_documented_benchmarks() => RunAsync(Script.Named("documented", "--slow"));
+
+    [Fact(Explicit = true)]
+    public Task All_exercises() => RunAsync(Script.Named("tour", "en", "--exercises"));
+
+    [Fact(Explicit = true)]
+    public Task The_tour_in_Korean() => RunAsync(Script.Named("tour", "ko"));
+
+    [Fact(Explicit = true)]
+    public Task All_packages_and_the_quickstart() => RunAsync(Script.Named("packages", "--all"));
+
+    [Fact(Explicit = true)]
+    public Task The_node_image() => RunAsync(Script.Named("node-image"));
+
+    [Fact(Explicit = true)]
+    public Task Every_IP_family() => RunAsync(Script.Named("ipv6"));
+
+    [Fact(Explicit = true)]
+    public Task Every_client_of_Consul() => RunAsync(Script.Named("consul"));
+
+    [Fact(Explicit = true)]
+    public Task Hosted_clusters() => RunAsync(Script.Named("hosting"));
+
+    [Fact(Explicit = true)]
+    public Task Arm64_under_qemu() => RunAsync(Script.Named("arm64"));
+
+    [Fact(Explicit = true)]
+    public Task Ten_partitions() => RunAsync(Script.Named("cuts", "--long"));
+
+    [Fact(Explicit = true)]
+    public Task Every_drill_on_every_server() => RunAsync(Script.Named("bad-days", "--long"));
+
+    [Fact(Explicit = true)]
+    public Task A_hundred_rounds_of_real_faults() => RunAsync(Script.RealFaults("--rounds", "100"));
+
+    [Fact(Explicit = true)]
+    public Task Ten_minutes_of_chaos() => RunAsync(Script.Chaos("--seconds", "600"));
+
+    [Fact(Explicit = true)]
+    public Task A_minute_of_fuzzing_for_each_input() => RunAsync(Script.Fuzz("--seconds", "60"));
+
+    private static Task RunAsync(Script script) => (script with { Limit = TimeSpan.FromHours(4) }).RunAsync();
+}
