@@ -10,6 +10,11 @@ internal static class Coverage
     public static void Print(string list, string[] reports)
     {
         SourceFile[] files = [.. Read(reports).OrderByDescending(static file => file.Missed)];
+        if (files.Length == 0)
+        {
+            throw new InvalidDataException("The coverage reports name no file in this checkout's src.");
+        }
+
         File.WriteAllLines(list, files.Where(static f => f.Missed > 0).Select(static f => $"{f.Path}: {string.Join(' ', Gaps(f))}"));
         Console.WriteLine("== lines that no test reached, by project");
         foreach (IGrouping<string, SourceFile> project in files.GroupBy(static f => f.Path.Split('/')[1]).OrderBy(static p => p.Key))
