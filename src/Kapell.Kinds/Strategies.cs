@@ -98,6 +98,13 @@ internal static class Strategies
             ValidateUpdate = validate,
         };
 
+    /// <summary>A status subresource through which the labels, annotations, finalizers and owners cannot be changed.</summary>
+    public static SubresourceDefinition OnlyStatus(GroupVersionKindOf kind,
+        Func<JsonObject, JsonObject, List<Machinery.FieldError>>? validate = null)
+    {
+        return Status(kind, UpdateOnlyStatus, validate, UsersMetadata);
+    }
+
     /// <summary>Declares a subresource for discovery only; a separate HTTP endpoint serves it.</summary>
     public static SubresourceDefinition Elsewhere(string name, GroupVersionKindOf kind, params string[] verbs) =>
         new() { Name = name, Kind = kind.Value, Verbs = verbs };

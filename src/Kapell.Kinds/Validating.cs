@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Machinery;
@@ -94,6 +95,79 @@ internal static class Validating
         if (o.Text(name).Length == 0)
         {
             errors.Add(FieldError.Required(path.Child(name), ""));
+        }
+    }
+
+    /// <summary>Validates a field with the given rule, unless it is absent or empty.</summary>
+    public static void UnlessEmpty(List<FieldError> errors, FieldPath path, JsonObject? o, string name,
+        Func<string, IReadOnlyList<string>> rule)
+    {
+        if (o.Text(name) is { Length: > 0 } value)
+        {
+            Messages(errors, path.Child(name), value, rule(value));
+        }
+    }
+
+    public static void InRange(List<FieldError> errors, FieldPath path, JsonObject? o, string name, long min, long max)
+    {
+        if (o.LongOrNull(name) is { } value)
+        {
+            errors.AddRange(Names.IsInRange(value, min, max).Select(m => FieldError.Invalid(path.Child(name), value, m)));
+        }
+    }
+
+    public static void NotTooLong(List<FieldError> errors, FieldPath path, JsonObject? o, string name, int bytesMax)
+    {
+        if (Encoding.UTF8.GetByteCount(o.Text(name)) > bytesMax)
+        {
+            errors.Add(FieldError.TooLong(path.Child(name), bytesMax));
+        }
+    }
+
+    /// <summary>Limits the total size of the keys and values of a map of strings.</summary>
+    public static void MapNotTooLarge(List<FieldError> errors, FieldPath path, JsonObject? o, string name, int bytesMax)
+    {
+        if (o.TextMap(name).Sum(static p => Encoding.UTF8.GetByteCount(p.Key) + Encoding.UTF8.GetByteCount(p.Value)) > bytesMax)
+        {
+            errors.Add(FieldError.TooLong(path.Child(name), bytesMax));
+        }
+    }
+
+    /// <summary>Parses an annotation that holds JSON. Returns null if it is absent, empty or reported as invalid.</summary>
+    public static T? JsonAnnotation<T>(List<FieldError> errors, FieldPath path, JsonObject? annotations, string key)
+        where T : JsonNode
+    {
+        if (annotations.Text(key) is not { Length: > 0 } text)
+        {
+            return null;
+        }
+
+        try
+        {
+            JsonNode? value = JsonNode.Parse(text, documentOptions: new JsonDocumentOptions { AllowDuplicateProperties = false });
+            _ = value?.ToJsonString(); // Strings are decoded lazily, and one with half a surrogate pair throws.
+            if (value is null or T)
+            {
+                return (T?)value;
+            }
+
+            errors.Add(FieldError.Invalid(path, key, $"json: cannot unmarshal {value.GetValueKind().ToString().ToLowerInvariant()}"));
+        }
+        catch (Exception e) when (e is JsonException or InvalidOperationException)
+        {
+            errors.Add(FieldError.Invalid(path, key, e.Message));
+        }
+
+        return null;
+    }
+
+    /// <summary>Refuses a valid IPv6 address or CIDR that is not written as RFC 5952 says.</summary>
+    public static void CanonicalIPv6(List<FieldError> errors, FieldPath path, string value)
+    {
+        string address = value.Split('/')[0];
+        if (IsIP(address, out bool v6) && v6 && AddressOf(address).ToString() != address)
+        {
+            errors.Add(FieldError.Invalid(path, value, $"must be in canonical form (\"{AddressOf(address)}{value[address.Length..]}\")"));
         }
     }
 
@@ -212,7 +286,7 @@ internal static class Validating
             : address.IsIPv6LinkLocal || (bytes.Length == 4 && bytes[0] == 169 && bytes[1] == 254)
             ? "may not be in the link-local range (169.254.0.0/16, fe80::/10)"
             : (bytes.Length == 4 && bytes[0] == 224 && bytes[1] == 0 && bytes[2] == 0)
-                || (bytes[0] == 0xff && bytes.Length == 16 && bytes[1] == 2)
+                || (bytes[0] == 0xff && bytes.Length == 16 && (bytes[1] & 0x0f) == 2)
                 ? "may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)"
             : null;
         if (fault is not null)

@@ -171,8 +171,18 @@ public static class Names
     public static IReadOnlyList<string> IsDomainPrefixedPath(string value)
     {
         int slash = value.IndexOf('/', StringComparison.Ordinal);
-        return slash <= 0 || slash == value.Length - 1 ? ["must be a domain-prefixed path (such as \"acme.io/foo\")"]
-            : IsDns1123Subdomain(value[..slash]);
+        if (slash <= 0 || slash == value.Length - 1)
+        {
+            return ["must be a domain-prefixed path (such as \"acme.io/foo\")"];
+        }
+
+        List<string> errors = [.. IsDns1123Subdomain(value[..slash])];
+        if (!All(value[slash..], static c => IsKeyChar(c) || "/~%!$&'()*+,;=:".Contains(c, StringComparison.Ordinal)))
+        {
+            errors.Add(RegexError("Invalid path", @"[A-Za-z0-9/\-._~%!$&'()*+,;=:]+"));
+        }
+
+        return errors;
     }
 
     /// <summary>Validates a C identifier: letters, digits and underscores, not starting with a digit.</summary>

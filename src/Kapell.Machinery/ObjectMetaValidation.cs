@@ -114,6 +114,7 @@ public static class ObjectMetaValidation
         errors.AddRange(ValidateAnnotations(metadata["annotations"] as JsonObject, path.Child("annotations")));
         ValidateOwners(metadata["ownerReferences"] as JsonArray, path.Child("ownerReferences"), errors);
         ValidateManagedFields(metadata["managedFields"] as JsonArray, path.Child("managedFields"), errors);
+        ValidateFinalizers(metadata["finalizers"] as JsonArray, path.Child("finalizers"), errors);
         return errors;
     }
 

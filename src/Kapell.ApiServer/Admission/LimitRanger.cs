@@ -48,6 +48,12 @@ internal sealed class LimitRanger(Func<string, IEnumerable<KubeObject>> rangesOf
 
     public ValueTask ValidateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
+        // A terminating object must be able to lose its finalizers, whatever limits came after it.
+        if (request.OldObject.Object("metadata").Has("deletionTimestamp"))
+        {
+            return ValueTask.CompletedTask;
+        }
+
         List<string> faults = [];
         KubeObject wanted = KubeObject.From(request.Object!);
         if (request.Resource.Resource == "persistentvolumeclaims")
@@ -144,13 +150,21 @@ internal sealed class LimitRanger(Func<string, IEnumerable<KubeObject>> rangesOf
             }
         }
 
+        if (limits is null)
+        {
+            return;
+        }
+
         foreach ((string name, string bound) in limit.TextMap("maxLimitRequestRatio"))
         {
             _ = Quantity.TryParse(bound, out Quantity ratio);
-            if (!requests.TryGetValue(name, out Quantity asked) || asked.Sign <= 0
-                || !(limits ?? requests).TryGetValue(name, out Quantity top))
+            if (!requests.TryGetValue(name, out Quantity asked) || asked.Sign <= 0)
             {
                 faults.Add($"{name} max limit to request ratio per {kind} is {bound}, but no request is specified or request is 0");
+            }
+            else if (!limits.TryGetValue(name, out Quantity top) || top.IsZero)
+            {
+                faults.Add($"{name} max limit to request ratio per {kind} is {bound}, but no limit is specified or limit is 0");
             }
             else if (top.ToDouble() / asked.ToDouble() > ratio.ToDouble())
             {

@@ -68,7 +68,7 @@ internal sealed class PodTolerationRestriction(IObjectLookup objects) : IAdmissi
     }
 
     /// <summary>True if <paramref name="wide"/> tolerates everything that <paramref name="narrow"/> does.</summary>
-    private static bool Covers(JsonNode? wide, JsonNode? narrow)
+    public static bool Covers(JsonNode? wide, JsonNode? narrow)
     {
         bool exists = wide.Text("operator") == "Exists";
         bool key = wide.Text("key") == narrow.Text("key") || (wide.Text("key").Length == 0 && exists);

@@ -74,7 +74,7 @@ internal sealed class PriorityAdmission(Func<IEnumerable<KubeObject>> classes,
             return;
         }
 
-        if (spec.Text("preemptionPolicy") is { Length: > 0 } policy && policy != preemption)
+        if (spec["preemptionPolicy"].AsText() is { } policy && policy != preemption)
         {
             throw AdmissionErrors.Forbidden(
                 request, $"the string value of PreemptionPolicy ({policy}) must not be provided in pod spec; priority admission controller "

@@ -33,18 +33,9 @@ internal sealed class RuntimeClassAdmission(Func<ObjectKey, CancellationToken, V
 
         JsonElement scheduling = runtime.Root.Get("scheduling");
         MergeNodeSelector(request, spec, scheduling);
-        foreach (JsonElement toleration in scheduling.Items("tolerations"))
+        if (scheduling.ValueKind == JsonValueKind.Object)
         {
-            JsonNode node = KubeObject.From(toleration).ToNode();
-            if (spec.Array("tolerations") is not { } there)
-            {
-                spec["tolerations"] = there = [];
-            }
-
-            if (!there.Any(t => JsonNode.DeepEquals(t, node)))
-            {
-                there.Add(node);
-            }
+            MergeTolerations(spec, scheduling);
         }
     }
 
@@ -58,6 +49,26 @@ internal sealed class RuntimeClassAdmission(Func<ObjectKey, CancellationToken, V
             throw AdmissionErrors.Forbidden(request, runtime is null
                 ? "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead"
                 : "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead");
+        }
+    }
+
+    /// <summary>Adds the class's tolerations, and drops each toleration that another one covers.</summary>
+    private static void MergeTolerations(JsonObject spec, JsonElement scheduling)
+    {
+        JsonArray merged = [];
+        IEnumerable<JsonObject> added = scheduling.Items("tolerations").Select(static t => KubeObject.From(t).ToNode());
+        foreach (JsonObject toleration in spec.Items("tolerations").Concat(added))
+        {
+            if (!merged.Any(kept => PodTolerationRestriction.Covers(kept, toleration)))
+            {
+                merged.RemoveAll(kept => PodTolerationRestriction.Covers(toleration, kept));
+                merged.Add(toleration.DeepClone());
+            }
+        }
+
+        if (merged.Count > 0)
+        {
+            spec["tolerations"] = merged;
         }
     }
 

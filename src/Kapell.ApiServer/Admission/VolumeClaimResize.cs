@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
+using Kapell.Core.Volumes;
 using Kapell.Kinds;
 using Kapell.Machinery;
 
@@ -23,8 +24,10 @@ internal sealed class VolumeClaimResize(Func<IEnumerable<KubeObject>> classes) :
             return ValueTask.CompletedTask; // Shrinking is refused by validation.
         }
 
+        string storageClass = old.Object("metadata", "annotations")?[VolumeAnnotations.OldClass].AsText()
+            ?? old.Object("spec").Text("storageClassName");
         string? why = old.Object("status").Text("phase") != "Bound" ? "Only bound persistent volume claims can be expanded"
-            : classes().FirstOrDefault(c => c.Name == old.Object("spec").Text("storageClassName"))?.Root.Bool(
+            : classes().FirstOrDefault(c => c.Name == storageClass)?.Root.Bool(
                 "allowVolumeExpansion") == true ? null
             : "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize";
         return why is null

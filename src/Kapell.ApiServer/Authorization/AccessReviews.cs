@@ -61,6 +61,26 @@ internal sealed class AccessReviewEndpoint(string kind, IAuthorizer access) : IS
         await EndpointJson.WriteAsync(context, StatusCodes.Status201Created, review, cancellation);
     }
 
+    private static void ValidateSelector(List<FieldError> errors, JsonObject? attributes, string name)
+    {
+        if (attributes.Object(name) is not { } selector)
+        {
+            return;
+        }
+
+        FieldPath path = FieldPath.New("spec", "resourceAttributes", name);
+        string raw = selector.Text("rawSelector");
+        if (raw.Length > 0 && selector.HasItems("requirements"))
+        {
+            errors.Add(FieldError.Invalid(path.Child("rawSelector"), raw, "may not specified at the same time as requirements"));
+        }
+        else if (raw.Length == 0 && !selector.HasItems("requirements"))
+        {
+            errors.Add(FieldError.Required(path.Child("requirements"),
+                $"when {path} is specified, requirements or rawSelector is required"));
+        }
+    }
+
     private void Validate(JsonObject spec, RequestInfo info)
     {
         List<FieldError> errors = [];
@@ -82,6 +102,8 @@ internal sealed class AccessReviewEndpoint(string kind, IAuthorizer access) : IS
         {
             errors.Add(FieldError.Invalid(path.Child("user"), "", "at least one of user or group must be specified"));
         }
+            ValidateSelector(errors, spec.Object("resourceAttributes"), "fieldSelector");
+            ValidateSelector(errors, spec.Object("resourceAttributes"), "labelSelector");
 
         if (errors.Count > 0)
         {

@@ -27,13 +27,6 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
 
         JsonObject spec = request.Object!.ObjectOrNew("spec");
         JsonObject? old = request.OldObject.Object("spec");
-        AlignAddresses(spec, old);
-        if (old is null && NeedsAddress(spec) && spec.Array("clusterIPs") is [var first, ..] all
-            && first.AsText() != spec.Text("clusterIP"))
-        {
-            throw Invalid(request, FieldError.Invalid(FieldPath.New("spec", "clusterIPs"), all, spec.Text("clusterIP").Length > 0
-                ? "first value must match `clusterIP`" : "must be empty when `clusterIP` is not specified"));
-        }
 
         if (old is not null)
         {
@@ -41,6 +34,7 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
             DropWithType(spec, old);
         }
 
+        AlignAddresses(spec, old);
         List<Allocation> taken = [];
         request.OnFailure.Add(async stop =>
         {
@@ -50,7 +44,7 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
             }
         });
         HashSet<Allocation> held = request.OldObject is { } before ? [.. allocator.HeldBy(before)] : [];
-        await TakeAddressesAsync(request, spec, held, taken, cancellation);
+        await TakeAddressesAsync(request, spec, taken, cancellation);
         await TakePortsAsync(request, spec, held, taken, cancellation);
     }
 
@@ -81,28 +75,14 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
     private static void AlignAddresses(JsonObject spec, JsonObject? old)
     {
         string single = spec.Text("clusterIP");
-        JsonArray? list = spec.Array("clusterIPs");
-        if (old is null)
+        bool onlySingleChanged = single != old.Text("clusterIP") && spec["clusterIPs"].SameAs(old?["clusterIPs"]);
+        if (single.Length == 0 && onlySingleChanged)
         {
-            if (single.Length > 0 && list is not { Count: > 0 })
-            {
-                spec["clusterIPs"] = new JsonArray(single);
-            }
-
-            return;
+            spec.Remove("clusterIPs");
         }
-
-        bool sameList = JsonNode.DeepEquals(list, old.Array("clusterIPs"));
-        if (single != old.Text("clusterIP") && sameList)
+        else if (single.Length > 0 && (onlySingleChanged || !spec.HasItems("clusterIPs")))
         {
-            if (single.Length == 0)
-            {
-                spec.Remove("clusterIPs");
-            }
-            else
-            {
-                spec["clusterIPs"] = new JsonArray(single);
-            }
+            spec["clusterIPs"] = new JsonArray(single);
         }
     }
 
@@ -110,31 +90,23 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
     /// <remarks>Kubernetes: pkg/registry/core/service/storage patchAllocatedValues</remarks>
     private static void KeepOld(JsonObject spec, JsonObject old)
     {
-        if (NeedsAddress(spec) && NeedsAddress(old))
+        if (NeedsAddress(spec) && spec.Text("clusterIP").Length == 0)
         {
-            if (spec.Text("clusterIP").Length == 0 && spec.Array("clusterIPs") is not { Count: > 0 })
-            {
-                CopyIfAny(spec, old, "clusterIP", "clusterIPs");
-            }
-
-            foreach (string name in (string[])["ipFamilies", "ipFamilyPolicy"])
-            {
-                if (spec[name] is null)
-                {
-                    CopyIfAny(spec, old, name);
-                }
-            }
-
-            DropSecondFamily(spec, old);
+            CopyIfAny(spec, old, "clusterIP");
         }
 
-        if (NeedsPorts(spec) && NeedsPorts(old))
+        if (!spec.HasItems("clusterIPs") && spec.Text("clusterIP") == old.Text("clusterIP"))
         {
-            foreach (JsonObject port in Ports(spec).Where(p => p.Long("nodePort") == 0))
+            CopyIfAny(spec, old, "clusterIPs");
+        }
+
+        if (AllocatesPorts(spec) && AllocatesPorts(old))
+        {
+            HashSet<long> asked = [.. Ports(spec).Select(static p => p.Long("nodePort"))];
+            foreach (JsonObject port in Ports(spec).Where(static p => p.Long("nodePort") == 0))
             {
-                JsonObject? same = Ports(old)
-                    .FirstOrDefault(o => o.Long("port") == port.Long("port") && o.Text("protocol") == port.Text("protocol"));
-                if (same?.Long("nodePort") is { } number and > 0 && Ports(spec).All(p => p.Long("nodePort") != number))
+                long number = Ports(old).FirstOrDefault(o => o.Text("name") == port.Text("name")).Long("nodePort");
+                if (!asked.Contains(number))
                 {
                     port["nodePort"] = number;
                 }
@@ -147,20 +119,6 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
         }
     }
 
-    /// <summary>
-    /// On a downgrade to <c>SingleStack</c>, drops the second entry of clusterIPs and ipFamilies unless the client changed them.
-    /// </summary>
-    private static void DropSecondFamily(JsonObject spec, JsonObject old)
-    {
-        foreach (string name in (string[])["clusterIPs", "ipFamilies"])
-        {
-            if (spec.Text("ipFamilyPolicy") == "SingleStack" && spec[name] is JsonArray { Count: 2 } list && list.SameAs(old[name]))
-            {
-                list.RemoveAt(1);
-            }
-        }
-    }
-
     /// <summary>Drops fields that only the service's previous type needed, unless the client changed them too.</summary>
     /// <remarks>Kubernetes: pkg/registry/core/service dropTypeDependentFields</remarks>
     private static void DropWithType(JsonObject spec, JsonObject old)
@@ -168,7 +126,6 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
         DropUnless(IsBalanced, "allocateLoadBalancerNodePorts");
         DropUnless(IsBalanced, "loadBalancerClass");
         DropUnless(IsExternal, "externalTrafficPolicy");
-        DropUnless(NeedsAddress, "internalTrafficPolicy");
 
         void DropUnless(Func<JsonObject, bool> needs, string field)
         {
@@ -184,8 +141,7 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
     private static bool IsExternal(JsonObject spec) =>
         NeedsPorts(spec) || (spec.Text("type") == "ClusterIP" && spec.Array("externalIPs") is { Count: > 0 });
 
-    private async Task TakeAddressesAsync(
-        AdmissionRequest request, JsonObject spec, HashSet<Allocation> held, List<Allocation> taken, CancellationToken cancellation)
+    private async Task TakeAddressesAsync(AdmissionRequest request, JsonObject spec, List<Allocation> taken, CancellationToken cancellation)
     {
         if (!NeedsAddress(spec))
         {
@@ -201,7 +157,15 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
             return;
         }
 
-        string[] families = Families(request, spec);
+        // A family that only an added ServiceCIDR has must be asked for.
+        IEnumerable<string> added = spec.Texts("ipFamilies").Where(f => allocator.AddressesOf(f).Count > 0);
+        string[] configured = [.. allocator.Addresses.Select(static a => a.Range.Family).Union(added)];
+        if (ServiceFamilies.Complete(spec, request.OldObject.Object("spec"), configured) is { Count: > 0 } errors)
+        {
+            throw Invalid(request, [.. errors]);
+        }
+
+        string[] families = [.. spec.Texts("ipFamilies")];
         JsonArray addresses = spec.Array("clusterIPs") ?? [];
         if (addresses.Count > 0 && addresses[0].AsText() == None)
         {
@@ -214,11 +178,10 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
         for (int i = 0; i < families.Length; i++)
         {
             string wanted = i < chosen.Length ? chosen[i] : "";
-            IReadOnlyList<RangeStore> ranges = allocator.AddressesOf(families[i]);
-            RangeStore range = ranges.FirstOrDefault(r => r.Range.OffsetOf(wanted) >= 0) ?? ranges[0];
-            if (wanted.Length > 0 && held.Contains(new Allocation(range.Range.Name, wanted)))
+            if (request.OldObject.Object("spec").Texts("clusterIPs").ElementAtOrDefault(i) is { } stored)
             {
-                all[i] = wanted;
+                // An address is allocated once. Validation refuses a change.
+                all[i] = wanted.Length > 0 ? wanted : stored;
                 continue;
             }
 
@@ -230,7 +193,9 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
                     $"failed to allocate a serviceIP: every {families[i]} ServiceCIDR is being deleted"));
             }
 
-            range = open.Any(r => r.Range.OffsetOf(wanted) >= 0) ? range : open[0];
+            RangeStore range = open.Any(r => r.Range.OffsetOf(wanted) >= 0)
+                ? allocator.AddressesOf(families[i]).First(r => r.Range.OffsetOf(wanted) >= 0)
+                : open[0];
             (range, all[i]) = wanted.Length > 0
                 ? (range, await TakeAddressAsync(request, range, wanted, chosen, cancellation))
                 : await TakeAnyAsync(open, request.DryRun, cancellation);
@@ -280,68 +245,6 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
                 $"failed to allocate IP {wanted}: {why}"));
     }
 
-    /// <summary>Defaults and validates ipFamilies and ipFamilyPolicy.</summary>
-    /// <remarks>Kubernetes: pkg/registry/core/service/storage/alloc.go initIPFamilyFields</remarks>
-    private string[] Families(AdmissionRequest request, JsonObject spec)
-    {
-        string[] families = [.. (spec.Array("ipFamilies") ?? []).Select(f => f.AsText() ?? "")];
-        string policy = spec.Text("ipFamilyPolicy");
-        bool isDual = allocator.Addresses.Count > 1;
-        bool headless = spec.Text("clusterIP") == None || spec.Array("clusterIPs") is { Count: > 0 } list && list[0].AsText() == None;
-        bool selectorless = headless && spec.Object("selector") is not { Count: > 0 };
-        string primary = allocator.Addresses[0].Range.Family;
-        string other = primary == "IPv4" ? "IPv6" : "IPv4";
-        if (policy.Length == 0)
-        {
-            spec["ipFamilyPolicy"] = policy = selectorless ? "RequireDualStack" : "SingleStack";
-        }
-
-        FieldError[] tooMany =
-        [
-            .. (((string List, string Name)[])[("clusterIPs", "cluster IPs"), ("ipFamilies", "IP families")])
-                .Where(l => policy == "SingleStack" && spec.Array(l.List) is { Count: 2 })
-                .Select(l => FieldError.Invalid(FieldPath.New("spec", "ipFamilyPolicy"), policy,
-                    $"must be 'RequireDualStack' or 'PreferDualStack' when multiple {l.Name} are specified")),
-        ];
-        if (tooMany.Length > 0)
-        {
-            throw Invalid(request, tooMany);
-        }
-
-        if (!selectorless && families.FirstOrDefault(f => allocator.AddressesOf(f).Count == 0) is { } missing)
-        {
-            throw Invalid(request, FieldError.Invalid(
-                FieldPath.New("spec", "ipFamilies").Index(Array.IndexOf(families, missing)), missing, "not configured on this cluster"));
-        }
-
-        if (policy == "RequireDualStack" && !isDual && !selectorless)
-        {
-            throw Invalid(request, FieldError.Invalid(
-                FieldPath.New("spec", "ipFamilyPolicy"), policy, "this cluster is not configured for dual-stack services"));
-        }
-
-        if (families.Length == 0)
-        {
-            families = spec.Array("clusterIPs") is { Count: > 0 } given && !headless
-                ? [.. given.Select(a => (a.AsText() ?? "").Contains(':', StringComparison.Ordinal) ? "IPv6" : "IPv4")]
-                : [primary];
-        }
-
-        bool wantsTwo = policy == "RequireDualStack" || (policy == "PreferDualStack" && (isDual || selectorless));
-        if (wantsTwo && families.Length == 1)
-        {
-            families = [families[0], families[0] == primary ? other : primary];
-        }
-
-        spec["ipFamilies"] = new JsonArray([.. families.Select(f => (JsonNode)f)]);
-        string? unknown = headless ? null : families.FirstOrDefault(f => allocator.AddressesOf(f).Count == 0);
-        return unknown is null
-            ? families
-            : throw Invalid(request, FieldError.Invalid(
-                FieldPath.New("spec", "clusterIPs"), spec.Array("clusterIPs")?.DeepClone(),
-                $"failed to allocate IP: {unknown} is not configured on this cluster"));
-    }
-
     private async Task TakePortsAsync(
         AdmissionRequest request, JsonObject spec, HashSet<Allocation> held, List<Allocation> taken, CancellationToken cancellation)
     {
@@ -354,19 +257,23 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
                 DropOldPorts(spec, old);
             }
         }
-        else if (spec.Text("type") != "LoadBalancer" || spec.Bool("allocateLoadBalancerNodePorts", absent: true)
-            || Ports(spec).Any(p => p.Long("nodePort") > 0))
+        else
         {
-            bool giveAny = spec.Text("type") != "LoadBalancer" || spec.Bool("allocateLoadBalancerNodePorts", absent: true);
             JsonObject[] ports = [.. Ports(spec)];
 
             // Allocate the requested node ports first, so that a dynamic allocation cannot take one of them.
             foreach (int i in Enumerable.Range(0, ports.Length).OrderBy(i => ports[i].Long("nodePort") == 0))
             {
                 long wanted = ports[i].Long("nodePort");
-                if (wanted == 0 && !giveAny)
+                if (wanted == 0 && !AllocatesPorts(spec))
                 {
                     continue;
+                }
+
+                // In a new service, the protocols of one port share a node port.
+                if (wanted == 0 && request.OldObject is null)
+                {
+                    wanted = ports.FirstOrDefault(p => p.Long("port") == ports[i].Long("port") && p.Long("nodePort") != 0).Long("nodePort");
                 }
 
                 FieldPath path = FieldPath.New("spec", "ports").Index(i).Child("nodePort");
@@ -378,6 +285,9 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
 
         if (NeedsHealthPort(spec))
         {
+            // The health check cannot share a port with the service's own traffic.
+            string own = request.OldObject.Object("spec").Long("healthCheckNodePort").ToString(CultureInfo.InvariantCulture);
+            held.RemoveWhere(a => a.Member != own);
             spec["healthCheckNodePort"] = await TakePortAsync(
                 request, FieldPath.New("spec", "healthCheckNodePort"), spec.Long("healthCheckNodePort"), held, taken, cancellation);
         }
@@ -442,8 +352,9 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
 
     private static bool NeedsPorts(JsonObject spec) => spec.Text("type") is "NodePort" or "LoadBalancer";
 
-    private static bool NeedsHealthPort(JsonObject spec) =>
-        spec.Text("type") == "LoadBalancer" && spec.Text("externalTrafficPolicy") == "Local";
+    private static bool AllocatesPorts(JsonObject spec) => NeedsPorts(spec) && spec.Bool("allocateLoadBalancerNodePorts", absent: true);
+
+    private static bool NeedsHealthPort(JsonObject spec) => IsBalanced(spec) && spec.Text("externalTrafficPolicy") == "Local";
 
     private static IEnumerable<JsonObject> Ports(JsonObject spec) => (spec.Array("ports") ?? []).OfType<JsonObject>();
 

@@ -3,6 +3,7 @@ using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
+using Kapell.Kinds.Resources;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Verbs;
@@ -208,10 +209,7 @@ internal sealed class GenericRegistry(
             next = admitted.Object!;
             PrepareForUpdate(request, next, old);
             ValidateView(request, next);
-            // A custom resource ratchets its own errors, except those of transition rules.
-            List<FieldError> errors = ValidationRatcheting.Of(Faults(request, next, old),
-                () => definition.Custom is null ? Faults(request, next: Defaulted(definition, old), old)
-                    : MetadataFaults(request, old, old));
+            List<FieldError> errors = NewFaults(request, next, old);
             if (request.Subresource is null or { View: not null })
             {
                 bool sameSpec = oldMetadata.LongOrNull("generation") > 0
@@ -269,6 +267,7 @@ internal sealed class GenericRegistry(
     private static List<FieldError> MetadataFaults(VerbRequest request, JsonObject next, JsonObject old)
     {
         List<FieldError> errors = ObjectMetaValidation.ValidateUpdate(ObjectMeta.Of(next), ObjectMeta.Of(old), MetadataPath);
+        ObjectMeta.ChangedGenerateName(errors, ObjectMeta.Of(next), ObjectMeta.Of(old), request);
         ObjectMeta.KubeFinalizers(errors, ObjectMeta.Of(next), request.Definition);
         return errors;
     }
@@ -288,11 +287,16 @@ internal sealed class GenericRegistry(
         return errors;
     }
 
-    private static JsonObject Defaulted(ResourceDefinition definition, JsonObject old)
+    private static List<FieldError> NewFaults(VerbRequest request, JsonObject next, JsonObject old)
     {
-        JsonObject copy = (JsonObject)old.DeepClone();
-        definition.Default?.Invoke(copy);
-        return copy;
+        if (request.Definition.Custom is null)
+        {
+            return ValidationRatcheting.Validate(next, old, (a, b) => Faults(request, a, b), request.Definition.Default);
+        }
+
+        // A custom resource ratchets its own errors, except those of transition rules.
+        List<FieldError> errors = Faults(request, next, old);
+        return errors.Count == 0 ? errors : ValidationRatcheting.Subtract(errors, next, MetadataFaults(request, old, old), old);
     }
 
     /// <summary>Validates a view such as Scale by its own rules, before the parent is validated, as upstream's ScaleREST does.</summary>
@@ -308,6 +312,7 @@ internal sealed class GenericRegistry(
     {
         JsonObject metadata = ObjectMeta.Of(next);
         ObjectMeta.Copy(metadata, ObjectMeta.Of(old), "generation");
+        new Normalization(old).Apply(request.Definition, next, request.SubresourceName);
         if (request.Subresource is { } sub)
         {
             sub.PrepareForUpdate?.Invoke(next, old, request.Facts);
@@ -322,6 +327,7 @@ internal sealed class GenericRegistry(
         ResourceDefinition definition = request.Definition;
         await admission.MutateAsync(admitted, request.Cancel);
         JsonObject obj = admitted.Object!;
+        new Normalization(stored: null).Apply(definition, obj, subresource: "");
         JsonObject metadata = ObjectMeta.Of(obj);
         metadata["uid"] = Uuids.Next();
         metadata["creationTimestamp"] = KubeTime.Format(request.Now);

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
+using Kapell.Kinds;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Verbs;
@@ -137,8 +138,9 @@ internal static class ObjectMeta
     /// <remarks>Kubernetes: pkg/apis/core/validation validateKubeFinalizerName</remarks>
     public static void KubeFinalizers(List<FieldError> errors, JsonObject metadata, ResourceDefinition definition)
     {
-        // As upstream, CRDs, custom resources and APIServices accept any qualified name.
-        if (definition.Custom is not null || definition.Group is "apiextensions.k8s.io" or "apiregistration.k8s.io")
+        // As upstream, these kinds accept any qualified name.
+        if (definition is { Custom: not null } or { Group: "", Kind: "Event" } || definition.Group is "apiextensions.k8s.io"
+            or "apiregistration.k8s.io" or "admissionregistration.k8s.io" or "coordination.k8s.io" or "node.k8s.io" or "policy")
         {
             return;
         }
@@ -152,6 +154,25 @@ internal static class ObjectMeta
                 errors.Add(FieldError.Invalid(path, finalizer, "name is neither a standard finalizer name nor is it fully qualified"));
             }
         }
+    }
+
+    /// <summary>Validates a generateName that an update sets.</summary>
+    public static void ChangedGenerateName(List<FieldError> errors, JsonObject metadata, JsonObject old, VerbRequest request)
+    {
+        string prefix = metadata.Text("generateName");
+        if (prefix.Length == 0 || prefix == old.Text("generateName"))
+        {
+            return;
+        }
+
+        // As upstream, updates of these kinds and of subresources skip the kind's own rule for names.
+        bool isLax = request.Subresource is not null || request.Definition.Custom is not null || request.Definition.Kind
+            is "CronJob" or "CSIDriver" or "CustomResourceDefinition" or "DaemonSet" or "Deployment" or "DeviceTaintRule" or "Event"
+            or "HorizontalPodAutoscaler" or "Lease" or "NetworkPolicy" or "PodCertificateRequest" or "PodGroup" or "PodTemplate"
+            or "PriorityClass" or "ReplicaSet" or "ReplicationController" or "ResourceQuota" or "ResourceSlice" or "Service"
+            or "ServiceCIDR" or "StatefulSet" or "Workload";
+        NameCheck check = isLax ? NameChecks.PathSegment : NameCheckOf(request.Definition);
+        Validating.Messages(errors, FieldPath.New("metadata", "generateName"), prefix, check(prefix, prefix: true));
     }
 
     /// <summary>Removes duplicate owner references; returns upstream's warning, or null if there were none.</summary>

@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Kapell.Machinery;
 
@@ -9,22 +10,67 @@ namespace Kapell.ApiServer.Verbs;
 /// </summary>
 internal static partial class ValidationRatcheting
 {
-    /// <param name="faults">The validation errors of the updated object.</param>
-    /// <param name="before">Validates the stored object; called only if <paramref name="faults"/> is not empty.</param>
-    public static List<FieldError> Of(List<FieldError> faults, Func<List<FieldError>> before)
+    /// <summary>Validates an update. The stored object is validated only if the update has errors.</summary>
+    /// <param name="validate">Returns the errors of an update, given (new, old).</param>
+    /// <param name="setDefaults">Sets the kind's defaults, some of which an older server may not have set.</param>
+    public static List<FieldError> Validate(JsonObject next, JsonObject old, Func<JsonObject, JsonObject, List<FieldError>> validate,
+        Action<JsonObject>? setDefaults)
     {
-        if (faults.Count == 0)
+        List<FieldError> errors = validate(next, old);
+        if (errors.Count == 0)
         {
-            return faults;
+            return errors;
         }
 
-        HashSet<(FieldErrorType, string, string?, string)> old = [.. before().Select(Identity)];
-        return [.. faults.Where(f => !old.Contains(Identity(f)))];
+        JsonObject stored = old.DeepClone().AsObject();
+        setDefaults?.Invoke(stored);
+        if (!JsonNode.DeepEquals(stored, old))
+        {
+            // A new default is no change of an immutable field.
+            HashSet<string> paths = [.. validate(next, stored).Select(static e => e.Path.ToString())];
+            errors.RemoveAll(e => !paths.Contains(e.Path.ToString()));
+        }
+
+        return Subtract(errors, next, validate(stored, stored), stored);
+    }
+
+    /// <summary>Returns the new errors. Each stored error excuses one equal error, so an invalid list item cannot be copied.</summary>
+    public static List<FieldError> Subtract(List<FieldError> errors, JsonObject next, List<FieldError> known, JsonObject stored)
+    {
+        Dictionary<string, Queue<FieldError>> excuses = known.GroupBy(Identity).ToDictionary(g => g.Key, g => new Queue<FieldError>(g));
+        List<FieldError> added = [];
+        foreach (FieldError error in errors)
+        {
+            bool isKnown = excuses.TryGetValue(Identity(error), out Queue<FieldError>? same) && same.TryDequeue(out FieldError? before)
+                && UnquotedValue(error, next).SameAs(UnquotedValue(before, stored));
+            if (!isKnown)
+            {
+                added.Add(error);
+            }
+        }
+
+        return added;
+    }
+
+    /// <summary>Finds the offending value of an error whose message does not quote it. Null if the path names no field.</summary>
+    private static JsonNode? UnquotedValue(FieldError error, JsonNode? node)
+    {
+        if (error.Type is not (FieldErrorType.Forbidden or FieldErrorType.TooLong or FieldErrorType.TooMany))
+        {
+            return null;
+        }
+
+        string[] steps = error.Path.ToString().Split(['.', '[', ']'], StringSplitOptions.RemoveEmptyEntries);
+        foreach (string step in steps)
+        {
+            node = node is JsonArray list && int.TryParse(step, out int i) ? list.ElementAtOrDefault(i) : (node as JsonObject)?[step];
+        }
+
+        return steps.Length > 0 ? node : null;
     }
 
     // List indexes are ignored, because an item may have moved within its list.
-    private static (FieldErrorType, string, string?, string) Identity(FieldError fault) =>
-        (fault.Type, Place().Replace(fault.Path.ToString(), "[]"), fault.BadValueText, fault.Detail);
+    private static string Identity(FieldError error) => $"{Place().Replace(error.Path.ToString(), "[]")}: {error.Body}";
 
     [GeneratedRegex(@"\[\d+\]")]
     private static partial Regex Place();

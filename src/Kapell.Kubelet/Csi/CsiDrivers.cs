@@ -120,6 +120,15 @@ internal sealed class CsiDrivers(KubeletOptions options, KubeClient? client, Fun
         try
         {
             JsonObject json = (await api.GetAsync(CsiNodes, key, stopping)).ToNode();
+
+            // The node ID and topology keys of a listed driver are immutable, so an outdated entry is removed first.
+            bool IsOutdated(JsonNode? listed) => drivers.Any(d => d.Text("name") == listed.Text("name")
+                && (d.Text("nodeID") != listed.Text("nodeID") || !d.Array("topologyKeys").SameAs(listed.Array("topologyKeys"))));
+            if (json.Object("spec").Array("drivers")?.RemoveAll(IsOutdated) > 0)
+            {
+                json = (await api.UpdateAsync(CsiNodes, key, json, stopping)).ToNode();
+            }
+
             if (!JsonNode.DeepEquals(json["spec"], wanted["spec"]))
             {
                 json["spec"] = wanted["spec"]!.DeepClone();

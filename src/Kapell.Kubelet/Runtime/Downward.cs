@@ -22,7 +22,7 @@ internal static class Downward
             ("metadata.annotations", null) => Map(pod.Object.Annotations),
             ("metadata.labels", string key) => pod.Object.Labels.GetValueOrDefault(key, ""),
             ("metadata.annotations", string key) => pod.Object.Annotations.GetValueOrDefault(key, ""),
-            ("spec.nodeName", null) => pod.Spec.Text("nodeName") is { Length: > 0 } node ? node : options.NodeName,
+            ("spec.nodeName" or "spec.host", null) => pod.Spec.Text("nodeName") is { Length: > 0 } node ? node : options.NodeName,
             ("spec.serviceAccountName", null) => pod.Spec.Text("serviceAccountName"),
             ("status.hostIP", null) => options.NodeIps.Count > 0 ? options.NodeIps[0] : "",
             ("status.hostIPs", null) => string.Join(',', options.NodeIps),

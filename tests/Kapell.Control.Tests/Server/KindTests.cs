@@ -9,6 +9,7 @@ using Kapell.ApiServer.Tables;
 using Kapell.Control.Tests.Bench;
 using Kapell.Control.Tests.Transcripts;
 using Kapell.Kinds;
+using Kapell.Kinds.Resources;
 using Kapell.Machinery;
 using Kapell.Machinery.Schemas;
 
@@ -52,7 +53,11 @@ public sealed partial class KindTests
     [Fact]
     public void Writes_preserve_the_fields_that_they_may_not_change() => Check("writes", static kind =>
     [
-        "create: " + Undone(kind, o => kind.PrepareForCreate?.Invoke(o, Facts)),
+        "create: " + Undone(kind, o =>
+        {
+            new Normalization(stored: null).Apply(kind, o, subresource: "");
+            kind.PrepareForCreate?.Invoke(o, Facts);
+        }),
         "update: " + Undone(kind, o => kind.PrepareForUpdate?.Invoke(o, Full(kind, 1), Facts)),
         .. kind.Subresources.Where(static s => s.PrepareForUpdate is not null)
             .Select(s => $"{s.Name}: {Undone(kind, o => s.PrepareForUpdate!(o, Full(kind, 1), Facts))}"),

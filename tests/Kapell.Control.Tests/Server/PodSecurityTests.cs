@@ -26,7 +26,7 @@ public sealed class PodSecurityTests
         ("", "ports: [{containerPort: 80, hostPort: 80}]"),
         ("securityContext: {seLinuxOptions: {type: spc_t, user: u}}", ""),
         ("securityContext: {seLinuxOptions: {type: container_t}}", ""),
-        ("", "securityContext: {procMount: Unmasked}"),
+        ("hostUsers: false", "securityContext: {procMount: Unmasked}"),
         ("securityContext: {seccompProfile: {type: Unconfined}}", ""),
         (Safe, "securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, seccompProfile: {type: Unconfined}}"),
         ("securityContext: {sysctls: [{name: kernel.msgmax, value: '1'}]}", ""),

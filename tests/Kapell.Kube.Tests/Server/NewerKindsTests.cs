@@ -49,10 +49,15 @@ public sealed class NewerKindsTests
         JsonObject patched = (await server.Patch(one, "application/merge-patch+json", """{"metadata":{"labels":{"patched":"yes"}}}""")).Is(
             200).Json;
         Assert.Equal("yes", patched["metadata"]!["labels"]!["patched"]!.GetValue<string>());
-        patched["metadata"]!["annotations"] = new JsonObject { ["updated"] = "yes" };
-        patched["metadata"]!.AsObject().Remove("resourceVersion");
-        Assert.Equal("yes", (await server.Send("PUT", one, patched.ToJsonString())).Is(
-            200).Json["metadata"]!["annotations"]!["updated"]!.GetValue<string>());
+
+        // The server itself writes the status of some kinds, so an update can conflict.
+        TestAnswer updated = await server.Until(async () =>
+        {
+            JsonObject current = (await server.Get(one)).Json;
+            current["metadata"]!["annotations"] = new JsonObject { ["updated"] = "yes" };
+            return await server.Send("PUT", one, current.ToJsonString());
+        }, a => Task.FromResult(a.Code != 409));
+        Assert.Equal("yes", updated.Is(200).Json["metadata"]!["annotations"]!["updated"]!.GetValue<string>());
         Assert.Equal(made["metadata"]!["uid"]!.GetValue<string>(),
             (await server.Get(one)).Is(200).Json["metadata"]!["uid"]!.GetValue<string>());
 
@@ -116,6 +121,6 @@ public sealed class NewerKindsTests
         old["spec"]!["maxReplicas"] = 5;
         (await server.Send("PUT", V1 + "/a", old.ToJsonString())).Is(200);
         JsonNode spec = (await server.Get(V2 + "/a")).Is(200).Json["spec"]!;
-        Assert.Equal((5, "memory"), (spec["maxReplicas"]!.GetValue<long>(), spec["metrics"]![1]!["resource"]!["name"]!.GetValue<string>()));
+        Assert.Equal((5, "memory"), (spec["maxReplicas"]!.GetValue<long>(), spec["metrics"]![0]!["resource"]!["name"]!.GetValue<string>()));
     }
 }

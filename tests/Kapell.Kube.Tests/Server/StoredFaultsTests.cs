@@ -11,6 +11,92 @@ namespace Kapell.Kube.Tests.Server;
 public sealed class StoredFaultsTests
 {
     private const string Ingresses = "/apis/networking.k8s.io/v1/namespaces/default/ingresses";
+    private const string Merge = "application/merge-patch+json";
+    private const string Pods = "/api/v1/namespaces/default/pods";
+    private const string Apps = "/apis/apps/v1/namespaces/default/";
+
+    private const string PodSpec = """
+        {"containers":[{"name":"a","image":"a:1","resources":{"requests":{"cpu":"7m"}},"workingDir":"/"}]}
+        """;
+
+    private const string WorkloadSpec = $$$"""
+        {"selector":{"matchLabels":{"a":"b"}},"template":{"metadata":{"labels":{"a":"b"}},"spec":{{{PodSpec}}} }}
+        """;
+
+    [Theory]
+    [InlineData("pods")]
+    [InlineData("deployments")]
+    [InlineData("statefulsets")]
+    [InlineData("daemonsets")]
+    public async Task A_pod_spec_that_new_rules_refuse_or_rewrite_stays_as_it_is_until_it_is_deleted(string resource)
+    {
+        string collection = resource == "pods" ? Pods : Apps + resource, url = collection + "/x", key = $"/registry/{resource}/default/x";
+        MemoryEtcd store = await StoreAsync(collection, resource == "pods" ? PodSpec : WorkloadSpec);
+        await ReplaceAsync(store, key, "\"7m\"", "\"100u\"");
+        await ReplaceAsync(store, key, "\"workingDir\":\"/\"", """
+            "lifecycle":{"stopSignal":"SIGUSR1"},"securityContext":{"procMount":"Unmasked"}
+            """);
+
+        await using TestServer server = await TestServer.StartAsync(store: store);
+        JsonObject stored = (await server.Get(url)).Is(200).Json;
+        (await server.Send("PUT", url, stored.ToJsonString())).Is(200);
+        (await server.Patch(url + "/status", Merge, """{"status":{"observedGeneration":1}}""")).Is(200);
+        JsonObject edited = (await server.Patch(url, Merge, """{"metadata":{"labels":{"a":"c"}}}""")).Is(200).Json;
+        Assert.True(JsonNode.DeepEquals(stored["spec"], edited["spec"]));
+        Assert.Equal(1, edited["metadata"].Long("generation"));
+
+        edited["metadata"] = new JsonObject { ["name"] = "copy" };
+        Assert.Contains("procMount", (await server.Post(collection, edited.ToJsonString())).Is(422).Message, StringComparison.Ordinal);
+
+        (await server.Send("DELETE", url, "")).Is(200);
+        (await server.Patch(url, Merge, """{"metadata":{"finalizers":null}}""")).Is(200);
+        (await server.Get(url)).Is(404);
+    }
+
+    [Theory]
+    [InlineData("Deployment", "100u")]
+    [InlineData("Other", "1m")]
+    public async Task The_ReplicaSet_of_a_Deployment_keeps_the_template_that_the_Deployment_has_stored(string owner, string cpu)
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        string set = $$"""
+            {"metadata":{"name":"x","ownerReferences":[{"apiVersion":"apps/v1","kind":"{{owner}}","name":"a","uid":"1"}]},
+            "spec":{{WorkloadSpec.Replace("7m", "100u", StringComparison.Ordinal)}} }
+            """;
+        JsonObject made = (await server.Post(Apps + "replicasets", set)).Is(201).Json;
+        Assert.Equal(cpu, made.Object("spec", "template", "spec").Items("containers").Single().Object("resources", "requests").Text("cpu"));
+    }
+
+    [Fact]
+    public async Task A_default_that_the_stored_object_lacks_does_not_unlock_its_immutable_fields()
+    {
+        const string Volumes = "/api/v1/persistentvolumes";
+        MemoryEtcd store = await StoreAsync(Volumes, """{"accessModes":["ReadWriteOnce"],"capacity":{"storage":"1"},"hostPath":{"path":"/a"}}""");
+        await ReplaceAsync(store, "/registry/persistentvolumes/x", ",\"type\":\"\"", "");
+
+        await using TestServer server = await TestServer.StartAsync(store: store);
+        (await server.Patch(Volumes + "/x", Merge, """{"spec":{"hostPath":{"path":"/b"}}}""")).Is(422);
+        (await server.Patch(Volumes + "/x", Merge, """{"metadata":{"labels":{"a":"b"}}}""")).Is(200);
+    }
+
+    [Theory]
+    [InlineData("abc", 0)]
+    [InlineData("abcd", 1)]
+    public void An_error_that_quotes_no_value_is_excused_only_for_the_stored_value(string value, int errors)
+    {
+        List<FieldError> tooLong = [FieldError.TooLong(FieldPath.New("list").Index(0), 2)];
+        JsonObject next = new() { ["list"] = new JsonArray(value) }, stored = new() { ["list"] = new JsonArray("abc") };
+        Assert.Equal(errors, ValidationRatcheting.Subtract(tooLong, next, tooLong, stored).Count);
+    }
+
+    private static async Task<MemoryEtcd> StoreAsync(string collection, string spec)
+    {
+        MemoryEtcd store = new();
+        await using TestServer server = await TestServer.StartAsync(store: store);
+        await server.Post("/api/v1/namespaces/default/serviceaccounts", """{"metadata":{"name":"default"}}""");
+        (await server.Post(collection, $$"""{"metadata":{"name":"x","finalizers":["a.b/c"]},"spec":{{spec}} }""")).Is(201);
+        return store;
+    }
 
     [Fact]
     public async Task An_object_with_an_old_validation_error_can_be_changed_and_deleted()
@@ -57,7 +143,8 @@ public sealed class StoredFaultsTests
     {
         static FieldError Bad(int index, string value) =>
             FieldError.Invalid(FieldPath.New("spec", "list").Index(index).Child("name"), value, "is bad");
-        Assert.Empty(ValidationRatcheting.Of([Bad(0, "a")], () => [Bad(3, "a")]));
-        Assert.Equal("b", Assert.Single(ValidationRatcheting.Of([Bad(0, "a"), Bad(1, "b")], () => [Bad(0, "a")])).BadValueText!.Trim('"'));
+        Assert.Empty(ValidationRatcheting.Subtract([Bad(0, "a")], [], [Bad(3, "a")], []));
+        Assert.Equal(["\"b\"", "\"a\""], ValidationRatcheting.Subtract([Bad(0, "a"), Bad(1, "b"), Bad(2, "a")], [], [Bad(0, "a")], [])
+            .Select(static e => e.BadValueText));
     }
 }

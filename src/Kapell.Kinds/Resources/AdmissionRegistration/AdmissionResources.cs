@@ -24,6 +24,7 @@ internal static class AdmissionResources
         Singular = "validatingadmissionpolicy",
         Categories = ["api-extensions"], Namespaced = false, SchemaName = Types + "ValidatingAdmissionPolicy",
         StorageKey = "validatingadmissionpolicies",
+        UnconditionalUpdate = false,
         Default = static o =>
         {
             JsonObject spec = o.ObjectOrNew("spec");
@@ -32,7 +33,7 @@ internal static class AdmissionResources
         },
         PrepareForCreate = Strategies.CreateWithStatus(static () => []), PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = PolicyValidation.Policy,
-        Subresources = [Strategies.Status($"{Group}/v1 ValidatingAdmissionPolicy")],
+        Subresources = [Strategies.OnlyStatus($"{Group}/v1 ValidatingAdmissionPolicy", PolicyValidation.Status)],
         Columns =
         [
             Columns.Name, Columns.Number("Validations", "How many expressions the policy has."),
@@ -48,6 +49,7 @@ internal static class AdmissionResources
         Singular = "validatingadmissionpolicybinding",
         Categories = ["api-extensions"], Namespaced = false, SchemaName = Types + "ValidatingAdmissionPolicyBinding",
         StorageKey = "validatingadmissionpolicybindings",
+        UnconditionalUpdate = false,
         Default = static o => Matching(o.Object("spec", "matchResources")),
         PrepareForCreate = static (o, _) => o.ObjectOrNew("metadata")["generation"] = 1L,
         PrepareForUpdate = static (updated, old, _) => Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"])),
@@ -64,6 +66,7 @@ internal static class AdmissionResources
         Group = Group, Version = "v1", Kind = kind, Plural = plural, Singular = kind.ToLowerInvariant(), Categories = ["api-extensions"],
         Namespaced = false,
         SchemaName = Types + kind, StorageKey = plural, Default = o => WebhookDefault(o, mutating),
+        UnconditionalUpdate = false,
         PrepareForCreate = static (o, _) => o.ObjectOrNew("metadata")["generation"] = 1L,
         PrepareForUpdate = static (updated, old,
             _) => Strategies.CountGeneration(updated, old, updated["webhooks"].SameAs(old["webhooks"])),

@@ -15,9 +15,10 @@ internal static class MutatingPolicyResources
         Singular = "mutatingadmissionpolicy",
         Categories = ["api-extensions"], Namespaced = false, SchemaName = Types + "MutatingAdmissionPolicy",
         StorageKey = "mutatingadmissionpolicies",
+        UnconditionalUpdate = false,
         Default = static o =>
         {
-            o.ObjectOrNew("spec").DefaultText("failurePolicy", "Fail");
+            o.ObjectOrNew("spec").Default("failurePolicy", "Fail");
             AdmissionResources.Matching(o.Object("spec", "matchConstraints"));
         },
         PrepareForCreate = static (o, _) => o.ObjectOrNew("metadata")["generation"] = 1L,

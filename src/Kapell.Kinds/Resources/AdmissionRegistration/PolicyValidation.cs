@@ -9,7 +9,16 @@ namespace Kapell.Kinds.Resources.AdmissionRegistration;
 /// <summary>Validates admission policies, their bindings, and the matchConditions of webhooks.</summary>
 internal static partial class PolicyValidation
 {
+    private const int AuditAnnotationsMax = 20;
+    private const int AuditExpressionBytesMax = 5 * 1024;
+    private const int ConditionsMax = 64;
     private static readonly string[] Basic = ["object", "oldObject", "request", "authorizer", "namespaceObject"];
+
+    private static readonly string[] Reserved =
+    [
+        "true", "false", "null", "in", "as", "break", "const", "continue", "else", "for", "function", "if", "import", "let", "loop",
+        "package", "namespace", "return", "var", "void", "while",
+    ];
 
     public static List<FieldError> Policy(JsonObject o)
     {
@@ -27,11 +36,24 @@ internal static partial class PolicyValidation
         {
             FieldPath at = path.Child("validations").Index(i++);
             Expression(errors, validation, "expression", at, known, required: true, "bool");
-            Expression(errors, validation, "messageExpression", at, known, required: false, "string");
+            Expression(errors, validation, "messageExpression", at, known.Where(static k => k.Key != "authorizer").ToDictionary(),
+                required: validation.Text("messageExpression").Length > 0, "string");
+            Validating.UnlessEmpty(errors, at, validation, "message", static message => message.Trim() switch
+            {
+                "" => ["must be non-empty if specified"],
+                string text when text.AsSpan().ContainsAny('\n', '\r') => ["must not contain line breaks"],
+                _ => [],
+            });
             if (validation.Has("reason"))
             {
                 Validating.OneOf(errors, at.Child("reason"), validation.Text("reason"), "Forbidden", "Invalid", "RequestEntityTooLarge");
             }
+        }
+
+        if (spec.Array("auditAnnotations") is { Count: > AuditAnnotationsMax } many)
+        {
+            errors.Add(FieldError.Invalid(path.Child("auditAnnotations"), many,
+                $"must not have more than {AuditAnnotationsMax} auditAnnotations"));
         }
 
         i = 0;
@@ -46,6 +68,7 @@ internal static partial class PolicyValidation
                 errors.Add(FieldError.Duplicate(at.Child("key"), key));
             }
 
+            Validating.NotTooLong(errors, at, annotation, "valueExpression", AuditExpressionBytesMax);
             Expression(errors, annotation, "valueExpression", at, known, required: true, "string", "one of [string null_type]");
         }
 
@@ -58,6 +81,7 @@ internal static partial class PolicyValidation
         JsonObject spec = o.Object("spec") ?? [];
         FieldPath path = FieldPath.New("spec");
         Dictionary<string, CelDeclaration> known = Common(errors, spec, path, "jsonpatch");
+        NoDeletions(errors, spec.Object("matchConstraints"), path.Child("matchConstraints"));
         if (!spec.HasItems("mutations"))
         {
             errors.Add(FieldError.Required(path.Child("mutations"), "mutations must contain at least one item"));
@@ -95,7 +119,36 @@ internal static partial class PolicyValidation
         return errors;
     }
 
+    public static List<FieldError> Status(JsonObject updated, JsonObject old)
+    {
+        List<FieldError> errors = ConditionValidation.OfStatus(updated);
+        foreach ((int i, JsonObject warning) in updated.Object("status", "typeChecking").Items("expressionWarnings").Index())
+        {
+            FieldPath at = FieldPath.New("status", "typeChecking", "expressionWarnings").Index(i);
+            Validating.RequiredText(errors, at, warning, "warning");
+            Validating.RequiredText(errors, at, warning, "fieldRef");
+        }
+
+        return errors;
+    }
+
     public static List<FieldError> MutatingBinding(JsonObject o)
+    {
+        List<FieldError> errors = AnyBinding(o);
+        NoDeletions(errors, o.Object("spec", "matchResources"), FieldPath.New("spec", "matchResources"));
+        return errors;
+    }
+
+    /// <summary>Refuses DELETE in the rules of a mutating policy or binding: a deletion has no object to change.</summary>
+    private static void NoDeletions(List<FieldError> errors, JsonObject? match, FieldPath path)
+    {
+        foreach (string operation in match.Items("resourceRules").SelectMany(static r => r.Texts("operations")))
+        {
+            Validating.OneOf(errors, path.Child("resourceRules", "operations"), operation, "*", "CONNECT", "CREATE", "UPDATE");
+        }
+    }
+
+    private static List<FieldError> AnyBinding(JsonObject o)
     {
         List<FieldError> errors = [];
         JsonObject spec = o.Object("spec") ?? [];
@@ -112,7 +165,7 @@ internal static partial class PolicyValidation
 
     public static List<FieldError> Binding(JsonObject o)
     {
-        List<FieldError> errors = MutatingBinding(o);
+        List<FieldError> errors = AnyBinding(o);
         JsonObject spec = o.Object("spec") ?? [];
         FieldPath path = FieldPath.New("spec");
         string[] actions = [.. spec.Texts("validationActions")];
@@ -163,8 +216,7 @@ internal static partial class PolicyValidation
         if (spec.Has("paramKind"))
         {
             Validating.RequiredName(errors, path.Child("paramKind", "apiVersion"), spec.Object("paramKind").Text("apiVersion"),
-                static v => v.Count(static c => c == '/') > 1 ? ["unexpected GroupVersion string: " + v]
-                    : Names.IsDns1035Label(v.Split('/')[^1]));
+                GroupVersionFaults);
             Validating.RequiredName(errors, path.Child("paramKind", "kind"), spec.Object("paramKind").Text("kind"),
                 static k => [.. Names.IsDns1035Label(k.ToLowerInvariant())
                     .Select(static m => "may have mixed case, but should otherwise match: " + m)]);
@@ -176,7 +228,7 @@ internal static partial class PolicyValidation
         foreach (JsonObject variable in spec.Items("variables"))
         {
             FieldPath at = path.Child("variables").Index(i++);
-            if (!Identifier().IsMatch(variable.Text("name")))
+            if (!Identifier().IsMatch(variable.Text("name")) || Reserved.Contains(variable.Text("name")))
             {
                 errors.Add(variable.Text("name").Length == 0 ? FieldError.Required(at.Child("name"), "name is not specified")
                     : FieldError.Invalid(at.Child("name"), variable.Text("name"), "must be a valid CEL identifier"));
@@ -200,6 +252,11 @@ internal static partial class PolicyValidation
     {
         Dictionary<string, CelDeclaration> known = Basic.Concat(withParams ? ["params"] : []).ToDictionary(n => n, _ => CelDeclaration.Any,
             StringComparer.Ordinal);
+        if (owner.Array("matchConditions") is { Count: > ConditionsMax } many)
+        {
+            errors.Add(FieldError.TooMany(path.Child("matchConditions"), many.Count, ConditionsMax));
+        }
+
         int i = 0;
         HashSet<string> names = new(StringComparer.Ordinal);
         foreach (JsonObject condition in owner.Items("matchConditions"))
@@ -222,6 +279,13 @@ internal static partial class PolicyValidation
         }
     }
 
+    private static IReadOnlyList<string> GroupVersionFaults(string text) => text.Split('/') switch
+    {
+        { Length: > 2 } => ["unexpected GroupVersion string: " + text],
+        [{ Length: > 0 } group, string version] => [.. Names.IsDns1123Subdomain(group), .. Names.IsDns1035Label(version)],
+        string[] parts => Names.IsDns1035Label(parts[^1]),
+    };
+
     private static void Parameter(List<FieldError> errors, JsonObject parameter, FieldPath path)
     {
         bool named = parameter.Text("name").Length > 0, selected = parameter.Has("selector");
@@ -230,6 +294,7 @@ internal static partial class PolicyValidation
             Validating.PathSegment(errors, path, parameter, "name");
         }
 
+        errors.AddRange(ObjectMetaValidation.ValidateLabelSelector(parameter.Object("selector"), path.Child("selector")));
         if (named && selected)
         {
             errors.Add(FieldError.Forbidden(path.Child("name"), "name and selector are mutually exclusive"));
@@ -263,6 +328,8 @@ internal static partial class PolicyValidation
             int i = 0;
             foreach (JsonObject rule in match.Items(list))
             {
+                ListValidation.Set(errors, path.Child(list).Index(i), rule, "resourceNames", ListValidation.Unlimited,
+                    (name, at) => Validating.Messages(errors, at, name, Names.IsPathSegment(name)));
                 WebhookValidation.Rule(errors, rule, path.Child(list).Index(i++));
             }
         }

@@ -58,26 +58,26 @@ internal static class WebhookValidation
         Validating.OneOf(errors, path.Child("scope"), rule.Text("scope"), "*", "Cluster", "Namespaced");
     }
 
-    /// <summary>Refuses resource names that a wildcard in the same list already covers.</summary>
+    /// <summary>Refuses resource names that an earlier wildcard in the list already covers.</summary>
     private static void Resources(List<FieldError> errors, string[] names, JsonObject rule, FieldPath path)
     {
         if (names.Contains("*/*") && names.Length > 1)
         {
             errors.Add(FieldError.Invalid(path, rule["resources"], "if '*/*' is present, must not specify other resources"));
         }
-        else if (names.Contains("*") && names.Any(static n => n != "*" && !n.Contains('/', StringComparison.Ordinal)))
+        else if (names.Contains("*") && names.Last(static n => !n.Contains('/')) != "*")
         {
             errors.Add(FieldError.Invalid(path, rule["resources"],
                 "if '*' is present, must not specify other resources without subresources"));
         }
 
-        for (int i = 0; i < names.Length; i++)
+        HashSet<string> earlier = [];
+        foreach ((int i, string name) in names.Index())
         {
-            string wide = names[i].Split('/')[0] + "/*";
-            if (names[i].Contains('/', StringComparison.Ordinal) && names[i] != wide && names.Contains(wide))
-            {
-                errors.Add(FieldError.Invalid(path.Index(i), names[i], $"if '{wide}' is present, must not specify {names[i]}"));
-            }
+            string[] wildcards = name.Split('/', 2) is [string resource, string sub] ? [resource + "/*", "*/" + sub] : [];
+            errors.AddRange(wildcards.Where(earlier.Contains)
+                .Select(wide => FieldError.Invalid(path.Index(i), name, $"if '{wide}' is present, must not specify {name}")));
+            earlier.Add(name);
         }
     }
 
@@ -137,8 +137,12 @@ internal static class WebhookValidation
 
         Selectors(errors, hook, path);
         string[] reviews = [.. hook.Texts("admissionReviewVersions")];
-        errors.AddRange(reviews.Select(static (v, n) => (v, n)).Where(p => Array.IndexOf(reviews, p.v) < p.n)
-            .Select(p => FieldError.Invalid(path.Child("admissionReviewVersions").Index(p.n), p.v, "duplicate version")));
+        foreach ((int n, string version) in reviews.Index())
+        {
+            Validating.Messages(errors, path.Child("admissionReviewVersions").Index(n), version,
+                Array.IndexOf(reviews, version) < n ? ["duplicate version"] : Names.IsDns1035Label(version));
+        }
+
         if (reviews.Length == 0)
         {
             errors.Add(FieldError.Required(path.Child("admissionReviewVersions"), "must specify one of v1, v1beta1"));

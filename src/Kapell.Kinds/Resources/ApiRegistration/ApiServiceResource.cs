@@ -21,8 +21,11 @@ internal static class ApiServiceResource
         SchemaName = "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.APIService", StorageKey = "apiregistration.k8s.io/apiservices",
         NameRule = NameRule.PathSegment,
         Default = static o => o.Object("spec", "service")?.Default("port", 443L),
-        PrepareForCreate = Strategies.CreateWithEmptyStatus, PrepareForUpdate = Strategies.UpdateWithoutStatus, Validate = Validate,
-        Subresources = [Strategies.Status(Kind)],
+        UnconditionalUpdate = false,
+        PrepareForCreate = PrepareForCreate,
+        PrepareForUpdate = Strategies.UpdateWithoutStatus,
+        Validate = Validate,
+        Subresources = [Strategies.OnlyStatus(Kind, ValidateStatus)],
         Columns =
         [
             Columns.Name, Columns.Text("Service", "The service that serves the API; Local for this server."),
@@ -30,6 +33,32 @@ internal static class ApiServiceResource
         ],
         Row = static (o, now) => [Columns.NameOf(o), ServiceOf(o.Get("spec", "service")), AvailableOf(o), HumanDuration.Age(o, now)],
     };
+
+    private static void PrepareForCreate(JsonObject o, RequestFacts facts)
+    {
+        Strategies.CreateWithEmptyStatus(o, facts);
+        if (o.Object("spec").Has("service"))
+        {
+            return;
+        }
+
+        o.ObjectOrNew("status")["conditions"] = new JsonArray(new JsonObject
+        {
+            ["type"] = "Available",
+            ["status"] = "True",
+            ["lastTransitionTime"] = KubeTime.Format(facts.Now),
+            ["reason"] = "Local",
+            ["message"] = "Local APIServices are always available",
+        });
+    }
+
+    private static List<FieldError> ValidateStatus(JsonObject updated, JsonObject old)
+    {
+        List<FieldError> errors = [];
+        ListValidation.Objects(errors, FieldPath.New("status"), updated.Object("status"), "conditions", ListValidation.Unlimited,
+            (condition, at) => Validating.OneOf(errors, at.Child("status"), condition.Text("status"), "True", "False", "Unknown"));
+        return errors;
+    }
 
     private static string ServiceOf(JsonElement service) =>
         service.ValueKind == JsonValueKind.Object ? $"{service.Text("namespace")}/{service.Text("name")}" : "Local";
@@ -45,12 +74,19 @@ internal static class ApiServiceResource
     {
         List<FieldError> errors = [];
         JsonObject? spec = o.Object("spec");
-        string version = spec.Text("version"), group = spec.Text("group"), name = o.Object("metadata").Text("name");
-        if (name != version + "." + group)
+        string version = spec.Text("version"), group = spec.Text("group"), name = $"{version}.{group}";
+        foreach (string field in (ReadOnlySpan<string>)["generateName", "name"])
         {
-            errors.Add(FieldError.Invalid(FieldPath.New("metadata", "name"), name,
-                $"must be `spec.version+\".\"+spec.group`: \"{version}.{group}\""));
+            Validating.UnlessEmpty(errors, FieldPath.New("metadata"), o.Object("metadata"), field,
+                given => given == name ? [] : [$"must be `spec.version+\".\"+spec.group`: \"{name}\""]);
         }
+
+        if (group.Length == 0 && version != "v1")
+        {
+            errors.Add(FieldError.Required(Spec.Child("group"), "only v1 may have an empty group and it better be legacy kube"));
+        }
+
+        Validating.UnlessEmpty(errors, Spec, spec, "group", Names.IsDns1123Subdomain);
 
         Validating.RequiredName(errors, Spec.Child("version"), version, Names.IsDns1035Label);
         Positive(errors, spec, "groupPriorityMinimum", GroupPriorityMax);

@@ -40,6 +40,10 @@ internal static class ControllerRevisionResource
         {
             errors.Add(FieldError.Required(FieldPath.New("data"), "data is mandatory"));
         }
+            else if (o["data"] is not JsonObject)
+            {
+                errors.Add(FieldError.Required(FieldPath.New("data"), "data must be a valid JSON object"));
+            }
 
         if (o.Long("revision") < 0)
         {

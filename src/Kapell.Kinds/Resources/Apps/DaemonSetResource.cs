@@ -29,7 +29,11 @@ internal static class DaemonSetResource
         PrepareForCreate = static (o, facts) =>
         {
             Strategies.CreateWithStatus(EmptyStatus)(o, facts);
-            o.ObjectOrNew("metadata").ObjectOrNew("annotations").DefaultText(TemplateGeneration, "1");
+            JsonObject annotations = o.ObjectOrNew("metadata").ObjectOrNew("annotations");
+            if (!annotations.Has(TemplateGeneration) || (long.TryParse(annotations.Text(TemplateGeneration), out long given) && given < 1))
+            {
+                annotations[TemplateGeneration] = "1";
+            }
         },
         PrepareForUpdate = static (updated, old, facts) =>
         {

@@ -22,6 +22,7 @@ internal static class StatefulSetResource
         Namespaced = true,
         SchemaName = "io.k8s.api.apps.v1.StatefulSet",
         StorageKey = "statefulsets",
+        NameRule = NameRule.Dns1123Label,
         Default = Default,
         PrepareForCreate = Strategies.CreateWithStatus(static () => new JsonObject { ["replicas"] = 0L, ["availableReplicas"] = 0L }),
         PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,

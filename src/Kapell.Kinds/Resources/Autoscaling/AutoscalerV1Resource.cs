@@ -1,7 +1,9 @@
 using System.Text.Json.Nodes;
+using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Tables;
 using Kapell.Machinery;
+using Kapell.Machinery.Decoding;
 
 namespace Kapell.Kinds.Resources.Autoscaling;
 
@@ -13,7 +15,6 @@ namespace Kapell.Kinds.Resources.Autoscaling;
 internal static class AutoscalerV1Resource
 {
     private const string Prefix = "autoscaling.alpha.kubernetes.io/";
-    private static readonly string[] Kept = ["metrics", "behavior"];
 
     public static ResourceDefinition Definition { get; } = AutoscalerResource.Definition with
     {
@@ -21,20 +22,22 @@ internal static class AutoscalerV1Resource
         SchemaName = "io.k8s.api.autoscaling.v1.HorizontalPodAutoscaler",
         Default = static o =>
         {
-            o.ObjectOrNew("spec").Default("minReplicas", 1);
-            if (o.Object("metadata", "annotations").Text(Prefix + "metrics").Length == 0)
-            {
-                o.Object("spec")!.Default("targetCPUUtilizationPercentage", 80);
-            }
+            // The round trip sets the defaults of v2, and writes the annotations as a read returns them.
+            ToStorage(o);
+            FromStorage(o);
         },
-        PrepareForCreate = Strategies.CreateWithStatus(static () => new JsonObject { ["currentReplicas"] = 0L, ["desiredReplicas"] = 0L }),
+        PrepareForCreate = static (o, facts) =>
+        {
+            Strategies.CreateWithSpecAndStatus(o, facts);
+            TakeStatus(o, new JsonObject { ["status"] = new JsonObject { ["currentReplicas"] = 0L, ["desiredReplicas"] = 0L } });
+        },
         PrepareForUpdate = static (updated, old, _) =>
         {
-            updated.TakeFrom("status", old);
+            TakeStatus(updated, old);
             Strategies.CountGeneration(updated, old, AsStored(updated)["spec"].SameAs(AsStored(old)["spec"]));
         },
         Validate = static o => AutoscalerValidation.Validate(AsStored(o)),
-        Subresources = [Strategies.Status("autoscaling/v1 HorizontalPodAutoscaler", validate: AutoscalerResource.ValidateStatus)],
+        Subresources = [Strategies.Status("autoscaling/v1 HorizontalPodAutoscaler", KeepSpec, AutoscalerResource.ValidateStatus)],
         Columns =
         [
             Columns.Name, Columns.Text("Reference", "The workload that is scaled."),
@@ -60,6 +63,32 @@ internal static class AutoscalerV1Resource
         ToStorage = ToStorage,
     };
 
+    private static void TakeStatus(JsonObject o, JsonObject from)
+    {
+        o.TakeFrom("status", from);
+        TakeAnnotations(o, from, "conditions", "current-metrics");
+    }
+
+    private static void KeepSpec(JsonObject updated, JsonObject old, RequestFacts facts)
+    {
+        Strategies.UpdateStatus(updated, old, facts);
+        TakeAnnotations(updated, old, "metrics", "behavior");
+    }
+
+    private static void TakeAnnotations(JsonObject o, JsonObject from, params ReadOnlySpan<string> names)
+    {
+        JsonObject metadata = o.ObjectOrNew("metadata"), annotations = metadata.ObjectOrNew("annotations");
+        foreach (string name in names)
+        {
+            annotations.TakeFrom(Prefix + name, from.Object("metadata", "annotations") ?? []);
+        }
+
+        if (annotations.Count == 0)
+        {
+            metadata.Remove("annotations");
+        }
+    }
+
     private static JsonObject AsStored(JsonObject o)
     {
         JsonObject stored = o.DeepClone().AsObject();
@@ -80,13 +109,13 @@ internal static class AutoscalerV1Resource
             }
             else
             {
-                others.Add(metric.DeepClone());
+                others.Add((JsonNode)AutoscalerV1Forms.MetricToV1(metric, "target"));
             }
         }
 
         spec.Remove("metrics");
         Keep(o, "metrics", others.Count > 0 ? others : null);
-        Keep(o, "behavior", spec["behavior"]);
+        Keep(o, "behavior", spec.Object("behavior") is { } behavior ? AutoscalerV1Forms.BehaviorToV1(behavior) : null);
         spec.Remove("behavior");
         if (status.Items("currentMetrics").Select(static m => CpuPercent(m, "current"))
             .FirstOrDefault(static p => p is not null) is { } current)
@@ -94,6 +123,8 @@ internal static class AutoscalerV1Resource
             status["currentCPUUtilizationPercentage"] = current;
         }
 
+        JsonArray measured = [.. status.Items("currentMetrics").Select(static m => (JsonNode)AutoscalerV1Forms.MetricToV1(m, "current"))];
+        Keep(o, "current-metrics", measured.Count > 0 ? measured : null);
         Keep(o, "conditions", status["conditions"]);
         status.Remove("currentMetrics");
         status.Remove("conditions");
@@ -104,23 +135,10 @@ internal static class AutoscalerV1Resource
         o["apiVersion"] = "autoscaling/v2";
         JsonObject spec = o.ObjectOrNew("spec"), status = o.ObjectOrNew("status");
         JsonObject? annotations = o.Object("metadata", "annotations");
-        foreach (string name in Kept)
-        {
-            if (annotations.Text(Prefix + name) is { Length: > 0 } text && Parse(text) is { } value)
-            {
-                spec[name] = value;
-            }
-        }
-
-        if (Parse(annotations.Text(Prefix + "conditions")) is JsonArray conditions)
-        {
-            status["conditions"] = conditions;
-        }
-
-        foreach (string name in (string[])[.. Kept, "conditions"])
-        {
-            annotations?.Remove(Prefix + name);
-        }
+        Restore(o, "spec", "metrics", Metrics(Take(annotations, "metrics"), "target"));
+        Restore(o, "spec", "behavior", AutoscalerV1Forms.BehaviorFromV1(Take(annotations, "behavior")));
+        Restore(o, "status", "currentMetrics", Metrics(Take(annotations, "current-metrics"), "current"));
+        Restore(o, "status", "conditions", Take(annotations, "conditions"));
 
         if (annotations is { Count: 0 })
         {
@@ -130,13 +148,13 @@ internal static class AutoscalerV1Resource
         if (spec.LongOrNull("targetCPUUtilizationPercentage") is { } percent)
         {
             JsonArray metrics = spec["metrics"] as JsonArray ?? [];
-            metrics.Insert(0, Cpu("target", percent));
+            metrics.Add((JsonNode)Cpu("target", percent));
             spec["metrics"] = metrics;
         }
 
         if (status.LongOrNull("currentCPUUtilizationPercentage") is { } current)
         {
-            status["currentMetrics"] = new JsonArray(Cpu("current", current));
+            status["currentMetrics"] ??= new JsonArray(Cpu("current", current));
         }
 
         spec.Remove("targetCPUUtilizationPercentage");
@@ -167,15 +185,34 @@ internal static class AutoscalerV1Resource
         }
     }
 
-    private static JsonNode? Parse(string text)
+    private static JsonArray? Metrics(JsonNode? list, string side) =>
+        list is JsonArray items ? [.. items.OfType<JsonObject>().Select(m => AutoscalerV1Forms.MetricFromV1(m, side))] : null;
+
+    /// <summary>Removes an annotation and returns its value; null if that is not JSON.</summary>
+    private static JsonNode? Take(JsonObject? annotations, string name)
     {
+        JsonNode? value = Validating.JsonAnnotation<JsonNode>([], FieldPath.Root, annotations, Prefix + name);
+        annotations?.Remove(Prefix + name);
+        return value;
+    }
+
+    /// <summary>Sets a field of v2 to the value of an annotation, which has not been checked against the schema yet.</summary>
+    private static void Restore(JsonObject o, string part, string field, JsonNode? value)
+    {
+        if (value is null)
+        {
+            return;
+        }
+
         try
         {
-            return text.Length == 0 ? null : JsonNode.Parse(text);
+            ObjectDecoder.Decode(JsonBytes.Of(new JsonObject { [part] = new JsonObject { [field] = value } }),
+                BuiltinSchemas.Set.Get(AutoscalerResource.Definition.SchemaName), out JsonObject decoded, out _);
+            o.ObjectOrNew(part).TakeFrom(field, decoded.ObjectOrNew(part));
         }
-        catch (System.Text.Json.JsonException)
+        catch (StatusException e) when (e.Status.Code == 400)
         {
-            return null; // An annotation with invalid JSON is ignored.
+            // As upstream, an annotation of the wrong shape is ignored.
         }
     }
 }

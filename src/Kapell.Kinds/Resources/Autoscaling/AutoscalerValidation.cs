@@ -67,7 +67,7 @@ internal static class AutoscalerValidation
         {
             errors.Add(FieldError.Invalid(path.Child("apiVersion"), version, "unexpected GroupVersion string: " + version));
         }
-        else if (isScaled && !version.Contains('/', StringComparison.Ordinal) && reference.Text("kind") != "ReplicationController")
+        else if (isScaled && version.IndexOf('/', StringComparison.Ordinal) <= 0 && reference.Text("kind") != "ReplicationController")
         {
             errors.Add(FieldError.Invalid(path.Child("apiVersion"), version, "apiVersion must specify API group"));
         }

@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Tables;
+using Kapell.Kinds.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources.Batch;
@@ -25,7 +26,7 @@ internal static class CronJobResource
         PrepareForCreate = Strategies.CreateWithStatus(static () => new JsonObject()),
         PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = JobValidation.CronJob,
-        Warnings = Pods.PodWarnings.Template("spec", "jobTemplate", "spec", "template"),
+        Warnings = PodWarnings.Template("spec", "jobTemplate", "spec", "template"),
         Subresources = [Strategies.Status("batch/v1 CronJob")],
         Columns =
         [
@@ -47,12 +48,13 @@ internal static class CronJobResource
         spec.Default("suspend", false);
         spec.Default("successfulJobsHistoryLimit", 3);
         spec.Default("failedJobsHistoryLimit", 1);
-        // In a job template only the pod template is defaulted, not the job's spec.
+        // The job's own fields are defaulted only when a Job is created from the template.
         // Kubernetes: pkg/apis/batch/v1 SetObjectDefaults_CronJob
         spec.ObjectOrNew("jobTemplate").ObjectOrNew("metadata");
         JsonObject job = spec["jobTemplate"]!.AsObject().ObjectOrNew("spec");
         job.Remove("scheduling"); // As upstream: its feature gate is off.
-        Pods.PodDefaults.Template(job);
+        JobResource.DefaultPatterns(job);
+        PodDefaults.Template(job);
 
         o.ObjectOrNew("status");
     }

@@ -74,7 +74,7 @@ internal static class JobPolicyValidation
             errors.Add(FieldError.Required(path, "at least one of succeededCount or succeededIndexes must be specified"));
         }
 
-        long indexes = 0;
+        List<(long First, long Last)> intervals = [];
         if (rule.Has("succeededIndexes"))
         {
             string text = rule.Text("succeededIndexes");
@@ -82,7 +82,7 @@ internal static class JobPolicyValidation
             {
                 errors.Add(FieldError.TooLong(path.Child("succeededIndexes"), IndexesLengthMax));
             }
-            else if (FaultOfIndexes(text, completions, out indexes) is { } fault)
+            else if (FaultOfIndexes(text, completions, out intervals) is { } fault)
             {
                 errors.Add(FieldError.Invalid(path.Child("succeededIndexes"), text, "error parsing succeededIndexes: " + fault));
             }
@@ -95,6 +95,7 @@ internal static class JobPolicyValidation
                 $"must be less than or equal to {completions} (the number of specified completions)"));
         }
 
+        long indexes = intervals.Sum(static i => i.Last - i.First + 1);
         if (rule.Has("succeededIndexes") && count > indexes)
         {
             errors.Add(FieldError.Invalid(path.Child("succeededCount"), count,
@@ -103,9 +104,9 @@ internal static class JobPolicyValidation
     }
 
     /// <summary>Validates an index list such as <c>1,3-5</c>: ascending and below completions. Returns the error, or null.</summary>
-    private static string? FaultOfIndexes(string text, long completions, out long total)
+    public static string? FaultOfIndexes(string text, long completions, out List<(long First, long Last)> intervals)
     {
-        total = 0;
+        intervals = [];
         long last = -1;
         foreach (string interval in text.Length == 0 ? [] : text.Split(','))
         {
@@ -143,7 +144,7 @@ internal static class JobPolicyValidation
             }
 
             last = numbers[^1];
-            total += last - numbers[0] + 1;
+            intervals.Add((numbers[0], last));
         }
 
         return null;

@@ -4,7 +4,6 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Tables;
 using Kapell.Kinds.Pods;
-using Kapell.Kinds.Resources.Shared;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources.Batch;
@@ -41,7 +40,7 @@ internal static class JobResource
         Validate = JobValidation.Job,
         Warnings = PodWarnings.Template("spec", "template"),
         ValidateUpdate = JobValidation.JobUpdate,
-        Subresources = [Strategies.Status("batch/v1 Job", validate: StatusValidation.Job)],
+        Subresources = [Strategies.Status("batch/v1 Job", validate: JobStatusValidation.Update)],
         UnknownField = static field => $"field label \"{field}\" not supported for batchv1.Job",
         SelectableFields = new Dictionary<string, Func<JsonElement, string>>
         {
@@ -69,16 +68,21 @@ internal static class JobResource
         spec.Remove("scheduling"); // As upstream: its feature gate is off.
         spec.Default("parallelism", 1);
         spec.Default("backoffLimit", spec.Has("backoffLimitPerIndex") ? int.MaxValue : 6);
-        spec.DefaultText("completionMode", "NonIndexed");
+        spec.Default("completionMode", "NonIndexed");
         spec.Default("suspend", false);
         spec.Default("manualSelector", false);
+        DefaultPatterns(spec);
+
+        spec.Default("podReplacementPolicy", spec.Has("podFailurePolicy") ? "Failed" : "TerminatingOrFailed");
+        PodDefaults.Template(spec);
+    }
+
+    internal static void DefaultPatterns(JsonObject spec)
+    {
         foreach (JsonObject pattern in spec.Object("podFailurePolicy").Items("rules").SelectMany(r => r.Items("onPodConditions")))
         {
             pattern.DefaultText("status", "True");
         }
-
-        spec.Default("podReplacementPolicy", spec.Has("podFailurePolicy") ? "Failed" : "TerminatingOrFailed");
-        PodDefaults.Template(spec);
     }
 
     /// <summary>The labels of jobs that are copies of their template's.</summary>

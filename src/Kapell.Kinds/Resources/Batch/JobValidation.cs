@@ -10,6 +10,9 @@ namespace Kapell.Kinds.Resources.Batch;
 internal static class JobValidation
 {
     private const long IndexedParallelismMax = 100_000;
+    private const long FailedIndexesMax = 100_000;
+    private const long ManyCompletions = 100_000;
+    private const long WithManyCompletionsMax = 10_000;
     private const int CronJobNameMax = 52;
     private const int ManagedByMax = 63;
     private static readonly FieldPath Spec = FieldPath.New("spec");
@@ -23,6 +26,13 @@ internal static class JobValidation
         JsonObject? spec = o.Object("spec");
         GeneratedSelector(errors, o);
         JobSpec(errors, spec, Spec);
+        string name = o.Object("metadata").Text("name"), lastHost = $"{name}-{spec.Long("completions") - 1}";
+        if (spec.Text("completionMode") == "Indexed" && spec.Long("completions") > 0 && Names.IsDns1123Label(lastHost).Count > 0)
+        {
+            errors.Add(FieldError.Invalid(FieldPath.New("metadata", "name"), name,
+                $"will not able to create pod with invalid DNS label: {lastHost}"));
+        }
+
         if (spec.Object("selector") is { } selector)
         {
             errors.AddRange(ObjectMetaValidation.ValidateLabelSelector(selector, Spec.Child("selector")));
@@ -43,8 +53,7 @@ internal static class JobValidation
         JsonObject? now = updated.Object("spec");
         JsonObject? before = old.Object("spec");
         // Elastic indexed jobs (KEP-3715): completions may change as long as it equals parallelism.
-        bool elastic = now.Text("completionMode") == "Indexed" && now.LongOrNull("completions") == now.LongOrNull("parallelism")
-            && before.LongOrNull("completions") == before.LongOrNull("parallelism") && now.Has("completions") == before.Has("completions");
+        bool elastic = now.Text("completionMode") == "Indexed" && now.LongOrNull("completions") == now.LongOrNull("parallelism");
         if (!elastic)
         {
             Validating.Immutable(errors, Spec.Child("completions"), now?["completions"], before?["completions"]);
@@ -88,8 +97,6 @@ internal static class JobValidation
         Validating.OneOf(errors, Spec.Child("concurrencyPolicy"), spec.Text("concurrencyPolicy"), "Allow", "Forbid", "Replace");
         JsonObject? job = spec.Object("jobTemplate", "spec");
         FieldPath jobPath = Spec.Child("jobTemplate", "spec");
-        errors.AddRange(ObjectMetaValidation.ValidateLabels(spec.Object("jobTemplate", "metadata", "labels"),
-            Spec.Child("jobTemplate", "metadata", "labels")));
         JobSpec(errors, job, jobPath);
         if (job.Has("selector"))
         {
@@ -194,9 +201,40 @@ internal static class JobValidation
                 "must be less than or equal to completions"));
         }
 
+        if (indexed && spec.Has("backoffLimitPerIndex"))
+        {
+            FailedIndexLimits(errors, spec, path);
+        }
+
         if (indexed && spec.Has("successPolicy"))
         {
             JobPolicyValidation.Success(errors, spec!, path.Child("successPolicy"));
+        }
+    }
+
+    /// <summary>Bounds the failed indexes of a job, because its status lists them.</summary>
+    private static void FailedIndexLimits(List<FieldError> errors, JsonObject? spec, FieldPath path)
+    {
+        if (spec.Long("maxFailedIndexes") is > FailedIndexesMax and long failed)
+        {
+            errors.Add(FieldError.Invalid(path.Child("maxFailedIndexes"), failed, $"must be less than or equal to {FailedIndexesMax}"));
+        }
+
+        if (spec.Long("completions") <= ManyCompletions)
+        {
+            return;
+        }
+
+        if (!spec.Has("maxFailedIndexes"))
+        {
+            errors.Add(FieldError.Required(path.Child("maxFailedIndexes"),
+                $"must be specified when completions is above {ManyCompletions}"));
+        }
+
+        foreach (string field in new[] { "parallelism", "maxFailedIndexes" }.Where(f => spec.Long(f) > WithManyCompletionsMax))
+        {
+            errors.Add(FieldError.Invalid(path.Child(field), spec.Long(field), $"must be less than or equal to {WithManyCompletionsMax} "
+                + $"when completions are above {ManyCompletions} and used with backoff limit per index"));
         }
     }
 
@@ -212,11 +250,14 @@ internal static class JobValidation
         string name = o.Object("metadata").Text("name");
         JsonObject? labels = spec.Object("template", "metadata", "labels");
         FieldPath path = Spec.Child("template", "metadata", "labels");
-        foreach ((string label, string expected) in new[]
-            {
-                ("controller-uid", uid), ("job-name", name), ("batch.kubernetes.io/controller-uid", uid),
-                ("batch.kubernetes.io/job-name", name),
-            })
+        Dictionary<string, string> generated = new(StringComparer.Ordinal)
+        {
+            ["controller-uid"] = uid,
+            ["job-name"] = name,
+            ["batch.kubernetes.io/controller-uid"] = uid,
+            ["batch.kubernetes.io/job-name"] = name,
+        };
+        foreach ((string label, string expected) in generated)
         {
             if (labels.Has(label) && labels.Text(label) != expected)
             {
@@ -228,8 +269,6 @@ internal static class JobValidation
             }
         }
 
-        Dictionary<string, string> generated = new(StringComparer.Ordinal) { ["controller-uid"] = uid,
-            ["batch.kubernetes.io/controller-uid"] = uid };
         if (!Validating.TrySelector(selector, out LabelSelector parsed) || !parsed.Matches(generated))
         {
             errors.Add(FieldError.Invalid(Spec.Child("selector"), selector, "`selector` not auto-generated"));

@@ -10,6 +10,7 @@ internal static class EndpointsValidation
     private const int EndpointsMax = 1000;
     private const int PortsMax = 20_000;
     private const int AddressesMax = 100;
+    private const int HintsMax = 8;
 
     public static List<FieldError> Slice(JsonObject o)
     {
@@ -121,7 +122,7 @@ internal static class EndpointsValidation
             FieldPath at = path.Child("addresses").Index(i);
             if (type == "FQDN")
             {
-                Validating.Messages(errors, at, addresses[i], Names.IsDns1123Subdomain(addresses[i]));
+                Validating.RequiredName(errors, at, addresses[i].EndsWith('.') ? addresses[i][..^1] : addresses[i], DomainFaults);
             }
             else if (type is "IPv4" or "IPv6")
             {
@@ -131,6 +132,7 @@ internal static class EndpointsValidation
                 }
 
                 Validating.NotSpecialIP(errors, at, addresses[i]);
+                Validating.CanonicalIPv6(errors, at, addresses[i]);
             }
         }
 
@@ -138,6 +140,18 @@ internal static class EndpointsValidation
         Validating.Optional(errors, path, endpoint, "hostname", Names.IsDns1123Label);
         Hints(errors, path.Child("hints", "forZones"), endpoint.Object("hints").Items("forZones"), Names.IsLabelValue);
         Hints(errors, path.Child("hints", "forNodes"), endpoint.Object("hints").Items("forNodes"), Names.IsDns1123Subdomain);
+    }
+
+    private static IReadOnlyList<string> DomainFaults(string name)
+    {
+        if (Names.IsDns1123Subdomain(name) is { Count: > 0 } faults)
+        {
+            return faults;
+        }
+
+        return name.Contains('.')
+            ? [.. name.Split('.').SelectMany(Names.IsDns1123Label)]
+            : ["should be a domain with at least two segments separated by dots"];
     }
 
     private static void Hints(List<FieldError> errors, FieldPath path, IEnumerable<JsonObject> hints,
@@ -154,6 +168,11 @@ internal static class EndpointsValidation
             }
 
             Validating.Messages(errors, at, name, rule(name));
+        }
+
+        if (i > HintsMax)
+        {
+            errors.Add(FieldError.TooMany(path, i, HintsMax));
         }
     }
 

@@ -14,12 +14,49 @@ internal static class NodeValidation
     public static List<FieldError> Node(JsonObject node)
     {
         List<FieldError> errors = [];
+        Annotations(errors, node);
+
+        // Upstream reports taints and swap under metadata, although they are not there.
+        Taints(errors, node.Object("spec").Items("taints"), FieldPath.New("metadata", "taints"));
+        if (node.Object("status", "nodeInfo", "swap").LongOrNull("capacity") is <= 0 and long swap)
+        {
+            errors.Add(FieldError.Invalid(FieldPath.New("metadata", "nodeSwapStatus", "capacity"), swap, "must be greater than zero"));
+        }
+
+        ResourceList(errors, node, "capacity");
+        ResourceList(errors, node, "allocatable");
+        PodRanges(errors, node);
+        DeclaredFeatures(errors, node);
+        return errors;
+    }
+
+    private static void Annotations(List<FieldError> errors, JsonObject node)
+    {
+        const string TaintsKey = "scheduler.alpha.kubernetes.io/taints", AvoidKey = "scheduler.alpha.kubernetes.io/preferAvoidPods";
+        FieldPath path = FieldPath.New("metadata", "annotations");
+        JsonObject? annotations = node.Object("metadata", "annotations");
+        if (Validating.JsonAnnotation<JsonArray>(errors, path, annotations, TaintsKey) is { } taints)
+        {
+            Taints(errors, taints.OfType<JsonObject>(), path.Child(TaintsKey));
+        }
+
+        JsonObject? avoided = Validating.JsonAnnotation<JsonObject>(errors, path, annotations, AvoidKey);
+        foreach ((int i, JsonObject entry) in avoided.Items("preferAvoidPods").Index())
+        {
+            if (!entry.Object("podSignature", "podController").Bool("controller"))
+            {
+                errors.Add(FieldError.Required(path.Child(AvoidKey).Index(i).Child("PodSignature"), "must point to a controller"));
+            }
+        }
+    }
+
+    private static void Taints(List<FieldError> errors, IEnumerable<JsonObject> taints, FieldPath path)
+    {
         HashSet<(string, string)> seen = [];
         int i = 0;
-        foreach (JsonObject taint in node.Object("spec").Items("taints"))
+        foreach (JsonObject taint in taints)
         {
-            // Upstream reports these errors under metadata.taints, although the taints are in the spec.
-            FieldPath at = FieldPath.New("metadata", "taints").Index(i++);
+            FieldPath at = path.Index(i++);
             string key = taint.Text("key");
             string effect = taint.Text("effect");
             Validating.Messages(errors, at.Child("key"), key, Names.IsQualifiedName(key));
@@ -34,12 +71,6 @@ internal static class NodeValidation
                 errors.Add(FieldError.Duplicate(at, taint) with { Detail = "taints must be unique by key and effect pair" });
             }
         }
-
-        ResourceList(errors, node, "capacity");
-        ResourceList(errors, node, "allocatable");
-        PodRanges(errors, node);
-        DeclaredFeatures(errors, node);
-        return errors;
     }
 
     public static List<FieldError> NodeUpdate(JsonObject updated, JsonObject old)
@@ -53,6 +84,11 @@ internal static class NodeValidation
             errors.Add(FieldError.Forbidden(Spec.Child("podCIDRs"), "node updates may not change podCIDR except from \"\" to valid"));
         }
 
+        if (now.Text("externalID") != before.Text("externalID"))
+        {
+            errors.Add(FieldError.Forbidden(Spec.Child("externalID"), "may not be updated"));
+        }
+
         if (before.Text("providerID").Length > 0 && now.Text("providerID") != before.Text("providerID"))
         {
             errors.Add(FieldError.Forbidden(Spec.Child("providerID"), "node updates may not change providerID except from \"\" to valid"));
@@ -64,6 +100,7 @@ internal static class NodeValidation
     public static List<FieldError> StatusUpdate(JsonObject updated, JsonObject old)
     {
         List<FieldError> errors = [];
+        Annotations(errors, updated);
         ResourceList(errors, updated, "capacity");
         ResourceList(errors, updated, "allocatable");
         DeclaredFeatures(errors, updated);
@@ -78,7 +115,7 @@ internal static class NodeValidation
         for (int i = 0; i < names.Length; i++)
         {
             FieldPath at = FieldPath.New("status", "declaredFeatures").Index(i);
-            if (names[i].Length > FeatureNameMax || names[i].Split('/') is not { Length: <= 2 } parts || !parts.All(IsWord)
+            if (names[i].Length > FeatureNameMax || !names[i].Split('/').All(IsWord)
                 || !char.IsAsciiLetterUpper(names[i][0]))
             {
                 errors.Add(FieldError.Invalid(at, names[i], $"must be an UpperCamelCase name of at most {FeatureNameMax} characters"));
@@ -90,7 +127,7 @@ internal static class NodeValidation
             }
         }
 
-        static bool IsWord(string part) => part.Length > 0 && part.All(char.IsAsciiLetterOrDigit);
+        static bool IsWord(string part) => part.Length > 0 && char.IsAsciiLetter(part[0]) && part.All(char.IsAsciiLetterOrDigit);
     }
 
     private static void Addresses(List<FieldError> errors, JsonObject node)
@@ -145,9 +182,9 @@ internal static class NodeValidation
             {
                 errors.Add(FieldError.Invalid(at, value, "must be a valid resource quantity"));
             }
-            else if (quantity.Sign < 0)
+            else
             {
-                errors.Add(FieldError.Invalid(at, quantity.ToString(), Validating.NotNegative));
+                ResourceValidation.Amount(errors, at, name, quantity);
             }
         }
     }

@@ -89,7 +89,8 @@ internal static class PodResource
 
     private static void PrepareForCreate(JsonObject pod, RequestFacts facts)
     {
-        DisabledPodFields.Clear(pod);
+        LabelKeys.MergeIntoSelectors(pod);
+        PodAnnotations.CopyAppArmorToFields(pod);
         PodLevelResources.Default(pod.Object("spec"));
         pod.ObjectOrNew("metadata")["generation"] = 1L;
         JsonObject status = new() { ["phase"] = "Pending", ["qosClass"] = QosOf(pod).ToString() };
@@ -144,10 +145,31 @@ internal static class PodResource
         KeepIfOmitted(updated.Object("status"), old.Object("status"), "resourceClaimStatuses");
         KeepIfOmitted(updated.Object("status"), old.Object("status"), "extendedResourceClaimStatus");
         AlignAddresses(updated.ObjectOrNew("status"));
+        KeepObservedGenerations(updated.ObjectOrNew("status"), old.Object("status"));
         // The QoS class is immutable: keep it if the kubelet's status update omits it.
         if (updated.ObjectOrNew("status").Text("qosClass").Length == 0 && old.Object("status").Text("qosClass") is { Length: > 0 } qos)
         {
             updated["status"]!["qosClass"] = qos;
+        }
+    }
+
+    private static void KeepObservedGenerations(JsonObject status, JsonObject? old)
+    {
+        const string Field = "observedGeneration";
+        KeepIfOmitted(status, old, Field);
+        if (status.Items("conditions").All(static c => c.Has(Field)))
+        {
+            return;
+        }
+
+        // Conditions with the same type are paired in their order.
+        ILookup<string, JsonObject> stored = old.Items("conditions").ToLookup(static c => c.Text("type"));
+        foreach (IGrouping<string, JsonObject> conditions in status.Items("conditions").GroupBy(static c => c.Text("type")))
+        {
+            foreach ((JsonObject now, JsonObject before) in conditions.Zip(stored[conditions.Key]))
+            {
+                KeepIfOmitted(now, before, Field);
+            }
         }
     }
 
@@ -174,7 +196,7 @@ internal static class PodResource
         Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"]));
     }
 
-    /// <summary>The resize subresource changes only the resources of pod and containers, and their resizePolicy (KEP-1287).</summary>
+    /// <summary>The resize subresource takes only the resources of pod and containers, and their resizePolicy (KEP-1287).</summary>
     private static void UpdateResources(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         JsonObject asked = updated.Object("spec")?.DeepClone().AsObject() ?? [];
@@ -215,6 +237,12 @@ internal static class PodResource
             return [FieldError.Forbidden(FieldPath.New("spec"), "a resize may not add, remove or rename containers")];
         }
 
+        bool isStatic = PodAnnotations.IsMirror(old);
+        if ((isStatic || old.Object("spec", "os").Text("name") == "windows") && !updated["spec"].SameAs(old["spec"]))
+        {
+            return [FieldError.Forbidden(FieldPath.Root.Key(""), $"{(isStatic ? "static" : "windows")} pods cannot be resized")];
+        }
+
         List<FieldError> errors = PodValidation.Pod(updated);
         PodLevelResources.Validate(errors, updated.Object("spec") ?? [], FieldPath.New("spec"));
         if (errors.Count == 0 && QosOf(updated) != QosOf(old))
@@ -224,7 +252,36 @@ internal static class PodResource
         }
 
         errors.AddRange(RemovedResources(updated.Object("spec"), old.Object("spec")));
+        foreach (string part in (ReadOnlySpan<string>)["requests", "limits"])
+        {
+            if (!old.Object("spec", "resources").TextMap(part).Keys.All(updated.Object("spec", "resources", part).Has))
+            {
+                errors.Add(FieldError.Forbidden(FieldPath.New("spec", "resources", part), $"pod-level resource {part} cannot be removed"));
+            }
+        }
+
+        if (!WithoutCpuAndMemory(updated).SameAs(WithoutCpuAndMemory(old)))
+        {
+            errors.Add(FieldError.Forbidden(FieldPath.New("spec"), "only cpu and memory resources are mutable"));
+        }
+
         return errors;
+    }
+
+    private static JsonObject WithoutCpuAndMemory(JsonObject pod)
+    {
+        JsonObject spec = pod.Object("spec")?.DeepClone().AsObject() ?? [];
+        foreach (JsonObject holder in PodContainers.Of(spec).Append(spec))
+        {
+            foreach (string part in (ReadOnlySpan<string>)["requests", "limits"])
+            {
+                JsonObject amounts = holder.ObjectOrNew("resources").ObjectOrNew(part);
+                amounts.Remove("cpu");
+                amounts.Remove("memory");
+            }
+        }
+
+        return spec;
     }
 
     private static IEnumerable<FieldError> RemovedResources(JsonObject? spec, JsonObject? old) =>
@@ -237,7 +294,7 @@ internal static class PodResource
             $"resource {part} cannot be removed");
 
     private static bool HaveSameNames(JsonObject? spec, JsonObject? other, string list) =>
-        spec.Items(list).Select(static c => c.Text("name")).ToHashSet().SetEquals(other.Items(list).Select(static c => c.Text("name")));
+        spec.Items(list).Select(static c => c.Text("name")).SequenceEqual(other.Items(list).Select(static c => c.Text("name")));
 
     /// <summary>Resets the updated pod to the old one, keeping only the request's resourceVersion.</summary>
     private static void ReplaceAllBut(JsonObject updated, JsonObject old)

@@ -38,9 +38,9 @@ internal static class QuotaResources
         ValidateUpdate = static (updated, old) =>
         {
             List<FieldError> errors = [];
-            if (!updated.Object("spec")?["scopes"].SameAs(old.Object("spec")?["scopes"]) == true)
+            if (!updated.Object("spec").Texts("scopes").ToHashSet().SetEquals(old.Object("spec").Texts("scopes")))
             {
-                errors.Add(FieldError.Invalid(FieldPath.New("scopes"), updated.Object("spec")?["scopes"], Validating.FieldIsImmutable));
+                errors.Add(FieldError.Invalid(Spec.Child("scopes"), updated.Object("spec")?["scopes"], Validating.FieldIsImmutable));
             }
 
             return errors;
@@ -67,7 +67,6 @@ internal static class QuotaResources
         Namespaced = true,
         SchemaName = "io.k8s.api.core.v1.LimitRange",
         StorageKey = "limitranges",
-        ReturnDeletedObject = true,
         CreateOnUpdate = true,
         Default = LimitDefault,
         // As upstream, a LimitRange without a name gets a UUID as its name.
@@ -139,18 +138,9 @@ internal static class QuotaResources
                 errors.Add(FieldError.Invalid(at, name, "must be a standard resource for quota"));
             }
 
-            if (!Quantities.TryGet(list, name, out Quantity quantity))
+            if (Quantities.TryGet(list, name, out Quantity quantity))
             {
-                continue;
-            }
-
-            if (quantity.Sign < 0)
-            {
-                errors.Add(FieldError.Invalid(at, quantity.ToString(), Validating.NotNegative));
-            }
-            else if (ResourceValidation.IsCounted(name) && quantity.MilliValue % 1000 != 0)
-            {
-                errors.Add(FieldError.Invalid(at, quantity.ToString(), "must be an integer"));
+                ResourceValidation.Amount(errors, at, name, quantity);
             }
         }
     }
@@ -239,6 +229,11 @@ internal static class QuotaResources
                 "default request value {0} is greater than default limit value {1}");
             Compare(errors, limit, path, name, "min", "default", "default", "min value {0} is greater than default value {1}");
             Compare(errors, limit, path, name, "default", "max", "default", "default value {0} is greater than max value {1}");
+            if (!ResourceValidation.MayBeOvercommitted(name))
+            {
+                Compare(errors, limit, path, name, "default", "defaultRequest", "defaultRequest",
+                    "default value {0} must equal to defaultRequest value {1} in " + name);
+            }
         }
     }
 

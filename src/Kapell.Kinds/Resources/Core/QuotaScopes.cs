@@ -20,13 +20,7 @@ internal static class QuotaScopes
             Applies(errors, scope, counted, path.Child("scopes"), path.Child("scopes"), spec!["scopes"]!, spec["scopes"]!);
         }
 
-        for (int i = 0; i < Pairs.Length; i += 2)
-        {
-            if (scopes.Contains(Pairs[i]) && scopes.Contains(Pairs[i + 1]))
-            {
-                errors.Add(FieldError.Invalid(path.Child("scopes"), spec!["scopes"], "conflicting scopes"));
-            }
-        }
+        Conflicts(errors, scopes, path.Child("scopes"), spec);
 
         // Upstream's error path is the list, without the requirement's index.
         FieldPath list = path.Child("scopeSelector", "matchExpressions");
@@ -35,6 +29,19 @@ internal static class QuotaScopes
             string scope = requirement.Text("scopeName");
             Applies(errors, scope, counted, list.Child("scopeName"), list, JsonValue.Create(scope), spec!["scopeSelector"]!);
             Requirement(errors, requirement, scope, list);
+        }
+
+        Conflicts(errors, [.. spec.Object("scopeSelector").Items("matchExpressions").Select(static r => r.Text("scopeName"))], list, spec);
+    }
+
+    private static void Conflicts(List<FieldError> errors, string[] scopes, FieldPath path, JsonObject? spec)
+    {
+        for (int i = 0; i < Pairs.Length; i += 2)
+        {
+            if (scopes.Contains(Pairs[i]) && scopes.Contains(Pairs[i + 1]))
+            {
+                errors.Add(FieldError.Invalid(path, spec?["scopes"], "conflicting scopes"));
+            }
         }
     }
 
@@ -46,9 +53,7 @@ internal static class QuotaScopes
             errors.Add(FieldError.Invalid(unknownAt, unknown, "unsupported scope"));
         }
 
-        foreach (string _ in counted.Where(
-            name => ResourceValidation.IsStandardForQuota(name) && !name.StartsWith("count/", StringComparison.Ordinal)
-                && !Counts(scope, name)))
+        foreach (string _ in counted.Where(name => ResourceValidation.IsStandardForQuota(name) && !Counts(scope, name)))
         {
             errors.Add(FieldError.Invalid(path, shown, "unsupported scope applied to resource"));
         }

@@ -28,7 +28,11 @@ internal static class ServiceResource
         NameRule = NameRule.Dns1123Label,
         CreateOnUpdate = true,
         Default = Default,
-        PrepareForCreate = static (o, _) => o["status"] = new JsonObject { ["loadBalancer"] = new JsonObject() },
+        PrepareForCreate = static (o, _) =>
+        {
+            o["status"] = new JsonObject { ["loadBalancer"] = new JsonObject() };
+            DropUnusedPolicy(o.ObjectOrNew("spec"));
+        },
         PrepareForUpdate = Update,
         Validate = ServiceValidation.Service,
         Warnings = ServiceWarnings.Of,
@@ -60,9 +64,19 @@ internal static class ServiceResource
     private static void Update(JsonObject updated, JsonObject old, RequestFacts facts)
     {
         Strategies.UpdateWithoutStatus(updated, old, facts);
+        DropUnusedPolicy(updated.ObjectOrNew("spec"));
         if (old.Object("spec").Text("type") == "LoadBalancer" && updated.Object("spec").Text("type") != "LoadBalancer")
         {
             updated.ObjectOrNew("status")["loadBalancer"] = new JsonObject();
+        }
+    }
+
+    /// <summary>Drops a valid internalTrafficPolicy from an ExternalName service, whose traffic passes no proxy.</summary>
+    private static void DropUnusedPolicy(JsonObject spec)
+    {
+        if (spec.Text("type") == "ExternalName" && spec.Text("internalTrafficPolicy") is "Cluster" or "Local")
+        {
+            spec.Remove("internalTrafficPolicy");
         }
     }
 

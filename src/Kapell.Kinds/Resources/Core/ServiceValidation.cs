@@ -19,6 +19,7 @@ internal static class ServiceValidation
         JsonObject spec = service.Object("spec") ?? [];
         string type = spec.Text("type");
         bool headless = spec.Text("clusterIP") == "None";
+        TopologyMode(errors, service.Object("metadata", "annotations"));
         if (!spec.HasItems("ports") && !headless && type != ExternalName)
         {
             errors.Add(FieldError.Required(Spec.Child("ports"), ""));
@@ -28,7 +29,7 @@ internal static class ServiceValidation
         EachPort(errors, spec);
         errors.AddRange(ObjectMetaValidation.ValidateLabels(spec.Object("selector"), Spec.Child("selector")));
         Affinity(errors, spec);
-        ClusterAddresses(errors, spec);
+        errors.AddRange(ClusterAddresses(spec));
         int e = 0;
         foreach (string address in spec.Texts("externalIPs"))
         {
@@ -47,14 +48,18 @@ internal static class ServiceValidation
         List<FieldError> errors = [];
         JsonObject? now = updated.Object("spec");
         JsonObject? before = old.Object("spec");
-        // The primary cluster IP is immutable, except in a change to or from ExternalName.
-        // Kubernetes: pkg/apis/core/validation/validation.go validateServiceClusterIPsRelatedFields
-        bool allocated = before.Text("type") != ExternalName && now.Text("type") != ExternalName;
-        if (allocated && before.Text("clusterIP").Length > 0 && now.Text("clusterIP") != before.Text("clusterIP"))
+        if (before.Text("type") != ExternalName && now.Text("type") != ExternalName)
         {
-            errors.Add(FieldError.Invalid(Spec.Child("clusterIPs").Index(0),
-                now.Texts("clusterIPs").FirstOrDefault() ?? now.Text("clusterIP"),
-                "may not change once set"));
+            if (before.HasItems("clusterIPs") && !now.HasItems("clusterIPs"))
+            {
+                errors.Add(FieldError.Invalid(Spec.Child("clusterIPs").Index(0), null, "primary clusterIP can not be unset"));
+            }
+
+            errors.AddRange(ChangedEntries(now, before, "clusterIPs"));
+            if (now.Text("clusterIP") != "None" && before.Text("clusterIP") != "None")
+            {
+                errors.AddRange(ChangedEntries(now, before, "ipFamilies"));
+            }
         }
 
         bool balanced = before.Text("type") == LoadBalancer && now.Text("type") == LoadBalancer;
@@ -70,6 +75,21 @@ internal static class ServiceValidation
         }
 
         return errors;
+    }
+
+    /// <summary>Refuses changed entries of clusterIPs or ipFamilies. The second one may be added or released.</summary>
+    private static IEnumerable<FieldError> ChangedEntries(JsonObject? now, JsonObject? before, string list) =>
+        now.Texts(list).Zip(before.Texts(list)).Index().Where(static p => p.Item.First != p.Item.Second)
+            .Select(p => FieldError.Invalid(Spec.Child(list).Index(p.Index), now.Array(list), "may not change once set"));
+
+    private static void TopologyMode(List<FieldError> errors, JsonObject? annotations)
+    {
+        const string Mode = "service.kubernetes.io/topology-mode", Hints = "service.kubernetes.io/topology-aware-hints";
+        if (annotations.Has(Mode) && annotations.Has(Hints) && annotations.Text(Mode) != annotations.Text(Hints))
+        {
+            errors.Add(FieldError.Invalid(FieldPath.New("metadata", "annotations").Key(Mode), annotations.Text(Mode),
+                $"must match annotations[{Hints}] when both are specified"));
+        }
     }
 
     private static void OfType(List<FieldError> errors, JsonObject spec, string type, bool headless)
@@ -194,33 +214,53 @@ internal static class ServiceValidation
         }
     }
 
-    private static void ClusterAddresses(List<FieldError> errors, JsonObject spec)
+    /// <summary>Validates clusterIP, clusterIPs, ipFamilies and ipFamilyPolicy, before or after their allocation.</summary>
+    public static List<FieldError> ClusterAddresses(JsonObject spec)
     {
-        string[] families = [.. spec.Texts("ipFamilies")];
-        errors.AddRange(families.Select(static (f, n) => (f, n)).Where(p => Array.IndexOf(families, p.f) < p.n)
-            .Select(static p => FieldError.Duplicate(Spec.Child("ipFamilies").Index(p.n), p.f)));
-        if (spec.Has("ipFamilyPolicy") && spec.Text("type") != ExternalName)
+        List<FieldError> errors = [];
+        if (spec.Text("type") == ExternalName)
         {
-            Validating.OneOf(errors, Spec.Child("ipFamilyPolicy"), spec.Text("ipFamilyPolicy"), "PreferDualStack", "RequireDualStack",
-                "SingleStack");
+            return errors;
         }
 
-        int i = 0;
-        foreach (string address in spec.Texts("clusterIPs"))
+        FieldPath path = Spec.Child("clusterIPs");
+        string[] addresses = [.. spec.Texts("clusterIPs")], families = [.. spec.Texts("ipFamilies")];
+        string? fault = addresses switch
         {
-            FieldPath at = Spec.Child("clusterIPs").Index(i);
-            if (address == "None" && i > 0)
-            {
-                errors.Add(FieldError.Invalid(at, address, "'None' must be the first and only value"));
-            }
-            else if (address != "None")
-            {
-                Validating.IP(errors, at, address);
-            }
-
-            i++;
+            [_, ..] when spec.Text("clusterIP").Length == 0 => "must be empty when `clusterIP` is not specified",
+            [string first, ..] when first != spec.Text("clusterIP") => "first value must match `clusterIP`",
+            ["None", _, ..] => "'None' must be the first and only value",
+            { Length: > 2 } => "may only hold up to 2 values",
+            [string first, string second] when FamilyOf(first) == FamilyOf(second) => "may specify no more than one IP for each IP family",
+            _ => null,
+        };
+        if (fault is not null)
+        {
+            errors.Add(FieldError.Invalid(path, spec["clusterIPs"], fault));
         }
+
+        ListValidation.Set(errors, Spec, spec, "ipFamilies", ListValidation.Unlimited,
+            (family, at) => Validating.OneOf(errors, at, family, "IPv4", "IPv6"));
+        if (spec.Has("ipFamilyPolicy"))
+        {
+            Validating.OneOf(errors, Spec.Child("ipFamilyPolicy"), spec.Text("ipFamilyPolicy"),
+                "PreferDualStack", "RequireDualStack", "SingleStack");
+        }
+
+        for (int i = addresses is ["None", ..] ? 1 : 0; i < addresses.Length; i++)
+        {
+            Validating.IP(errors, path.Index(i), addresses[i]);
+            if (errors.Count == 0 && i < families.Length && families[i] != FamilyOf(addresses[i]))
+            {
+                errors.Add(FieldError.Invalid(path.Index(i), addresses[i],
+                    $"expected an {families[i]} value as indicated by `ipFamilies[{i}]`"));
+            }
+        }
+
+        return errors;
     }
+
+    public static string FamilyOf(string address) => address.Contains(':') ? "IPv6" : "IPv4";
 
     private static void BalancerFields(List<FieldError> errors, JsonObject spec, JsonObject? annotations, string type)
     {

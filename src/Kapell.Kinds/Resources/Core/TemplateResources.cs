@@ -124,7 +124,7 @@ internal static class TemplateResources
         }
 
         JsonObject? labels = template.Object("metadata", "labels");
-        if (selector.Any(s => labels.Text(s.Key) != s.Value.AsText()))
+        if (selector.Any(s => !s.Value.SameAs(labels?[s.Key])))
         {
             errors.Add(FieldError.Invalid(path.Child("metadata", "labels"), labels, "`selector` does not match template `labels`"));
         }

@@ -36,7 +36,11 @@ internal static class EndpointSliceResource
                 port.Default("protocol", "TCP");
             }
         },
-        PrepareForCreate = static (o, _) => o.ObjectOrNew("metadata")["generation"] = 1L,
+        PrepareForCreate = static (o, _) =>
+        {
+            o.ObjectOrNew("metadata")["generation"] = 1L;
+            DropTopology(o);
+        },
         PrepareForUpdate = PrepareForUpdate,
         Validate = EndpointsValidation.Slice,
         ValidateUpdate = static (updated, old) =>
@@ -58,9 +62,24 @@ internal static class EndpointSliceResource
 
     private static void PrepareForUpdate(JsonObject updated, JsonObject old, RequestFacts facts)
     {
-        bool same = updated["endpoints"].SameAs(old["endpoints"]) && updated["ports"].SameAs(old["ports"])
+        bool sameEndpoints = updated["endpoints"].SameAs(old["endpoints"]);
+        if (!sameEndpoints)
+        {
+            DropTopology(updated);
+        }
+
+        bool same = sameEndpoints && updated["ports"].SameAs(old["ports"])
             && (updated.Object("metadata").Object("labels") ?? []).SameAs(old.Object("metadata").Object("labels") ?? []);
         Strategies.CountGeneration(updated, old, same);
+    }
+
+    /// <summary>Drops deprecatedTopology, which only v1beta1 could write.</summary>
+    private static void DropTopology(JsonObject slice)
+    {
+        foreach (JsonObject endpoint in slice.Items("endpoints"))
+        {
+            endpoint.Remove("deprecatedTopology");
+        }
     }
 
     private static string Ports(JsonElement o)

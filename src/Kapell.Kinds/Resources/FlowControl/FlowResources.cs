@@ -26,7 +26,8 @@ internal static class FlowResources
         },
         PrepareForCreate = Strategies.CreateWithStatus(static () => []), PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = FlowValidation.Schema,
-        Subresources = [Strategies.Status($"{Group}/v1 FlowSchema")],
+        ValidateUpdate = FlowValidation.MandatoryUpdate,
+        Subresources = [Strategies.OnlyStatus($"{Group}/v1 FlowSchema", FlowValidation.Status)],
         Columns =
         [
             Columns.Name, Columns.Text("PriorityLevel", "The priority level of matching requests."),
@@ -48,7 +49,8 @@ internal static class FlowResources
         SchemaName = Types + "PriorityLevelConfiguration", StorageKey = "prioritylevelconfigurations", Default = DefaultLevel,
         PrepareForCreate = Strategies.CreateWithStatus(static () => []), PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = FlowValidation.Level,
-        Subresources = [Strategies.Status($"{Group}/v1 PriorityLevelConfiguration")],
+        ValidateUpdate = FlowValidation.MandatoryUpdate,
+        Subresources = [Strategies.OnlyStatus($"{Group}/v1 PriorityLevelConfiguration", FlowValidation.Status)],
         Columns =
         [
             Columns.Name, Columns.Text("Type", "Exempt or Limited."),

@@ -8,6 +8,9 @@ namespace Kapell.Kinds.Resources.FlowControl;
 internal static class FlowValidation
 {
     private const long PrecedenceMax = 10000;
+    private const long QueuesMax = 10_000_000;
+    private const int HashBits = 60;
+    private const string ZeroShares = "flowcontrol.k8s.io/v1beta3-preserve-zero-concurrency-shares";
     private static readonly FieldPath Spec = FieldPath.New("spec");
     private static readonly string[] Verbs = ["create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch"];
     private static readonly (string Field,
@@ -59,9 +62,20 @@ internal static class FlowValidation
         JsonObject? spec = level.Object("spec");
         Validating.OneOf(errors, Spec.Child("type"), spec.Text("type"), "Exempt", "Limited");
         string name = level.Object("metadata").Text("name");
-        if (spec.Text("type") == "Exempt" && name != "exempt")
+        if ((spec.Text("type") == "Exempt") != (name == "exempt"))
         {
-            errors.Add(FieldError.Invalid(Spec.Child("type"), "Exempt", "must be 'Limited' if `name` is not 'exempt'"));
+            errors.Add(FieldError.Invalid(Spec.Child("type"), spec.Text("type"), "must be 'Exempt' if and only if `name` is 'exempt'"));
+        }
+
+        if (level.Object("metadata", "annotations").Has(ZeroShares))
+        {
+            errors.Add(FieldError.Forbidden(FieldPath.New("metadata", "annotations"), $"annotation '{ZeroShares}' is forbidden"));
+        }
+
+        foreach (string part in (ReadOnlySpan<string>)["exempt", "limited"])
+        {
+            Validating.NotNegativeNumber(errors, Spec.Child(part), spec.Object(part), "nominalConcurrencyShares");
+            Validating.InRange(errors, Spec.Child(part), spec.Object(part), "lendablePercent", 0, 100);
         }
 
         JsonObject? limited = spec.Object("limited");
@@ -82,11 +96,6 @@ internal static class FlowValidation
         if (limited is not null)
         {
             FieldPath path = Spec.Child("limited");
-            Validating.NotNegativeNumber(errors, path, limited, "nominalConcurrencyShares");
-            if (limited.LongOrNull("lendablePercent") is (< 0 or > 100) and var lent)
-            {
-                errors.Add(FieldError.Invalid(path.Child("lendablePercent"), lent, "must be between 0 and 100, inclusive"));
-            }
 
             if (limited.LongOrNull("borrowingLimitPercent") is < 0 and var borrowed)
             {
@@ -108,23 +117,72 @@ internal static class FlowValidation
                     "must not be empty if limited.limitResponse.type is Limited"));
             }
 
-            if (response.Object("queuing").LongOrNull("handSize") > response.Object("queuing").LongOrNull("queues"))
+            if (response.Object("queuing") is { } queuing)
             {
-                errors.Add(FieldError.Invalid(path.Child("limitResponse", "queuing", "handSize"),
-                    response.Object("queuing").LongOrNull("handSize"),
-                    $"should not be greater than queues ({response.Object("queuing").LongOrNull("queues")})"));
-            }
-
-            foreach (string field in response.Object("queuing") is { } queuing
-                ? new[] { "queues", "handSize", "queueLengthLimit" }.Where(f => queuing.Long(f) <= 0) : [])
-            {
-                errors.Add(FieldError.Invalid(path.Child("limitResponse", "queuing").Child(field), response.Object("queuing").Long(field),
-                    "must be positive"));
+                Queuing(errors, path.Child("limitResponse", "queuing"), queuing);
             }
         }
 
         return errors;
     }
+
+    /// <summary>Keeps the specs of the objects exempt and catch-all, which guarantee that every request has a priority level.</summary>
+    public static List<FieldError> MandatoryUpdate(JsonObject updated, JsonObject old)
+    {
+        string name = old.Object("metadata").Text("name");
+        bool isFixed = name is "exempt" or "catch-all" && old.Object("spec").Text("type") != "Exempt";
+        return isFixed && !updated["spec"].SameAs(old["spec"])
+            ? [FieldError.Invalid(Spec, updated["spec"], $"spec of '{name}' must equal the fixed value")]
+            : [];
+    }
+
+    public static List<FieldError> Status(JsonObject updated, JsonObject old)
+    {
+        List<FieldError> errors = [];
+        ListValidation.Objects(errors, FieldPath.New("status"), updated.Object("status"), "conditions", ListValidation.Unlimited,
+            (condition, at) => Validating.RequiredText(errors, at, condition, "type"), static c => c.Text("type"));
+        return errors;
+    }
+
+    private static void Queuing(List<FieldError> errors, FieldPath path, JsonObject queuing)
+    {
+        errors.AddRange(new[] { "queueLengthLimit", "queues", "handSize" }.Where(f => queuing.Long(f) <= 0)
+            .Select(f => FieldError.Invalid(path.Child(f), queuing.Long(f), "must be positive")));
+        long queues = queuing.Long("queues"), hand = queuing.Long("handSize");
+        if (queues > QueuesMax)
+        {
+            errors.Add(FieldError.Invalid(path.Child("queues"), queues, $"must not be greater than {QueuesMax}"));
+        }
+
+        if (hand > queues)
+        {
+            errors.Add(FieldError.Invalid(path.Child("handSize"), hand, $"should not be greater than queues ({queues})"));
+        }
+        else if (Math.Log2(queues) * hand > HashBits)
+        {
+            errors.Add(FieldError.Invalid(path.Child("handSize"), hand,
+                $"required entropy bits of deckSize {queues} and handSize {hand} should not be greater than {HashBits}"));
+        }
+    }
+
+    private static void WildcardAlone(List<FieldError> errors, FieldPath path, JsonObject rule, string list, string others)
+    {
+        if (rule.Array(list) is { Count: > 1 } values && rule.Texts(list).Contains("*"))
+        {
+            errors.Add(FieldError.Invalid(path.Child(list), values, $"if '*' is present, must not specify other {others}"));
+        }
+    }
+
+    private static string[] UrlFaults(string url) => url switch
+    {
+        "*" => [],
+        "" => ["must not be empty"],
+        [not '/', ..] => ["must start with slash"],
+        _ when url.Contains(' ') => ["must not contain white-space"],
+        _ when url.Contains("//", StringComparison.Ordinal) => ["must not contain double slash"],
+        _ when url[..^1].Contains('*') || url is [.., not '/', '*'] => ["wildcard can only do suffix matching"],
+        _ => [],
+    };
 
     private static void Rule(List<FieldError> errors, FieldPath path, JsonObject rule)
     {
@@ -176,6 +234,9 @@ internal static class FlowValidation
                 errors.Add(FieldError.NotSupported(at.Child("verbs"), resource["verbs"], Verbs));
             }
 
+            WildcardAlone(errors, at, resource, "apiGroups", "api groups");
+            WildcardAlone(errors, at, resource, "resources", "resources");
+            WildcardAlone(errors, at, resource, "namespaces", "namespaces");
             int n = 0;
             foreach (string ns in resource.Texts("namespaces"))
             {
@@ -201,10 +262,12 @@ internal static class FlowValidation
                 errors.Add(FieldError.NotSupported(at.Child("verbs"), other["verbs"], Verbs));
             }
 
-            int u = 0;
-            errors.AddRange(other.Texts("nonResourceURLs").Select(url => (url, at: at.Child("nonResourceURLs").Index(u++)))
-                .Where(static p => p.url != "*" && !p.url.StartsWith('/'))
-                .Select(static p => FieldError.Invalid(p.at, p.url, p.url.Length == 0 ? "must not be empty" : "must start with slash")));
+            WildcardAlone(errors, at, other, "nonResourceURLs", "non-resource URLs");
+            foreach ((int u, string url) in other.Texts("nonResourceURLs").Index())
+            {
+                Validating.Messages(errors, at.Child("nonResourceURLs").Index(u), url, UrlFaults(url));
+            }
+
             errors.AddRange(new[] { "verbs", "nonResourceURLs" }.Where(f => !other.HasItems(f))
                 .Select(f => FieldError.Required(at.Child(f), f + " must contain at least one value")));
         }

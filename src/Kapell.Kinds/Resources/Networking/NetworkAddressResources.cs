@@ -65,7 +65,7 @@ internal static class NetworkAddressResources
                 ? []
                 : [FieldError.Invalid(Spec.Child("cidrs"), updated.Object("spec")?["cidrs"], Validating.FieldIsImmutable)];
         },
-        Subresources = [Strategies.Status("networking.k8s.io/v1 ServiceCIDR")],
+        Subresources = [Strategies.OnlyStatus("networking.k8s.io/v1 ServiceCIDR")],
         Columns = [Columns.Name, Columns.Text("CIDRs", "The ranges from which cluster IPs are allocated."), Columns.Age],
         Row = static (o, now) => [Columns.NameOf(o), string.Join(',', o.Get("spec").Items("cidrs").Select(static c => c.GetString())),
             HumanDuration.Age(o, now)],
@@ -74,10 +74,11 @@ internal static class NetworkAddressResources
     private static List<FieldError> ValidateAddress(JsonObject o)
     {
         List<FieldError> errors = [];
-        string name = o.Object("metadata").Text("name");
-        if (!Validating.IsIP(name, out _) || System.Net.IPAddress.Parse(name).ToString() != name)
+        JsonObject? metadata = o.Object("metadata");
+        foreach (string field in new[] { "generateName", "name" }.Where(metadata.Has))
         {
-            errors.Add(FieldError.Invalid(FieldPath.New("metadata", "name"), name, "must be a valid IP address in canonical form"));
+            Validating.IP(errors, FieldPath.New("metadata", field), metadata.Text(field));
+            Validating.CanonicalIPv6(errors, FieldPath.New("metadata", field), metadata.Text(field));
         }
 
         if (o.Object("spec", "parentRef") is not { } parent)
@@ -97,6 +98,7 @@ internal static class NetworkAddressResources
         {
             Validating.Messages(errors, Spec.Child("parentRef", "namespace"), ns, Names.IsPathSegment(ns));
         }
+
         return errors;
     }
 
@@ -115,6 +117,7 @@ internal static class NetworkAddressResources
         for (int i = 0; i < cidrs.Length; i++)
         {
             Validating.Cidr(errors, path.Index(i), cidrs[i]);
+            Validating.CanonicalIPv6(errors, path.Index(i), cidrs[i]);
         }
 
         if (errors.Count == 0 && cidrs.Length == 2 && cidrs[0].Contains(':') == cidrs[1].Contains(':'))

@@ -57,7 +57,7 @@ internal static class NetworkingResources
         Namespaced = false,
         SchemaName = "io.k8s.api.networking.v1.IngressClass",
         StorageKey = "ingressclasses",
-        Default = static o => o.Object("spec", "parameters")?.DefaultText("scope", "Cluster"),
+        Default = static o => o.Object("spec", "parameters")?.Default("scope", "Cluster"),
         PrepareForCreate = static (o, _) => o.ObjectOrNew("metadata")["generation"] = 1L,
         PrepareForUpdate = static (updated, old, _) => Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"])),
         Validate = NetworkingValidation.IngressClass,

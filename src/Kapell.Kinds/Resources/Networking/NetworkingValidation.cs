@@ -43,7 +43,7 @@ internal static class NetworkingValidation
     public static List<FieldError> NewIngress(JsonObject o)
     {
         string old = o.Object("metadata", "annotations").Text(ClassAnnotation), name = o.Object("spec").Text("ingressClassName");
-        return old.Length == 0 || name.Length == 0 || old == name ? []
+        return !o.Object("metadata", "annotations").Has(ClassAnnotation) || name.Length == 0 || old == name ? []
             : [FieldError.Invalid(FieldPath.New("annotations").Child(ClassAnnotation), old,
                 "must match `ingressClassName` when both are specified")];
     }

@@ -19,6 +19,8 @@ internal static class RuntimeClassResource
         Namespaced = false,
         SchemaName = "io.k8s.api.node.v1.RuntimeClass",
         StorageKey = "runtimeclasses",
+        CreateOnUpdate = true,
+        UnconditionalUpdate = false,
         Default = static o =>
         {
             Quantities.Canonicalize(o.Object("overhead", "podFixed"));
@@ -32,16 +34,16 @@ internal static class RuntimeClassResource
                 errors.Add(FieldError.Invalid(FieldPath.New("handler"), handler, message));
             }
 
-            ResourceValidation.Overhead(errors, o.Object("overhead", "podFixed"), FieldPath.New("overhead", "podFixed"));
+            ResourceValidation.Overhead(errors, o.Object("overhead", "podFixed"), FieldPath.New("overhead"));
             if (o.Object("scheduling") is { } scheduling)
             {
                 AffinityValidation.Tolerations(errors, scheduling, FieldPath.New("scheduling", "tolerations"));
-                JsonObject[] tolerations = [.. scheduling.Items("tolerations")];
-                for (int i = 1; i < tolerations.Length; i++)
+                HashSet<(string, string, string, string)> seen = [];
+                foreach ((int i, JsonObject one) in scheduling.Items("tolerations").Index())
                 {
-                    if (tolerations[..i].Any(t => t.SameAs(tolerations[i])))
+                    if (!seen.Add((one.Text("key"), one.Text("operator"), one.Text("value"), one.Text("effect"))))
                     {
-                        errors.Add(FieldError.Duplicate(FieldPath.New("scheduling", "tolerations").Index(i), tolerations[i]));
+                        errors.Add(FieldError.Duplicate(FieldPath.New("scheduling", "tolerations").Index(i), one));
                     }
                 }
 

@@ -24,6 +24,7 @@ internal static class PodDisruptionBudgetResource
         NameRule = NameRule.PathSegment,
         SchemaName = "io.k8s.api.policy.v1.PodDisruptionBudget",
         StorageKey = "poddisruptionbudgets",
+        UnconditionalUpdate = false,
         Default = Default,
         PrepareForCreate = static (o, facts) =>
         {

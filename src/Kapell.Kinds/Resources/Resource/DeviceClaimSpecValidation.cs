@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Cel;
+using Kapell.Kinds.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources.Resource;
@@ -24,7 +25,7 @@ internal static class DeviceClaimSpecValidation
         Selectors(errors, path, spec);
         ListValidation.Objects(errors, path, spec, "config", ItemsMax, (config, at) => Opaque(errors, at, config));
         Validating.Optional(errors, path, spec, "extendedResourceName",
-            static n => IsExtendedResource(n) ? [] : ["must be a valid extended resource name"]);
+            static n => ResourceValidation.IsExtended(n) ? [] : ["must be a valid extended resource name"]);
         return errors;
     }
 
@@ -77,10 +78,6 @@ internal static class DeviceClaimSpecValidation
         JsonObject value => JsonBytes.Of(value).Length > TextBytesMax ? [FieldError.TooLong(path, TextBytesMax)] : [],
         _ => (FieldError[])[FieldError.Invalid(path, "<value omitted>", "must be a valid JSON object")],
     });
-
-    private static bool IsExtendedResource(string name) => name.Contains('/', StringComparison.Ordinal)
-        && !name.Contains("kubernetes.io/", StringComparison.Ordinal) && !name.StartsWith("requests.", StringComparison.Ordinal)
-        && Names.IsQualifiedName("requests." + name).Count == 0;
 
     private static void References(List<FieldError> errors, FieldPath path, JsonObject holder, HashSet<string> requests) =>
         ListValidation.Set(errors, path, holder, "requests", ItemsMax, (name, at) => Reference(errors, at, name, requests));

@@ -17,7 +17,7 @@ internal static class DeviceClaimStatus
 
     public static void Prepare(JsonObject updated, JsonObject old, RequestFacts facts)
     {
-        Strategies.UpdateStatus(updated, old, facts);
+        Strategies.UpdateOnlyStatus(updated, old, facts);
         // The server removes the status.devices entries of deallocated devices, so the deallocating client need not know them.
         HashSet<string> freed = [.. AllocatedDevices(old).Except(AllocatedDevices(updated))];
         if (updated.Object("status").Array("devices") is { } devices && devices.RemoveAll(d => freed.Contains(DeviceKey(d))) > 0

@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Tables;
+using Kapell.Kinds.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources.Resource;
@@ -22,6 +23,7 @@ internal static class DeviceResources
         Namespaced = false,
         SchemaName = "io.k8s.api.resource.v1.DeviceClass",
         StorageKey = "deviceclasses",
+        ReturnDeletedObject = true,
         PrepareForCreate = static (o, _) => o.ObjectOrNew("metadata")["generation"] = 1L,
         PrepareForUpdate = static (updated, old, _) => Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"])),
         Validate = DeviceClaimSpecValidation.Class,
@@ -39,6 +41,7 @@ internal static class DeviceResources
         Namespaced = true,
         SchemaName = "io.k8s.api.resource.v1.ResourceClaim",
         StorageKey = "resourceclaims",
+        ReturnDeletedObject = true,
         Default = static o =>
         {
             DefaultClaim(o.Object("spec"));
@@ -52,7 +55,8 @@ internal static class DeviceResources
         PrepareForUpdate = Strategies.UpdateWithoutStatus,
         ValidateCreate = static o => DeviceClaimSpecValidation.Claim(o.Object("spec"), Spec),
         ValidateUpdate = Validating.SpecIsImmutable,
-        Subresources = [Strategies.Status("resource.k8s.io/v1 ResourceClaim", DeviceClaimStatus.Prepare, DeviceClaimStatus.Validate)],
+        Subresources = [Strategies.Status("resource.k8s.io/v1 ResourceClaim", DeviceClaimStatus.Prepare, DeviceClaimStatus.Validate,
+            Strategies.UsersMetadata)],
         Columns = [Columns.Name, Columns.Text("State", "Whether devices are allocated and reserved for pods."), Columns.Age],
         Row = static (o, now) =>
         [
@@ -74,17 +78,18 @@ internal static class DeviceResources
         Namespaced = true,
         SchemaName = "io.k8s.api.resource.v1.ResourceClaimTemplate",
         StorageKey = "resourceclaimtemplates",
+        ReturnDeletedObject = true,
         Default = static o =>
         {
             o.ObjectOrNew("spec").ObjectOrNew("metadata");
             DefaultClaim(o.Object("spec", "spec"));
         },
         ValidateCreate = static o =>
-        [
-            .. ObjectMetaValidation.ValidateLabels(o.Object("spec", "metadata", "labels"), Spec.Child("metadata", "labels")),
-            .. ObjectMetaValidation.ValidateAnnotations(o.Object("spec", "metadata", "annotations"), Spec.Child("metadata", "annotations")),
-            .. DeviceClaimSpecValidation.Claim(o.Object("spec", "spec"), Spec.Child("spec")),
-        ],
+        {
+            List<FieldError> errors = [];
+            VolumeValidation.ClaimMetadata(errors, o.Object("spec", "metadata"), Spec.Child("metadata"));
+            return [.. errors, .. DeviceClaimSpecValidation.Claim(o.Object("spec", "spec"), Spec.Child("spec"))];
+        },
         ValidateUpdate = Validating.SpecIsImmutable,
         Columns = [Columns.Name, Columns.Age],
         Row = static (o, now) => [Columns.NameOf(o), HumanDuration.Age(o, now)],
@@ -100,6 +105,7 @@ internal static class DeviceResources
         Namespaced = false,
         SchemaName = "io.k8s.api.resource.v1.ResourceSlice",
         StorageKey = "resourceslices",
+        ReturnDeletedObject = true,
         Default = DefaultSlice,
         PrepareForCreate = static (o, facts) =>
         {
@@ -158,6 +164,11 @@ internal static class DeviceResources
         foreach (JsonObject device in spec.Items("devices"))
         {
             device.Remove("nodeAllocatableResources");
+            foreach (JsonObject capacity in (device.Object("capacity") ?? []).Select(static c => c.Value).OfType<JsonObject>())
+            {
+                capacity.Default("value", "0");
+            }
+
             foreach (JsonObject consumption in device.Items("consumesCounters"))
             {
                 consumption.Remove("compatibilityGroups");

@@ -55,11 +55,11 @@ internal static class StatusValidation
         return errors;
     }
 
-    public static List<FieldError> Job(JsonObject updated, JsonObject old) =>
-        Counts(updated, "active", "succeeded", "failed", "ready", "terminating");
-
     public static List<FieldError> DisruptionBudget(JsonObject updated, JsonObject old) =>
-        Counts(updated, "disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods");
+    [
+        .. ConditionValidation.OfStatus(updated),
+        .. Counts(updated, "disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods"),
+    ];
 
     public static List<FieldError> Service(JsonObject updated, JsonObject old)
     {
@@ -132,7 +132,7 @@ internal static class StatusValidation
         }
     }
 
-    private static List<FieldError> Counts(JsonObject o, params ReadOnlySpan<string> fields)
+    public static List<FieldError> Counts(JsonObject o, params ReadOnlySpan<string> fields)
     {
         List<FieldError> errors = [];
         foreach (string field in fields)
@@ -158,10 +158,10 @@ internal static class StatusValidation
 
     private static void NotDecremented(List<FieldError> errors, JsonObject updated, JsonObject old)
     {
-        long now = updated.Object("status").Long("collisionCount");
-        if (old.Object("status").LongOrNull("collisionCount") is { } before && now < before)
+        long? now = updated.Object("status").LongOrNull("collisionCount");
+        if (old.Object("status").LongOrNull("collisionCount") is { } before && (now is null || now < before))
         {
-            errors.Add(FieldError.Invalid(Status.Child("collisionCount"), now, "cannot be decremented"));
+            errors.Add(FieldError.Invalid(Status.Child("collisionCount"), now ?? 0, "cannot be decremented"));
         }
     }
 }

@@ -1,11 +1,12 @@
 using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources.Shared;
 
 /// <summary>Validates a webhook's clientConfig: either a URL or a Service reference.</summary>
 /// <remarks>Kubernetes: k8s.io/apiserver/pkg/util/webhook/validation.go</remarks>
-internal static class WebhookClients
+internal static partial class WebhookClients
 {
     private const string Form = "; desired format: https://host[/path]";
 
@@ -43,6 +44,12 @@ internal static class WebhookClients
         string after = scheme.Length == 0 ? rest : rest[(colon + 1)..];
         string authority = after.StartsWith("//", StringComparison.Ordinal) ? after[2..].Split('/')[0] : "";
         int at = authority.LastIndexOf('@');
+        if (!HostAndPort().IsMatch(authority[(at + 1)..]) || BadEscape().IsMatch(rest))
+        {
+            errors.Add(FieldError.Required(path, "url must be a valid URL: invalid host, port or URL escape" + Form));
+            return;
+        }
+
         if (scheme != "https")
         {
             errors.Add(FieldError.Invalid(path, scheme, "'https' is the only allowed URL scheme" + Form));
@@ -109,4 +116,10 @@ internal static class WebhookClients
         int at = text.IndexOf(sign, StringComparison.Ordinal);
         return at < 0 ? (text, "") : (text[..at], text[(at + 1)..]);
     }
+
+    [GeneratedRegex(@"^(\[[^ \]]*\]|[^ \[\\^`{|}:]*)(:[0-9]*)?$")]
+    private static partial Regex HostAndPort();
+
+    [GeneratedRegex("%(?![0-9a-fA-F]{2})")]
+    private static partial Regex BadEscape();
 }

@@ -8,6 +8,8 @@ namespace Kapell.Kinds.Resources.Storage;
 internal static class CsiValidation
 {
     private const int NodeIdMax = 256;
+    private const int MetadataBytesMax = 256 * 1024;
+    private const int ErrorBytesMax = 1024;
     private const int UpdateSecondsMin = 10;
     private static readonly FieldPath Spec = FieldPath.New("spec");
 
@@ -89,7 +91,7 @@ internal static class CsiValidation
         {
             FieldPath path = Spec.Child("drivers").Index(i++);
             string name = driver.Text("name");
-            Validating.RequiredName(errors, path.Child("name"), name, static n => Names.IsDns1123Subdomain(n.ToLowerInvariant()));
+            Validating.CsiDriver(errors, path.Child("name"), name);
             if (!names.Add(name))
             {
                 errors.Add(FieldError.Duplicate(path.Child("name"), name));
@@ -123,7 +125,7 @@ internal static class CsiValidation
         JsonObject? spec = o.Object("spec");
         Validating.CsiDriver(errors, Spec.Child("attacher"), spec.Text("attacher"));
         bool inline = spec.Object("source").Has("inlineVolumeSpec");
-        bool named = spec.Object("source").Text("persistentVolumeName").Length > 0;
+        bool named = spec.Object("source").Has("persistentVolumeName");
         if (inline && named)
         {
             errors.Add(FieldError.Forbidden(Spec.Child("source"), "must specify exactly one of inlineVolumeSpec and persistentVolumeName"));
@@ -133,19 +135,39 @@ internal static class CsiValidation
             errors.Add(FieldError.Required(Spec.Child("source"), "must specify either inlineVolumeSpec and persistentVolumeName"));
         }
 
-        if (spec.Object("source").Text("persistentVolumeName") is { Length: > 0 } volume)
+        Validating.Optional(errors, Spec.Child("source"), spec.Object("source"), "persistentVolumeName", Names.IsDns1123Subdomain);
+        if (inline && !named)
         {
-            Validating.Messages(errors, Spec.Child("source", "persistentVolumeName"), volume, Names.IsDns1123Subdomain(volume));
+            StorageValidation.InlineVolume(errors, spec.Object("source", "inlineVolumeSpec"), Spec.Child("source", "inlineVolumeSpec"));
         }
 
         Validating.RequiredName(errors, Spec.Child("nodeName"), spec.Text("nodeName"), Names.IsDns1123Subdomain);
         return errors;
     }
 
-    public static List<FieldError> AttachmentUpdate(JsonObject updated, JsonObject old)
+    public static List<FieldError> AttachmentStatus(JsonObject updated, JsonObject old)
     {
         List<FieldError> errors = [];
-        Validating.Immutable(errors, Spec, updated["spec"], old["spec"]);
+        FieldPath path = FieldPath.New("status");
+        Validating.MapNotTooLarge(errors, path, updated.Object("status"), "attachmentMetadata", MetadataBytesMax);
+        foreach (string field in (ReadOnlySpan<string>)["attachError", "detachError"])
+        {
+            Validating.NotTooLong(errors, path.Child(field), updated.Object("status", field), "message", ErrorBytesMax);
+            Validating.InRange(errors, path.Child(field), updated.Object("status", field), "errorCode", 0, int.MaxValue);
+        }
+
         return errors;
+    }
+
+    /// <summary>A registered driver may change only its allocatable count. For other changes it must be removed first.</summary>
+    public static List<FieldError> NodeUpdate(JsonObject updated, JsonObject old)
+    {
+        ILookup<string, JsonObject> stored = old.Object("spec").Items("drivers").ToLookup(static d => d.Text("name"));
+        bool Changed(JsonObject driver, string field) => stored[driver.Text("name")].Any(d => !d[field].SameAs(driver[field]));
+        return
+        [
+            .. updated.Object("spec").Items("drivers").Where(d => Changed(d, "nodeID") || Changed(d, "topologyKeys"))
+                .Select(static d => FieldError.Invalid(Spec.Child("drivers"), d, Validating.FieldIsImmutable)),
+        ];
     }
 }

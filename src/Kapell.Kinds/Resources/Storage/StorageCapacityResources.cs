@@ -21,6 +21,7 @@ internal static class StorageCapacityResources
         Namespaced = true,
         SchemaName = "io.k8s.api.storage.v1.CSIStorageCapacity",
         StorageKey = "csistoragecapacities",
+        UnconditionalUpdate = false,
         Validate = ValidateCapacity,
         ValidateUpdate = static (updated, old) => Fixed(updated, old, "nodeTopology", "storageClassName"),
         Columns =
@@ -42,16 +43,13 @@ internal static class StorageCapacityResources
         Namespaced = false,
         SchemaName = "io.k8s.api.storage.v1.VolumeAttributesClass",
         StorageKey = "volumeattributesclasses",
+        ReturnDeletedObject = true,
         Validate = static o =>
         {
             List<FieldError> errors = [];
             Validating.RequiredName(errors, FieldPath.New("driverName"), o.Text("driverName"),
                 static n => Names.IsQualifiedName(n.ToLowerInvariant()));
-            if (o.Object("parameters").Has(""))
-            {
-                errors.Add(FieldError.Invalid(FieldPath.New("parameters"), "", "field can not be empty."));
-            }
-
+            StorageValidation.Parameters(errors, o);
             if (o.Object("parameters") is not { Count: > 0 })
             {
                 errors.Add(FieldError.Required(FieldPath.New("parameters"), "must contain at least one key/value pair"));
@@ -84,11 +82,7 @@ internal static class StorageCapacityResources
             errors.Add(FieldError.Invalid(FieldPath.New("capacity"), size.ToString(), Validating.NotNegative));
         }
 
-        if (o.Object("nodeTopology") is { } topology && !Validating.TrySelector(topology, out _))
-        {
-            errors.Add(FieldError.Invalid(FieldPath.New("nodeTopology"), topology, "is not a valid label selector"));
-        }
-
+        errors.AddRange(ObjectMetaValidation.ValidateLabelSelector(o.Object("nodeTopology"), FieldPath.New("nodeTopology")));
         return errors;
     }
 }

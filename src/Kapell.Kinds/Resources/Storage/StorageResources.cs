@@ -15,7 +15,7 @@ internal static class StorageResources
 {
     private const string Group = "storage.k8s.io";
     private const string Unset = "<unset>";
-    private const string ClassAnnotation = "volume.beta.kubernetes.io/storage-class";
+    public const string ClassAnnotation = "volume.beta.kubernetes.io/storage-class";
 
     public static ResourceDefinition PersistentVolumeClaim { get; } = new()
     {
@@ -154,6 +154,7 @@ internal static class StorageResources
         Namespaced = false,
         SchemaName = "io.k8s.api.storage.v1.CSIDriver",
         StorageKey = "csidrivers",
+        UnconditionalUpdate = false,
         ReturnDeletedObject = true,
         Default = CsiDriverDefault,
         PrepareForUpdate = static (updated, old, _) => Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"])),
@@ -193,6 +194,7 @@ internal static class StorageResources
         Namespaced = false,
         SchemaName = "io.k8s.api.storage.v1.CSINode",
         StorageKey = "csinodes",
+        UnconditionalUpdate = false,
         ReturnDeletedObject = true,
         Default = static o =>
         {
@@ -203,6 +205,7 @@ internal static class StorageResources
             }
         },
         Validate = CsiValidation.Node,
+        ValidateUpdate = CsiValidation.NodeUpdate,
         Columns = [Columns.Name, Columns.Number("Drivers", "How many drivers the node has."), Columns.Age],
         Row = static (o, now) => [Columns.NameOf(o), (long)o.Get("spec").Items("drivers").Count(), HumanDuration.Age(o, now)],
     };
@@ -217,12 +220,13 @@ internal static class StorageResources
         Namespaced = false,
         SchemaName = "io.k8s.api.storage.v1.VolumeAttachment",
         StorageKey = "volumeattachments",
+        UnconditionalUpdate = false,
         ReturnDeletedObject = true,
         PrepareForCreate = static (o, _) => o["status"] = new JsonObject { ["attached"] = false },
         PrepareForUpdate = Strategies.UpdateWithoutStatus,
         Validate = CsiValidation.Attachment,
-        ValidateUpdate = CsiValidation.AttachmentUpdate,
-        Subresources = [Strategies.Status("storage.k8s.io/v1 VolumeAttachment")],
+        ValidateUpdate = Validating.SpecIsImmutable,
+        Subresources = [Strategies.OnlyStatus("storage.k8s.io/v1 VolumeAttachment", CsiValidation.AttachmentStatus)],
         Columns =
         [
             Columns.Name,
@@ -261,14 +265,21 @@ internal static class StorageResources
         }
     }
 
-    /// <summary>Prepares a status update: the server sets lastPhaseTransitionTime when the phase changes (KEP-3762).</summary>
+    /// <summary>Prepares a status update: a new phase gets a new lastPhaseTransitionTime, unless the client sets one (KEP-3762).</summary>
     private static void VolumeStatus(JsonObject updated, JsonObject old, RequestFacts facts)
     {
+        const string Time = "lastPhaseTransitionTime";
         Strategies.UpdateStatus(updated, old, facts);
         JsonObject status = updated.ObjectOrNew("status");
-        if (status.Text("phase") != old.Object("status").Text("phase"))
+        JsonObject before = old.Object("status") ?? [];
+        if (!status.Has(Time))
         {
-            status["lastPhaseTransitionTime"] = KubeTime.Format(facts.Now);
+            status.TakeFrom(Time, before);
+        }
+
+        if (status.Text("phase") != before.Text("phase") && status.Text(Time) == before.Text(Time))
+        {
+            status[Time] = KubeTime.Format(facts.Now);
         }
     }
 

@@ -8,6 +8,9 @@ namespace Kapell.Kinds.Resources.Storage;
 /// <remarks>Kubernetes: pkg/apis/core/validation, pkg/apis/storage/validation</remarks>
 internal static class StorageValidation
 {
+    private const int ParametersMax = 512;
+    private const int ParameterBytesMax = 256 * 1024;
+    private const string AttributesClass = "volumeAttributesClassName";
     private static readonly FieldPath Spec = FieldPath.New("spec");
 
     private static readonly string[] NoSource =
@@ -34,8 +37,7 @@ internal static class StorageValidation
             before.TakeFrom("volumeName", now);
         }
 
-        // An unset storageClassName may be set later, for the retroactive default StorageClass (KEP-3333).
-        if (!before.Has("storageClassName"))
+        if (MaySetClass(errors, updated, old))
         {
             before.TakeFrom("storageClassName", now);
         }
@@ -45,9 +47,17 @@ internal static class StorageValidation
         if (updated.Object("status").Text("phase") == "Bound" && now.Object("resources", "requests") is { } requests)
         {
             requests.TakeFrom("storage", before.Object("resources", "requests") ?? []);
+            now.TakeFrom(AttributesClass, before);
         }
 
-        now.TakeFrom("volumeAttributesClassName", before);
+        JsonNode? attributes = updated.Object("spec")?[AttributesClass];
+        if (attributes.AsText() is null or "" && !attributes.SameAs(before[AttributesClass])
+            && old.Object("status").Has("currentVolumeAttributesClassName"))
+        {
+            errors.Add(FieldError.Forbidden(Spec.Child(AttributesClass), $"update to {(attributes is null ? "nil" : "empty string")} "
+                + "is forbidden when status.currentVolumeAttributesClassName is not nil"));
+        }
+
         if (!now.SameAs(before))
         {
             errors.Add(FieldError.Forbidden(
@@ -64,48 +74,107 @@ internal static class StorageValidation
         return errors;
     }
 
+    /// <summary>
+    /// True if an update may set the storageClassName of a claim that has none (KEP-3333). The beta annotation is immutable, unless the
+    /// field takes its value over.
+    /// </summary>
+    private static bool MaySetClass(List<FieldError> errors, JsonObject updated, JsonObject old)
+    {
+        const string Key = StorageResources.ClassAnnotation;
+        JsonObject? now = updated.Object("metadata", "annotations"), before = old.Object("metadata", "annotations");
+        bool maySet = !old.Object("spec").Has("storageClassName")
+            && (!before.Has(Key) || before![Key].SameAs(updated.Object("spec")?["storageClassName"]));
+        if (!maySet || now.Has(Key))
+        {
+            Validating.Immutable(errors, FieldPath.New("metadata", "annotations", Key), now.Text(Key), before.Text(Key));
+        }
+
+        return maySet;
+    }
+
     public static List<FieldError> ClaimStatus(JsonObject updated, JsonObject old)
     {
         List<FieldError> errors = [];
-        JsonObject? capacity = updated.Object("status").Object("capacity");
-        foreach (string name in capacity?.Select(p => p.Key) ?? [])
+        JsonObject? status = updated.Object("status");
+        FieldPath path = FieldPath.New("status");
+        foreach (string list in (ReadOnlySpan<string>)["capacity", "allocatedResources"])
         {
-            if (Quantities.TryGet(capacity, name, out Quantity quantity) && quantity.Sign < 0)
+            foreach (string name in status.TextMap(list).Keys)
             {
-                errors.Add(FieldError.Invalid(FieldPath.New("status", "capacity").Key(name), quantity.ToString(), Validating.NotNegative));
+                if (Quantities.TryGet(status.Object(list), name, out Quantity quantity))
+                {
+                    ResourceValidation.Amount(errors, path.Child(list).Key(name), "storage", quantity);
+                }
             }
         }
 
+        foreach (string list in (ReadOnlySpan<string>)["allocatedResourceStatuses", "allocatedResources"])
+        {
+            foreach (string name in status.TextMap(list).Keys)
+            {
+                Validating.Messages(errors, path.Child(list), name, Names.IsQualifiedName(name));
+                if (ResourceValidation.IsNative(name))
+                {
+                    Validating.OneOf(errors, path.Child(list), name, "storage");
+                }
+            }
+        }
+
+        foreach (string state in status.TextMap("allocatedResourceStatuses").Values)
+        {
+            Validating.OneOf(errors, path.Child("allocatedResourceStatuses"), state, "ControllerResizeInProgress",
+                "ControllerResizeInfeasible", "NodeResizeInProgress", "NodeResizeInfeasible", "NodeResizePending");
+        }
+
         return errors;
+    }
+
+    /// <summary>Validates the spec of a volume inside a VolumeAttachment.</summary>
+    public static void InlineVolume(List<FieldError> errors, JsonObject? spec, FieldPath path)
+    {
+        const string Context = "in the context of inline volumes";
+        string[] unused = ["claimRef", "capacity", "nodeAffinity", "storageClassName"];
+        errors.AddRange(unused.Where(spec.Has).Select(f => FieldError.Forbidden(path.Child(f), $"may not be specified {Context}")));
+        if (!spec.Has("csi"))
+        {
+            errors.Add(FieldError.Required(path.Child("csi"), $"has to be specified {Context}"));
+        }
+
+        foreach ((string field, string only) in new[] { ("persistentVolumeReclaimPolicy", "Retain"), ("volumeMode", "Filesystem") })
+        {
+            if (spec.Has(field) && spec.Text(field) != only)
+            {
+                errors.Add(FieldError.Forbidden(path.Child(field), $"may only be {only} {Context}"));
+            }
+        }
+
+        AccessModes(errors, spec, path.Child("accessModes"));
+        Source(errors, spec, path, "");
+    }
+
+    public static void Parameters(List<FieldError> errors, JsonObject o)
+    {
+        if (o.Object("parameters") is { Count: > ParametersMax })
+        {
+            errors.Add(FieldError.TooLong(FieldPath.New("parameters"), ParametersMax));
+        }
+        else if (o.Object("parameters")?.ContainsKey("") == true)
+        {
+            errors.Add(FieldError.Invalid(FieldPath.New("parameters"), "", "field can not be empty."));
+        }
+
+        Validating.MapNotTooLarge(errors, FieldPath.Root, o, "parameters", ParameterBytesMax);
     }
 
     public static List<FieldError> Volume(JsonObject o)
     {
         List<FieldError> errors = [];
         JsonObject? spec = o.Object("spec");
-        if (!spec.HasItems("accessModes"))
-        {
-            errors.Add(FieldError.Required(Spec.Child("accessModes"), ""));
-        }
-
-        ClaimSpecValidation.AccessModes(errors, spec, Spec.Child("accessModes"));
+        AccessModes(errors, spec, Spec.Child("accessModes"));
         Capacity(errors, spec.Object("capacity"));
         string policy = spec.Text("persistentVolumeReclaimPolicy");
         Validating.OneOf(errors, Spec.Child("persistentVolumeReclaimPolicy"), policy, "Delete", "Recycle", "Retain");
-        string[] sources = [.. spec?.Where(p => p.Value is JsonObject && !NoSource.Contains(p.Key)).Select(p => p.Key) ?? []];
-        foreach (string extra in sources.Skip(1))
-        {
-            errors.Add(FieldError.Forbidden(Spec.Child(extra), "may not specify more than 1 volume type"));
-        }
-
-        if (sources.Length == 0)
-        {
-            errors.Add(FieldError.Required(Spec, "must specify a volume type"));
-        }
-        else
-        {
-            Source(errors, spec.Object(sources[0])!, Spec.Child(sources[0]), sources[0], spec);
-        }
+        Source(errors, spec, Spec, o.Object("metadata").Text("name"));
 
         if (spec.Object("nodeAffinity") is { } affinity)
         {
@@ -131,7 +200,7 @@ internal static class StorageValidation
             }
         }
 
-        if (spec.Object("hostPath") is { } host && policy == "Recycle" && host.Text("path").TrimEnd('/').Length == 0)
+        if (spec.Object("hostPath") is { } host && policy == "Recycle" && IsRoot(host.Text("path")))
         {
             errors.Add(FieldError.Forbidden(Spec.Child("persistentVolumeReclaimPolicy"),
                 "may not be 'recycle' for a hostPath mount of '/'"));
@@ -160,17 +229,30 @@ internal static class StorageValidation
             return source;
         }
 
-        if (!SourceOf(updated).SameAs(SourceOf(old)))
+        // A volume that was provisioned before its driver could expand may get the secret for that later.
+        JsonObject now = SourceOf(updated);
+        if (!old.Object("spec", "csi").Has("controllerExpandSecretRef"))
+        {
+            now.Object("csi")?.Remove("controllerExpandSecretRef");
+        }
+
+        if (!now.SameAs(SourceOf(old)))
         {
             errors.Add(FieldError.Forbidden(Spec.Child("persistentvolumesource"),
                 "spec.persistentvolumesource is immutable after creation"));
         }
 
         Validating.Immutable(errors, FieldPath.New("volumeMode"), updated.Object("spec")?["volumeMode"], old.Object("spec")?["volumeMode"]);
-        if (old.Object("spec").Has("nodeAffinity"))
+        JsonObject? affinity = updated.Object("spec", "nodeAffinity");
+        if (old.Object("spec", "nodeAffinity") is { } stored && !WithStableLabels(stored, affinity).SameAs(affinity))
         {
-            Validating.Immutable(errors, FieldPath.New("nodeAffinity"), updated.Object("spec")?["nodeAffinity"],
-                old.Object("spec")?["nodeAffinity"]);
+            errors.Add(FieldError.Invalid(FieldPath.New("nodeAffinity"), affinity,
+                "field is immutable, except for updating from beta label to GA"));
+        }
+
+        if (old.Object("spec").Has(AttributesClass) && !updated.Object("spec").Has(AttributesClass))
+        {
+            errors.Add(FieldError.Forbidden(Spec.Child(AttributesClass), "update from non-nil value to nil is forbidden"));
         }
 
         return errors;
@@ -186,10 +268,7 @@ internal static class StorageValidation
             Validating.OneOf(errors, FieldPath.New("reclaimPolicy"), policy, "Delete", "Retain");
         }
 
-        if (o.Object("parameters").Has(""))
-        {
-            errors.Add(FieldError.Invalid(FieldPath.New("parameters"), "", "field can not be empty."));
-        }
+        Parameters(errors, o);
 
         PodSpecValidation.Choice(errors, FieldPath.New("volumeBindingMode"), o.Text("volumeBindingMode"), "Immediate",
             "WaitForFirstConsumer");
@@ -199,7 +278,7 @@ internal static class StorageValidation
 
     private static void Topologies(List<FieldError> errors, JsonObject o, FieldPath path)
     {
-        List<JsonObject> seen = [];
+        HashSet<HashSet<(string, string)>> seen = new(HashSet<(string, string)>.CreateSetComparer());
         int i = 0;
         foreach (JsonObject term in o.Items("allowedTopologies"))
         {
@@ -225,12 +304,12 @@ internal static class StorageValidation
                 }
             }
 
-            if (!term.HasItems("matchLabelExpressions") || seen.Exists(s => s.SameAs(term)))
+            HashSet<(string, string)> labels =
+                [.. term.Items("matchLabelExpressions").SelectMany(static x => x.Texts("values"), static (x, v) => (x.Text("key"), v))];
+            if (!term.HasItems("matchLabelExpressions") || !seen.Add(labels))
             {
                 errors.Add(FieldError.Duplicate(at, ""));
             }
-
-            seen.Add(term);
         }
     }
 
@@ -279,56 +358,72 @@ internal static class StorageValidation
         }
     }
 
-    private static void Source(List<FieldError> errors, JsonObject source, FieldPath path, string kind, JsonObject? spec)
+    private static bool IsRoot(string path) => path.StartsWith('/') && path.Split('/').All(static step => step is "" or ".");
+
+    /// <summary>Returns the stored affinity with those beta labels replaced that the update replaces by their successors.</summary>
+    private static JsonNode WithStableLabels(JsonObject stored, JsonObject? updated)
     {
-        switch (kind)
+        static IEnumerable<JsonObject> Requirements(JsonNode? affinity) =>
+            affinity.Object("required").Items("nodeSelectorTerms").SelectMany(static t => t.Items("matchExpressions"));
+        JsonNode copy = stored.DeepClone();
+        foreach ((JsonObject before, JsonObject now) in Requirements(copy).Zip(Requirements(updated)))
         {
-            case "hostPath" or "local":
-                Validating.RequiredText(errors, path, source, "path");
-                if (source.Text("path").Split('/').Contains(".."))
-                {
-                    errors.Add(FieldError.Invalid(path.Child("path"), source.Text("path"), "must not contain '..'"));
-                }
+            string? successor = before.Text("key").Split('/') switch
+            {
+                ["failure-domain.beta.kubernetes.io", ("zone" or "region") and string name] => "topology.kubernetes.io/" + name,
+                ["beta.kubernetes.io", ("os" or "arch") and string name] => "kubernetes.io/" + name,
+                ["beta.kubernetes.io", "instance-type"] => "node.kubernetes.io/instance-type",
+                _ => null,
+            };
+            if (now.Text("key") == successor)
+            {
+                before["key"] = successor;
+            }
+        }
 
-                if (kind == "hostPath")
-                {
-                    Validating.OneOf(errors, path.Child("type"), source.Text("type"), VolumeValidation.HostPathTypes);
-                }
+        return copy;
+    }
 
-                if (kind == "local" && !spec.Has("nodeAffinity"))
-                {
-                    errors.Add(FieldError.Required(Spec.Child("nodeAffinity"), "Local volume requires node affinity"));
-                }
+    private static void AccessModes(List<FieldError> errors, JsonObject? spec, FieldPath path)
+    {
+        if (!spec.HasItems("accessModes"))
+        {
+            errors.Add(FieldError.Required(path, ""));
+        }
 
-                break;
-            case "nfs":
-                Validating.RequiredText(errors, path, source, "server");
-                Validating.RequiredText(errors, path, source, "path");
-                if (!source.Text("path").StartsWith('/'))
-                {
-                    errors.Add(FieldError.Invalid(path.Child("path"), source.Text("path"), "must be an absolute path"));
-                }
+        ClaimSpecValidation.AccessModes(errors, spec, path);
+    }
 
-                break;
-            case "iscsi":
-                VolumeSources.Iscsi(errors, path, source, isPersistent: true);
-                break;
-            case "fc":
-                VolumeSources.FibreChannel(errors, path, source);
-                break;
-            case "csi":
-                Validating.CsiDriver(errors, path.Child("driver"), source.Text("driver"));
-                Validating.RequiredText(errors, path, source, "volumeHandle");
-                foreach (string secret in new[] { "controllerPublishSecretRef", "controllerExpandSecretRef", "nodePublishSecretRef",
-                    "nodeExpandSecretRef" }.Where(source.Has))
-                {
-                    Validating.RequiredName(errors, path.Child(secret, "name"), source.Object(secret).Text("name"),
-                        Names.IsDns1123Subdomain);
-                    Validating.RequiredName(errors, path.Child(secret, "namespace"), source.Object(secret).Text("namespace"),
-                        Names.IsDns1123Label);
-                }
+    private static void Source(List<FieldError> errors, JsonObject? spec, FieldPath path, string volume)
+    {
+        string[] kinds = [.. (spec ?? []).Where(static p => p.Value is JsonObject).Select(static p => p.Key).Except(NoSource)];
+        if (kinds is not [string kind, .. string[] extra])
+        {
+            errors.Add(FieldError.Required(path, "must specify a volume type"));
+            return;
+        }
 
-                break;
+        errors.AddRange(extra.Select(k => FieldError.Forbidden(path.Child(k), "may not specify more than 1 volume type")));
+        VolumeSources.Validate(errors, path.Child(kind), kind, spec.Object(kind)!, volume, isPersistent: true);
+        if (kind == "local" && !spec.Has("nodeAffinity"))
+        {
+            errors.Add(FieldError.Required(path.Child("nodeAffinity"), "Local volume requires node affinity"));
+        }
+        else if (kind == "csi")
+        {
+            Csi(errors, spec.Object(kind), path.Child(kind));
+        }
+    }
+
+    private static void Csi(List<FieldError> errors, JsonObject? source, FieldPath path)
+    {
+        Validating.CsiDriver(errors, path.Child("driver"), source.Text("driver"));
+        Validating.RequiredText(errors, path, source, "volumeHandle");
+        string[] secrets = ["controllerPublishSecretRef", "controllerExpandSecretRef", "nodePublishSecretRef", "nodeExpandSecretRef"];
+        foreach (string field in secrets.Where(source.Has))
+        {
+            Validating.RequiredName(errors, path.Child(field, "name"), source.Object(field).Text("name"), Names.IsDns1123Subdomain);
+            Validating.RequiredName(errors, path.Child(field, "namespace"), source.Object(field).Text("namespace"), Names.IsDns1123Label);
         }
     }
 }
