@@ -230,7 +230,10 @@ internal static class PodPlanner
                     next.Add(init);
                 }
 
-                if (!initialized && (next.Count > 0 || !IsStarted(init, info!, verdicts)))
+                // Only a sidecar's first start holds up the init containers behind it.
+                bool isPassed = initialized
+                    || pod.InitContainers.SkipWhile(c => c != init).Skip(1).Any(c => runtime.Latest(c.Name) is not null);
+                if (!isPassed && (next.Contains(init) || !IsStarted(init, info!, verdicts)))
                 {
                     return false;
                 }

@@ -47,7 +47,7 @@ internal static class PodServicesFactory
             new PodCertificates(client, options.NodeName, events, time), options, Allocatable);
         VolumeManager volumes = new(options, payloads,
             new ClaimedVolumes(objects, new ExclusiveVolumes(options), new LocalVolumes(options, files, ownership), driven, nfs),
-            driven, nfs, files, meters, time);
+            driven, nfs, files, meters, Allocatable, time);
         RuntimeAbilities features = new();
         RuntimeHandlers runtimeHandlers = new(objects);
         VolumeMounts mounts = new(new SubPaths(files, options), features, runtimeHandlers, log)

@@ -5,6 +5,7 @@ using Kapell.Client;
 using Kapell.Kubelet.Cri;
 using Kapell.Kubelet.Cri.V1;
 using Kapell.Kubelet.Model;
+using Kapell.Kubelet.Runtime;
 using Kapell.Machinery;
 
 namespace Kapell.Kubelet.Probing;
@@ -21,7 +22,7 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
     {
         if (handler.Has("exec"))
         {
-            return await ExecAsync(use, handler.Get("exec"), containerId, timeout, cancellation); // The runtime enforces the timeout.
+            return await ExecAsync(use, handler.Get("exec"), spec, containerId, timeout, cancellation); // The runtime enforces the timeout.
         }
 
         using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -54,6 +55,16 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
             : int.TryParse(name, NumberStyles.None, CultureInfo.InvariantCulture, out int number) ? number : 0;
     }
 
+    /// <summary>An exec action's command. Only a probe expands <c>$(NAME)</c>, and only with the literal values in the spec.</summary>
+    public static IEnumerable<string> CommandOf(HandlerUse use, JsonElement exec, ContainerSpec spec)
+    {
+        string? ValueOf(string name) =>
+            spec.Json.Items("env").Where(v => v.Text("name") == name).Select(static v => v.Text("value")).LastOrDefault();
+
+        IEnumerable<string> words = exec.Items("command").Select(static c => c.GetString() ?? "");
+        return use == HandlerUse.Probe ? words.Select(word => Expansion.Expand("a word of the probe", word, ValueOf)) : words;
+    }
+
     public void Dispose() => _http.Dispose();
 
     private async Task<HandlerResult> CallAsync(
@@ -72,17 +83,21 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
             : new HandlerResult(false, "missing probe handler");
     }
 
-    private async Task<HandlerResult> ExecAsync(HandlerUse use, JsonElement exec, string containerId, TimeSpan timeout,
+    private async Task<HandlerResult> ExecAsync(HandlerUse use, JsonElement exec, ContainerSpec spec, string containerId, TimeSpan timeout,
         CancellationToken cancellation)
     {
         ExecSyncRequest request = new() { ContainerId = containerId,
             Timeout = timeout > TimeSpan.Zero ? (long)Math.Ceiling(timeout.TotalSeconds) : 0 };
-        request.Cmd.AddRange(exec.Items("command").Select(c => c.GetString() ?? ""));
         try
         {
+            request.Cmd.AddRange(CommandOf(use, exec, spec));
             ExecSyncResponse answer = await cri.Runtime.ExecSyncAsync(request, cancellationToken: cancellation);
             string output = answer.Stdout.ToStringUtf8() + answer.Stderr.ToStringUtf8();
             return new HandlerResult(answer.ExitCode == 0, Head(output));
+        }
+        catch (StartException e)
+        {
+            return new HandlerResult(false, e.Message) { IsUnknown = true };
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.DeadlineExceeded)
         {

@@ -46,7 +46,7 @@ internal sealed class HttpCalls : IDisposable
         {
             for (int redirects = 0; ; redirects++)
             {
-                using HttpRequestMessage request = Request(uri, get);
+                using HttpRequestMessage request = Request(use, uri, get);
                 using HttpResponseMessage answer = await _http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, cancellation);
                 if (use == HandlerUse.Hook)
                 {
@@ -104,21 +104,31 @@ internal sealed class HttpCalls : IDisposable
 
     public void Dispose() => _http.Dispose();
 
-    private static HttpRequestMessage Request(Uri uri, JsonElement get)
+    public static HttpRequestMessage Request(HandlerUse use, Uri uri, JsonElement get)
     {
         HttpRequestMessage request = new(HttpMethod.Get, uri);
-        request.Headers.UserAgent.Add(new ProductInfoHeaderValue("kube-probe", KubernetesVersion.MajorMinor));
+        string agent = use == HandlerUse.Hook ? "kube-lifecycle" : "kube-probe";
+        request.Headers.UserAgent.Add(new ProductInfoHeaderValue(agent, KubernetesVersion.MajorMinor));
         request.Headers.TryAddWithoutValidation("Accept", "*/*");
-        foreach (JsonElement header in get.Items("httpHeaders"))
+        request.Headers.ConnectionClose = true;
+        foreach (IGrouping<string, string> header in get.Items("httpHeaders")
+            .GroupBy(static h => h.Text("name"), static h => h.Text("value"), StringComparer.OrdinalIgnoreCase))
         {
-            if (header.Text("name").Equals("Host", StringComparison.OrdinalIgnoreCase))
+            string name = header.Key.ToLowerInvariant();
+            if (name is "accept" or "user-agent" or "host" or "connection")
             {
-                request.Headers.Host = header.Text("value");
+                request.Headers.Remove(name);
+                if (header.First().Length == 0)
+                {
+                    continue;
+                }
             }
-            else
+
+            // .NET sends headers such as Content-Type only with a body.
+            if (!request.Headers.TryAddWithoutValidation(header.Key, header))
             {
-                request.Headers.Remove(header.Text("name"));
-                request.Headers.TryAddWithoutValidation(header.Text("name"), header.Text("value"));
+                request.Content ??= new ByteArrayContent([]);
+                request.Content.Headers.TryAddWithoutValidation(header.Key, header);
             }
         }
 

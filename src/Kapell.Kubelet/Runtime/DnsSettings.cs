@@ -9,51 +9,63 @@ namespace Kapell.Kubelet.Runtime;
 /// <remarks>Kubernetes: pkg/kubelet/network/dns/dns.go GetPodDNS</remarks>
 internal static class DnsSettings
 {
-    public static DNSConfig For(Pod pod, KubeletOptions options, string hostResolvConf)
-    {
-        string policy = pod.Spec.Text("dnsPolicy") is { Length: > 0 } text ? text : "ClusterFirst";
-        DNSConfig host = ParseResolvConf(hostResolvConf);
-        bool cluster = policy == "ClusterFirstWithHostNet" || (policy == "ClusterFirst" && !pod.HostNetwork);
-        DNSConfig result = new();
-        if (cluster && options.ClusterDns.Count > 0)
-        {
-            result.Servers.AddRange(options.ClusterDns);
-            string domain = options.ClusterDomain;
-            result.Searches.AddRange([$"{pod.Namespace}.svc.{domain}", $"svc.{domain}", domain]);
-            result.Searches.AddRange(host.Searches.Where(s => !result.Searches.Contains(s)));
-            result.Options.Add("ndots:5");
-        }
-        else if (policy != "None")
-        {
-            result = host;
-        }
+    private const int ServersMax = 3;
+    private const int SearchesMax = 32;
+    private const int DomainCharsMax = 253;
+    private const int SearchLineCharsMax = 2048;
 
+    /// <param name="warn">Gets a message for each list that was cut to the resolver's limits.</param>
+    public static DNSConfig For(Pod pod, KubeletOptions options, string hostResolvConf, Action<string> warn)
+    {
+        DNSConfig inherited = OfPolicy(pod, options, ParseResolvConf(hostResolvConf));
         JsonElement own = pod.Spec.Get("dnsConfig");
-        result.Servers.AddRange(Strings(own, "nameservers").Where(s => !result.Servers.Contains(s)));
-        result.Searches.AddRange(Strings(own, "searches").Where(s => !result.Searches.Contains(s)));
+        DNSConfig result = new()
+        {
+            Servers = { LimitServers([.. inherited.Servers.Union(Strings(own, "nameservers"))], warn) },
+            Searches = { LimitSearches([.. inherited.Searches.Union(Strings(own, "searches"))], warn) },
+            Options = { inherited.Options },
+        };
         foreach (JsonElement option in own.Items("options"))
         {
             string name = option.Text("name");
-            for (int i = result.Options.Count - 1; i >= 0; i--)
-            {
-                if (result.Options[i].Split(':')[0] == name)
-                {
-                    result.Options.RemoveAt(i);
-                }
-            }
-
-            result.Options.Add(option.Has("value") ? $"{name}:{option.Text("value")}" : name);
+            SetOption(result, option.Text("value") is { Length: > 0 } value ? $"{name}:{value}" : name);
         }
 
         return result;
     }
 
-    public static DNSConfig ParseResolvConf(string text)
+    private static DNSConfig OfPolicy(Pod pod, KubeletOptions options, DNSConfig host)
+    {
+        string policy = pod.Spec.Text("dnsPolicy") is { Length: > 0 } text ? text : "ClusterFirst";
+        if (policy == "None")
+        {
+            return new DNSConfig();
+        }
+
+        bool cluster = policy == "ClusterFirstWithHostNet" || (policy == "ClusterFirst" && !pod.HostNetwork);
+        if (cluster && options.ClusterDns.Count > 0)
+        {
+            string domain = options.ClusterDomain;
+            string[] searches = domain.Length == 0 ? [] : [$"{pod.Namespace}.svc.{domain}", $"svc.{domain}", domain];
+            return new DNSConfig { Servers = { options.ClusterDns }, Searches = { searches, host.Searches }, Options = { "ndots:5" } };
+        }
+
+        if (options.ResolvConf.Length > 0)
+        {
+            return host;
+        }
+
+        // An empty --resolv-conf means that pods inherit nothing, but for empty settings the runtime would copy the host's file.
+        IEnumerable<string> loopback = options.NodeIps.Select(static ip => ip.Contains(':') ? "::1" : "127.0.0.1");
+        return new DNSConfig { Servers = { loopback.DefaultIfEmpty("127.0.0.1") }, Searches = { "." } };
+    }
+
+    private static DNSConfig ParseResolvConf(string text)
     {
         DNSConfig config = new();
         foreach (string line in text.Split('\n'))
         {
-            string[] words = line.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries);
+            string[] words = line.Split([' ', '\t', '\r'], StringSplitOptions.RemoveEmptyEntries);
             switch (words)
             {
                 case ["nameserver", string server, ..]:
@@ -61,16 +73,59 @@ internal static class DnsSettings
                     break;
                 case ["search", .. string[] searches]:
                     config.Searches.Clear();
-                    config.Searches.AddRange(searches.Where(s => s != "."));
+                    config.Searches.AddRange(searches.Select(static s => s.TrimEnd('.')).Where(static s => s.Length > 0));
                     break;
                 case ["options", .. string[] options]:
-                    config.Options.Clear();
-                    config.Options.AddRange(options);
+                    foreach (string option in options)
+                    {
+                        SetOption(config, option);
+                    }
+
                     break;
             }
         }
 
         return config;
+    }
+
+    private static void SetOption(DNSConfig config, string option)
+    {
+        string name = option.Split(':')[0];
+        if (config.Options.FirstOrDefault(o => o.Split(':')[0] == name) is { } earlier)
+        {
+            config.Options.Remove(earlier);
+        }
+
+        config.Options.Add(option);
+    }
+
+    private static string[] LimitServers(string[] servers, Action<string> warn)
+    {
+        string[] kept = [.. servers.Take(ServersMax)];
+        if (kept.Length < servers.Length)
+        {
+            warn("Nameserver limits were exceeded, some nameservers have been omitted, the applied nameserver line is: "
+                + string.Join(' ', kept));
+        }
+
+        return kept;
+    }
+
+    private static string[] LimitSearches(string[] searches, Action<string> warn)
+    {
+        string[] kept = [.. searches.Take(SearchesMax).Where(static s => s.Length <= DomainCharsMax)];
+        while (string.Join(' ', kept).Length > SearchLineCharsMax)
+        {
+            kept = kept[..^1];
+        }
+
+        if (kept.Length < searches.Length)
+        {
+            warn("Search Line limits were exceeded, some search paths have been omitted, the applied search line is: "
+                + string.Join(' ', kept));
+        }
+
+        return kept;
     }
 
     private static IEnumerable<string> Strings(JsonElement e, string name) =>

@@ -1,6 +1,6 @@
 using System.Globalization;
-using System.Text;
 using System.Text.Json;
+using Kapell.Base;
 using Kapell.Kubelet.Model;
 using Kapell.Machinery;
 
@@ -63,25 +63,6 @@ internal static class Downward
 
     // One key="value" line per entry, sorted by key, with the value quoted as in Go.
     // Kubernetes: pkg/fieldpath FormatMap
-    private static string Map(IReadOnlyDictionary<string, string> map)
-    {
-        StringBuilder text = new();
-        foreach ((string key, string value) in map.OrderBy(p => p.Key, StringComparer.Ordinal))
-        {
-            text.Append(text.Length > 0 ? "\n" : "").Append(key).Append("=\"");
-            foreach (char c in value)
-            {
-                text.Append(c switch
-                {
-                    '"' => "\\\"", '\\' => "\\\\", '\n' => "\\n", '\r' => "\\r", '\t' => "\\t",
-                    < ' ' => $"\\x{(int)c:x2}",
-                    _ => c.ToString(),
-                });
-            }
-
-            text.Append('"');
-        }
-
-        return text.ToString();
-    }
+    private static string Map(IReadOnlyDictionary<string, string> map) =>
+        string.Join('\n', map.OrderBy(static p => p.Key, StringComparer.Ordinal).Select(static p => $"{p.Key}={GoQuote.Of(p.Value)}"));
 }

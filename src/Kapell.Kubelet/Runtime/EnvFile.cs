@@ -40,10 +40,9 @@ internal static class EnvFile
             file is null ? $"{place} is missing or not a regular file" : $"environment variable key \"{key}\" not found in {place}");
     }
 
-    // As in a shell, the last assignment of a name wins.
+    // Unlike in a shell, the first assignment of a name wins, and later lines are not parsed.
     private static string? Find(string text, string key, string place)
     {
-        string? value = null;
         for (ReadOnlySpan<char> rest = text.AsSpan().TrimStart(); rest.Length > 0; rest = rest[LineOf(rest).Length..].TrimStart())
         {
             ReadOnlySpan<char> line = LineOf(rest);
@@ -69,10 +68,13 @@ internal static class EnvFile
                 throw Invalid();
             }
 
-            value = name.SequenceEqual(key) ? found.ToString() : value;
+            if (name.SequenceEqual(key))
+            {
+                return found.ToString();
+            }
         }
 
-        return value;
+        return null;
     }
 
     private static ReadOnlySpan<char> LineOf(ReadOnlySpan<char> text) => text.IndexOf('\n') is >= 0 and int end ? text[..end] : text;

@@ -130,13 +130,23 @@ internal static class ServiceVariables
     public static IReadOnlyDictionary<string, string> For(string ns, IReadOnlyList<KubeObject> services, bool links)
     {
         SortedDictionary<string, string> result = new(StringComparer.Ordinal);
+        Dictionary<string, KubeObject> byName = new(StringComparer.Ordinal);
         foreach (KubeObject service in services)
         {
-            bool master = service.Namespace == "default" && service.Name == "kubernetes";
-            if (master || (links && service.Namespace == ns))
+            // A linked service called kubernetes replaces the API server's.
+            if (service.Namespace == "default" && service.Name == "kubernetes")
             {
-                Add(service, result);
+                byName.TryAdd(service.Name, service);
             }
+            else if (links && service.Namespace == ns && service.Spec.Text("clusterIP") is not ("" or "None"))
+            {
+                byName[service.Name] = service;
+            }
+        }
+
+        foreach (KubeObject service in byName.Values)
+        {
+            Add(service, result);
         }
 
         return result;

@@ -10,7 +10,11 @@ internal static class Expansion
 {
     /// <param name="what">Describes the text in the error message.</param>
     /// <exception cref="Model.StartException">The result exceeds the kernel's limit for one argument or variable.</exception>
-    public static string Expand(string what, string text, IReadOnlyDictionary<string, string> variables)
+    public static string Expand(string what, string text, IReadOnlyDictionary<string, string> variables) =>
+        Expand(what, text, name => variables.GetValueOrDefault(name));
+
+    /// <param name="valueOf">Returns null for an unknown name.</param>
+    public static string Expand(string what, string text, Func<string, string?> valueOf)
     {
         if (!text.Contains('$', StringComparison.Ordinal))
         {
@@ -36,7 +40,7 @@ internal static class Expansion
             else if (close > 0)
             {
                 string name = text[(i + 2)..close];
-                result.Append(variables.TryGetValue(name, out string? value) ? value : $"$({name})");
+                result.Append(valueOf(name) ?? $"$({name})");
                 i = close;
                 if (result.Length > ProcessLimits.TextBytesMax)
                 {

@@ -24,7 +24,7 @@ internal sealed class ImagePuller(
         if (!IsValid(spec.Image))
         {
             string wrong = $"Failed to apply default image tag \"{spec.Image}\": couldn't parse image name \"{spec.Image}\": invalid "
-                + $"reference format";
+                + "reference format" + CaseHint(spec.Image);
             events.Warning(pod, "InspectFailed", wrong, spec);
             throw new StartException("InvalidImageName", wrong);
         }
@@ -134,6 +134,15 @@ internal sealed class ImagePuller(
     }
 
     private static TimeSpan Milliseconds(TimeSpan t) => TimeSpan.FromMilliseconds(Math.Round(t.TotalMilliseconds));
+
+    private static string CaseHint(string image)
+    {
+        string[] parts = image.Split('/', 2);
+        bool hasHost = parts.Length == 2 && (parts[0] == "localhost" || parts[0].AsSpan().ContainsAny('.', ':'));
+        string path = hasHost ? parts[1] : image;
+        string repository = (parts.Length == 1 ? "library/" : "") + path.Split(':')[0];
+        return repository.Any(char.IsUpper) ? $": repository name ({repository}) must be lowercase" : "";
+    }
 
     private static bool IsValid(string image)
     {

@@ -1,6 +1,8 @@
+using System.Globalization;
+
 namespace Kapell.Kubelet.Runtime;
 
-/// <summary>Removes a container's log file together with its rotated files.</summary>
+/// <summary>A container's log files: <c>ATTEMPT.log</c> and its rotated files.</summary>
 internal static class LogFiles
 {
     public static void Remove(string path)
@@ -15,5 +17,20 @@ internal static class LogFiles
         {
             File.Delete(file);
         }
+    }
+
+    /// <summary>The restart count for a container that the runtime has forgotten, as some runtimes do in a reboot.</summary>
+    public static int NextAttempt(string folder)
+    {
+        int next = 0;
+        foreach (string file in Directory.Exists(folder) ? Directory.GetFiles(folder, "*.log*") : [])
+        {
+            if (int.TryParse(Path.GetFileName(file).Split('.')[0], NumberStyles.None, CultureInfo.InvariantCulture, out int attempt))
+            {
+                next = Math.Max(next, attempt + 1);
+            }
+        }
+
+        return next;
     }
 }

@@ -52,8 +52,8 @@ internal static class ResourceSettings
         decimal memoryLimit = ResourceAmounts.Of(limits, "memory") is > 0 and var memory ? memory : PodLevel(pod, "limits", "memory");
         LinuxContainerResources result = new()
         {
-            CpuShares = Shares(cpuRequest == 0 && limits.Has("cpu") && !requests.Has("cpu") ? cpuLimit : cpuRequest),
-            OomScoreAdj = Math.Max(oomScoreMin, OomScore(pod, ResourceAmounts.Of(requests, "memory") + MemoryShare(pod), memoryCapacity)),
+            CpuShares = Shares(requests.Has("cpu") ? cpuRequest : cpuLimit),
+            OomScoreAdj = Math.Max(oomScoreMin, OomScore(pod, MemoryForOomScore(pod, spec) + MemoryShare(pod), memoryCapacity)),
         };
         if (cpuLimit > 0 && cpuQuota)
         {
@@ -94,7 +94,7 @@ internal static class ResourceSettings
         bool allCpu = HasAll(pod, "cpu"), allMemory = HasAll(pod, "memory");
         decimal cpu = Request(pod, "cpu"), cpuLimit = ResourceAmounts.Of(limits, "cpu"), memory = ResourceAmounts.Of(limits, "memory");
         return new PodLimits(
-            Shares(cpu > 0 ? cpu : allCpu ? cpuLimit : 0), allCpu && cpuQuota ? Quota(cpuLimit) : 0,
+            Shares(cpu), allCpu && cpuQuota ? Quota(cpuLimit) : 0,
             allMemory ? ResourceAmounts.Whole(memory) : 0, pidsMax > 0 ? pidsMax : PodLimits.Unlimited);
     }
 
@@ -103,6 +103,13 @@ internal static class ResourceSettings
 
     /// <summary>A pod-level request or limit from spec.resources; 0 if it is not set.</summary>
     private static decimal PodLevel(Pod pod, string list, string name) => ResourceAmounts.Of(pod.Spec.Get("resources").Get(list), name);
+
+    // A sidecar counts at least as much as the smallest regular container, so that the kernel does not kill the sidecar first.
+    private static decimal MemoryForOomScore(Pod pod, ContainerSpec spec)
+    {
+        static decimal Of(ContainerSpec container) => ResourceAmounts.Of(container.Json.Get("resources", "requests"), "memory");
+        return spec.IsSidecar ? Math.Max(Of(spec), pod.Containers.Min(Of)) : Of(spec);
+    }
 
     /// <summary>Each container's equal share of the pod-level memory request that no container requests itself.</summary>
     private static decimal MemoryShare(Pod pod)

@@ -188,9 +188,9 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
     {
         string uid = s.Labels.GetValueOrDefault(RuntimeLabels.PodUid, "");
         string path = TerminationFile(options, uid, info.Name, info.RestartCount);
-        string text = Head(path, TerminationMessageBytesMax);
+        string text = Tail(path, TerminationMessageBytesMax);
         bool fromLog = s.Annotations.GetValueOrDefault(RuntimeLabels.TerminationMessagePolicy, "") == "FallbackToLogsOnError";
-        if (text.Length == 0 && fromLog && (info.ExitCode != 0 || info.Reason == "OOMKilled") && info.LogPath.Length > 0)
+        if (text.Length == 0 && fromLog && info.ExitCode != 0 && info.LogPath.Length > 0)
         {
             text = ContainerLogTail.Read(options, info.LogPath, lines: 80, bytes: 2048);
         }
@@ -201,10 +201,11 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
     public static string TerminationFile(KubeletOptions options, string uid, string container, int attempt) =>
         Path.Combine(options.PodDir(uid), "containers", container, $"termination-{attempt}");
 
-    private string Head(string path, int bytes)
+    private string Tail(string path, int bytes)
     {
         byte[] buffer = new byte[bytes];
         using FileStream? file = RegularFile.Open(options.PodsDir, path);
+        file?.Position = Math.Max(0, file.Length - bytes);
         return file is null ? "" : Encoding.UTF8.GetString(buffer, 0, file.ReadAtLeast(buffer, bytes, throwOnEndOfStream: false));
     }
 

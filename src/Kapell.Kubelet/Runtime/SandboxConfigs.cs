@@ -9,12 +9,12 @@ namespace Kapell.Kubelet.Runtime;
 /// <remarks>Kubernetes: pkg/kubelet/kuberuntime generatePodSandboxConfig</remarks>
 internal static class SandboxConfigs
 {
-    public static PodSandboxConfig For(Pod pod, uint attempt, KubeletOptions options, string cgroupParent, string hostResolvConf)
+    public static PodSandboxConfig For(Pod pod, uint attempt, KubeletOptions options, string cgroupParent, DNSConfig dns)
     {
         PodSandboxConfig config = new()
         {
             Metadata = new PodSandboxMetadata { Name = pod.Name, Namespace = pod.Namespace, Uid = pod.Uid, Attempt = attempt },
-            LogDirectory = options.PodLogDir(pod.Namespace, pod.Name, pod.Uid), DnsConfig = DnsSettings.For(pod, options, hostResolvConf),
+            LogDirectory = options.PodLogDir(pod.Namespace, pod.Name, pod.Uid), DnsConfig = dns,
             Hostname = pod.HostNetwork ? "" : Hostnames.ForKernel(pod, options),
             Linux = new LinuxPodSandboxConfig { CgroupParent = cgroupParent, SecurityContext = Security(pod) },
         };

@@ -21,11 +21,7 @@ internal static class AtomicWriter
     /// <returns>False if the volume already had exactly this content.</returns>
     public static bool Write(string volume, IReadOnlyDictionary<string, PayloadFile> payload, DateTimeOffset now, FileOwner owner)
     {
-        foreach (string path in payload.Keys)
-        {
-            Validate(path);
-        }
-
+        payload = WithCleanPaths(payload);
         using OpenFolder folder = OpenFolder.Open(volume);
         string? old = folder.LinkTarget(DataLink);
         if (old is not null && Holds(folder, old, payload))
@@ -58,16 +54,23 @@ internal static class AtomicWriter
         return true;
     }
 
-    private static void Validate(string path)
+    private static Dictionary<string, PayloadFile> WithCleanPaths(IReadOnlyDictionary<string, PayloadFile> payload)
     {
-        string[] parts = path.Split('/');
-        bool good = path.Length is > 0 and <= 4096 && !Path.IsPathRooted(path) && !parts.Contains("..")
-            && !path.StartsWith("..", StringComparison.Ordinal)
-            && parts.All(p => p.Length is > 0 and <= 255);
-        if (!good)
+        Dictionary<string, PayloadFile> clean = new(StringComparer.Ordinal);
+        foreach ((string path, PayloadFile file) in payload)
         {
-            throw new VolumeException($"invalid path: {path}");
+            string[] parts = [.. path.Split('/').Where(static p => p is not ("" or "."))];
+            bool good = parts.Length > 0 && path.Length <= 4096 && !Path.IsPathRooted(path) && !parts.Contains("..")
+                && !parts[0].StartsWith("..", StringComparison.Ordinal) && parts.All(static p => p.Length <= 255);
+            if (!good)
+            {
+                throw new VolumeException($"invalid path: {path}");
+            }
+
+            clean[string.Join('/', parts)] = file;
         }
+
+        return clean;
     }
 
     private static void WriteFile(OpenFolder folder, ReadOnlySpan<string> path, PayloadFile file, FileOwner owner)
@@ -117,7 +120,7 @@ internal static class AtomicWriter
         foreach (string top in payload.Keys.Select(p => p.Split('/')[0]).Distinct(StringComparer.Ordinal))
         {
             string target = DataLink + "/" + top;
-            if (folder.LinkTarget(top) != target)
+            if (folder.LinkTarget(top) != target && !IsMountFolder(folder, top))
             {
                 folder.Delete(top);
                 folder.Link(top, target);
@@ -128,9 +131,16 @@ internal static class AtomicWriter
     private static void RemoveStale(OpenFolder folder, IReadOnlyDictionary<string, PayloadFile> payload, string current)
     {
         HashSet<string> wanted = [.. payload.Keys.Select(p => p.Split('/')[0]), DataLink, current];
-        foreach (string name in folder.Names().Where(n => !wanted.Contains(n)))
+        foreach (string name in folder.Names().Where(n => !wanted.Contains(n) && !IsMountFolder(folder, n)))
         {
             folder.Delete(name);
         }
+    }
+
+    // A visible directory was made for a subPath or a nested mount. Deleting it would detach that mount in the running containers.
+    private static bool IsMountFolder(OpenFolder volume, string name)
+    {
+        using OpenFolder? found = volume.Find(name);
+        return found is not null && !name.StartsWith("..", StringComparison.Ordinal);
     }
 }

@@ -20,17 +20,17 @@ internal sealed class SubPaths(IHostFiles files, KubeletOptions options)
     private const int LinkType = 0xA000;
     private const UnixFileMode Permissions = (UnixFileMode)0x1FF | UnixFileMode.SetGroup | UnixFileMode.StickyBit;
 
-    /// <param name="mayCreate">Whether to create missing directories, with the volume's own permissions.</param>
+    /// <summary>Mounts a subPath. Missing directories are created with the volume's own permissions.</summary>
     /// <returns>A host path with the subPath bind-mounted on it, which no container can redirect.</returns>
     /// <exception cref="VolumeException">The path is invalid or leaves the volume. The message contains no host path.</exception>
-    public string Mount(string podUid, string container, int mountIndex, string volumeName, string volume, string subPath, bool mayCreate)
+    public string Mount(string podUid, string container, int mountIndex, string volumeName, string volume, string subPath)
     {
         if (Path.IsPathRooted(subPath) || subPath.Split('/').Contains(".."))
         {
             throw new VolumeException($"subPath '{subPath}' must be a relative path without '..'");
         }
 
-        using SafeFileHandle source = Open(volume, subPath, mayCreate);
+        using SafeFileHandle source = Open(volume, subPath);
         bool folder = (FileCalls.Look(source).Mode & TypeMask) == FolderType;
         string target = Path.Combine(options.PodDir(podUid), "volume-subpaths", volumeName, container,
             mountIndex.ToString(CultureInfo.InvariantCulture));
@@ -59,7 +59,7 @@ internal sealed class SubPaths(IHostFiles files, KubeletOptions options)
     }
 
     /// <summary>Resolves the path inside the volume. Symlinks are followed only if they are relative and stay inside it.</summary>
-    private static SafeFileHandle Open(string volume, string subPath, bool mayCreate)
+    private static SafeFileHandle Open(string volume, string subPath)
     {
         Stack<SafeFileHandle> way = new([FileCalls.OpenFolder(volume)]);
         try
@@ -82,7 +82,7 @@ internal sealed class SubPaths(IHostFiles files, KubeletOptions options)
 
                 byte[] name = FileCalls.Name(part);
                 SafeFileHandle next = FileCalls.OpenName(way.Peek(), name);
-                if (next.IsInvalid && mayCreate && FileCalls.MakeFolder(way.Peek(), name))
+                if (next.IsInvalid && FileCalls.MakeFolder(way.Peek(), name))
                 {
                     using SafeFileHandle made = FileCalls.OpenFolder(way.Peek(), name);
                     File.SetUnixFileMode(made, mode);

@@ -25,7 +25,7 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
         CancellationToken cancellation)
     {
         List<Mount> mounts = [];
-        bool recursive = features.RecursiveReadOnly(await handlers.OfAsync(pod, cancellation));
+        bool recursive = await SupportsRecursiveAsync(pod, cancellation);
         foreach (JsonElement mount in spec.Json.Items("volumeMounts"))
         {
             string name = mount.Text("name");
@@ -39,7 +39,7 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
             {
                 mounts.Add(new Mount
                 {
-                    ContainerPath = path, Readonly = true, ImageSubPath = ImagePart(mount, environment),
+                    ContainerPath = path, Readonly = true, ImageSubPath = SubPathOf(mount, environment),
                     Image = new ImageSpec { Image = source, UserSpecifiedImage = image.Text("reference") },
                 });
                 continue;
@@ -53,7 +53,7 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
                 Readonly = fromApi || mount.Bool("readOnly") || IsClaimedToRead(pod, name),
                 RecursiveReadOnly = IsRecursive(mount, name, recursive),
                 SelinuxRelabel = Labels is not null && await Labels.AppliesAsync(pod, VolumeOf(pod, name), cancellation),
-                HostPath = Part(pod, spec, mount, mounts.Count, source, fromApi, environment),
+                HostPath = Part(pod, spec, mount, mounts.Count, source, environment),
                 Propagation = mount.Text("mountPropagation") switch
                 {
                     "HostToContainer" => MountPropagation.PropagationHostToContainer,
@@ -65,6 +65,10 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
 
         return mounts;
     }
+
+    /// <summary>Whether the pod's runtime handler can make read-only mounts recursive.</summary>
+    public async Task<bool> SupportsRecursiveAsync(Pod pod, CancellationToken cancellation) =>
+        features.RecursiveReadOnly(await handlers.OfAsync(pod, cancellation));
 
     /// <summary>Builds a container's devices from its volumeDevices.</summary>
     public static IEnumerable<Device> DevicesOf(Pod pod, ContainerSpec spec, IReadOnlyDictionary<string, string> volumes) =>
@@ -88,17 +92,46 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
         _ => false,
     };
 
-    private static string SubPathOf(JsonElement mount, IReadOnlyDictionary<string, string> environment) =>
-        mount.Text("subPathExpr") is { Length: > 0 } expression
-            ? Expansion.Expand("the subPathExpr " + expression, expression, environment) : mount.Text("subPath");
+    private static string SubPathOf(JsonElement mount, IReadOnlyDictionary<string, string> environment)
+    {
+        string path = mount.Text("subPathExpr") is { Length: > 0 } expression ? Expand(expression, environment) : mount.Text("subPath");
+        if (Path.IsPathRooted(path))
+        {
+            throw new StartException(ConfigError, $"error SubPath `{path}` must not be an absolute path");
+        }
 
-    private static string ImagePart(JsonElement mount, IReadOnlyDictionary<string, string> environment) =>
-        SubPathOf(mount, environment) is var part && !Path.IsPathRooted(part) && !part.Split('/').Contains("..") ? part
-            : throw new StartException(ConfigError, $"subPath '{part}' must be a relative path without '..'");
+        if (path.Split('/').Contains(".."))
+        {
+            throw new StartException(ConfigError, $"unable to provision SubPath `{path}`: must not contain '..'");
+        }
+
+        return path;
+    }
+
+    // An empty value would mount the parent directory, with the files of every other pod that shares the volume.
+    private static string Expand(string expression, IReadOnlyDictionary<string, string> environment)
+    {
+        SortedSet<string> missing = new(StringComparer.Ordinal);
+        string path = Expansion.Expand("the subPathExpr " + expression, expression, name =>
+        {
+            string value = environment.GetValueOrDefault(name, "");
+            if (value.Length == 0)
+            {
+                missing.Add(name);
+            }
+
+            return value;
+        });
+        if (missing.Count > 0)
+        {
+            throw new StartException(ConfigError, "missing value for " + string.Join(", ", missing));
+        }
+
+        return path;
+    }
 
     private string Part(
-        Pod pod, ContainerSpec spec, JsonElement mount, int index, string source, bool fromApi,
-        IReadOnlyDictionary<string, string> environment)
+        Pod pod, ContainerSpec spec, JsonElement mount, int index, string source, IReadOnlyDictionary<string, string> environment)
     {
         string part = SubPathOf(mount, environment);
         if (part.Length == 0)
@@ -108,7 +141,7 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
 
         try
         {
-            return subPaths.Mount(pod.Uid, spec.Name, index, mount.Text("name"), source, part, mayCreate: !fromApi);
+            return subPaths.Mount(pod.Uid, spec.Name, index, mount.Text("name"), source, part);
         }
         catch (Exception e) when (e is VolumeException or IOException or UnauthorizedAccessException)
         {

@@ -151,7 +151,7 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, T
             else if (!optional)
             {
                 throw new VolumeException(
-                    secret ? "references non-existent secret key: " + key : "references non-existent config key: " + key);
+                    secret ? "references non-existent secret key: " + key : "configmap references non-existent config key: " + key);
             }
         }
     }

@@ -58,7 +58,10 @@ internal sealed class CertificateBench : IDisposable
     public void AddPod(string name, params string[] sources)
     {
         string volumes = string.Join(", ", sources.Select(static (s, i) => $"{{name: v{i}, projected: {{sources: [{s}]}}}}"));
-        _stage.Do($"create pods/{name} {{spec: {{nodeName: n1, serviceAccountName: app, volumes: [{volumes}]}}}}");
+        string mounts = string.Join(", ", sources.Select(static (_, i) => $"{{name: v{i}, mountPath: /v{i}}}"));
+        string container = $"{{name: a, image: a, volumeMounts: [{mounts}]}}";
+        _stage.Do(
+            $"create pods/{name} {{spec: {{nodeName: n1, serviceAccountName: app, containers: [{container}], volumes: [{volumes}]}}}}");
         Pass(3);
     }
 

@@ -59,8 +59,10 @@ public sealed class CsiTests
     {
         await using KubeletFixture kubelet = new();
         await using TestDriver driver = await RegisteredAsync(kubelet);
-        Pod pod = PodFixtures.Pod(
-            """{"containers":[{"name":"a","image":"busybox"}],"volumes":[{"name":"own","csi":{"driver":"folders.example.com"}}]}""");
+        Pod pod = PodFixtures.Pod("""
+            {"containers":[{"name":"a","image":"busybox","volumeMounts":[{"name":"own"}]}],
+             "volumes":[{"name":"own","csi":{"driver":"folders.example.com"}}]}
+            """);
         Assert.Contains("Ephemeral", (await Assert.ThrowsAsync<VolumeException>(() => SetUpAsync(kubelet, pod))).Message,
             StringComparison.Ordinal);
         kubelet.Objects.Set(Drivers, "folders.example.com",
@@ -76,8 +78,10 @@ public sealed class CsiTests
     public async Task A_missing_driver_is_named_in_the_error()
     {
         await using KubeletFixture kubelet = new();
-        Pod pod = PodFixtures.Pod(
-            """{"containers":[{"name":"a","image":"busybox"}],"volumes":[{"name":"own","csi":{"driver":"other.example.com"}}]}""");
+        Pod pod = PodFixtures.Pod("""
+            {"containers":[{"name":"a","image":"busybox","volumeMounts":[{"name":"own"}]}],
+             "volumes":[{"name":"own","csi":{"driver":"other.example.com"}}]}
+            """);
         Assert.Contains("driver name other.example.com not found",
             (await Assert.ThrowsAsync<VolumeException>(() => SetUpAsync(kubelet, pod))).Message, StringComparison.Ordinal);
     }

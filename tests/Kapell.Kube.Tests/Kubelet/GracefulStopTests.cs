@@ -33,6 +33,19 @@ public sealed class GracefulStopTests
         Assert.Contains("pod shop/web, container app: the preStop hook failed", output.ToString());
     }
 
+    [Fact]
+    public async Task A_sidecars_hook_does_not_wait_for_the_main_containers()
+    {
+        Machine machine = new();
+        machine.Add("web", """
+            {"initContainers":[{"name":"side","restartPolicy":"Always","lifecycle":{"preStop":{}}}],"containers":[{"name":"stuck"}]}
+            """);
+        machine.Add("other", """{"containers":[{"name":"mesh"}]}""");
+        using CriClient cri = new(machine, "test", machine.Time);
+        await new GracefulStop(cri, machine, machine.Time, TextWriter.Null).RunAsync(TestContext.Current.CancellationToken);
+        Assert.Equal(["stop stuck 30", "hook side 10.0.0.1:0 30", "stop mesh 30", "stop side 25"], machine.Calls);
+    }
+
     /// <summary>A runtime whose hooks fail after five seconds, and whose container "stuck" ends only after the container "mesh".</summary>
     private sealed class Machine : UnaryInvoker, IHandlers
     {

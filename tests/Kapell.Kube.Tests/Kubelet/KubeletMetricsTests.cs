@@ -17,7 +17,8 @@ public sealed class KubeletMetricsTests
     private static readonly FileSystemUsage Disk = new(AvailableBytes: 60, CapacityBytes: 100, UsedBytes: 35, InodesFree: 7, Inodes: 9);
 
     private static readonly Pod Web = PodFixtures.Pod("""
-        {"volumes":[{"name":"tmp","emptyDir":{}}],"containers":[{"name":"a","image":"a","readinessProbe":{"httpGet":{"port":80}}}]}
+        {"volumes":[{"name":"tmp","emptyDir":{}}],"containers":[{"name":"a","image":"a","volumeMounts":[{"name":"tmp","mountPath":"/tmp"}],
+         "readinessProbe":{"httpGet":{"port":80}}}]}
         """, status: """{"phase":"Pending"}""");
 
     [Fact]

@@ -86,7 +86,7 @@ public sealed class PodFeatureTests
         Assert.Equal(2, ResourceSettings.Request(pod, "cpu"));
         LinuxContainerResources a = ResourceSettings.For(pod, pod.Containers[0], 0, -1000);
         LinuxContainerResources b = ResourceSettings.For(pod, pod.Containers[1], 0, -1000);
-        Assert.Equal((300_000, 1000, 2), (a.CpuQuota, a.MemoryLimitInBytes, a.CpuShares));
+        Assert.Equal((300_000, 1000, 3072), (a.CpuQuota, a.MemoryLimitInBytes, a.CpuShares));
         Assert.Equal((100_000, 10, 1024), (b.CpuQuota, b.MemoryLimitInBytes, b.CpuShares));
     }
 

@@ -33,6 +33,32 @@ public sealed class PodStatusTests
     }
 
     [Fact]
+    public void An_evicted_pod_fails_only_when_its_last_container_has_stopped()
+    {
+        StatusInputs stopping = Inputs(Runtime(Running("a"))) with
+        {
+            Imposed = ("Failed", "Evicted", "no memory"),
+            Previous = JsonElement.Parse("""{"phase":"Running"}"""),
+        };
+        Assert.Equal("Running", (string?)PodStatusBuilder.Build(Simple(), stopping)["phase"]);
+        Assert.Equal("Failed", (string?)PodStatusBuilder.Build(Simple(), stopping with { Runtime = Runtime(Exited("a", 0)) })["phase"]);
+    }
+
+    [Fact]
+    public void A_pod_stays_running_when_its_init_containers_are_pruned() =>
+        Assert.Equal("Running", (string?)Build(WithInit(), Runtime(Running("a")), false)["phase"]);
+
+    [Fact]
+    public void Containers_are_listed_by_name_and_share_the_room_for_messages()
+    {
+        Pod pod = Pod("""{"containers":[{"name":"d"},{"name":"c"},{"name":"b"},{"name":"a"}]}""");
+        JsonArray list = Build(pod, Runtime(Exited("a", 1) with { Message = new string('x', 4096) }), true)["containerStatuses"]!.AsArray();
+        Assert.Equal("abcd", string.Concat(list.Select(static c => c!["name"])));
+        Assert.Equal(3072, ((string?)list[0]!["state"]!["terminated"]!["message"])?.Length);
+        Assert.Equal("ContainerStatusUnknown", (string?)list[1]!["state"]!["terminated"]?["reason"]);
+    }
+
+    [Fact]
     public void A_resize_is_in_progress_until_the_container_has_its_resources()
     {
         Pod pod = Simple(extra: ""","resources":{"limits":{"cpu":"2"}}""");

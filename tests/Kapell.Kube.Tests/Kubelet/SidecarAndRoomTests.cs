@@ -33,6 +33,16 @@ public sealed class SidecarAndRoomTests
     }
 
     [Fact]
+    public void A_sidecar_that_crashes_later_does_not_hold_up_the_init_containers_behind_it()
+    {
+        Pod pod = Pod(
+            """{"initContainers":[{"name":"s","restartPolicy":"Always"},{"name":"i"},{"name":"j"}],"containers":[{"name":"a"}]}""");
+        string Started(RuntimePod runtime) => string.Concat(PodPlanner.Plan(pod, runtime, NoVerdict).InitToStart.Select(c => c.Name));
+        Assert.Equal("s", Started(Runtime(Exited("s", 1))));
+        Assert.Equal("sj", Started(Runtime(Exited("i", 0), Exited("s", 1))));
+    }
+
+    [Fact]
     public void A_failed_init_container_fails_a_pod_that_never_restarts()
     {
         Assert.Equal("Failed", Phase(WithInit("Never"), Runtime(Exited("i1", 1))));

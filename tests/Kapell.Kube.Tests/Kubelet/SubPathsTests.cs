@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Runtime.InteropServices;
 using Kapell.Kubelet;
 using Kapell.Kubelet.Files;
 using Kapell.Kubelet.Volumes;
@@ -67,6 +68,7 @@ public sealed class SubPathsTests : IDisposable
     [Fact]
     public async Task Swapping_folders_and_links_never_escapes_the_volume()
     {
+        const int RenameExchange = 2;
         using CancellationTokenSource stop = new();
         Directory.CreateDirectory(In("volume/swap/sub"));
         File.CreateSymbolicLink(In("volume/evil"), In("outside"));
@@ -75,17 +77,14 @@ public sealed class SubPathsTests : IDisposable
         {
             while (!stop.IsCancellationRequested)
             {
-                volume.Rename("swap", "kept");
-                volume.Rename("evil", "swap");
-                volume.Rename("swap", "evil");
-                volume.Rename("kept", "swap");
+                Assert.Equal(0, Rename(volume.Handle, FileCalls.Name("swap"), volume.Handle, FileCalls.Name("evil"), RenameExchange));
             }
         });
         for (int i = 0; i < 3000 || _binds.Sources.IsEmpty; i++)
         {
             try
             {
-                _paths.Mount("u1", "a", 0, "v", In("volume"), "swap/sub", mayCreate: false);
+                _paths.Mount("u1", "a", 0, "v", In("volume"), "swap/sub");
             }
             catch (Exception e) when (e is VolumeException or IOException)
             {
@@ -103,9 +102,12 @@ public sealed class SubPathsTests : IDisposable
 
     public void Dispose() => _folder.Delete(recursive: true);
 
-    private void Mount(string path) => _paths.Mount("u1", "a", 0, "v", In("volume"), path, mayCreate: true);
+    private void Mount(string path) => _paths.Mount("u1", "a", 0, "v", In("volume"), path);
 
     private string In(string path) => Path.Combine(_folder.FullName, path);
+
+    [DllImport("libc", EntryPoint = "renameat2")]
+    private static extern int Rename(SafeFileHandle from, byte[] name, SafeFileHandle to, byte[] newName, int flags);
 
     private sealed class Binds : IHostFiles
     {

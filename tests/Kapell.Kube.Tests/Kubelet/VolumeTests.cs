@@ -48,7 +48,8 @@ public sealed class VolumeTests
     {
         await using KubeletFixture kubelet = new();
         Pod pod = PodFixtures.Pod("""
-            {"securityContext":{"fsGroup":9},"containers":[{"name":"a"}],"volumes":[{"name":"t","projected":{"sources":[{"serviceAccountToken":{"path":"token"}}]}}]}
+            {"securityContext":{"fsGroup":9},"containers":[{"name":"a","volumeMounts":[{"name":"t","mountPath":"/t"}]}],
+             "volumes":[{"name":"t","projected":{"sources":[{"serviceAccountToken":{"path":"token"}}]}}]}
             """);
         IReadOnlyDictionary<string, string> paths = await kubelet.Services.Volumes.SetUpAsync(pod, [],
             TestContext.Current.CancellationToken);
@@ -99,7 +100,43 @@ public sealed class VolumeTests
     [InlineData("a/../../b")]
     [InlineData("/etc/passwd")]
     [InlineData("..data")]
+    [InlineData("./..data")]
+    [InlineData(".")]
     [InlineData("")]
     public void A_file_outside_the_volume_is_refused(string path) => Assert.Throws<VolumeException>(
         () => AtomicWriter.Write("/nowhere", new Dictionary<string, PayloadFile> { [path] = default }, default, null!));
+
+    [Fact]
+    public async Task The_folders_of_a_missing_subpath_and_of_a_nested_mount_outlast_an_update()
+    {
+        await using KubeletFixture kubelet = new();
+        CancellationToken cancellation = TestContext.Current.CancellationToken;
+        kubelet.Objects.Set(Resources.ConfigMaps, "c", """{"data":{"k":"one"}}""");
+        Pod pod = PodFixtures.Pod("""
+            {"containers":[{"name":"a","volumeMounts":[{"name":"c","mountPath":"/c/"},
+                {"name":"c","mountPath":"/c/in/deep","subPath":"no"}]}],
+             "volumes":[{"name":"c","configMap":{"name":"c","items":[{"key":"k","path":"./dir//k"}]}},
+                        {"name":"unused","secret":{"secretName":"absent"}}]}
+            """);
+        IReadOnlyDictionary<string, string> paths = await kubelet.Services.Volumes.SetUpAsync(pod, [], cancellation);
+        await kubelet.Services.Mounts.ForAsync(pod, pod.Containers[0], paths, new Dictionary<string, string>(), cancellation);
+
+        kubelet.Objects.Set(Resources.ConfigMaps, "c", """{"data":{"k":"two"}}""");
+        await kubelet.Services.Volumes.SetUpAsync(pod, [], cancellation);
+        Assert.Equal("two", await File.ReadAllTextAsync(paths["c"] + "/dir/k", cancellation));
+        Assert.True(Directory.Exists(paths["c"] + "/no"));
+        Assert.True(Directory.Exists(paths["c"] + "/in/deep"));
+    }
+
+    [Fact]
+    public async Task A_subpath_expression_needs_a_value_for_each_variable()
+    {
+        await using KubeletFixture kubelet = new();
+        Pod pod = PodFixtures.Simple(extra: ""","volumeMounts":[{"name":"v","mountPath":"/v","subPathExpr":"$(NONE)$(EMPTY)"}]""");
+        Dictionary<string, string> volumes = new() { ["v"] = kubelet.Services.Options.RootDir };
+        Dictionary<string, string> variables = new() { ["EMPTY"] = "" };
+        StartException refusal = await Assert.ThrowsAsync<StartException>(
+            () => kubelet.Services.Mounts.ForAsync(pod, pod.Containers[0], volumes, variables, TestContext.Current.CancellationToken));
+        Assert.Equal("missing value for EMPTY, NONE", refusal.Message);
+    }
 }

@@ -121,7 +121,7 @@ spec:
 apiVersion: v1
 kind: Pod
 metadata: {name: k-hostpath}
-spec: {containers: [{name: a, image: busybox}], volumes: [{name: h, hostPath: {path: /etc/hostname, type: Directory}}]}
+spec: {containers: [{name: a, image: busybox, volumeMounts: [{name: h, mountPath: /h}]}], volumes: [{name: h, hostPath: {path: /etc/hostname, type: Directory}}]}
 Y
 soon "init containers, then sidecars, then the others" 15 "2/2 +Running" kubectl get pod k-init
 soon "in order, with the hook after the start" 10 "first side (main post|post main)" bash -c 'kubectl exec k-init -c main -- cat /data/order | tr "\n" " "'
