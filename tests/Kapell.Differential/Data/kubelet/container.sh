@@ -18,10 +18,12 @@ describe() {
   awk '$1 == "options" { for (i = 2; i <= NF; i++) print "resolver option " $i "\tset"; next } { print "resolver " NR "\t" $0 }' /etc/resolv.conf
   awk '$5 !~ "^/cgroups" { print "mount " $5 "\t" $6, $(NF - 2), ($7 ~ /^master/ ? "slave" : "") }' /proc/$$/mountinfo
   awk '$2 ~ "^/v/memory" { print "options " $2 "\t" $4 }' /proc/mounts
+  kind=limit
+  [ ! -e /out/mesh.runs ] || kind="limit with mesh"
   for limit in cpu/cpu.shares cpu/cpu.cfs_quota_us memory/memory.limit_in_bytes memory/memory.memsw.limit_in_bytes pids/pids.max; do
     pods=/cgroups/${limit%/*}/kubepods
     grep -s . "/sys/fs/cgroup/$limit" "$pods/pod$POD_UID/${limit#*/}" "$pods"/*/"pod$POD_UID/${limit#*/}"
-  done | tr : '\t'
+  done | sed "s/^/$kind /; s/:/\t/"
   grep . /proc/self/oom_score_adj /proc/sys/kernel/shm_rmid_forced /proc/sys/net/ipv4/tcp_fin_timeout | tr : '\t'
   find /v /etc/hosts /dev/termination-log -exec stat -c "file %n$(printf '\t')%A %u:%g %N" {} +
   find /v -type f -name annotations -exec awk '{ sub("=", "\t"); print "annotation " $0 }' {} +
