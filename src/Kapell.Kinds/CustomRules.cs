@@ -20,7 +20,20 @@ internal sealed class CustomRules
 
     public CustomRules(StructuralSchema root) => Compile(root, root.AsObject());
 
+    private CustomRules(StructuralSchema schema, StructuralSchema seen) => Compile(schema, seen);
+
     public bool IsEmpty => _rules.Count == 0;
+
+    /// <summary>Runs the rules of a schema on its default: as a new value, and as an unchanged one for the transition rules.</summary>
+    public static List<FieldError> CheckDefault(StructuralSchema schema, FieldPath path, bool isRoot)
+    {
+        CustomRules rules = new(schema, isRoot || schema.IsEmbedded ? schema.AsObject() : schema);
+        List<FieldError> errors = [];
+        long left = CostMax;
+        rules.Walk(schema.Default, null, isUnchanged: false, schema, path, errors, ref left);
+        rules.Walk(schema.Default, schema.Default, isUnchanged: true, schema, path, errors, ref left);
+        return errors;
+    }
 
     /// <summary>Compiles one rule with <c>self</c> and <c>oldSelf</c> declared; CRD validation uses the same method.</summary>
     /// <exception cref="CelException">The rule does not compile.</exception>
@@ -53,7 +66,7 @@ internal sealed class CustomRules
         foreach (StructuralSchema child in schema.Properties.Values.Append(schema.Items).Append(schema.AdditionalProperties)
             .OfType<StructuralSchema>())
         {
-            Compile(child, child);
+            Compile(child, child.IsEmbedded ? child.AsObject() : child);
             hasTransitions |= _withTransitions.Contains(child);
         }
 

@@ -40,6 +40,9 @@ public sealed class CustomType
     /// <summary>The schema in the form that server-side apply and managedFields use.</summary>
     public TypeSchema Typed { get; }
 
+    /// <summary>The CRD's <c>spec.preserveUnknownFields</c>, which only one that was created as v1beta1 can have.</summary>
+    internal bool PreservesUnknownFields { get; init; }
+
     /// <summary>Decodes the metadata and prunes the fields that the schema does not declare.</summary>
     /// <param name="strict">One message per dropped field, worded as by upstream's strict decoder.</param>
     /// <exception cref="StatusException">400 when the metadata cannot be read.</exception>
@@ -53,9 +56,15 @@ public sealed class CustomType
             raw["metadata"] = metadata;
         }
 
-        strict.AddRange(Pruning.Prune(raw, Schema).Select(p => "unknown field " + GoQuote.Of(p)));
+        strict.AddRange(Prune(raw).Select(p => "unknown field " + GoQuote.Of(p)));
+        EmbeddedResources.DecodeMetadata(raw, Schema);
         return raw;
     }
+
+    /// <summary>Decodes and defaults the result of a server-side apply in place. As upstream, its nulls stay for the validation.</summary>
+    internal void ReadApplied(JsonObject merged) => Defaulting.Apply(Read(merged, out _), Schema, dropsNulls: false);
+
+    internal List<string> Prune(JsonObject obj) => PreservesUnknownFields ? [] : Pruning.Prune(obj, Schema);
 
     /// <summary>Fills absent fields with the schema's defaults.</summary>
     public void Default(JsonObject obj) => Defaulting.Apply(obj, Schema);
@@ -65,6 +74,13 @@ public sealed class CustomType
     public List<FieldError> Validate(JsonObject obj, JsonObject? old)
     {
         List<FieldError> errors = ValueValidation.Validate(obj, Schema, FieldPath.Root, old);
+        List<FieldError> embedded = EmbeddedResources.Validate(obj, Schema, FieldPath.Root);
+        if (embedded.Count > 0)
+        {
+            List<FieldError> stored = old is null ? [] : EmbeddedResources.Validate(old, Schema, FieldPath.Root);
+            errors.AddRange(embedded.ExceptBy(stored.Select(static e => e.ToString()), static e => e.ToString()));
+        }
+
         // CEL rules assume correct types, so they run only after the schema validation has passed.
         return errors.Count > 0 ? errors : _rules.Check(obj, old, Schema);
     }

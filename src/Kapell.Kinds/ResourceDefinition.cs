@@ -231,6 +231,9 @@ public sealed record SubresourceDefinition
     /// <summary>Writes the changed view back into the parent, given (parent, view).</summary>
     public Action<JsonObject, JsonObject>? Merge { get; init; }
 
+    /// <summary>The parent's field that a Scale's <c>spec.replicas</c> stands for.</summary>
+    internal string ReplicasPath { get; init; } = "spec.replicas";
+
     /// <summary>False if the part that this subresource writes has no defaults, so that a patch of it need not look for any.</summary>
     internal bool NeedsDefaults { get; init; } = true;
 

@@ -224,6 +224,7 @@ public sealed class StatusException(Status status) : Exception(status.Message), 
     /// only a concurrent write, and the request can be retried.
     /// </summary>
     public bool IsGoneOrReplaced => IsNotFound
+        || (Code == 422 && Status.Causes.Any(static cause => cause.Field == "metadata.uid"))
         || (IsConflict && (Message.Contains("UID in precondition", StringComparison.Ordinal)
             || Message.Contains("UID in the precondition", StringComparison.Ordinal)));
 

@@ -15,6 +15,7 @@ internal sealed class SchemaDocuments(SchemaSet schemas, IReadOnlyList<ResourceD
     private const string Time = "io.k8s.apimachinery.pkg.apis.meta.v1.Time";
     private const string MicroTime = "io.k8s.apimachinery.pkg.apis.meta.v1.MicroTime";
     private const string RawExtension = "io.k8s.apimachinery.pkg.runtime.RawExtension";
+    private const string Extensions = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.";
 
     /// <summary>The body of PATCH requests in every format.</summary>
     public const string Patch = "io.k8s.apimachinery.pkg.apis.meta.v1.Patch";
@@ -71,6 +72,8 @@ internal sealed class SchemaDocuments(SchemaSet schemas, IReadOnlyList<ResourceD
             : new JsonObject { ["type"] = "string", ["format"] = "int-or-string" },
         Time or MicroTime => new JsonObject { ["type"] = "string", ["format"] = "date-time" },
         RawExtension or Patch => new JsonObject { ["type"] = "object" },
+        Extensions + "JSON" or Extensions + "JSONSchemaPropsOrArray" or Extensions + "JSONSchemaPropsOrBool"
+            or Extensions + "JSONSchemaPropsOrStringArray" => new JsonObject { ["description"] = "A JSON value without a fixed type." },
         _ => null,
     };
 
@@ -155,9 +158,9 @@ internal sealed class SchemaDocuments(SchemaSet schemas, IReadOnlyList<ResourceD
             schema["x-kubernetes-list-map-keys"] = new JsonArray([.. field.ListMapKeys.Select(k => (JsonNode)k)]);
         }
 
-        if (field.Atomic)
+        if (field.Atomic || field.Granular)
         {
-            schema["x-kubernetes-map-type"] = "atomic";
+            schema["x-kubernetes-map-type"] = field.Atomic ? "atomic" : "granular";
         }
 
         if (field.PatchMergeKey.Length > 0)
@@ -188,6 +191,7 @@ internal sealed class SchemaDocuments(SchemaSet schemas, IReadOnlyList<ResourceD
             ValueKind.IntOrString => IntOrString,
             ValueKind.Time => Time,
             ValueKind.MicroTime => MicroTime,
+            ValueKind.Raw when value.GoName.StartsWith("v1.JSON", StringComparison.Ordinal) => Extensions + value.GoName["v1.".Length..],
             ValueKind.Raw => RawExtension,
             _ => null,
         };

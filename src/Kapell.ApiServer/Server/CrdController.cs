@@ -1,9 +1,11 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
+using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds.CustomResources;
 using Kapell.Kinds.Resources.ApiExtensions;
 using Kapell.Machinery;
+using Kapell.Machinery.Apply;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Server;
@@ -151,7 +153,10 @@ internal sealed class CrdController(IObjectStore store, CatalogueSource catalogu
             KubeObject settled = await store.UpdateAsync(Definitions, new ObjectKey("", name),
                 new Preconditions(crd.Object("metadata").Text("uid")), current =>
             {
+                JsonObject before = current.DeepClone().AsObject();
                 DefinitionNames.Settle(current, others, time.GetUtcNow());
+                ManagedFields.OnUpdate(before, current, "kube-apiserver", current.Text("apiVersion"), "status", time.GetUtcNow(),
+                    BuiltinSchemas.Set.Get(CustomResourceDefinitionResource.Definition.SchemaName));
                 return current;
             }, stopping);
             _known[name] = settled.ToNode();

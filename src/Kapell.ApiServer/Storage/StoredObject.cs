@@ -146,6 +146,13 @@ internal sealed class StoredObject
         }
 
         StoredObject view = Shown(definition, ToNode());
+        if (definition.Custom is not null && view.Json.AsSpan().SequenceEqual(Json))
+        {
+            // Most custom resources need no pruning or defaults, and are then checked only once for each schema.
+            _shownAs = definition;
+            return this;
+        }
+
         _view = new WeakReference<StoredObject>(view);
         return view;
     }

@@ -71,7 +71,8 @@ internal sealed class Decoder(SchemaSet schemas)
         return obj;
     }
 
-    /// <summary>Decodes a server-side apply configuration. Unknown fields always fail, regardless of fieldValidation.</summary>
+    /// <summary>Checks a server-side apply configuration. Unknown fields always fail, regardless of fieldValidation.</summary>
+    /// <returns>The configuration as it was written: a null or an empty list in it clears a field.</returns>
     /// <exception cref="StatusException">400; 500 for unknown fields, as upstream.</exception>
     public JsonObject Applied(byte[] json, GroupVersionKind expected, TypeSchema schema, VerbRequest request)
     {
@@ -81,7 +82,10 @@ internal sealed class Decoder(SchemaSet schemas)
         JsonObject config;
         if (custom is null)
         {
-            ObjectDecoder.Decode(json, schema, keepsZeros: true, out config, out strict);
+            ObjectDecoder.Decode(json, schema, out config, out strict);
+
+            // A definition's status subresource is a struct without fields, which upstream's apply takes for a free-form object.
+            strict.RemoveAll(static error => error.Contains("].subresources.status.", StringComparison.Ordinal));
         }
         else
         {
@@ -97,7 +101,7 @@ internal sealed class Decoder(SchemaSet schemas)
         if (unknown.Length == 0)
         {
             Judge(strict, request, () => ObjectDecoder.StrictFailure(config, schema, strict));
-            return config;
+            return RequestBodies.ParseObject(json);
         }
 
         string all = unknown.Length == 1 ? unknown[0] : "errors:\n" + string.Join('\n', unknown.Select(static u => "  " + u));

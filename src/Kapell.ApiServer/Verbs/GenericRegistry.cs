@@ -190,18 +190,30 @@ internal sealed class GenericRegistry(
         next["apiVersion"] = definition.GroupVersionKind.ApiVersion;
         next["kind"] = definition.Kind;
         ObjectMeta.EnsureNamespace(metadata, definition, request.Namespace);
-        request.Warn(ObjectMeta.DropOwnersSaidTwice(metadata));
         CheckVersion(request, metadata, current.Revision);
         ObjectMeta.CarryOver(metadata, oldMetadata);
         if (metadata.Text("uid") != oldMetadata.Text("uid"))
         {
+            // The UID is a precondition only in a PUT. A patch is refused here, because some strategies restore the metadata.
+            if (request.IsPatch)
+            {
+                throw new StatusException(Status.Invalid(definition.GroupVersionKind.GroupKind, request.Name,
+                    [FieldError.Invalid(MetadataPath.Child("uid"), metadata.Text("uid"), "field is immutable")]));
+            }
+
             string key = $"{storage.Prefix}{definition.StorageKey}/{EtcdStorage.KeyOf(request.Namespace, request.Name)}";
             throw new StatusException(Status.Conflict(definition.GroupResource, request.Name,
                 $"StorageError: invalid object, Code: 4, Key: {key}, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in "
                     + $"precondition: {metadata.Text("uid")}, UID in object meta: {oldMetadata.Text("uid")}"));
         }
 
+        if (!request.IsPatch)
+        {
+            request.Warn(ObjectMeta.DropOwnersSaidTwice(metadata));
+        }
+
         ownership.OnWrite(request, old, next);
+        request.Warn(ObjectMeta.DropOwnersSaidTwice(metadata)); // the manager of a patch owns its duplicates
         AdmissionRequest admitted = request.Admission(AdmissionOperation.Update, request.Name, next, old);
         try
         {
@@ -226,7 +238,7 @@ internal sealed class GenericRegistry(
             await admission.ValidateAsync(admitted, request.Cancel);
             admitted.Warnings.ForEach(request.Warn);
             StoredZeros.DropFromUpdate(definition, stored, next);
-            if (IsUnchanged(request, next, old) && !stored.IsStale && !IsFinished(definition, next) && !IsOfOldVersion(definition, stored))
+            if (IsUnchanged(next, old) && !stored.IsStale && !IsFinished(definition, next) && !IsOfOldVersion(definition, stored))
             {
                 return (null, null);
             }
@@ -240,9 +252,9 @@ internal sealed class GenericRegistry(
         }
     }
 
-    /// <summary>True if an update changes nothing. An apply of zeros, which are not stored, has renewed only its manager's time.</summary>
+    /// <summary>True if an update changes nothing. A write of zeros, which are not stored, has renewed only its manager's time.</summary>
     /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/fieldmanager IgnoreManagedFieldsTimestampsTransformer</remarks>
-    private static bool IsUnchanged(VerbRequest request, JsonObject next, JsonObject old)
+    private static bool IsUnchanged(JsonObject next, JsonObject old)
     {
         static JsonObject Timeless(JsonObject o)
         {
@@ -261,7 +273,9 @@ internal sealed class GenericRegistry(
         // Most updates change the status, and the metadata are the most expensive part to compare.
         return next.Count == old.Count && JsonNode.DeepEquals(next["status"], old["status"])
             && next.All(f => f.Key == "metadata" || JsonNode.DeepEquals(f.Value, old[f.Key]))
-            && (JsonNode.DeepEquals(next, old) || (request.FieldsAreTracked && JsonNode.DeepEquals(Timeless(next), Timeless(old))));
+            && ObjectMeta.Of(next).Count == ObjectMeta.Of(old).Count
+            && ObjectMeta.Of(next).All(f => f.Key == "managedFields" || JsonNode.DeepEquals(f.Value, ObjectMeta.Of(old)[f.Key]))
+            && (JsonNode.DeepEquals(next, old) || JsonNode.DeepEquals(Timeless(next), Timeless(old)));
     }
 
     private static List<FieldError> MetadataFaults(VerbRequest request, JsonObject next, JsonObject old)

@@ -10,7 +10,7 @@ using Kapell.Machinery.Schemas;
 namespace Kapell.ApiServer.Verbs;
 
 /// <summary>A checked patch, which can be applied again after a conflict.</summary>
-/// <param name="Config">The decoded configuration of a server-side apply; null for other patch types.</param>
+/// <param name="Config">The configuration of a server-side apply; null for other patch types.</param>
 /// <param name="Strict">The strict decoding errors of the patch itself.</param>
 internal sealed record Patch(PatchType Type, byte[] Body, bool Force, JsonObject? Config, IReadOnlyList<string> Strict);
 
@@ -118,18 +118,34 @@ internal sealed class PatchEngine(Decoder decoder)
                 throw new StatusException(Status.NotFound(definition.GroupResource, request.Name));
             }
 
-            JsonObject shown = view(current);
-            JsonObject changed = MergePatch.Apply(shown, config) as JsonObject ?? shown;
-            merge(current, changed);
+            ScaleOwners owners = FieldOwnership.ScaleOwnersOf(request, current, decoder.SchemaOf(definition)!);
+            JsonObject scale = view(current);
+            owners.CopyTo(scale);
+            scale = ApplyTo(scale);
+            merge(current, scale);
+            owners.TakeFrom(scale);
             return current;
         }
 
-        JsonObject result = ServerSideApply.Apply(
-            current, config, request.FieldManager, patch.Force, kind.ApiVersion, request.SubresourceName, request.Now, schema!,
-            FieldOwnership.Ignored(request, schema!));
-        ZeroFields.Drop(result, schema!.OpenValue);
-        definition.Default?.Invoke(result);
+        JsonObject result = ApplyTo(current);
+
+        // The configuration's nulls, zeros and spellings have decided the ownership. Decoding turns them into the stored form.
+        JsonNode? managers = Exchange(result.Object("metadata"), "managedFields", new JsonArray());
+        if (definition.Custom is { } custom)
+        {
+            custom.ReadApplied(result);
+        }
+        else
+        {
+            ObjectDecoder.Decode(result, schema!, out result, out _);
+            definition.Default?.Invoke(result);
+        }
+
+        Exchange(result.Object("metadata"), "managedFields", managers);
         return result;
+
+        JsonObject ApplyTo(JsonObject? live) => ServerSideApply.Apply(live, config, request.FieldManager, patch.Force, kind.ApiVersion,
+            request.SubresourceName, request.Now, schema!, FieldOwnership.FilterOf(request, schema!));
     }
 
     /// <summary>Refuses a malformed patch, independently of the target object.</summary>

@@ -16,7 +16,7 @@ internal static class CustomColumns
     {
         (PrinterColumn, SimpleJsonPath)[] declared =
         [
-            .. version.Items("additionalPrinterColumns").Select(c => (
+            .. version.Items("additionalPrinterColumns").Where(static c => SimpleJsonPath.IsValid(c.Text("jsonPath"))).Select(c => (
                 new PrinterColumn(c.Text("name"), c.Text("type"),
                     c.Text("description") is { Length: > 0 } text ? text : Describe(c.Text("jsonPath")),
                     (int)c.Long("priority"), c.Text("format")),

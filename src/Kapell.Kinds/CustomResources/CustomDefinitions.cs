@@ -11,7 +11,6 @@ namespace Kapell.Kinds.CustomResources;
 /// <summary>Converts a CRD into one <see cref="ResourceDefinition"/> per served version. Has no side effects.</summary>
 internal static class CustomDefinitions
 {
-    private const string MetadataType = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
     private static readonly string[] GetPatchUpdate = ["get", "patch", "update"];
 
     /// <summary>True once the CRD's names are accepted; from then on its resource is served until the CRD is removed.</summary>
@@ -47,11 +46,14 @@ internal static class CustomDefinitions
             ?? new JsonObject { ["type"] = "object", ["x-kubernetes-preserve-unknown-fields"] = true };
         StructuralSchema schema = StructuralSchema.Read(declared);
         string storedVersion = group + "/" + (storage.Length > 0 ? storage : name);
-        CustomType type = new(schemaName, kind, schema, BuiltinSchemas.Set.Get(MetadataType))
+        CustomType type = new(schemaName, kind, schema, BuiltinSchemas.Set.Get(EmbeddedResources.MetadataType))
         {
             StoredApiVersion = storedVersion, Conversion = ConversionOf(spec, storage.Length > 0 ? storage : name),
+            PreservesUnknownFields = spec.Bool("preserveUnknownFields"),
         };
         bool hasStatus = version.Object("subresources")?["status"] is not null;
+        JsonObject? scale = version.Object("subresources", "scale");
+        List<FieldError> Validate(JsonObject o, JsonObject? old) => [.. type.Validate(o, old), .. CustomScale.Validate(scale, o, old)];
         IReadOnlyList<(PrinterColumn Column, SimpleJsonPath Path)> columns = CustomColumns.Of(version);
         bool several = spec.Items("versions").Count() > 1;
         List<string> verbs = ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
@@ -72,13 +74,13 @@ internal static class CustomDefinitions
             Default = type.Default,
             PrepareForCreate = (o, _) => PrepareForCreate(o, hasStatus),
             PrepareForUpdate = (updated, old, _) => PrepareForUpdate(updated, old, hasStatus),
-            ValidateCreate = o => type.Validate(o, null), ValidateUpdate = type.Validate,
-            Subresources = Subresources(version, kind, type, hasStatus),
+            ValidateCreate = o => Validate(o, null), ValidateUpdate = Validate,
+            Subresources = Subresources(version, kind, Validate, hasStatus),
             Deprecation = version.Bool("deprecated") ? DeprecationOf(version, kind) : null,
             SelectableFields = SelectableFields(version), UnknownField = static field => "field label not supported: " + field,
             Columns = [Columns.Name, .. columns.Select(c => c.Column)],
             Row = (o, now) => [Columns.NameOf(o), .. columns.Select(c => CustomColumns.Cell(o, c.Column, c.Path, now))],
-            FromStorage = several || type.Conversion is not null || HasDefaults(schema) ? o => FromStorage(o, kind, type) : null,
+            FromStorage = o => FromStorage(o, kind, type),
             ToStorage = several ? o => o["apiVersion"] = storedVersion : null,
         };
     }
@@ -92,13 +94,10 @@ internal static class CustomDefinitions
     private static void FromStorage(JsonObject o, GroupVersionKind kind, CustomType type)
     {
         o["apiVersion"] = kind.ApiVersion;
-        Pruning.Prune(o, type.Schema);
+        type.Prune(o);
+        EmbeddedResources.DecodeMetadata(o, type.Schema);
         type.Default(o);
     }
-
-    private static bool HasDefaults(StructuralSchema schema) =>
-        schema.Default is not null || schema.Properties.Values.Any(HasDefaults) || (schema.Items is { } items && HasDefaults(items))
-        || (schema.AdditionalProperties is { } additional && HasDefaults(additional));
 
     private static string DeprecationOf(JsonObject version, GroupVersionKind kind) =>
         version.Text("deprecationWarning") is { Length: > 0 } text ? text : $"{kind.ApiVersion} {kind.Kind} is deprecated";
@@ -121,7 +120,7 @@ internal static class CustomDefinitions
             updated.TakeFrom("status", old);
         }
 
-        Strategies.CountGeneration(updated, old, WithoutMetadata(updated).SameAs(WithoutMetadata(old)));
+        Strategies.CountGeneration(updated, old, JsonNode.DeepEquals(WithoutMetadata(updated), WithoutMetadata(old)));
     }
 
     private static JsonObject WithoutMetadata(JsonObject o)
@@ -132,7 +131,8 @@ internal static class CustomDefinitions
         return rest;
     }
 
-    private static List<SubresourceDefinition> Subresources(JsonObject version, GroupVersionKind kind, CustomType type, bool hasStatus)
+    private static List<SubresourceDefinition> Subresources(
+        JsonObject version, GroupVersionKind kind, Func<JsonObject, JsonObject, List<FieldError>> validate, bool hasStatus)
     {
         List<SubresourceDefinition> all = [];
         if (hasStatus)
@@ -141,7 +141,7 @@ internal static class CustomDefinitions
             {
                 Name = "status", Kind = kind, Verbs = GetPatchUpdate, KeptMetadata = Strategies.UsersMetadata,
                 PrepareForUpdate = static (updated, old, _) => KeepAllButStatus(updated, old),
-                ValidateUpdate = type.Validate,
+                ValidateUpdate = validate,
             });
         }
 

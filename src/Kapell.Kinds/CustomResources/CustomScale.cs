@@ -15,6 +15,7 @@ internal static class CustomScale
         return new SubresourceDefinition
         {
             Name = "scale", Kind = new("autoscaling", "v1", "Scale"), Verbs = ["get", "patch", "update"],
+            ReplicasPath = string.Join('.', wanted),
             View = parent => View(parent, wanted, actual, selector), Merge = (parent, view) => Merge(parent, view, wanted),
             ValidateView = static view =>
             {
@@ -32,6 +33,34 @@ internal static class CustomScale
                 Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"]));
             },
         };
+    }
+
+    /// <summary>Validates the changed fields of a custom resource that its Scale shows.</summary>
+    public static List<FieldError> Validate(JsonObject? scale, JsonObject obj, JsonObject? old)
+    {
+        List<FieldError> errors = [];
+        foreach ((string setting, string path) in scale?.Select(static s => (s.Key, s.Value.AsText() ?? "")) ?? [])
+        {
+            string[] steps = PathOf(path);
+            if (steps.Length == 0 || Find(obj, steps) is not { } value || JsonNode.DeepEquals(value, Find(old, steps)))
+            {
+                continue;
+            }
+
+            string? fault = value.AsLong() switch
+            {
+                _ when setting == "labelSelectorPath" => value.AsText() is null ? "should be a string" : null,
+                null or < 0 => "should be a non-negative integer",
+                > int.MaxValue => $"should be less than or equal to {int.MaxValue}",
+                _ => null,
+            };
+            if (fault is not null)
+            {
+                errors.Add(FieldError.Invalid(FieldPath.New(path), value, fault));
+            }
+        }
+
+        return errors;
     }
 
     private static string[] PathOf(string path) => path.Split('.', StringSplitOptions.RemoveEmptyEntries);

@@ -31,6 +31,18 @@ internal sealed class FieldSet
 
     private ReadOnlySpan<(string Element, FieldSet Set)> Children => _children.AsSpan(0, _count);
 
+    /// <summary>Returns the set of dotted paths of fields, such as <c>spec.replicas</c>.</summary>
+    public static FieldSet Of(params ReadOnlySpan<string> paths)
+    {
+        FieldSet set = new();
+        foreach (string path in paths)
+        {
+            set.Insert([.. path.Split('.').Select(PathElements.Field)]);
+        }
+
+        return set;
+    }
+
     public FieldSet? Child(string element)
     {
         if (_index is not null)
@@ -60,6 +72,9 @@ internal sealed class FieldSet
         node.Member = true;
     }
 
+    /// <summary>Replaces the paths below this node by the node's own.</summary>
+    public void Collapse() => (Member, _count, _index) = (true, 0, null);
+
     public bool Has(IReadOnlyList<string> path)
     {
         FieldSet? node = this;
@@ -76,22 +91,6 @@ internal sealed class FieldSet
     public FieldSet Intersection(FieldSet other) => Combine(other, static (a, b) => a && b, keepLeft: false, keepRight: false);
 
     public FieldSet Difference(FieldSet other) => Combine(other, static (a, b) => a && !b, keepLeft: true, keepRight: false);
-
-    /// <summary>Returns this set without the members of the other set and all paths below them.</summary>
-    public FieldSet RecursiveDifference(FieldSet other)
-    {
-        FieldSet result = new() { Member = Member && !other.Member };
-        foreach ((string element, FieldSet child) in Children)
-        {
-            FieldSet? gone = other.Child(element);
-            if (gone is not { Member: true })
-            {
-                result.Attach(element, gone is null ? child : child.RecursiveDifference(gone));
-            }
-        }
-
-        return result;
-    }
 
     public FieldSet Copy()
     {

@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using System.Text.Json.Nodes;
 using Kapell.Machinery.Schemas;
 
@@ -12,12 +11,9 @@ namespace Kapell.Machinery.Apply;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public static class ManagedFields
 {
-    internal static readonly FieldSet Stripped = Paths(
+    internal static readonly FieldSet Stripped = FieldSet.Of(
         "apiVersion", "kind", "metadata", "metadata.name", "metadata.namespace", "metadata.creationTimestamp", "metadata.selfLink",
         "metadata.uid", "metadata.clusterName", "metadata.generation", "metadata.managedFields", "metadata.resourceVersion");
-
-    private static readonly FieldSet Status = Paths("status");
-    private static readonly ConditionalWeakTable<IReadOnlyList<string>, FieldSet> OfStatus = [];
 
     /// <summary>
     /// Records in <paramref name="new"/> what <paramref name="manager"/> changed against <paramref name="old"/> (null on create). An
@@ -25,11 +21,10 @@ public static class ManagedFields
     /// </summary>
     public static void OnUpdate(
         JsonObject? old, JsonObject @new, string manager, string apiVersion, string subresource, DateTimeOffset now, TypeSchema schema) =>
-        OnUpdate(old, @new, manager, apiVersion, subresource, now, schema, Ignored(subresource, schema));
+        OnUpdate(old, @new, manager, apiVersion, subresource, now, schema, UsualFilter(subresource, schema));
 
-    /// <param name="ignored">The fields that the write cannot change, because the kind's strategy restores them.</param>
     internal static void OnUpdate(JsonObject? old, JsonObject @new, string manager, string apiVersion, string subresource,
-        DateTimeOffset now, TypeSchema schema, FieldSet ignored)
+        DateTimeOffset now, TypeSchema schema, FieldFilter filter)
     {
         ManagerEntries entries = ManagerEntries.Decode(old, @new, subresource, schema);
         JsonObject? metadata = @new.Object("metadata");
@@ -42,15 +37,21 @@ public static class ManagedFields
 
         TypedPlace root = new(schema.OpenValue, null);
         WholeValueOwners.Expand(entries, old, root);
-        Update(entries, old ?? [], @new, ManagerId.Of(manager, false, apiVersion, subresource), apiVersion, now, schema, ignored);
+        Update(entries, old ?? [], @new, ManagerId.Of(manager, false, apiVersion, subresource), apiVersion, now, schema, filter);
         WholeValueOwners.Exempt(entries, @new, root);
         entries.WriteTo(@new);
     }
 
     internal static void Update(ManagerEntries entries, JsonObject old, JsonObject @new, ManagerId self, string apiVersion,
-        DateTimeOffset now, TypeSchema schema, FieldSet ignored)
+        DateTimeOffset now, TypeSchema schema, FieldFilter filter)
     {
-        Comparison comparison = TypedWalks.Compare(old, @new, new TypedPlace(schema.OpenValue, null), ignored);
+        Comparison comparison = new(old, @new, new TypedPlace(schema.OpenValue, null), filter);
+        if (comparison.HasKeylessItem)
+        {
+            entries.All.Clear(); // as upstream, the object becomes untracked
+            return;
+        }
+
         FieldSet changed = comparison.Changed;
         FieldSet taken = changed.Difference(Stripped), lost = changed.Union(comparison.Removed);
 
@@ -67,18 +68,12 @@ public static class ManagedFields
         entries.CapUpdaters();
     }
 
-    /// <summary>
-    /// The fields that a request cannot own because the strategy resets them: status in the main resource, spec in /status.
-    /// </summary>
-    internal static FieldSet Ignored(string subresource, TypeSchema schema) => Ignored(subresource, schema.Field("status") is not null, []);
-
-    /// <param name="keepsStatus">True if a write to the main resource cannot change the status.</param>
-    /// <param name="keptMetadata">The fields of the metadata that a write to the status cannot change.</param>
-    internal static FieldSet Ignored(string subresource, bool keepsStatus, IReadOnlyList<string> keptMetadata) => subresource switch
+    /// <summary>The filter of most kinds: the main resource cannot own the status, and /status cannot own the spec.</summary>
+    internal static FieldFilter UsualFilter(string subresource, TypeSchema schema) => subresource switch
     {
-        "" when keepsStatus => Status,
-        "status" => OfStatus.GetValue(keptMetadata, static kept => Paths(["spec", .. kept.Select(static name => "metadata." + name)])),
-        _ => new FieldSet(),
+        "" when schema.Field("status") is not null => FieldFilter.ExceptStatus,
+        "status" => FieldFilter.ExceptSpec,
+        _ => FieldFilter.All,
     };
 
     internal static JsonObject WithoutManagedFields(JsonObject? obj)
@@ -86,16 +81,5 @@ public static class ManagedFields
         JsonObject copy = (JsonObject?)obj?.DeepClone() ?? [];
         copy.Object("metadata")?.Remove("managedFields");
         return copy;
-    }
-
-    private static FieldSet Paths(params ReadOnlySpan<string> paths)
-    {
-        FieldSet set = new();
-        foreach (string path in paths)
-        {
-            set.Insert([.. path.Split('.').Select(PathElements.Field)]);
-        }
-
-        return set;
     }
 }

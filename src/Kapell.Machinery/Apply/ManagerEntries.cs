@@ -41,7 +41,7 @@ internal sealed class ManagerEntries
 
     /// <summary>
     /// Reads the entries from the request's object, or from the live object if they are absent or malformed, so that clients unaware of
-    /// managedFields do not erase them. A single empty entry resets them. Requests to a subresource cannot set them.
+    /// managedFields do not erase them. An empty list or entry resets them. Requests to a subresource cannot set them.
     /// </summary>
     public static ManagerEntries Decode(JsonObject? live, JsonObject requested, string subresource, TypeSchema schema)
     {
@@ -52,7 +52,7 @@ internal sealed class ManagerEntries
         }
 
         JsonArray? list = requested.Object("metadata").Array("managedFields");
-        if (list is [JsonObject { Count: 0 }])
+        if (list is [] or [JsonObject { Count: 0 }])
         {
             return new ManagerEntries();
         }

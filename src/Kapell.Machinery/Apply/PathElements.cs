@@ -8,15 +8,17 @@ namespace Kapell.Machinery.Apply;
 /// <summary>Serializes FieldsV1 path elements and formats field paths for messages.</summary>
 internal static class PathElements
 {
+    /// <summary>The path element of an item that has none of its list's keys.</summary>
+    public const string NoKeys = "k:{}";
+
     public static string Field(string name) => "f:" + name;
 
     /// <summary>
     /// Returns the path element of an item in a set or keyed list. An absent key takes the schema's default (TCP for a port's protocol); a
-    /// key without a default is omitted and returned in <paramref name="missingKey"/>.
+    /// key without a default is omitted.
     /// </summary>
-    public static string OfItem(JsonNode? item, FieldSchema list, out string? missingKey)
+    public static string OfItem(JsonNode? item, FieldSchema list)
     {
-        missingKey = null;
         if (list.ListType == ListType.Set)
         {
             return "v:" + Text(item);
@@ -30,19 +32,15 @@ internal static class PathElements
         JsonObject key = [];
         foreach (string name in list.ListMapKeys.Order(StringComparer.Ordinal))
         {
-            JsonNode? value = (item as JsonObject)?[name];
-            if (value is null && list.Value.Items?.Type?.Field(name) is { DefaultJson.Length: > 0 } field)
+            Slot value = Slot.In(item as JsonObject, name);
+            if (!value.IsPresent && list.Value.Items?.Type?.Field(name) is { } field)
             {
-                value = JsonNode.Parse(field.DefaultJson);
+                value = field.DefaultJson.Length > 0 ? Slot.Of(JsonNode.Parse(field.DefaultJson)) : GoForm.Of(value, field);
             }
 
-            if (value is null)
+            if (value.IsPresent)
             {
-                missingKey = name;
-            }
-            else
-            {
-                key[name] = value.DeepClone();
+                key[name] = value.Value?.DeepClone();
             }
         }
 

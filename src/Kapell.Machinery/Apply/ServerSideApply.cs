@@ -17,18 +17,17 @@ public static class ServerSideApply
 
     /// <summary>Applies a configuration as the given field manager; with <c>force</c> it takes over conflicting fields.</summary>
     /// <param name="live">The stored object; null if the apply creates it.</param>
-    /// <param name="config">The caller's configuration, decoded but not defaulted. It is not modified.</param>
-    /// <returns>A new object with its managedFields, to be defaulted, validated and stored.</returns>
+    /// <param name="config">The caller's configuration as it was written, with its nulls and empty lists. It is not modified.</param>
+    /// <returns>A new object with its managedFields, to be decoded, defaulted, validated and stored.</returns>
     /// <exception cref="StatusException">Conflict with one cause per field, or BadRequest.</exception>
     public static JsonObject Apply(
         JsonObject? live, JsonObject config, string manager, bool force, string apiVersion, string subresource, DateTimeOffset now,
         TypeSchema schema) =>
-        Apply(live, config, manager, force, apiVersion, subresource, now, schema, ManagedFields.Ignored(subresource, schema));
+        Apply(live, config, manager, force, apiVersion, subresource, now, schema, ManagedFields.UsualFilter(subresource, schema));
 
-    /// <param name="ignored">The fields that the write cannot change, because the kind's strategy restores them.</param>
     internal static JsonObject Apply(
         JsonObject? live, JsonObject config, string manager, bool force, string apiVersion, string subresource, DateTimeOffset now,
-        TypeSchema schema, FieldSet ignored)
+        TypeSchema schema, FieldFilter filter)
     {
         string version = config.Text("apiVersion");
         if (version != apiVersion)
@@ -36,7 +35,7 @@ public static class ServerSideApply
             throw Bad($"Incorrect version specified in apply patch. Specified patch version: {version}, expected: {apiVersion}");
         }
 
-        if (config["metadata"] is JsonObject given && given.ContainsKey("managedFields"))
+        if (config.Object("metadata").Has("managedFields"))
         {
             throw Bad("metadata.managedFields must be nil");
         }
@@ -49,13 +48,14 @@ public static class ServerSideApply
         {
             // The object has no managedFields yet: assign its existing fields to the manager "before-first-apply".
             ManagerId first = ManagerId.Of("before-first-apply", false, apiVersion, subresource);
-            ManagedFields.Update(entries, [], before, first, apiVersion, now, schema, ignored);
+            ManagedFields.Update(entries, [], before, first, apiVersion, now, schema, filter);
         }
 
         WholeValueOwners.Expand(entries, before, root);
-        Run run = new(entries, before, config, ManagerId.Of(manager, true, apiVersion, subresource), apiVersion, now, schema, ignored);
+        Run run = new(entries, before, config, ManagerId.Of(manager, true, apiVersion, subresource), apiVersion, now, schema, filter);
         JsonObject result = run.Merged();
-        List<(ManagerId Manager, FieldSet Set)> conflicts = force ? [] : run.Conflicts(result);
+        Comparison comparison = run.Compare(result);
+        List<(ManagerId Manager, FieldSet Set)> conflicts = force ? [] : run.Conflicts(comparison);
         if (conflicts.Count > 0 && manager == Kubectl)
         {
             conflicts = WithoutLastApplied(conflicts, before, apiVersion, root);
@@ -66,7 +66,7 @@ public static class ServerSideApply
             throw new StatusException(ApplyConflicts.ToStatus(conflicts));
         }
 
-        run.Settle(result, create: live is null);
+        run.Settle(result, comparison, create: live is null);
         if (manager == Kubectl)
         {
             RenewLastApplied(result, config);
@@ -75,7 +75,7 @@ public static class ServerSideApply
         return result;
     }
 
-    // Each item of a keyed list needs complete and unique keys, because ownership is tracked by key.
+    // Each item of a keyed list needs a unique key, because ownership is tracked by key.
     private static void Check(JsonNode? value, TypedPlace place, FieldPath path, JsonObject config, string apiVersion)
     {
         if (place.ShapeOf(value) == TypedShape.Items)
@@ -84,11 +84,10 @@ public static class ServerSideApply
             int index = 0;
             foreach (JsonNode? item in value as JsonArray ?? [])
             {
-                string element = PathElements.OfItem(item, place.Field!, out string? missing);
-                if (missing is not null)
+                string element = PathElements.OfItem(item, place.Field!);
+                if (FaultOfItem(item, element, place.Field!) is { } fault)
                 {
-                    throw Untyped($"{Dotted(path)}: element {index}: associative list with keys has an element that omits key field "
-                        + $"\"{missing}\" (and doesn't have default value)");
+                    throw Untyped($"{Dotted(path)}: element {index}: {fault}");
                 }
 
                 if (!seen.Add(element))
@@ -99,9 +98,16 @@ public static class ServerSideApply
                 Check(item, place.Item, path.Index(index++), config, apiVersion);
             }
         }
-        else if (place.ShapeOf(value) == TypedShape.Fields)
+        else if (value is JsonArray atomic && place.Value.Kind == ValueKind.List)
         {
-            foreach ((string name, JsonNode? item) in value as JsonObject ?? [])
+            for (int i = 0; i < atomic.Count; i++)
+            {
+                Check(atomic[i], place.Item, path.Index(i), config, apiVersion);
+            }
+        }
+        else if (value is JsonObject fields && place.Value.Kind is ValueKind.Object or ValueKind.Map)
+        {
+            foreach ((string name, JsonNode? item) in fields)
             {
                 Check(item, place.Child(name), path.Child(name), config, apiVersion);
             }
@@ -111,6 +117,15 @@ public static class ServerSideApply
             $"failed to create typed patch object ({config.Object("metadata").Text("namespace")}/{config.Object("metadata").Text("name")}; "
                 + $"{apiVersion}, Kind={config.Text("kind")}): {why}");
     }
+
+    private static string? FaultOfItem(JsonNode? item, string element, FieldSchema list) => item switch
+    {
+        null when list.ListType == ListType.Set => "associative list without keys has an element that's an explicit null",
+        null => "associative list with keys may not have a null element",
+        _ when element == PathElements.NoKeys => "associative list with keys has an element that omits all key fields "
+            + $"[\"{string.Join("\" \"", list.ListMapKeys)}\"] (and doesn't have default values for any key fields)",
+        _ => null,
+    };
 
     private static string Dotted(FieldPath path) => "." + path;
 
@@ -125,7 +140,7 @@ public static class ServerSideApply
             return conflicts;
         }
 
-        Comparison since = TypedWalks.Compare(applied, live, root);
+        Comparison since = new(applied, live, root, FieldFilter.All);
         FieldSet allowed = TypedWalks.ToFieldSet(applied, root).Difference(since.Changed).Difference(since.Removed);
         return [.. conflicts.Select(c => (c.Manager, Set: c.Set.Difference(allowed))).Where(c => !c.Set.IsEmpty)];
     }
@@ -169,12 +184,10 @@ public static class ServerSideApply
     /// <summary>The state of one apply operation.</summary>
     private sealed class Run(
         ManagerEntries entries, JsonObject live, JsonObject config, ManagerId self, string apiVersion, DateTimeOffset now,
-        TypeSchema schema, FieldSet ignored)
+        TypeSchema schema, FieldFilter filter)
     {
         private readonly TypedPlace _root = new(schema.OpenValue, null);
-        private readonly FieldSet _claimed = TypedWalks.ToFieldSet(config, new TypedPlace(schema.OpenValue, null))
-            .RecursiveDifference(ignored);
-
+        private readonly FieldSet _claimed = TypedWalks.ToFieldSet(config, new TypedPlace(schema.OpenValue, null), filter);
         private readonly FieldSet? _last = entries.All.GetValueOrDefault(self)?.Set;
         private readonly string? _lastTime = entries.All.GetValueOrDefault(self)?.Time;
 
@@ -197,12 +210,12 @@ public static class ServerSideApply
             return TypedWalks.Remove(merged, all.Difference(SetOf(pruned)).Intersection(last).Difference(_claimed), _root);
         }
 
-        public List<(ManagerId Manager, FieldSet Set)> Conflicts(JsonObject result) =>
-            entries.ConflictsWith(TypedWalks.Compare(live, result, _root, ignored).Changed, self);
+        public Comparison Compare(JsonObject result) => new(live, result, _root, filter, _claimed);
 
-        public void Settle(JsonObject result, bool create)
+        public List<(ManagerId Manager, FieldSet Set)> Conflicts(Comparison comparison) => entries.ConflictsWith(comparison.Changed, self);
+
+        public void Settle(JsonObject result, Comparison comparison, bool create)
         {
-            Comparison comparison = TypedWalks.Compare(live, result, _root, ignored);
             entries.TakeFromOthers(comparison.Changed.Union(comparison.Removed), self);
             bool changed = create || !JsonNode.DeepEquals(live, result);
             FieldSet set = _claimed.Difference(ManagedFields.Stripped);

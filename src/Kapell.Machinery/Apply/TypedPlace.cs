@@ -11,6 +11,13 @@ internal enum TypedShape
     Items,
 }
 
+/// <summary>An item of a set or keyed list, with its path element.</summary>
+internal readonly record struct KeyedItem(string Element, JsonNode? Value)
+{
+    /// <summary>True if another item of the list has the same key.</summary>
+    public bool IsDuplicate { get; init; }
+}
+
 /// <summary>A position in a typed object: the value's schema and the field that holds it, which declares list type and keys.</summary>
 /// <param name="Depth">The number of undeclared fields above the value.</param>
 internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field, int Depth = 0)
@@ -22,11 +29,12 @@ internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field
     public bool IsFreeForm =>
         Value == ValueSchema.FreeForm || Value.Type is { IsFreeForm: true } || (Field is { Name: "" } && Value.Kind == ValueKind.List);
 
-    /// <summary>True if null is a value here. Elsewhere it means the same as an absent field.</summary>
+    /// <summary>True if null can be stored here.</summary>
     public bool AllowsNull => Value == ValueSchema.FreeForm || Field is { Nullable: true };
 
     private TypedShape Shape => Value.Kind switch
     {
+        ValueKind.Object when Field is { Granular: true } => TypedShape.Fields,
         ValueKind.Object => Value.Type!.Atomic || Field is { Atomic: true } && Field.Value == Value ? TypedShape.Leaf : TypedShape.Fields,
         ValueKind.Map => Field is { Atomic: true } ? TypedShape.Leaf : TypedShape.Fields,
         ValueKind.List => Field is { ListType: ListType.Set or ListType.Map } && Field.Value == Value ? TypedShape.Items : TypedShape.Leaf,
@@ -41,9 +49,13 @@ internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field
         _ => TypedShape.Leaf,
     };
 
-    /// <summary>True if upstream's Go type always has this field, so that adding or removing it is not tracked as a change.</summary>
-    public bool AlwaysThere => Field is not null && Field.Value == Value
-        && (Field.AlwaysThere || (Field.Required && Value.Kind is ValueKind.List or ValueKind.Map));
+    /// <summary>True for an object or list that is not empty in <see cref="GoForm"/>.</summary>
+    public bool HasChildren(JsonNode? value) => value switch
+    {
+        JsonObject fields => fields.Count > 0 || Value.Type is { AlwaysWritten.Length: > 0 },
+        JsonArray items => items.Count > 0,
+        _ => false,
+    };
 
     public TypedPlace Child(string name)
     {
@@ -58,17 +70,20 @@ internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field
 
     public TypedPlace Item => new(Value.Items!, null);
 
-    /// <summary>Returns a list's items with their path elements, in order. Of duplicates only the first is kept.</summary>
-    public List<(string Element, JsonNode? Item)> Items(JsonNode? list)
+    /// <summary>Returns a list's items with their path elements, in order.</summary>
+    public List<KeyedItem> Items(JsonNode? list)
     {
-        List<(string, JsonNode?)> items = [];
-        HashSet<string>? seen = list is JsonArray { Count: > 1 } many ? new(many.Count) : null;
+        List<KeyedItem> items = [];
+        Dictionary<string, int>? firsts = list is JsonArray { Count: > 1 } many ? new(many.Count) : null;
         foreach (JsonNode? item in list as JsonArray ?? [])
         {
-            string element = PathElements.OfItem(item, Field!, out _);
-            if (seen?.Add(element) != false)
+            string element = PathElements.OfItem(item, Field!);
+            bool isDuplicate = firsts?.TryAdd(element, items.Count) == false;
+            items.Add(new KeyedItem(element, item) { IsDuplicate = isDuplicate });
+            if (isDuplicate)
             {
-                items.Add((element, item));
+                int first = firsts![element];
+                items[first] = items[first] with { IsDuplicate = true };
             }
         }
 

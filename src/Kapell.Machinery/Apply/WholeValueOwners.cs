@@ -58,6 +58,8 @@ internal static class WholeValueOwners
     {
         if (owners.Length == 0 || place.ShapeOf(live) == TypedShape.Leaf)
         {
+            // After a definition has made a value atomic, the owners of its parts own all of it.
+            Array.ForEach(owners, static owner => owner.Collapse());
             return;
         }
 
@@ -68,7 +70,7 @@ internal static class WholeValueOwners
         }
 
         foreach ((string element, JsonNode? item, TypedPlace child) in place.ShapeOf(live) == TypedShape.Items
-            ? place.Items(live).Select(i => (i.Element, i.Item, place.Item))
+            ? place.Items(live).Select(i => (i.Element, i.Value, place.Item))
             : (live as JsonObject ?? []).Select(p => (PathElements.Field(p.Key), p.Value, place.Child(p.Key))))
         {
             Visit([.. owners.Select(o => o.Child(element)).OfType<FieldSet>()], item, child, visit);

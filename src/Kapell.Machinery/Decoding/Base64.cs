@@ -3,6 +3,22 @@ namespace Kapell.Machinery.Decoding;
 /// <summary>Validates base64 as Go's decoder does: line breaks are skipped and padding is required.</summary>
 internal static class Base64
 {
+    /// <summary>Returns valid base64 as Go writes it back: without line breaks, and with the unused last bits cleared.</summary>
+    public static string Canonical(string text)
+    {
+        const string Alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+        text = text.ReplaceLineEndings("");
+        int last = text.AsSpan().LastIndexOfAnyExcept('=');
+        if (last < 0)
+        {
+            return text;
+        }
+
+        int unusedBits = 2 * (text.Length - 1 - last);
+        char cleared = Alphabet[Alphabet.IndexOf(text[last], StringComparison.Ordinal) >> unusedBits << unusedBits];
+        return cleared == text[last] ? text : $"{text.AsSpan(0, last)}{cleared}{text.AsSpan(last + 1)}";
+    }
+
     /// <summary>Returns the offset that Go reports for the first error; -1 if the text is valid.</summary>
     public static int FirstFault(string text)
     {

@@ -12,12 +12,13 @@ namespace Kapell.Machinery.Decoding;
 /// The state of decoding one object. Records the first type error in the form of Go's UnmarshalTypeError (innermost struct, path without
 /// indices) and all strict errors in Kubernetes' form (path with indices). The JSON reader bounds the depth.
 /// </summary>
-/// <param name="keepsZeros">True for an apply configuration, in which a zero claims its field.</param>
+/// <param name="keepsZeros">True to keep the zeros that Go's omitempty leaves out.</param>
 internal sealed class DecodingRun(bool keepsZeros)
 {
     private readonly List<string> _names = [];
     private readonly List<(string? Name, int Index)> _strictPath = [];
     private string _struct = "";
+    private int _respellings;
 
     public string? Fault { get; private set; }
 
@@ -29,7 +30,7 @@ internal sealed class DecodingRun(bool keepsZeros)
     {
         if (schema.Kind == ValueKind.Raw)
         {
-            return schema.Type is { } type && reader.TokenType == JsonTokenType.StartObject ? Object(ref reader, type) : Raw(ref reader);
+            return schema.Type is { } type && reader.TokenType == JsonTokenType.StartObject ? Lenient(ref reader, type) : Raw(ref reader);
         }
 
         if (reader.TokenType == JsonTokenType.Null)
@@ -54,11 +55,21 @@ internal sealed class DecodingRun(bool keepsZeros)
         };
     }
 
+    /// <summary>Decodes an object whose Go type has its own UnmarshalJSON, which drops unknown fields without a report.</summary>
+    private JsonObject Lenient(ref Utf8JsonReader reader, TypeSchema type)
+    {
+        int reported = StrictErrors.Count;
+        JsonObject result = Object(ref reader, type);
+        StrictErrors.RemoveRange(reported, StrictErrors.Count - reported);
+        return result;
+    }
+
     private JsonObject Object(ref Utf8JsonReader reader, TypeSchema type)
     {
         JsonObject result = [];
         string outer = _struct;
         ulong seen = 0;
+        int respellings = _respellings;
         while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
         {
             int index = type.IndexOf(reader.ValueIsEscaped ? Encoding.UTF8.GetBytes(reader.GetString()!) : reader.ValueSpan);
@@ -98,11 +109,21 @@ internal sealed class DecodingRun(bool keepsZeros)
             }
         }
 
+        if (_respellings > respellings)
+        {
+            Respelled.Add(result);
+        }
+
         return result;
     }
 
-    /// <summary>True for a field whose empty list must be kept: upstream defaults absent HPA policies but refuses an empty list.</summary>
-    private static bool EmptyCounts(string type, string field) => (type, field) is ("HPAScalingRules", "policies");
+    /// <summary>True for a field in which upstream tells an empty list or map from an absent one.</summary>
+    private bool EmptyCounts(string type, string field) => (type, field) switch
+    {
+        ("HPAScalingRules", "policies") or ("JSONSchemaProps", "dependencies") => true, // refused if empty
+        ("ObjectMeta", "managedFields") => _names.Count <= 2, // resets the object's own managers; means nothing in a template
+        _ => false,
+    };
 
     private JsonObject? Map(ref Utf8JsonReader reader, ValueSchema schema, bool required)
     {
@@ -122,7 +143,9 @@ internal sealed class DecodingRun(bool keepsZeros)
             _strictPath.RemoveAt(_strictPath.Count - 1);
         }
 
-        return result.Count == 0 && !required ? null : result;
+        bool isDropped = result.Count == 0 && !required;
+        _respellings += isDropped ? 1 : 0;
+        return isDropped ? null : result;
     }
 
     private JsonArray? List(ref Utf8JsonReader reader, ValueSchema schema, bool required)
@@ -136,7 +159,9 @@ internal sealed class DecodingRun(bool keepsZeros)
             _strictPath.RemoveAt(_strictPath.Count - 1);
         }
 
-        return result.Count == 0 && !required ? null : result;
+        bool isDropped = result.Count == 0 && !required;
+        _respellings += isDropped ? 1 : 0;
+        return isDropped ? null : result;
     }
 
     // A null item of a list or map decodes to Go's zero value.
@@ -219,10 +244,7 @@ internal sealed class DecodingRun(bool keepsZeros)
             return null;
         }
 
-        // Remove the line breaks from wrapped base64.
-        return JsonValue.Create(
-            text.AsSpan().ContainsAny('\r', '\n')
-                ? text.Replace("\r", "", StringComparison.Ordinal).Replace("\n", "", StringComparison.Ordinal) : text);
+        return JsonValue.Create(Base64.Canonical(text));
     }
 
     private JsonNode? Time(ref Utf8JsonReader reader, ValueKind kind)
@@ -238,6 +260,20 @@ internal sealed class DecodingRun(bool keepsZeros)
             string layout = kind == ValueKind.Time ? "2006-01-02T15:04:05Z07:00" : "2006-01-02T15:04:05.000000Z07:00";
             Fault ??= $"parsing time \"{text}\" as \"{layout}\": cannot parse \"{text}\" as \"2006\"";
             return null;
+        }
+
+        // Go's layout for a MicroTime demands exactly six digits after the second.
+        const int SecondsEnd = 19;
+        if (kind == ValueKind.MicroTime && (text[SecondsEnd] != '.' || text.AsSpan(SecondsEnd + 1).IndexOfAnyExceptInRange('0', '9') != 6))
+        {
+            Fault ??= $"parsing time \"{text}\" as \"2006-01-02T15:04:05.000000Z07:00\": "
+                + $"cannot parse \"{text[SecondsEnd..]}\" as \".000000\"";
+            return null;
+        }
+
+        if (time == default)
+        {
+            return null; // Go's zero time means unset
         }
 
         return JsonValue.Create(kind == ValueKind.Time ? KubeTime.Format(time) : KubeTime.FormatMicro(time));
@@ -260,7 +296,9 @@ internal sealed class DecodingRun(bool keepsZeros)
             return null;
         }
 
-        return JsonValue.Create(quantity.ToString());
+        string canonical = quantity.ToString();
+        _respellings += canonical == text ? 0 : 1;
+        return JsonValue.Create(canonical);
     }
 
     private JsonNode? NumberOrText(ref Utf8JsonReader reader)

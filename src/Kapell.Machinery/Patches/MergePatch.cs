@@ -22,8 +22,17 @@ public static class MergePatch
 
     /// <summary>Parses a UTF-8 merge patch and returns a patched copy of the target.</summary>
     /// <exception cref="StatusException">BadRequest: the patch is not a JSON object.</exception>
-    public static JsonObject Apply(JsonObject target, ReadOnlyMemory<byte> patch) =>
-        (JsonObject)Apply(target, (JsonNode)PatchBody.Object(patch))!;
+    /// <remarks>Like upstream and unlike the RFC, it also drops the null fields of objects inside lists.</remarks>
+    public static JsonObject Apply(JsonObject target, ReadOnlyMemory<byte> patch)
+    {
+        JsonNode changes = PatchBody.Object(patch);
+        if (patch.Span.IndexOf("null"u8) >= 0)
+        {
+            DropNullFields(changes, isInList: false);
+        }
+
+        return (JsonObject)Apply(target, changes)!;
+    }
 
     /// <summary>
     /// Returns the smallest patch that turns <paramref name="from"/> into <paramref name="to"/>. A merge patch cannot set a field to null.
@@ -57,6 +66,29 @@ public static class MergePatch
         }
 
         return patch;
+    }
+
+    private static void DropNullFields(JsonNode? node, bool isInList)
+    {
+        if (node is JsonArray list)
+        {
+            foreach (JsonNode? item in list)
+            {
+                DropNullFields(item, isInList: true);
+            }
+        }
+        else if (node is JsonObject fields)
+        {
+            foreach ((string name, JsonNode? value) in fields.ToArray())
+            {
+                if (value is null && isInList)
+                {
+                    fields.Remove(name);
+                }
+
+                DropNullFields(value, isInList);
+            }
+        }
     }
 
     private static void Merge(JsonObject target, JsonObject patch)

@@ -63,6 +63,23 @@ public sealed record FieldSchema
     /// <summary>True for a field of a custom resource that may hold null.</summary>
     internal bool Nullable { get; init; }
 
+    /// <summary>True if server-side apply merges this field's object although its type is atomic.</summary>
+    internal bool Granular { get; init; }
+
+    /// <summary>True for a field without omitempty whose zero is not stored, unlike that of <see cref="WirePlace.ZeroShown"/>.</summary>
+    internal bool LacksOmitEmpty { get; init; }
+
+    /// <summary>True if Go writes the field to JSON even when it is zero: omitempty is not set, or has no effect on a struct.</summary>
+    internal bool IsAlwaysWritten => Wire switch
+    {
+        _ when LacksOmitEmpty => true,
+        null => AlwaysThere,
+        { ByPointer: true } => false,
+        { ZeroShown: true } => true,
+        _ when Value.Kind == ValueKind.Time => Name != "creationTimestamp", // the one field with omitzero
+        _ => Value.Kind is ValueKind.Object or ValueKind.Quantity or ValueKind.IntOrString or ValueKind.MicroTime or ValueKind.Raw,
+    };
+
     /// <summary>The default value as JSON text, such as <c>"TCP"</c>; empty if absent.</summary>
     public string DefaultJson { get; init; } = "";
 

@@ -45,6 +45,8 @@ public sealed class TypeSchema
     /// <summary>The fields, sorted by name.</summary>
     public IReadOnlyList<FieldSchema> Fields => _fields;
 
+    internal FieldSchema[] AlwaysWritten => field ??= Array.FindAll(_fields, static f => f.IsAlwaysWritten);
+
     /// <summary>The fields by their protobuf numbers; empty when the type has no protobuf form.</summary>
     internal WireNode Wire => field ??= WireNode.Of(Fields);
 

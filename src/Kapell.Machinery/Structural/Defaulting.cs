@@ -8,41 +8,58 @@ namespace Kapell.Machinery.Structural;
 public static class Defaulting
 {
     /// <summary>Sets defaults in place. A null in a field that is not nullable is treated as absent.</summary>
-    public static void Apply(JsonNode? node, StructuralSchema schema)
+    public static void Apply(JsonNode? node, StructuralSchema schema) => Apply(node, schema, dropsNulls: true);
+
+    /// <param name="dropsNulls">False to leave a null without a default for the validation to refuse, as after an apply.</param>
+    internal static void Apply(JsonNode? node, StructuralSchema schema, bool dropsNulls)
     {
         if (node is JsonArray list && schema.Items is { } items)
         {
-            foreach (JsonNode? item in list)
+            for (int i = 0; i < list.Count; i++)
             {
-                Apply(item, items);
+                if (list[i] is null && !items.Nullable)
+                {
+                    list[i] = items.Default?.DeepClone();
+                }
+
+                Apply(list[i], items, dropsNulls);
             }
         }
         else if (node is JsonObject map)
         {
-            foreach ((string name, StructuralSchema child) in schema.Properties)
-            {
-                if (map[name] is not null || (map.ContainsKey(name) && child.Nullable))
-                {
-                    continue;
-                }
+            ApplyToFields(map, schema, dropsNulls);
+        }
+    }
 
-                if (child.Default is { } value)
-                {
-                    map[name] = value.DeepClone();
-                }
-                else
-                {
-                    map.Remove(name);
-                }
+    private static void ApplyToFields(JsonObject map, StructuralSchema schema, bool dropsNulls)
+    {
+        foreach ((string name, StructuralSchema child) in schema.Properties)
+        {
+            if (child.Default is { } value && !map.ContainsKey(name))
+            {
+                map[name] = value.DeepClone();
+            }
+        }
+
+        for (int i = map.Count - 1; i >= 0; i--)
+        {
+            (string name, JsonNode? value) = map.GetAt(i);
+            if (schema.Property(name) is not { } child || (value is null && child.Nullable))
+            {
+                continue;
             }
 
-            foreach ((string name, JsonNode? value) in map.ToArray())
+            if (value is null && child.Default is not null)
             {
-                if (value is not null && schema.Property(name) is { } child)
-                {
-                    Apply(value, child);
-                }
+                value = child.Default.DeepClone();
+                map.SetAt(i, value);
             }
+            else if (value is null && dropsNulls)
+            {
+                map.RemoveAt(i);
+            }
+
+            Apply(value, child, dropsNulls);
         }
     }
 }

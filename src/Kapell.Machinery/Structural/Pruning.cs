@@ -24,22 +24,33 @@ public static class Pruning
         return removed;
     }
 
-    private static void Prune(JsonNode? node, StructuralSchema schema, string path, bool isObject, List<string> removed)
+    /// <summary>True if pruning would remove a field from a value below the root.</summary>
+    internal static bool WouldChange(JsonNode value, StructuralSchema schema)
     {
+        List<string> removed = [];
+        Prune(value.DeepClone(), schema, "", isObject: false, removed);
+        return removed.Count > 0;
+    }
+
+    /// <param name="keepsUnknown">True for the items of a list that preserves unknown fields.</param>
+    private static void Prune(
+        JsonNode? node, StructuralSchema schema, string path, bool isObject, List<string> removed, bool keepsUnknown = false)
+    {
+        keepsUnknown |= schema.PreservesUnknown;
         if (node is JsonArray list && schema.Items is { } items)
         {
             for (int i = 0; i < list.Count; i++)
             {
-                Prune(list[i], items, $"{path}[{i}]", items.IsEmbedded, removed);
+                Prune(list[i], items, $"{path}[{i}]", items.IsEmbedded, removed, keepsUnknown);
             }
         }
         else if (node is JsonObject map)
         {
-            Fields(map, schema, path, isObject || schema.IsEmbedded, removed);
+            Fields(map, schema, path, isObject || schema.IsEmbedded, removed, keepsUnknown);
         }
     }
 
-    private static void Fields(JsonObject map, StructuralSchema schema, string path, bool isObject, List<string> removed)
+    private static void Fields(JsonObject map, StructuralSchema schema, string path, bool isObject, List<string> removed, bool keepsUnknown)
     {
         List<string>? unknown = null;
         foreach ((string name, JsonNode? value) in map)
@@ -61,7 +72,7 @@ public static class Pruning
             {
                 Prune(value, child, at, isObject: false, removed);
             }
-            else if (!schema.PreservesUnknown && !schema.AllowsAnyProperty)
+            else if (!keepsUnknown && !schema.AllowsAnyProperty)
             {
                 (unknown ??= []).Add(name);
                 if (removed.Count < ReportedMax)

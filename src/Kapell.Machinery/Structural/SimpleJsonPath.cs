@@ -46,6 +46,19 @@ public sealed class SimpleJsonPath
         return new SimpleJsonPath(text, steps);
     }
 
+    internal static bool IsValid(string text)
+    {
+        try
+        {
+            Parse(text);
+            return true;
+        }
+        catch (FormatException)
+        {
+            return false;
+        }
+    }
+
     /// <summary>Returns all elements that the path selects.</summary>
     public IReadOnlyList<JsonElement> Find(JsonElement root)
     {

@@ -28,6 +28,7 @@ public sealed class StructuralSchema
         AllowsAnyProperty = json["additionalProperties"].AsBool() == true;
         PreservesUnknown = json.Bool("x-kubernetes-preserve-unknown-fields");
         IsEmbedded = json.Bool("x-kubernetes-embedded-resource");
+        HasEmbedded = IsEmbedded || Properties.Values.Append(Items).Append(AdditionalProperties).Any(static s => s?.HasEmbedded == true);
         IsIntOrString = json.Bool("x-kubernetes-int-or-string");
         ListType = json.Text("x-kubernetes-list-type");
         ListMapKeys = Texts(json["x-kubernetes-list-map-keys"]);
@@ -69,6 +70,9 @@ public sealed class StructuralSchema
 
     /// <summary>True if the value is a complete Kubernetes object (<c>x-kubernetes-embedded-resource</c>).</summary>
     public bool IsEmbedded { get; }
+
+    /// <summary>True if <see cref="IsEmbedded"/> holds here or at any depth below.</summary>
+    internal bool HasEmbedded { get; }
 
     /// <summary>True if the value may be an integer or a string (<c>x-kubernetes-int-or-string</c>).</summary>
     public bool IsIntOrString { get; }

@@ -30,12 +30,12 @@ public static class ValueValidation
             return;
         }
 
-        if (errors.Count >= FaultsMax || (value is null && (schema.Nullable || schema.Type.Length == 0)))
+        if (errors.Count >= FaultsMax)
         {
             return;
         }
 
-        if (!HasType(value, schema))
+        if (!(value is null && schema.Nullable) && !HasType(value, schema))
         {
             string given = TypeOf(value);
             string wanted = schema.IsIntOrString ? "integer,string" : schema.Type;
@@ -50,11 +50,13 @@ public static class ValueValidation
 
         switch (value)
         {
+            case null:
+                return;
             case JsonObject map:
                 CheckMap(map, schema, path, errors, old as JsonObject);
                 break;
             case JsonArray list:
-                CheckList(list, schema, path, errors);
+                CheckList(list, schema, path, errors, old as JsonArray);
                 break;
             case JsonValue when value.AsText() is { } text:
                 CheckText(text, schema, path, errors);
@@ -86,14 +88,15 @@ public static class ValueValidation
 
         foreach ((string name, JsonNode? value) in map)
         {
-            if (schema.Property(name) is { } child)
+            bool staysNull = value is null && old?.ContainsKey(name) == true && old[name] is null;
+            if (!staysNull && schema.Property(name) is { } child)
             {
                 Check(value, child, path == FieldPath.Root ? FieldPath.New(name) : path.Child(name), errors, old?[name]);
             }
         }
     }
 
-    private static void CheckList(JsonArray list, StructuralSchema schema, FieldPath path, List<FieldError> errors)
+    private static void CheckList(JsonArray list, StructuralSchema schema, FieldPath path, List<FieldError> errors, JsonArray? old)
     {
         if (Limit(schema, "maxItems") is { } max && list.Count > max)
         {
@@ -105,15 +108,19 @@ public static class ValueValidation
             errors.Add(FieldError.Invalid(path, list, $"{path} in body should have at least {min} items"));
         }
 
+        // Only the items of a list of type map have a known previous value.
+        ILookup<string?, JsonNode?>? before = schema.ListType == "map" ? old?.ToLookup(item => KeyOf(item, schema)?.ToJsonString()) : null;
         HashSet<string> seen = new(StringComparer.Ordinal);
         for (int i = 0; i < list.Count; i++)
         {
+            JsonNode? key = KeyOf(list[i], schema);
+            string? keyText = key?.ToJsonString();
             if (schema.Items is { } items)
             {
-                Check(list[i], items, path.Index(i), errors);
+                Check(list[i], items, path.Index(i), errors, before?[keyText].FirstOrDefault());
             }
 
-            if (KeyOf(list[i], schema) is { } key && !seen.Add(key.ToJsonString()))
+            if (keyText is not null && !seen.Add(keyText))
             {
                 errors.Add(FieldError.Duplicate(path.Index(i), key));
             }
@@ -169,6 +176,18 @@ public static class ValueValidation
     private static void CheckNumber(double number, JsonNode value, StructuralSchema schema, FieldPath path, List<FieldError> errors)
     {
         string Text(double limit) => limit.ToString(CultureInfo.InvariantCulture);
+        string format = schema.Json.Text("format");
+        bool overflows = (schema.Type, format) switch
+        {
+            ("integer", "int32") => number is < int.MinValue or > int.MaxValue,
+            ("number", "float") => float.IsInfinity((float)number),
+            _ => false,
+        };
+        if (overflows)
+        {
+            errors.Add(FieldError.Invalid(path, value, $"Checked value must be of type {schema.Type} with format {format} in {path}"));
+        }
+
         if (Number(schema.Json["maximum"]) is { } max)
         {
             bool exclusive = schema.Json.Bool("exclusiveMaximum");
@@ -257,7 +276,7 @@ public static class ValueValidation
         {
             JsonValueKind.String => "string",
             JsonValueKind.True or JsonValueKind.False => "boolean",
-            _ => Number(value) is { } number && number == Math.Floor(number) && !double.IsInfinity(number) ? "integer" : "number",
+            _ => Number(value) is { } number && number == Math.Floor(number) && Math.Abs(number) <= long.MaxValue ? "integer" : "number",
         },
     };
 

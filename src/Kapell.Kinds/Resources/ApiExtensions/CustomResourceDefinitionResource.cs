@@ -22,10 +22,12 @@ internal static class CustomResourceDefinitionResource
         Namespaced = false,
         SchemaName = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.CustomResourceDefinition",
         StorageKey = "apiextensions.k8s.io/customresourcedefinitions",
+        UnconditionalUpdate = false,
         Default = Default,
         PrepareForCreate = PrepareForCreate,
         PrepareForUpdate = PrepareForUpdate,
         Validate = static crd => DefinitionValidation.Validate(crd),
+        Warnings = DefinitionValidation.Warnings,
         ValidateUpdate = DefinitionValidation.ValidateUpdate,
         // The first delete only marks the CRD; CrdController removes the finalizer when no custom resource is left.
         HoldsDeletion = static crd => !crd.Object("metadata").Has("deletionTimestamp"),
@@ -64,6 +66,11 @@ internal static class CustomResourceDefinitionResource
         if (!spec.Has("conversion"))
         {
             spec["conversion"] = new JsonObject { ["strategy"] = "None" };
+        }
+
+        if (spec.Object("conversion", "webhook") is { } hook && !hook.Has("clientConfig") && !hook.HasItems("conversionReviewVersions"))
+        {
+            spec.Object("conversion")!.Remove("webhook");
         }
 
         if (spec.Object("conversion", "webhook", "clientConfig", "service") is { } service)

@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Kinds.Resources.Shared;
 using Kapell.Machinery;
@@ -82,6 +83,14 @@ internal static class DefinitionValidation
         return errors;
     }
 
+    /// <summary>Names the printer columns that tables leave out. Upstream accepts any path that begins with a dot.</summary>
+    public static List<string> Warnings(JsonObject crd) =>
+    [
+        .. crd.Object("spec").Items("versions").SelectMany(static version => version.Items("additionalPrinterColumns"))
+            .Where(static column => !SimpleJsonPath.IsValid(column.Text("jsonPath")))
+            .Select(static column => $"the column \"{column.Text("name")}\" is not shown, because its jsonPath cannot be parsed"),
+    ];
+
     private static void Group(List<FieldError> errors, FieldPath path, string group)
     {
         if (group.Length == 0)
@@ -152,10 +161,9 @@ internal static class DefinitionValidation
                 errors.Add(FieldError.Invalid(at.Child("name"), versions[i].Text("name"), string.Join(',', faults)));
             }
 
-            if (versions[i].BoolOrNull("deprecated") != true && versions[i].Has("deprecationWarning"))
+            if (versions[i]["deprecationWarning"].AsText() is { } warning && FaultOfWarning(warning, versions[i]) is { } fault)
             {
-                errors.Add(FieldError.Invalid(at.Child("deprecationWarning"), versions[i].Text("deprecationWarning"),
-                    "can only be set for deprecated versions"));
+                errors.Add(FieldError.Invalid(at.Child("deprecationWarning"), warning, fault));
             }
 
             if (versions[i].Object("schema", "openAPIV3Schema") is { } schema)
@@ -198,6 +206,15 @@ internal static class DefinitionValidation
         }
     }
 
+    private static string? FaultOfWarning(string warning, JsonObject version) => warning switch
+    {
+        _ when !version.Bool("deprecated") => "can only be set for deprecated versions",
+        "" => "must not be an empty string",
+        _ when Encoding.UTF8.GetByteCount(warning) > 256 => "must be <= 256 characters long",
+        _ when warning.Any(char.IsControl) => "must only contain printable UTF-8 characters",
+        _ => null,
+    };
+
     private static void SelectableFields(List<FieldError> errors, FieldPath path, JsonObject version)
     {
         HashSet<string> seen = new(StringComparer.Ordinal);
@@ -224,10 +241,18 @@ internal static class DefinitionValidation
         {
             errors.Add(FieldError.Required(path, ""));
         }
+        else if (value.Contains('[', StringComparison.Ordinal))
+        {
+            errors.Add(FieldError.Invalid(path, value, "is an invalid path: array notation is not allowed"));
+        }
         else if (SchemaPaths.Find(schema, value) is not { } field)
         {
             errors.Add(FieldError.Invalid(path, value, "is an invalid path: " +
                 (value[0] is '.' or '[' ? "does not refer to a valid field" : "expected [ or . but got: " + value.Split('.')[0])));
+        }
+        else if (value.StartsWith(".metadata.", StringComparison.Ordinal))
+        {
+            errors.Add(FieldError.Invalid(path, value, "must not point to fields in metadata"));
         }
         else if (field.Text("type") is not ("string" or "integer" or "boolean"))
         {
@@ -287,17 +312,11 @@ internal static class DefinitionValidation
         string jsonPath = column.Text("jsonPath");
         if (jsonPath.Length == 0)
         {
-            errors.Add(FieldError.Required(path.Child("jsonPath"), ""));
-            return;
+            errors.Add(FieldError.Required(path.Child("JSONPath"), ""));
         }
-
-        try
+        else if (jsonPath[0] != '.')
         {
-            SimpleJsonPath.Parse(jsonPath);
-        }
-        catch (FormatException e)
-        {
-            errors.Add(FieldError.Invalid(path.Child("jsonPath"), jsonPath, "is an invalid path: " + e.Message));
+            errors.Add(FieldError.Invalid(path.Child("JSONPath"), jsonPath, "must be a simple json path starting with ."));
         }
     }
 
@@ -306,7 +325,8 @@ internal static class DefinitionValidation
         Validating.OneOf(errors, path.Child("strategy"), conversion.Text("strategy"), "None", "Webhook");
         if (conversion.Text("strategy") != "Webhook")
         {
-            if (conversion.Object("webhook") is { Count: > 0 })
+            if (conversion.Object("webhook") is { } webhook
+                && (webhook.Has("clientConfig") || webhook.HasItems("conversionReviewVersions")))
             {
                 errors.Add(FieldError.Forbidden(path.Child("webhook"), "should not be set when strategy is not set to Webhook"));
             }
@@ -326,6 +346,12 @@ internal static class DefinitionValidation
         }
 
         string[] reviews = [.. conversion.Object("webhook").Texts("conversionReviewVersions")];
+        foreach ((int i, string review) in reviews.Index())
+        {
+            IReadOnlyList<string> faults = reviews.IndexOf(review) < i ? ["duplicate version"] : Machinery.Names.IsDns1035Label(review);
+            errors.AddRange(faults.Select(fault => FieldError.Invalid(path.Child("conversionReviewVersions").Index(i), review, fault)));
+        }
+
         if (reviews.Length == 0)
         {
             errors.Add(FieldError.Required(path.Child("webhook", "conversionReviewVersions"), ""));

@@ -25,7 +25,12 @@ internal static class DaemonSetResource
         Namespaced = true,
         SchemaName = "io.k8s.api.apps.v1.DaemonSet",
         StorageKey = "daemonsets",
-        Default = Default,
+        Default = static o =>
+        {
+            // Upstream's conversion adds the annotation before the owners are recorded. The strategies then set its value.
+            o.ObjectOrNew("metadata").ObjectOrNew("annotations").Default(TemplateGeneration, "0");
+            Default(o);
+        },
         PrepareForCreate = static (o, facts) =>
         {
             Strategies.CreateWithStatus(EmptyStatus)(o, facts);

@@ -299,12 +299,13 @@ internal static class PodResource
     /// <summary>Resets the updated pod to the old one, keeping only the request's resourceVersion.</summary>
     private static void ReplaceAllBut(JsonObject updated, JsonObject old)
     {
-        JsonNode? version = updated.Object("metadata")?["resourceVersion"]?.DeepClone();
+        JsonObject requested = updated.ObjectOrNew("metadata");
         foreach (string part in new[] { "metadata", "spec", "status" })
         {
             updated.TakeFrom(part, old);
         }
 
-        updated.ObjectOrNew("metadata")["resourceVersion"] = version;
+        updated.ObjectOrNew("metadata").TakeFrom("resourceVersion", requested);
+        updated.ObjectOrNew("metadata").TakeFrom("managedFields", requested);
     }
 }

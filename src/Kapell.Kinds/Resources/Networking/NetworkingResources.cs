@@ -4,6 +4,7 @@ using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Tables;
 using Kapell.Kinds.Resources.Shared;
 using Kapell.Machinery;
+using Kapell.Machinery.Decoding;
 
 namespace Kapell.Kinds.Resources.Networking;
 
@@ -86,7 +87,8 @@ internal static class NetworkingResources
         StorageKey = "networkpolicies",
         Default = PolicyDefault,
         PrepareForCreate = static (o, _) => o.ObjectOrNew("metadata")["generation"] = 1L,
-        PrepareForUpdate = static (updated, old, _) => Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"])),
+        PrepareForUpdate = static (updated, old, _) =>
+            Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"]) && !Respelled.Contains(updated["spec"])),
         Validate = NetworkingValidation.NetworkPolicy,
         Columns = [Columns.Name, Columns.Text("Pod-Selector", "Selects the pods the policy is about."), Columns.Age],
         Row = static (o, now) => [Columns.NameOf(o), Columns.LabelSelector(o.Get("spec", "podSelector")), HumanDuration.Age(o, now)],
