@@ -6,16 +6,16 @@ using Kapell.Machinery.Yaml;
 
 namespace Kapell.Differential.Api;
 
-/// <summary>The valid objects of <c>Data/objects.yaml</c>.</summary>
+/// <summary>The valid objects in <c>Data</c>.</summary>
 internal static class Samples
 {
-    public static IEnumerable<JsonObject> Read()
+    public static IEnumerable<JsonObject> Read(string file = "objects.yaml")
     {
-        string text = File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "Data/objects.yaml"));
+        string text = File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "Data", file));
         foreach (string document in text.Split("\n---\n"))
         {
             JsonObject o = (JsonObject)(YamlToJson.Convert(Encoding.UTF8.GetBytes(document), out _)
-                ?? throw new InvalidDataException("Data/objects.yaml has an empty document"));
+                ?? throw new InvalidDataException($"Data/{file} has an empty document"));
             if (o["kind"]!.GetValue<string>() == "CertificateSigningRequest")
             {
                 o["spec"]!["request"] = Convert.ToBase64String(Encoding.ASCII.GetBytes(Request()));

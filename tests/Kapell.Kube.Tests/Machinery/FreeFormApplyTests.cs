@@ -8,7 +8,7 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Machinery;
 
-/// <summary>Tests server-side apply of custom resources. tests/upstream/apply compares random cases with upstream.</summary>
+/// <summary>Tests server-side apply of custom resources. Kapell.Differential compares random cases with upstream.</summary>
 public sealed class FreeFormApplyTests
 {
     private const string Version = "a.example/v1";
