@@ -34,7 +34,7 @@ internal sealed class BindingEndpoint(IObjectStore store, ResourceDefinition pod
         JsonObject binding = await EndpointJson.ReadAsync(context, "v1", "Binding", cancellation);
         JsonObject metadata = binding.ObjectOrNew("metadata");
         string name = isSubresource ? info.Name : metadata.Text("name");
-        if (isSubresource && metadata.Text("name") != name)
+        if (isSubresource && metadata.Text("name") is { Length: > 0 } own && own != name)
         {
             throw new StatusException(Status.BadRequest("name in URL does not match name in Binding object"));
         }

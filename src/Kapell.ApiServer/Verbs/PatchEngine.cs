@@ -56,7 +56,7 @@ internal sealed class PatchEngine(Decoder decoder)
         if (sub?.View is { } view && sub.Merge is { } merge)
         {
             TypeSchema? viewSchema = decoder.SchemaOf(sub.Kind);
-            JsonObject applied = Apply(patch, view(current), viewSchema);
+            JsonObject applied = Apply(patch, view(current), viewSchema, definition.Custom is not null);
             merge(current, decoder.Patched(applied, viewSchema, request, () => Shown(patch, applied), patch.Strict));
             return current;
         }

@@ -137,12 +137,12 @@ public sealed class ApplyTests
     }
 
     [Fact]
-    public void A_list_item_without_its_key_is_refused()
+    public void A_list_item_that_is_null_is_refused()
     {
-        StatusException e = Assert.Throws<StatusException>(() => Apply(null, Containers("""{"image":"nginx"}"""), "a"));
+        StatusException e = Assert.Throws<StatusException>(() => Apply(null, Containers("null"), "a"));
         Assert.Equal(
             "failed to create typed patch object (default/web; apps/v1, Kind=Deployment): .spec.template.spec.containers: element 0: "
-                + "associative list with keys has an element that omits key field \"name\" (and doesn't have default value)",
+                + "associative list with keys may not have a null element",
             e.Status.Message);
     }
 
