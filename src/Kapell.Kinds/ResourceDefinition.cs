@@ -231,6 +231,9 @@ public sealed record SubresourceDefinition
     /// <summary>Writes the changed view back into the parent, given (parent, view).</summary>
     public Action<JsonObject, JsonObject>? Merge { get; init; }
 
+    /// <summary>Does what upstream's conversion does to a request, before the owners of its fields are recorded.</summary>
+    internal Action<JsonObject>? Convert { get; init; }
+
     /// <summary>The parent's field that a Scale's <c>spec.replicas</c> stands for.</summary>
     internal string ReplicasPath { get; init; } = "spec.replicas";
 

@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
+using Kapell.Machinery.Decoding;
 
 namespace Kapell.ApiServer.Admission;
 
@@ -44,7 +45,7 @@ internal sealed class RuntimeClassAdmission(Func<ObjectKey, CancellationToken, V
         JsonObject spec = request.Object!.ObjectOrNew("spec");
         KubeObject? runtime = await ClassAsync(request, spec, cancellation);
         bool expected = runtime?.Root.Get("overhead", "podFixed").ValueKind == JsonValueKind.Object;
-        if (!expected && spec.Object("overhead") is { Count: > 0 })
+        if (!expected && (spec.Object("overhead") is { Count: > 0 } || Respelled.EmptyFieldsOf(spec).Contains("overhead")))
         {
             throw AdmissionErrors.Forbidden(request, runtime is null
                 ? "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead"

@@ -212,6 +212,7 @@ internal sealed class GenericRegistry(
             request.Warn(ObjectMeta.DropOwnersSaidTwice(metadata));
         }
 
+        request.Subresource?.Convert?.Invoke(next);
         ownership.OnWrite(request, old, next);
         request.Warn(ObjectMeta.DropOwnersSaidTwice(metadata)); // the manager of a patch owns its duplicates
         AdmissionRequest admitted = request.Admission(AdmissionOperation.Update, request.Name, next, old);

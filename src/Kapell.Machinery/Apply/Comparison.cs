@@ -58,8 +58,7 @@ internal sealed class Comparison
     {
         if (shape == TypedShape.Leaf || (!place.HasChildren(before.Value) && !place.HasChildren(after.Value)))
         {
-            ValueSchema schema = shape == TypedShape.Leaf ? place.Value : ValueSchema.AnyJson;
-            if (before.IsPresent && after.IsPresent && !GoForm.AreEqual(before.Value, after.Value, schema, IsApplied))
+            if (before.IsPresent && after.IsPresent && !GoForm.AreEqual(before.Value, after.Value, place.Value, IsApplied))
             {
                 Changed.Insert(_path);
             }

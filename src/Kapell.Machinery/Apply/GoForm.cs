@@ -47,7 +47,7 @@ internal static class GoForm
     {
         if (stored is JsonObject left && other is JsonObject right && (schema.Type is { IsCustom: false } || schema.Kind == ValueKind.Map))
         {
-            return HaveEqualFields(left, right, schema, isApplied) && !Respelled.Contains(right);
+            return HaveEqualFields(left, right, schema, isApplied);
         }
 
         if (stored is not JsonArray first || other is not JsonArray second || schema.Items is not { } items)
@@ -58,7 +58,8 @@ internal static class GoForm
         bool areEqual = first.Count == second.Count;
         for (int i = 0; areEqual && i < first.Count; i++)
         {
-            areEqual = AreEqual(first[i], second[i], items, isApplied);
+            // Upstream compares two lists of a Go type with reflect.DeepEqual.
+            areEqual = AreEqual(first[i], second[i], items, isApplied) && !Respelled.Contains(second[i]);
         }
 
         return areEqual;

@@ -70,6 +70,7 @@ internal sealed class DecodingRun(bool keepsZeros)
         string outer = _struct;
         ulong seen = 0;
         int respellings = _respellings;
+        List<string>? emptyFields = null;
         while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
         {
             int index = type.IndexOf(reader.ValueIsEscaped ? Encoding.UTF8.GetBytes(reader.GetString()!) : reader.ValueSpan);
@@ -99,6 +100,16 @@ internal sealed class DecodingRun(bool keepsZeros)
             _strictPath.RemoveAt(_strictPath.Count - 1);
             _names.RemoveAt(_names.Count - 1);
             _struct = outer;
+            if (value is null && reader.TokenType is JsonTokenType.EndArray or JsonTokenType.EndObject)
+            {
+                (emptyFields ??= []).Add(name);
+            }
+
+            if (value is JsonArray items && field.ListMapKeys is [string key])
+            {
+                AddMissingKeys(items, field.Value.Items!.Type?.Field(key));
+            }
+
             if (value is not null && !isOmitted)
             {
                 result[name] = value;
@@ -111,10 +122,19 @@ internal sealed class DecodingRun(bool keepsZeros)
 
         if (_respellings > respellings)
         {
-            Respelled.Add(result);
+            Respelled.Add(result, emptyFields);
         }
 
         return result;
+    }
+
+    /// <summary>Gives an item without its key the empty one, by which managedFields and later patches name it.</summary>
+    private static void AddMissingKeys(JsonArray items, FieldSchema? key)
+    {
+        for (int i = 0; key is { Wire.ZeroShown: true, Value.Kind: ValueKind.Text } && i < items.Count; i++)
+        {
+            (items[i] as JsonObject)?.Default(key.Name, "");
+        }
     }
 
     /// <summary>True for a field in which upstream tells an empty list or map from an absent one.</summary>

@@ -9,9 +9,13 @@ namespace Kapell.Machinery.Decoding;
 /// </summary>
 internal static class Respelled
 {
-    private static readonly ConditionalWeakTable<JsonNode, object?> Nodes = [];
+    private static readonly ConditionalWeakTable<JsonNode, List<string>?> Nodes = [];
 
-    public static void Add(JsonObject node) => Nodes.TryAdd(node, null);
+    public static void Add(JsonObject node, List<string>? emptyFields) => Nodes.TryAdd(node, emptyFields);
+
+    /// <summary>Returns the object's own fields that were dropped for being empty. In Go they are not nil.</summary>
+    public static IReadOnlyList<string> EmptyFieldsOf(JsonNode? node) =>
+        node is not null && Nodes.TryGetValue(node, out List<string>? names) ? names ?? [] : [];
 
     public static bool Contains(JsonNode? node) => node is not null && Nodes.TryGetValue(node, out _);
 }

@@ -31,7 +31,8 @@ internal static partial class Answers
         return
         [
             .. JsonDifference.Between(ours.Code, upstream.Code, "code").Select(static difference => $"{difference}"),
-            .. JsonDifference.Between(left, right).Where(static d => !IsZero(d.Ours) || !IsZero(d.Upstream)).Select(static d => $"object {d}"),
+            .. JsonDifference.Between(left, right).Where(static d => !IsZero(d.Ours) || !IsZero(d.Upstream))
+                .Select(static d => $"object {d}"),
             .. OnlyIn(ourOwners, upstreamOwners, "ours"),
             .. OnlyIn(upstreamOwners, ourOwners, "upstream"),
         ];

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Tables;
 using Kapell.Machinery;
+using Kapell.Machinery.Decoding;
 
 namespace Kapell.Kinds.Resources.AdmissionRegistration;
 
@@ -69,7 +70,8 @@ internal static class AdmissionResources
         UnconditionalUpdate = false,
         PrepareForCreate = static (o, _) => o.ObjectOrNew("metadata")["generation"] = 1L,
         PrepareForUpdate = static (updated, old,
-            _) => Strategies.CountGeneration(updated, old, updated["webhooks"].SameAs(old["webhooks"])),
+            _) => Strategies.CountGeneration(updated, old,
+                updated["webhooks"].SameAs(old["webhooks"]) && !updated.Items("webhooks").Any(Respelled.Contains)),
         Validate = WebhookValidation.Validate,
         Columns = [Columns.Name, Columns.Number("Webhooks", "How many webhooks there are."), Columns.Age],
         Row = static (o, now) => [Columns.NameOf(o), (long)o.Items("webhooks").Count(), HumanDuration.Age(o, now)],

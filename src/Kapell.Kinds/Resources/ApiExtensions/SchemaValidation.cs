@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Machinery;
+using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Structural;
 
 namespace Kapell.Kinds.Resources.ApiExtensions;
@@ -44,8 +45,9 @@ internal static class SchemaValidation
     public static List<FieldError> Validate(JsonObject schema, FieldPath path, bool hasStatus = false)
     {
         List<FieldError> errors = [];
-        if (hasStatus && schema.Any(
-            f => f.Value is not null && f.Value.AsText() != "" && schema.BoolOrNull(f.Key) != false && !AtRoot.Contains(f.Key)))
+        IEnumerable<string> keywords = schema.Where(static f => f.Value is not null && f.Value.AsText() != "" && f.Value.AsBool() != false)
+            .Select(static f => f.Key).Concat(Respelled.EmptyFieldsOf(schema));
+        if (hasStatus && keywords.Except(AtRoot).Any())
         {
             errors.Add(FieldError.InvalidWithoutValue(path,
                 $"only [{string.Join(' ', AtRoot)}] fields are allowed at the root of the schema if the status subresource is enabled"));

@@ -19,6 +19,7 @@ internal static class ControllerRevisionResource
         Namespaced = true,
         SchemaName = "io.k8s.api.apps.v1.ControllerRevision",
         StorageKey = "controllerrevisions",
+        Default = static o => o.Default("revision", 0L),
         Validate = static o => Revision(o),
         ValidateUpdate = static (updated, old) => updated["data"].SameAs(old["data"])
             ? []

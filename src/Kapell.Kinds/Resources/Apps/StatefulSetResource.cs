@@ -63,6 +63,7 @@ internal static class StatefulSetResource
     private static void Default(JsonObject o)
     {
         JsonObject spec = o.ObjectOrNew("spec");
+        spec.Object("ordinals")?.Default("start", 0L);
         spec.DefaultText("podManagementPolicy", "OrderedReady");
         JsonObject strategy = spec.ObjectOrNew("updateStrategy");
         if (strategy.Text("type").Length == 0)

@@ -59,7 +59,7 @@ internal static class PodResource
                 ValidateUpdate = ValidateResize,
             },
             Strategies.Status("v1 Pod", UpdateStatus, PodValidation.StatusUpdate, ["deletionTimestamp", "ownerReferences"])
-                with { NeedsDefaults = false },
+                with { NeedsDefaults = false, Convert = static pod => AlignAddresses(pod.ObjectOrNew("status")) },
         ],
         SelectableFields = new Dictionary<string, Func<JsonElement, string>>
         {

@@ -222,6 +222,7 @@ internal static class StorageResources
         StorageKey = "volumeattachments",
         UnconditionalUpdate = false,
         ReturnDeletedObject = true,
+        Default = static o => o.ObjectOrNew("status").Default("attached", false),
         PrepareForCreate = static (o, _) => o["status"] = new JsonObject { ["attached"] = false },
         PrepareForUpdate = Strategies.UpdateWithoutStatus,
         Validate = CsiValidation.Attachment,
