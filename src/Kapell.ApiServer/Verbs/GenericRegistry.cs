@@ -61,7 +61,8 @@ internal sealed class GenericRegistry(
         ResourceDefinition definition = request.Definition;
         // The cached object may be stale, so a failure on it is retried once with the object from etcd.
         // Kubernetes: apiserver/pkg/storage/etcd3/store.go origStateIsCurrent
-        StoredObject? current = mirror.Checked(definition)?.Get(EtcdStorage.KeyOf(request.Namespace, request.Name));
+        // A dry run has no compare-and-swap that would prove the cached object current.
+        StoredObject? current = request.DryRun ? null : mirror.Checked(definition)?.Get(EtcdStorage.KeyOf(request.Namespace, request.Name));
         bool stale = current is not null;
         if (current is not null)
         {
