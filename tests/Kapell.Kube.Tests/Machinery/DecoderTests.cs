@@ -67,7 +67,7 @@ public sealed class DecoderTests
             """, out List<string> errors);
         Assert.Empty(errors);
         Assert.Equal(
-            """{"metadata":{},"spec":{"template":{"spec":{"containers":[],"volumes":[{"emptyDir":{"sizeLimit":"1024"}}]}}}}""",
+            """{"metadata":{},"spec":{"template":{"spec":{"containers":[],"volumes":[{"emptyDir":{"sizeLimit":"1024"},"name":""}]}}}}""",
             obj.ToJsonString());
     }
 

@@ -14,7 +14,7 @@ public sealed class SchemaTests
     /// A digest of the names, types, required fields and list semantics of all API types. A new version of the models or of facts.txt
     /// changes it: review the change, then update the digest.
     /// </summary>
-    private const string Digest = "5f20f498c3895df133ea8e9a47f181d2dbd78a4a6a29760c5579eef6c08c544d";
+    private const string Digest = "7b3b73f99aa79761e6f402595d40ec2eb6e5ebf2f1128d9174d9383b3ca9e299";
 
     [Fact]
     public void The_shape_of_the_api_types_matches_its_digest()
