@@ -2,7 +2,7 @@ using Kapell.SystemTests.Harness;
 
 namespace Kapell.SystemTests;
 
-/// <summary>Applications in real containers. These tests share this machine's cgroups and ports, so they share a lane.</summary>
+/// <summary>Applications in real containers. These tests share a lane because both use this machine's own network.</summary>
 [Trait(Suite.Name, Suite.Slow)]
 public sealed class ApplicationTests
 {
@@ -11,7 +11,4 @@ public sealed class ApplicationTests
 
     [Fact(Explicit = true)]
     public Task Two_operators_run() => Script.Named("operators").RunAsync();
-
-    [Fact(Explicit = true)]
-    public Task First_light() => Script.Named("first-light").RunIsolatedAsync();
 }

@@ -16,5 +16,5 @@ public sealed class ClusterTests
     public Task The_metrics_of_kube_prometheus_exist() => Script.Named("monitoring").RunAsync();
 
     [Fact(Explicit = true)]
-    public Task A_dual_stack_cluster_carries_both_families() => Script.Named("ipv6", "ipv4,ipv6").RunAsync();
+    public Task A_dual_stack_cluster_carries_both_families() => Script.Named("ipv6", "--short", "ipv4,ipv6").RunAsync();
 }

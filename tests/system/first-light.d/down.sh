@@ -28,6 +28,8 @@ want "a start that fails leaves nothing" "^0$" bash -c "$(declare -f remains); l
 "$kapell" down --now --data-dir "$left" >/dev/null; rm -rf "$left" # its node would keep the former pod range
 check "a cluster that crashes without pods" quit_up --cluster-cidr=10.71.0.0/16
 kill -9 "$(cat "$left/kapell.pid")" "$(cat "$left/containerd/containerd.pid")"
+# A kubelet keeps a tmpfs for Secrets, and a bind mount that makes its folder shared. A reboot would remove both.
+for point in kubelet/memory kubelet; do ! mountpoint -q "$left/$point" || umount --lazy "$left/$point"; done
 check "its folder can be removed" rm -rf "$left"
 before=$left left="$left with blanks"
 check "a cluster in a folder with blanks: up" quit_up

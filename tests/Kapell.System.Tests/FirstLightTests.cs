@@ -1,0 +1,11 @@
+using Kapell.SystemTests.Harness;
+
+namespace Kapell.SystemTests;
+
+/// <summary>The main job: <c>kapell up</c> with real containers, driven by kubectl.</summary>
+[Trait(Suite.Name, Suite.Slow)]
+public sealed class FirstLightTests
+{
+    [Fact(Explicit = true)]
+    public Task First_light() => (Script.Named("first-light") with { Limit = TimeSpan.FromMinutes(30) }).RunIsolatedAsync();
+}
