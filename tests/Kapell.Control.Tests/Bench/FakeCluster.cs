@@ -33,10 +33,12 @@ internal sealed class FakeCluster : IDisposable
 {
     private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(250);
     private static readonly ResourceDefinition[] Kinds = [.. BuiltinResources.All, .. BuiltinResources.Beta];
-    private readonly CancellationTokenSource _stopping = new();
     private readonly SharedServer _server;
     private readonly ControllerClients _clients;
     private readonly List<Task> _running = [];
+    private readonly ControllerOptions _options;
+    private readonly Func<ControllerContext, IController?>[] _controllers;
+    private CancellationTokenSource _stopping = new();
 
     public FakeCluster(params Func<ControllerContext, IController?>[] controllers)
         : this(new ControllerOptions(), controllers)
@@ -51,25 +53,14 @@ internal sealed class FakeCluster : IDisposable
     public FakeCluster(SharedServer server, ControllerOptions options, params Func<ControllerContext, IController?>[] controllers)
     {
         _server = server;
+        _options = options;
+        _controllers = controllers;
         Link = new ServerLink(server.HandleAsync, server.Loop);
         RestConfig config = new() { Server = new Uri("http://fake"), BearerToken = "admin" };
         LoggerFactory logs = new([server.Log]);
         Client = new KubeClient(config, Link, Time);
         _clients = new ControllerClients(config, serviceAccounts: false, Time, logs, _ => Link);
-        InformerFactory informers = new(_clients.Root("shared-informers"), Time, new Prng(2), logs);
-        ControllerContext context = new(options, _clients, informers, Time, new Prng(3), logs);
-        server.Loop.Inside(() =>
-        {
-            foreach (IController controller in controllers.Select(c => c(context)).OfType<IController>())
-            {
-                _running.Add(ControllerManagerCommand.KeepRunningAsync("test", controller, Time, logs.CreateLogger("test"),
-                    _stopping.Token));
-            }
-
-            _running.AddRange(context.Recorders.Select(r => r.RunAsync(_stopping.Token)));
-            _running.Add(informers.RunAsync(_stopping.Token));
-        });
-        Settle();
+        StartControllers();
         Link.Requests.Clear();
     }
 
@@ -206,15 +197,48 @@ internal sealed class FakeCluster : IDisposable
         return task.GetAwaiter().GetResult();
     }
 
+    /// <summary>Replaces the controllers and their informers with new ones, which remember nothing.</summary>
+    public void RestartControllers()
+    {
+        StopControllers();
+        _stopping = new CancellationTokenSource();
+        StartControllers();
+    }
+
     public void Dispose()
+    {
+        StopControllers();
+        _clients.Dispose();
+        Client.Dispose();
+        _server.Clear();
+    }
+
+    private void StartControllers()
+    {
+        LoggerFactory logs = new([_server.Log]);
+        InformerFactory informers = new(_clients.Root("shared-informers"), Time, new Prng(2), logs);
+        ControllerContext context = new(_options, _clients, informers, Time, new Prng(3), logs);
+        _server.Loop.Inside(() =>
+        {
+            foreach (IController controller in _controllers.Select(c => c(context)).OfType<IController>())
+            {
+                _running.Add(ControllerManagerCommand.KeepRunningAsync("test", controller, Time, logs.CreateLogger("test"),
+                    _stopping.Token));
+            }
+
+            _running.AddRange(context.Recorders.Select(r => r.RunAsync(_stopping.Token)));
+            _running.Add(informers.RunAsync(_stopping.Token));
+        });
+        Settle();
+    }
+
+    private void StopControllers()
     {
         _server.Loop.Inside(_stopping.Cancel);
         Settle();
         Assert.True(_running.TrueForAll(static t => t.IsCompleted), "something goes on after the end");
-        _clients.Dispose();
-        Client.Dispose();
+        _running.Clear();
         _stopping.Dispose();
-        _server.Clear();
     }
 
     private IReadOnlyList<KubeObject> Items(string plural, string path) => [.. Ask("GET", path).Taken().Root.Items("items").Select(item =>

@@ -12,6 +12,9 @@ internal sealed class OneThread : SynchronizationContext, Kapell.Client.ISimulat
     private readonly Queue<(SendOrPostCallback Call, object? State)> _steps = new(); // also serves as its own lock
     private int _resting = Working(); // pool threads that the test runner keeps blocked
 
+    /// <summary>Set for a test that must be reproducible: the pool then runs only while this queue is empty.</summary>
+    public PoolTurns? Turns { get; init; }
+
     public override void Post(SendOrPostCallback d, object? state)
     {
         lock (_steps)
@@ -27,7 +30,7 @@ internal sealed class OneThread : SynchronizationContext, Kapell.Client.ISimulat
     /// <summary>Runs continuations until all tasks are idle.</summary>
     public void Settle() => Inside(() =>
     {
-        for (int step = 0; Take() is { } next; step++)
+        for (int step = 0; (Turns is null ? Take() : Take(Turns)) is { } next; step++)
         {
             Assert.True(step < StepsMax, "the tasks of this test never come to rest");
             next.Call(next.State);
@@ -78,6 +81,22 @@ internal sealed class OneThread : SynchronizationContext, Kapell.Client.ISimulat
 
             Thread.Yield();
         }
+    }
+
+    private (SendOrPostCallback Call, object? State)? Take(PoolTurns turns)
+    {
+        do
+        {
+            lock (_steps)
+            {
+                if (_steps.TryDequeue(out (SendOrPostCallback Call, object? State) next))
+                {
+                    return next;
+                }
+            }
+        }
+        while (turns.RunPending());
+        return null;
     }
 
     private static int Working()

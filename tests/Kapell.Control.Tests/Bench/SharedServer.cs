@@ -27,8 +27,9 @@ internal sealed class SharedServer
 
     /// <summary>Starts a server.</summary>
     /// <param name="change">Changes the default server options.</param>
-    public SharedServer(Func<ServerOptions, ServerOptions> change)
+    public SharedServer(Func<ServerOptions, ServerOptions> change, PoolTurns? turns = null)
     {
+        Loop = new OneThread { Turns = turns };
         string tokens = Path.GetTempFileName();
         File.WriteAllText(tokens, "admin,admin,1,\"system:masters\"\nalice,alice,2,\"staff\"\n");
         ServerOptions options = change(new ServerOptions
@@ -51,7 +52,7 @@ internal sealed class SharedServer
         _empty = _store.Content();
     }
 
-    public OneThread Loop { get; } = new();
+    public OneThread Loop { get; }
 
     public FakeTimeProvider Time { get; } = new(new DateTimeOffset(2026, 1, 2, 3, 4, 5, TimeSpan.Zero))
     {
@@ -109,6 +110,8 @@ internal sealed class SharedServer
         return new Answer($"{method} {path}", context.Response.StatusCode,
             answer.ToArray()) { Warnings = context.Response.Headers.Warning };
     }
+
+    public List<EtcdEvent> WritesAfter(long revision) => _store.WritesAfter(revision);
 
     /// <summary>Resets the store to its state before the test.</summary>
     public void Clear()

@@ -53,7 +53,6 @@ internal sealed partial class Notation(string folder, TimeProvider time)
             m => "@" + Math.Floor((DateTimeOffset.Parse(m.Value, CultureInfo.InvariantCulture) - StepStart).TotalSeconds)
             + m.Groups["zone"].Value);
         text = Minute().Replace(text, m => $"-(minute {(Number(m.Groups[1].Value) % (24 * 60)) - (3 * 60)})");
-        text = IndexedPod().Replace(text, "$1-*");
         return Port().Replace(text, "127.0.0.1:PORT");
     }
 
@@ -61,10 +60,6 @@ internal sealed partial class Notation(string folder, TimeProvider time)
 
     [GeneratedRegex(@"\$([A-Z]+)")]
     private static partial Regex Macro();
-
-    /// <summary>Matches the random suffix in the name of an indexed Job's pod.</summary>
-    [GeneratedRegex(@"\b([a-z]+-\d+)-[b-df-hj-np-tv-xz24-9]{5}\b")]
-    private static partial Regex IndexedPod();
 
     [GeneratedRegex("<[^<> ]+>")]
     private static partial Regex Reference();

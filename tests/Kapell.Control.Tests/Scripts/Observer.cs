@@ -95,7 +95,6 @@ internal sealed partial class Observer(FakeCluster cluster, Notation notation, J
     private string NameOf(string plural, KubeObject o)
     {
         string name = $"{plural}/{(o.Namespace is "" or "default" or "kube-node-lease" ? "" : o.Namespace + "/")}{o.Name}";
-        name = plural == "pods" ? RandomEnd().Replace(name, "-*") : name;
         notation.Name(o.Uid, notation.Write(name));
         return name;
     }
@@ -157,8 +156,4 @@ internal sealed partial class Observer(FakeCluster cluster, Notation notation, J
 
     [GeneratedRegex("^(?<version>/api/v1/|/apis/[^/]+/[^/]+/)(namespaces/[^/]+/(?!status|finalize))?(?<plural>[^/?]+)")]
     private static partial Regex Collection();
-
-    /// <summary>Matches the random suffix in the name of an indexed Job's pod.</summary>
-    [GeneratedRegex(@"(?<=-\d+)-[bcdfghjklmnpqrstvwxz2456789]{5}$")]
-    private static partial Regex RandomEnd();
 }

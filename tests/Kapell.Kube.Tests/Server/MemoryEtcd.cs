@@ -111,6 +111,15 @@ internal sealed class MemoryEtcd : IEtcdClient
         }
     }
 
+    /// <summary>Returns the writes after a revision, in order.</summary>
+    public List<EtcdEvent> WritesAfter(long revision)
+    {
+        lock (_lock)
+        {
+            return _history[(_history.FindLastIndex(e => e.Entry.ModRevision <= revision) + 1)..];
+        }
+    }
+
     /// <summary>Restores an earlier content with ordinary writes, which watchers see.</summary>
     public Task RestoreAsync(IReadOnlyDictionary<string, EtcdEntry> content)
     {
