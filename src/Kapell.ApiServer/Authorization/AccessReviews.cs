@@ -31,7 +31,7 @@ internal sealed class AccessReviewEndpoint(string kind, IAuthorizer access) : IS
     {
         JsonObject review = await EndpointJson.ReadAsync(context, ApiVersion, kind, cancellation);
         JsonObject spec = review.ObjectOrNew("spec");
-        Validate(spec, info);
+        Validate(spec, review.ObjectOrNew("metadata"), info);
         JsonObject? resource = spec.Object("resourceAttributes");
         JsonObject? path = spec.Object("nonResourceAttributes");
         UserInfo subject = IsSelf ? user : SubjectOf(spec);
@@ -57,7 +57,6 @@ internal sealed class AccessReviewEndpoint(string kind, IAuthorizer access) : IS
         }
 
         review["status"] = status;
-        review.ObjectOrNew("metadata");
         await EndpointJson.WriteAsync(context, StatusCodes.Status201Created, review, cancellation);
     }
 
@@ -81,7 +80,7 @@ internal sealed class AccessReviewEndpoint(string kind, IAuthorizer access) : IS
         }
     }
 
-    private void Validate(JsonObject spec, RequestInfo info)
+    private void Validate(JsonObject spec, JsonObject metadata, RequestInfo info)
     {
         List<FieldError> errors = [];
         FieldPath path = FieldPath.New("spec");
@@ -102,8 +101,15 @@ internal sealed class AccessReviewEndpoint(string kind, IAuthorizer access) : IS
         {
             errors.Add(FieldError.Invalid(path.Child("user"), "", "at least one of user or group must be specified"));
         }
-            ValidateSelector(errors, spec.Object("resourceAttributes"), "fieldSelector");
-            ValidateSelector(errors, spec.Object("resourceAttributes"), "labelSelector");
+
+        ValidateSelector(errors, spec.Object("resourceAttributes"), "fieldSelector");
+        ValidateSelector(errors, spec.Object("resourceAttributes"), "labelSelector");
+
+        string[] refused = ["name", "generateName", "labels", "annotations", "finalizers", "ownerReferences", "resourceVersion"];
+        if (refused.Any(metadata.Has))
+        {
+            errors.Add(FieldError.Invalid(FieldPath.New("metadata"), metadata, "must be empty" + (IsLocal ? " except for namespace" : "")));
+        }
 
         if (errors.Count > 0)
         {
@@ -164,6 +170,7 @@ internal sealed class RulesReviewEndpoint(RbacIndex index, bool rbac, bool webho
             throw new StatusException(Status.BadRequest("no namespace on request"));
         }
 
+        review["spec"] = new JsonObject(); // as upstream, the answer does not repeat the question
         List<string> errors = [];
         List<PolicyRule> rules = rbac ? index.RulesOf(user.Name, user.Groups, space, errors) : [Everything];
         if (!rbac)
