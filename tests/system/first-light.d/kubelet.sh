@@ -55,7 +55,8 @@ spec:
 apiVersion: v1
 kind: Pod
 metadata: {name: k-oom}
-spec: {restartPolicy: Never, containers: [{name: a, image: busybox, command: [sh, -c, "x=a; while true; do x=$x$x$x; done"], resources: {limits: {memory: 16Mi}}}]}
+# containerd can miss an OOM kill just after the start or just before the exit, so several child processes are killed in turn.
+spec: {restartPolicy: Never, containers: [{name: a, image: busybox, command: [sh, -c, "for i in 1 2 3 4 5; do (x=a; while true; do x=$x$x$x; done); code=$?; sleep 2; done; exit $code"], resources: {limits: {memory: 16Mi}}}]}
 ---
 apiVersion: v1
 kind: Pod
