@@ -97,7 +97,7 @@ internal sealed record PluginSet(IReadOnlyList<IFilterPlugin> Filters, IReadOnly
             "VolumeZone" => new VolumeZonePlugin(claims, volumes),
             "VolumeBinding" => new VolumeBindingPlugin(claims, volumes, from.Await(Resources.StorageClasses),
                 new StorageCapacities(from.CsiDrivers, from.Capacities),
-                new VolumeBindingWait(from.Client, claims, set.VolumeBindTimeout, from.Time)),
+                new VolumeBindingWait(from.Client, claims, volumes, set.VolumeBindTimeout, from.Time)),
             "NodeVolumeLimits" => new NodeVolumeLimitsPlugin(
                 new VolumeSources(from.Await(CsiNodes), from.Await(Attachments), claims, volumes, from.Await(Resources.StorageClasses),
                     from.CsiDrivers)),

@@ -61,7 +61,7 @@ internal sealed class PodStatusWriter(KubeClient client, TimeProvider time)
             await client.DeleteAsync(Resources.Pods, victim.Key, new DeleteOptions { PreconditionUid = victim.Uid }, stopping);
             events.Normal(victim, "Preempted", $"Preempted by pod {by.Uid} on node {node}");
         }
-        catch (StatusException e) when (e.IsNotFound || e.IsConflict)
+        catch (StatusException e) when (e.IsGoneOrReplaced || e.IsConflict)
         {
             // The victim was already deleted or recreated.
         }
@@ -71,13 +71,13 @@ internal sealed class PodStatusWriter(KubeClient client, TimeProvider time)
     // Kubernetes: staging/src/k8s.io/client-go/util/retry DefaultBackoff
     private async Task PatchAsync(KubeObject pod, JsonObject status, CancellationToken stopping)
     {
+        JsonObject patch = new() { ["metadata"] = new JsonObject { ["uid"] = pod.Uid }, ["status"] = status };
         TimeSpan pause = RetryPause;
         for (int attempt = 1; ; attempt++)
         {
             try
             {
-                await client.PatchAsync(Resources.Pods, pod.Key, PatchKind.Strategic, new JsonObject { ["status"] = status.DeepClone() },
-                    RequestOptions.For("status"), stopping);
+                await client.PatchAsync(Resources.Pods, pod.Key, PatchKind.Strategic, patch, RequestOptions.For("status"), stopping);
                 return;
             }
             catch (Exception e) when (attempt < AttemptsMax

@@ -174,14 +174,15 @@ internal sealed class SchedulingCycle(
 
     private PreemptionPlan? PlanFor(PodProfile profile, PodInfo pod, Candidates candidates)
     {
-        if (profile.Preemption is null || !Preemption.MayPreempt(pod, _cache.Nodes))
+        IEnumerable<NodeInfo> possible = _cache.Nodes.Where(n => !candidates.Hopeless.Contains(n.Name));
+        if (profile.Preemption is null || !Preemption.MayPreempt(pod, possible))
         {
             return pod.NominatedNode is { Length: > 0 } kept ? new PreemptionPlan(kept, []) : null;
         }
 
         SchedulerMeters.PreemptionAttempted();
         PreemptionPlan? plan = profile.Preemption.Find(
-            pod, [.. _cache.Nodes.Where(n => !candidates.Hopeless.Contains(n.Name))],
+            pod, [.. possible],
             (node, trial) => profile.Algorithm.Judge(pod, node, trial),
             sources.Informers.For(Resources.PodDisruptionBudgets).List());
         promises.Remove(pod.Uid);

@@ -1,4 +1,3 @@
-using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
@@ -15,6 +14,7 @@ internal sealed class PodGroupProtection(KubeClient client, Informer groups, Inf
     public const string ControllerName = "podgroup-protection-controller";
     private const string Finalizer = "scheduling.k8s.io/podgroup-protection";
     private const string ByGroup = "podgroup";
+    private readonly ProtectionFinalizer _finalizer = new(client, groups.Resource, Finalizer);
 
     public string Name => ControllerName;
 
@@ -41,30 +41,11 @@ internal sealed class PodGroupProtection(KubeClient client, Informer groups, Inf
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
     {
-        if (groups.Get(key) is not { } group)
-        {
-            return ReconcileResult.Done;
-        }
+        Task<bool> IsUsed() => Task.FromResult(pods.Store.ByIndex(ByGroup, key.ToString()).Any(static p => !p.IsFinished()));
 
-        string?[] finalizers = [.. group.Metadata.Items("finalizers").Select(static f => f.GetString())];
-        bool isProtected = finalizers.Contains(Finalizer);
-        bool adds = !group.IsDeleting && !isProtected;
-        bool removes = group.IsDeleting && isProtected && pods.Store.ByIndex(ByGroup, key.ToString()).All(static p => p.IsFinished());
-        if (!adds && !removes)
+        if (groups.Get(key) is { } group)
         {
-            return ReconcileResult.Done;
-        }
-
-        JsonObject json = group.ToNode();
-        IEnumerable<string?> wanted = adds ? finalizers.Append(Finalizer) : finalizers.Where(static f => f != Finalizer);
-        json.Child("metadata")["finalizers"] = new JsonArray([.. wanted.Select(static f => (JsonNode?)f)]);
-        try
-        {
-            await client.UpdateAsync(groups.Resource, key, json, cancellation);
-        }
-        catch (StatusException e) when (e.IsNotFound)
-        {
-            // The cache does not show the deletion yet.
+            await _finalizer.SyncAsync(group, IsUsed, cancellation);
         }
 
         return ReconcileResult.Done;

@@ -1,4 +1,3 @@
-using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
@@ -8,29 +7,21 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Volumes;
 
-/// <summary>
-/// Removes the protection finalizer, which admission adds, from a deleted VolumeAttributesClass once no volume or claim refers to it.
-/// </summary>
+/// <summary>Keeps the protection finalizer on a VolumeAttributesClass until no volume or claim refers to it.</summary>
 /// <remarks>Kubernetes: pkg/controller/volume/vacprotection</remarks>
 internal sealed class AttributesClassProtection : IReconciler<ObjectKey>
 {
     private const string Finalizer = "kubernetes.io/vac-protection";
     private static readonly GroupVersionResource Classes = new("storage.k8s.io", "v1", "volumeattributesclasses");
-    private readonly KubeClient _client;
+    private readonly ProtectionFinalizer _finalizer;
     private readonly Informer _classes;
     private readonly Informer[] _users;
 
     private AttributesClassProtection(ControllerContext context, WorkQueue<ObjectKey> queue)
     {
-        _client = context.ClientFor(Name);
+        _finalizer = new ProtectionFinalizer(context.ClientFor(Name), Classes, Finalizer);
         _classes = context.Informers.For(Classes);
-        _classes.AddHandler(InformerHandler.ForAll(c =>
-        {
-            if (c.IsDeleting)
-            {
-                queue.Add(c.Key);
-            }
-        }));
+        _classes.AddHandler(InformerHandler.ForAll(c => queue.Add(c.Key)));
         _users = [context.Informers.For(Resources.PersistentVolumes), context.Informers.For(Resources.PersistentVolumeClaims)];
         foreach (Informer users in _users)
         {
@@ -56,23 +47,11 @@ internal sealed class AttributesClassProtection : IReconciler<ObjectKey>
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
     {
-        if (_classes.Get(key) is not { IsDeleting: true } o || !o.Metadata.Items("finalizers").Any(static f => f.GetString() == Finalizer)
-            || _users.Any(users => users.Store.List().Any(u => Names(u).Contains(key.Name))))
-        {
-            return ReconcileResult.Done;
-        }
+        Task<bool> IsUsed() => Task.FromResult(_users.Any(users => users.Store.List().Any(u => Names(u).Contains(key.Name))));
 
-        JsonObject json = o.ToNode();
-        json.Child("metadata")["finalizers"] =
-            new JsonArray([.. o.Metadata.Items("finalizers").Select(static f => f.GetString()).Where(static f => f != Finalizer)
-                .Select(static f => (JsonNode?)f)]);
-        try
+        if (_classes.Get(key) is { } o)
         {
-            await _client.UpdateAsync(Classes, key, json, cancellation);
-        }
-        catch (StatusException e) when (e.IsNotFound)
-        {
-            // The class was already deleted.
+            await _finalizer.SyncAsync(o, IsUsed, cancellation);
         }
 
         return ReconcileResult.Done;

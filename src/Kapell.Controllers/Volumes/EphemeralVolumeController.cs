@@ -14,6 +14,7 @@ namespace Kapell.Controllers.Volumes;
 /// <remarks>Kubernetes: pkg/controller/volume/ephemeral</remarks>
 internal sealed class EphemeralVolumeController : IReconciler<ObjectKey>
 {
+    private const string ClaimIndex = "ephemeral-claim";
     private readonly KubeClient _client;
     private readonly Informer _pods;
     private readonly Informer _claims;
@@ -32,6 +33,17 @@ internal sealed class EphemeralVolumeController : IReconciler<ObjectKey>
                 queue.Add(p.Key);
             }
         }));
+        _pods.AddIndex(ClaimIndex, static p => Described(p).Select(v => ClaimOf(p, v).ToString()));
+        _claims.AddHandler(new InformerHandler
+        {
+            OnDeleted = claim =>
+            {
+                foreach (KubeObject pod in _pods.Store.ByIndex(ClaimIndex, claim.Key.ToString()))
+                {
+                    queue.Add(pod.Key);
+                }
+            },
+        });
     }
 
     public string Name => "ephemeral-volume-controller";
@@ -53,7 +65,7 @@ internal sealed class EphemeralVolumeController : IReconciler<ObjectKey>
 
         foreach (JsonElement volume in Described(pod))
         {
-            ObjectKey name = new(pod.Namespace, $"{pod.Name}-{volume.Text("name")}");
+            ObjectKey name = ClaimOf(pod, volume);
             if (_claims.Get(name) is { } existing)
             {
                 if (!Owners.IsControlledBy(existing, pod))
@@ -81,10 +93,17 @@ internal sealed class EphemeralVolumeController : IReconciler<ObjectKey>
             {
                 // The claim exists but is not in the cache yet, or the namespace is terminating.
             }
+            catch (StatusException e)
+            {
+                _events.Warning(pod, "FailedBinding", $"ephemeral volume {volume.Text("name")}: create PVC {name.Name}: {e.Message}");
+                throw;
+            }
         }
 
         return ReconcileResult.Done;
     }
+
+    private static ObjectKey ClaimOf(KubeObject pod, JsonElement volume) => new(pod.Namespace, $"{pod.Name}-{volume.Text("name")}");
 
     private static IEnumerable<JsonElement> Described(KubeObject pod) => pod.Spec.Items("volumes").Where(static v => v.Has("ephemeral"));
 }

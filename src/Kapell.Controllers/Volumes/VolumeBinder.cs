@@ -18,12 +18,14 @@ namespace Kapell.Controllers.Volumes;
 internal sealed class VolumeBinder : IReconciler<ObjectKey>
 {
     private const string NoProvisioner = "kubernetes.io/no-provisioner";
-    private const string ClassIndex = "class";
+    private const string ClassIndex = "class", ClaimIndex = "claim", VolumeIndex = "volume";
+    private const string CapacityBeforeResize = "volume.alpha.kubernetes.io/pre-resize-capacity";
     private readonly KubeClient _client;
     private readonly Informer _claims;
     private readonly Informer _volumes;
     private readonly Informer _classes;
     private readonly Informer _nodes;
+    private readonly VolumePhases _phases;
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly EventRecorder _events;
     private readonly bool _provisions;
@@ -38,17 +40,19 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         _volumes = context.Informers.For(Resources.PersistentVolumes);
         _classes = context.Informers.For(Resources.StorageClasses);
         _nodes = context.Informers.For(Resources.Nodes);
+        _phases = new VolumePhases(_client, _claims, _events);
+        _volumes.AddIndex(ClaimIndex, static v => v.Spec.Get("claimRef").Text("uid") is { Length: > 0 } uid ? [uid] : []);
+        _claims.AddIndex(VolumeIndex, static c => [c.Spec.Text("volumeName")]);
         _claims.AddIndex(ClassIndex, static c => [VolumeMatch.ClassOf(c) ?? ""]);
         _claims.AddHandler(InformerHandler.ForAll(c =>
         {
             _queue.Add(c.Key);
-            if (c.Spec.Text("volumeName") is { Length: > 0 } volume)
+            foreach (KubeObject volume in _volumes.Store.ByIndex(ClaimIndex, c.Uid))
             {
-                _queue.Add(new ObjectKey("", volume));
+                _queue.Add(volume.Key);
             }
         }));
         _volumes.AddHandler(InformerHandler.ForAll(VolumeSeen));
-        _volumes.AddHandler(new InformerHandler { OnUpdated = (old, _) => AddClaimOf(old) }); // the previous claim may have lost the volume
         _classes.AddHandler(InformerHandler.ForAll(c =>
         {
             AddWaiting(c.Name);
@@ -67,12 +71,28 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         return new QueueController<ObjectKey>(c, c._queue, 1, [c._claims, c._volumes, c._classes, c._nodes], context.LogFor(c.Name));
     }
 
-    public Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation) =>
-        key.Namespace.Length > 0 ? ClaimAsync(key, cancellation) : VolumeAsync(key, cancellation);
+    public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
+    {
+        if (_claims.Get(key) is { } claim)
+        {
+            await ClaimAsync(claim, cancellation);
+        }
+        else if (_volumes.Get(key) is { } volume)
+        {
+            await _phases.SyncAsync(volume, cancellation);
+        }
+
+        return ReconcileResult.Done;
+    }
 
     private void VolumeSeen(KubeObject volume)
     {
         _queue.Add(volume.Key);
+        foreach (KubeObject claim in _claims.Store.ByIndex(VolumeIndex, volume.Name))
+        {
+            _queue.Add(claim.Key);
+        }
+
         if (!AddClaimOf(volume))
         {
             AddWaiting(VolumeMatch.ClassOf(volume) ?? "");
@@ -99,25 +119,38 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         }
     }
 
-    private async Task<ReconcileResult> ClaimAsync(ObjectKey key, CancellationToken cancellation)
+    private Task ClaimAsync(KubeObject claim, CancellationToken cancellation)
     {
-        if (_claims.Get(key) is not { } claim || claim.IsDeleting)
+        string name = claim.Spec.Text("volumeName");
+        KubeObject? named = _volumes.Get(new ObjectKey("", name));
+        if (claim.Annotations.ContainsKey(VolumeAnnotations.BindCompleted))
         {
-            return ReconcileResult.Done;
+            return KeepBoundAsync(claim, named, cancellation);
         }
 
-        if (claim.Spec.Text("volumeName") is { Length: > 0 } name)
+        if (claim.IsDeleting)
         {
-            await NamedAsync(claim, _volumes.Get(new ObjectKey("", name)), cancellation);
-            return ReconcileResult.Done;
+            return Task.CompletedTask; // A volume that it took now would be reclaimed without ever having been used.
         }
 
+        return name.Length > 0 ? NamedAsync(claim, named, cancellation) : FindVolumeAsync(claim, cancellation);
+    }
+
+    private async Task FindVolumeAsync(KubeObject claim, CancellationToken cancellation)
+    {
         KubeObject? storageClass = VolumeMatch.ClassOf(claim) is { Length: > 0 } wanted ? _classes.Get(new ObjectKey("", wanted)) : null;
         string chosen = claim.Annotations.GetValueOrDefault(VolumeAnnotations.SelectedNode, "");
-        KubeObject? node = chosen.Length > 0 ? _nodes.Get(new ObjectKey("", chosen)) : null;
-        bool waits = VolumeMatch.WaitsForPod(storageClass) && node is null;
-        KubeObject? volume = VolumeMatch.Best(claim,
-            waits ? _volumes.List().Where(v => VolumeMatch.IsReservedFor(v, claim)) : _volumes.List(), node);
+        bool isDelayed = VolumeMatch.WaitsForPod(storageClass);
+
+        // The scheduler reserves the volume of a delayed claim. Earlier releases of Kapell's scheduler selected only the node.
+        KubeObject? node = storageClass?.Root.Text("provisioner") == NoProvisioner ? _nodes.Get(new ObjectKey("", chosen)) : null;
+        IEnumerable<KubeObject> volumes = _volumes.List();
+        if (isDelayed && node is null)
+        {
+            volumes = volumes.Where(v => VolumeMatch.IsReservedFor(v, claim));
+        }
+
+        KubeObject? volume = VolumeMatch.Best(claim, volumes, node);
         if (volume is not null)
         {
             await BindAsync(claim, volume, cancellation);
@@ -129,9 +162,9 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
             // Kubernetes: pkg/controller/volume/persistentvolume/pv_controller.go assignDefaultStorageClass
             JsonObject changed = claim.ToNode();
             changed.Child("spec")["storageClassName"] = usual;
-            await _client.UpdateAsync(Resources.PersistentVolumeClaims, key, changed, cancellation);
+            await _client.UpdateAsync(Resources.PersistentVolumeClaims, claim.Key, changed, cancellation);
         }
-        else if (waits)
+        else if (isDelayed && chosen.Length == 0)
         {
             _events.Normal(claim, "WaitForFirstConsumer", "waiting for first consumer to be created before binding");
         }
@@ -139,30 +172,74 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         {
             await ProvisionAsync(claim, storageClass, cancellation);
         }
-
-        return ReconcileResult.Done;
     }
 
     private async Task NamedAsync(KubeObject claim, KubeObject? volume, CancellationToken cancellation)
     {
-        bool wasBound = claim.Annotations.ContainsKey(VolumeAnnotations.BindCompleted);
-        if (volume is null && !wasBound)
+        if (volume is not null && MayBind(claim, volume))
         {
-            return; // The claim is pre-bound to a volume that may be created later.
+            await BindAsync(claim, volume, cancellation);
+        }
+        else
+        {
+            await SetUnboundAsync(claim, "Pending", cancellation);
+        }
+    }
+
+    /// <summary>Checks the volume that a claim names, and reports a refusal. If the two name each other, nothing else counts.</summary>
+    private bool MayBind(KubeObject claim, KubeObject volume)
+    {
+        if (VolumeMatch.IsReservedFor(volume, claim))
+        {
+            return true;
         }
 
-        if (volume is null || (volume.Spec.Has("claimRef") && !VolumeMatch.IsReservedFor(volume, claim)))
+        if (volume.Spec.Has("claimRef"))
         {
-            if (wasBound && claim.Status.Text("phase") != "Lost")
-            {
-                _events.Warning(claim, "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!");
-                await SetPhaseAsync(Resources.PersistentVolumeClaims, claim, "Lost", cancellation);
-            }
+            _events.Warning(claim, "FailedBinding", $"volume \"{volume.Name}\" already bound to a different claim.");
+            return false;
+        }
 
+        if (VolumeMatch.Mismatch(volume, claim) is { } reason)
+        {
+            _events.Warning(claim, "VolumeMismatch", $"Cannot bind to requested volume \"{volume.Name}\": {reason}");
+            return false;
+        }
+
+        return true;
+    }
+
+    private async Task KeepBoundAsync(KubeObject claim, KubeObject? volume, CancellationToken cancellation)
+    {
+        bool IsOwn(KubeObject v) => !v.Spec.Has("claimRef") || v.Spec.Get("claimRef").Text("uid") == claim.Uid;
+
+        // The cache of volumes may lag behind the binding.
+        bool isLost = claim.Status.Text("phase") == "Lost";
+        if (!isLost && (volume is null || !IsOwn(volume)) && claim.Spec.Text("volumeName") is { Length: > 0 } name)
+        {
+            volume = await _client.FindAsync(Resources.PersistentVolumes, new ObjectKey("", name), cancellation);
+        }
+
+        if (volume is not null && IsOwn(volume))
+        {
+            await BindAsync(claim, volume, cancellation);
             return;
         }
 
-        await BindAsync(claim, volume, cancellation);
+        if (isLost)
+        {
+            return;
+        }
+
+        await SetUnboundAsync(claim, "Lost", cancellation);
+        if (volume is null)
+        {
+            _events.Warning(claim, "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!");
+        }
+        else
+        {
+            _events.Warning(claim, "ClaimMisbound", "Two claims are bound to the same volume, this one is bound incorrectly");
+        }
     }
 
     /// <summary>Binds the volume first, then the claim. The steps are idempotent, so the next sync completes a partial binding.</summary>
@@ -170,22 +247,17 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
     {
         if (volume.Spec.Get("claimRef").Text("uid") != claim.Uid)
         {
-            JsonObject json = volume.ToNode();
-            if (!volume.Spec.Has("claimRef"))
+            // A volume that is bound to a claim which only the cache still has would be released, and perhaps deleted.
+            KubeObject? live = await _client.FindAsync(Resources.PersistentVolumeClaims, claim.Key, cancellation);
+            if (live?.ResourceVersion != claim.ResourceVersion)
             {
-                json.Child("metadata").Child("annotations")[VolumeAnnotations.BoundByController] = "yes";
+                return;
             }
 
-            json.Child("spec")["claimRef"] = new JsonObject
-            {
-                ["apiVersion"] = "v1", ["kind"] = "PersistentVolumeClaim", ["namespace"] = claim.Namespace, ["name"] = claim.Name,
-                ["uid"] = claim.Uid,
-                ["resourceVersion"] = claim.ResourceVersion,
-            };
-            volume = await _client.UpdateAsync(Resources.PersistentVolumes, volume.Key, json, cancellation);
+            volume = await _client.UpdateAsync(Resources.PersistentVolumes, volume.Key, VolumeMatch.BoundTo(volume, claim), cancellation);
         }
 
-        await SetPhaseAsync(Resources.PersistentVolumes, volume, "Bound", cancellation);
+        await _phases.SetAsync(volume, "Bound", cancellation);
         if (!VolumeMatch.IsBound(claim))
         {
             JsonObject json = claim.ToNode();
@@ -200,18 +272,50 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
             claim = await _client.UpdateAsync(Resources.PersistentVolumeClaims, claim.Key, json, cancellation);
         }
 
-        JsonObject bound = claim.ToNode();
-        JsonObject status = bound.Child("status");
+        await WriteStatusAsync(claim, BoundStatus(claim, volume), cancellation);
+    }
+
+    /// <summary>Capacity and attributes are copied only when the binding begins: afterwards the resizer writes them.</summary>
+    private static JsonObject BoundStatus(KubeObject claim, KubeObject volume)
+    {
+        JsonObject status = claim.Status.Object();
+        string before = status.Text("phase");
         status["phase"] = "Bound";
         status["accessModes"] = volume.Spec.Get("accessModes").Node();
-        if (!claim.Status.Has("capacity"))
+        if (before != "Bound")
         {
             status["capacity"] = volume.Spec.Get("capacity").Node();
+            if (Quantity.TryParse(volume.Annotations.GetValueOrDefault(CapacityBeforeResize, ""), out Quantity size))
+            {
+                status.Child("capacity")["storage"] = size.ToCanonicalString();
+            }
         }
 
+        if (before == "Pending")
+        {
+            status.SetOrRemove("currentVolumeAttributesClassName", volume.Spec.Text("volumeAttributesClassName"));
+        }
+
+        return status;
+    }
+
+    private Task SetUnboundAsync(KubeObject claim, string phase, CancellationToken cancellation)
+    {
+        JsonObject status = claim.Status.Object();
+        status["phase"] = phase;
+        status.Remove("accessModes");
+        status.Remove("capacity");
+        status.Remove("currentVolumeAttributesClassName");
+        return WriteStatusAsync(claim, status, cancellation);
+    }
+
+    private async Task WriteStatusAsync(KubeObject claim, JsonObject status, CancellationToken cancellation)
+    {
         if (!JsonNode.DeepEquals(status, claim.Status.Object()))
         {
-            await _client.UpdateStatusAsync(Resources.PersistentVolumeClaims, claim.Key, bound, cancellation);
+            JsonObject json = claim.ToNode();
+            json["status"] = status;
+            await _client.UpdateStatusAsync(Resources.PersistentVolumeClaims, claim.Key, json, cancellation);
         }
     }
 
@@ -233,7 +337,13 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         }
 
         string provisioner = storageClass.Root.Text("provisioner");
-        if (provisioner == NoProvisioner || !_provisions)
+        if (provisioner == NoProvisioner)
+        {
+            _events.Warning(claim, "ProvisioningFailed", $"no volume plugin matched name: {provisioner}");
+            return;
+        }
+
+        if (!_provisions)
         {
             _events.Normal(claim, "FailedBinding", "no persistent volumes available for this claim and no storage class can make one");
             return;
@@ -251,65 +361,5 @@ internal sealed class VolumeBinder : IReconciler<ObjectKey>
         _events.Normal(claim, "ExternalProvisioning",
             $"Waiting for a volume to be created either by the external provisioner '{provisioner}' or manually by the system " +
             "administrator. If volume creation is delayed, please verify that the provisioner is running and correctly registered.");
-    }
-
-    private async Task<ReconcileResult> VolumeAsync(ObjectKey key, CancellationToken cancellation)
-    {
-        if (_volumes.Get(key) is not { } volume)
-        {
-            return ReconcileResult.Done;
-        }
-
-        if (!volume.Spec.Has("claimRef"))
-        {
-            await SetPhaseAsync(Resources.PersistentVolumes, volume, "Available", cancellation);
-            return ReconcileResult.Done;
-        }
-
-        System.Text.Json.JsonElement reference = volume.Spec.Get("claimRef");
-        if (reference.Text("uid").Length == 0)
-        {
-            // Pre-bound to a claim that is not bound yet.
-            await SetPhaseAsync(Resources.PersistentVolumes, volume, "Available", cancellation);
-            return ReconcileResult.Done;
-        }
-
-        ObjectKey owner = new(reference.Text("namespace"), reference.Text("name"));
-        KubeObject? claim = _claims.Get(owner) ?? await FindAsync(owner, cancellation);
-        if (claim?.Uid == reference.Text("uid"))
-        {
-            return ReconcileResult.Done; // the claim's sync completes the binding
-        }
-
-        if (volume.Status.Text("phase") is not ("Released" or "Failed"))
-        {
-            // A Released volume is deleted by its provisioner, or with reclaim policy Retain waits for an administrator.
-            await SetPhaseAsync(Resources.PersistentVolumes, volume, "Released", cancellation);
-        }
-
-        return ReconcileResult.Done;
-    }
-
-    /// <summary>Reads the claim from the API server: releasing a volume because of a stale cache could delete its data.</summary>
-    private async Task<KubeObject?> FindAsync(ObjectKey claim, CancellationToken cancellation)
-    {
-        try
-        {
-            return await _client.GetAsync(Resources.PersistentVolumeClaims, claim, cancellation);
-        }
-        catch (StatusException e) when (e.IsNotFound)
-        {
-            return null;
-        }
-    }
-
-    private async Task SetPhaseAsync(GroupVersionResource resource, KubeObject o, string phase, CancellationToken cancellation)
-    {
-        if (o.Status.Text("phase") != phase)
-        {
-            JsonObject json = o.ToNode();
-            json.Child("status")["phase"] = phase;
-            await _client.UpdateStatusAsync(resource, o.Key, json, cancellation);
-        }
     }
 }

@@ -10,8 +10,8 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Volumes;
 
 /// <summary>
-/// Removes the protection finalizer, which admission adds, from a deleted claim once no pod uses it, and from a deleted volume once it is
-/// no longer bound. It also maintains the Unused condition of bound claims.
+/// Keeps the protection finalizer on a claim until no pod uses it, and on a volume until it is no longer bound. It also maintains the
+/// Unused condition of bound claims.
 /// </summary>
 /// <remarks>Kubernetes: pkg/controller/volume/pvcprotection, pkg/controller/volume/pvprotection</remarks>
 internal sealed class VolumeProtection : IReconciler<ObjectKey>
@@ -21,7 +21,7 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
     private readonly KubeClient _client;
     private readonly TimeProvider _time;
     private readonly GroupVersionResource _resource;
-    private readonly string _finalizer;
+    private readonly ProtectionFinalizer _finalizer;
     private readonly Informer _objects;
     private readonly Informer? _pods;
 
@@ -32,15 +32,9 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
         _client = context.ClientFor(name);
         _time = context.Time;
         _resource = resource;
-        _finalizer = finalizer;
+        _finalizer = new ProtectionFinalizer(_client, resource, finalizer);
         _objects = context.Informers.For(resource);
-        _objects.AddHandler(InformerHandler.ForAll(o =>
-        {
-            if (o.IsDeleting || resource == Resources.PersistentVolumeClaims)
-            {
-                queue.Add(o.Key);
-            }
-        }));
+        _objects.AddHandler(InformerHandler.ForAll(o => queue.Add(o.Key)));
         if (resource == Resources.PersistentVolumeClaims)
         {
             _pods = context.Informers.For(Resources.Pods);
@@ -65,32 +59,12 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
     {
-        if (_pods is not null && _objects.Get(key) is { } claim && claim.Status.Text("phase") == "Bound"
-            && (!claim.IsDeleting || IsUsed(claim)))
-        {
-            return await MarkUseAsync(claim, _pods, cancellation);
-        }
-
-        if (_objects.Get(key) is not { IsDeleting: true } o || !o.Metadata.Items("finalizers").Any(f => f.GetString() == _finalizer)
-            || IsUsed(o) || (_pods is not null && await IsUsedByUncachedPodAsync(o, cancellation)))
+        if (_objects.Get(key) is not { } o || await _finalizer.SyncAsync(o, () => IsUsedAsync(o, cancellation), cancellation))
         {
             return ReconcileResult.Done;
         }
 
-        JsonObject json = o.ToNode();
-        JsonObject metadata = json.Child("metadata");
-        metadata["finalizers"] = new JsonArray(
-            [.. o.Metadata.Items("finalizers").Select(f => f.GetString()).Where(f => f != _finalizer).Select(f => (JsonNode?)f)]);
-        try
-        {
-            await _client.UpdateAsync(_resource, key, json, cancellation);
-        }
-        catch (StatusException e) when (e.IsNotFound)
-        {
-            // The object was already deleted.
-        }
-
-        return ReconcileResult.Done;
+        return _pods is not null && o.Status.Text("phase") == "Bound" ? await MarkUseAsync(o, _pods, cancellation) : ReconcileResult.Done;
     }
 
     /// <summary>Updates a claim's Unused condition. Every non-terminal pod that names the claim uses it, even an unscheduled one.</summary>
@@ -133,8 +107,15 @@ internal sealed class VolumeProtection : IReconciler<ObjectKey>
     private static IEnumerable<ObjectKey> ClaimsOf(KubeObject pod) =>
         PodReferences.ClaimsOf(pod) is { Count: > 0 } claims ? claims.Select(claim => new ObjectKey(pod.Namespace, claim)) : [];
 
-    private bool IsUsed(KubeObject o) => _pods is null ? o.Status.Text("phase") == "Bound"
-        : _pods.Store.ByIndex(PodIndex, o.Key.ToString()).Any(pod => Holds(pod, o));
+    private async Task<bool> IsUsedAsync(KubeObject o, CancellationToken cancellation)
+    {
+        if (_pods is null)
+        {
+            return o.Status.Text("phase") == "Bound";
+        }
+
+        return _pods.Store.ByIndex(PodIndex, o.Key.ToString()).Any(pod => Holds(pod, o)) || await IsUsedByUncachedPodAsync(o, cancellation);
+    }
 
     /// <summary>Lists the pods from the API server, because the informer may not have a pod that was just scheduled.</summary>
     private async Task<bool> IsUsedByUncachedPodAsync(KubeObject claim, CancellationToken cancellation) =>

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using Kapell.Core.Nodes;
 using Kapell.Machinery;
 
@@ -39,51 +40,98 @@ public static class VolumeMatch
     }
 
     /// <summary>Finds the best volume for a claim.</summary>
-    /// <param name="node">If not null, the volume's node affinity must match this node.</param>
+    /// <param name="node">
+    /// If not null, the volume's node affinity must match this node. If null, the volumes with the fewest access modes are tried first.
+    /// </param>
     /// <returns>A volume reserved for the claim, otherwise the smallest matching available volume, otherwise null.</returns>
     public static KubeObject? Best(KubeObject claim, IEnumerable<KubeObject> volumes, KubeObject? node)
     {
-        Quantity wanted = SizeOf(claim.Spec.Get("resources", "requests"));
-        string[] modes = [.. claim.Spec.Items("accessModes").Select(m => m.GetString() ?? "")];
-        string mode = Mode(claim);
-        string storageClass = ClassOf(claim) ?? "";
-        LabelSelector selector = claim.Spec.Has("selector")
-            && LabelSelector.TryFromJson(claim.Spec.Get("selector"), out LabelSelector parsed, out _) ? parsed : LabelSelector.Everything;
-        KubeObject? best = null;
-        foreach (KubeObject volume in volumes)
+        LabelSelector selector = LabelSelector.Everything;
+        if (claim.Spec.Has("selector") && !LabelSelector.TryFromJson(claim.Spec.Get("selector"), out selector, out _))
         {
-            if (volume.IsDeleting || Mode(volume) != mode || (node is not null && !ReachedFrom(volume, node)))
-            {
-                continue;
-            }
-
-            bool isLarge = SizeOf(volume.Spec.Get("capacity")).CompareTo(wanted) >= 0;
-            if (IsReservedFor(volume, claim))
-            {
-                if (isLarge)
-                {
-                    return volume;
-                }
-
-                continue;
-            }
-
-            bool isFree = !volume.Spec.Has("claimRef") && volume.Status.Text("phase") == "Available";
-            if (isFree && isLarge && (ClassOf(volume) ?? "") == storageClass && volume.Spec.Text(Attributes) == claim.Spec.Text(Attributes)
-                && selector.Matches(volume.Labels)
-                && modes.All(m => volume.Spec.Items("accessModes").Any(v => v.GetString() == m))
-                && (best is null || SizeOf(volume.Spec.Get("capacity")).CompareTo(SizeOf(best.Spec.Get("capacity"))) < 0))
-            {
-                best = volume;
-            }
+            return null;
         }
 
-        return best;
+        bool IsReached(KubeObject volume) => node is null || ReachedFrom(volume, node);
+
+        bool IsCandidate(KubeObject volume)
+        {
+            if (volume.Spec.Has("claimRef"))
+            {
+                return IsReservedFor(volume, claim) && Mismatch(volume, claim, comparesClass: false) is null;
+            }
+
+            return volume.Status.Text("phase") == "Available" && Mismatch(volume, claim) is null && selector.Matches(volume.Labels)
+                && IsReached(volume);
+        }
+
+        KubeObject? best = volumes.Where(IsCandidate)
+            .OrderBy(v => node is null ? AccessModes(v).Distinct().Count() : 0)
+            .ThenByDescending(static v => v.Spec.Has("claimRef"))
+            .ThenBy(static v => SizeOf(v.Spec.Get("capacity")))
+            .FirstOrDefault();
+        return best is not null && IsReached(best) ? best : null;
+    }
+
+    /// <summary>Returns why a volume cannot serve a claim, or null if it can.</summary>
+    public static string? Mismatch(KubeObject volume, KubeObject claim) => Mismatch(volume, claim, comparesClass: true);
+
+    /// <summary>Returns a copy of the volume whose claimRef is the claim.</summary>
+    public static JsonObject BoundTo(KubeObject volume, KubeObject claim)
+    {
+        JsonObject json = volume.ToNode();
+        if (!IsReservedFor(volume, claim))
+        {
+            json.ObjectOrNew("metadata").ObjectOrNew("annotations")[VolumeAnnotations.BoundByController] = "yes";
+        }
+
+        json.ObjectOrNew("spec")["claimRef"] = new JsonObject
+        {
+            ["apiVersion"] = "v1",
+            ["kind"] = "PersistentVolumeClaim",
+            ["namespace"] = claim.Namespace,
+            ["name"] = claim.Name,
+            ["uid"] = claim.Uid,
+            ["resourceVersion"] = claim.ResourceVersion,
+        };
+        return json;
     }
 
     /// <summary>Returns the <c>storage</c> quantity of a resource list; zero if it is absent or invalid.</summary>
     public static Quantity SizeOf(JsonElement amounts) =>
         Quantity.TryParse(amounts.Text("storage"), out Quantity size) ? size : Quantity.Zero;
+
+    private static string? Mismatch(KubeObject volume, KubeObject claim, bool comparesClass)
+    {
+        if (volume.IsDeleting)
+        {
+            return $"the volume is marked for deletion \"{volume.Name}\"";
+        }
+
+        if (SizeOf(volume.Spec.Get("capacity")).CompareTo(SizeOf(claim.Spec.Get("resources", "requests"))) < 0)
+        {
+            return "requested PV is too small";
+        }
+
+        if (comparesClass && (ClassOf(volume) ?? "") != (ClassOf(claim) ?? ""))
+        {
+            return "storageClassName does not match";
+        }
+
+        if (volume.Spec.Text(Attributes) != claim.Spec.Text(Attributes))
+        {
+            return "volumeAttributesClassName does not match";
+        }
+
+        if (Mode(volume) != Mode(claim))
+        {
+            return "incompatible volumeMode";
+        }
+
+        return AccessModes(claim).Except(AccessModes(volume)).Any() ? "incompatible accessMode" : null;
+    }
+
+    private static IEnumerable<string?> AccessModes(KubeObject o) => o.Spec.Items("accessModes").Select(static m => m.GetString());
 
     private static string Mode(KubeObject o) => o.Spec.Text("volumeMode") is { Length: > 0 } mode ? mode : "Filesystem";
 }

@@ -1,3 +1,5 @@
+using System.Text.Json;
+using Kapell.Core.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Scheduler.Framework;
@@ -31,7 +33,7 @@ public sealed record Preemption(int Percentage = 10, int NodesMin = 100)
             if (On(pod, node, trial => judge(node, trial), budgets) is { } plan)
             {
                 plans.Add(plan);
-                if (plans.Count >= enough)
+                if (plans.Count >= enough && plans.Exists(static p => p.Broken == 0))
                 {
                     break;
                 }
@@ -42,24 +44,30 @@ public sealed record Preemption(int Percentage = 10, int NodesMin = 100)
         return plans.OrderBy(static p => p.Broken).ThenBy(static p => p.Plan.Victims.Max(static v => v.Priority))
             .ThenBy(static p => p.Plan.Victims.Sum(static v => v.Priority - int.MinValue)) // the offset keeps every summand non-negative
             .ThenBy(static p => p.Plan.Victims.Count)
-            .ThenByDescending(static p => p.Plan.Victims.Min(static v => Started(v)), StringComparer.Ordinal)
+            .ThenByDescending(static p => Started(ByImportance(p.Plan.Victims).First()), StringComparer.Ordinal)
             .Select(static p => p.Plan).FirstOrDefault();
     }
 
-    /// <summary>False if the pod's preemptionPolicy is Never, or lower-priority pods are still terminating on its nominated node.</summary>
+    /// <summary>False if the pod's preemptionPolicy is Never, or preempted pods are still terminating on its nominated node.</summary>
     public static bool MayPreempt(PodInfo pod, IEnumerable<NodeInfo> nodes)
     {
         string promised = pod.NominatedNode;
         return pod.Object.Spec.Text("preemptionPolicy") != "Never"
             && (promised.Length == 0
-                || !nodes.Any(n => n.Name == promised && n.Pods.Any(p => p.Priority < pod.Priority && p.Object.IsDeleting)));
+                || !nodes.Any(n => n.Name == promised && n.Pods.Any(p => p.Priority < pod.Priority && IsPreempted(p.Object))));
     }
+
+    private static bool IsPreempted(KubeObject pod) =>
+        pod.IsDeleting && pod.Condition("DisruptionTarget").Text("reason") == "PreemptionByScheduler";
+
+    private static IEnumerable<PodInfo> ByImportance(IEnumerable<PodInfo> pods) =>
+        pods.OrderByDescending(static p => p.Priority).ThenBy(Started, StringComparer.Ordinal);
 
     private static (PreemptionPlan, int)? On(PodInfo pod, NodeInfo node, Func<NodeInfo, FilterResult> judge,
         IReadOnlyList<KubeObject> budgets)
     {
         NodeInfo trial = node.Copy();
-        PodInfo[] lesser = [.. node.Pods.Where(p => p.Priority < pod.Priority)];
+        PodInfo[] lesser = [.. ByImportance(node.Pods.Where(p => p.Priority < pod.Priority))];
         foreach (PodInfo other in lesser)
         {
             trial.Remove(other.Uid);
@@ -73,8 +81,7 @@ public sealed record Preemption(int Percentage = 10, int NodesMin = 100)
         // Reprieve as many victims as possible: first those protected by a disruption budget, then by priority, then the oldest.
         HashSet<string> spared = Protected(lesser, budgets);
         List<PodInfo> victims = [];
-        foreach (PodInfo other in lesser.OrderByDescending(p => spared.Contains(p.Uid)).ThenByDescending(static p => p.Priority)
-            .ThenBy(static p => Started(p), StringComparer.Ordinal))
+        foreach (PodInfo other in lesser.OrderByDescending(p => spared.Contains(p.Uid)))
         {
             trial.Add(other);
             if (!judge(trial).IsFit)
@@ -91,10 +98,9 @@ public sealed record Preemption(int Percentage = 10, int NodesMin = 100)
     {
         Dictionary<KubeObject, long> left = budgets.ToDictionary(static b => b, static b => b.Status.Long("disruptionsAllowed"));
         HashSet<string> found = [];
-        foreach (PodInfo pod in pods.OrderByDescending(static p => p.Priority))
+        foreach (PodInfo pod in pods)
         {
-            foreach (KubeObject budget in budgets.Where(
-                b => b.Namespace == pod.Object.Namespace && PodSelectors.Read(b.Spec.Get("selector")).Matches(pod.Object.Labels)))
+            foreach (KubeObject budget in budgets.Where(b => Counts(b, pod.Object)))
             {
                 if (--left[budget] < 0)
                 {
@@ -104,6 +110,15 @@ public sealed record Preemption(int Percentage = 10, int NodesMin = 100)
         }
 
         return found;
+    }
+
+    /// <summary>Unlike evictions, preemption ignores empty selectors. A pod whose eviction was granted is already subtracted.</summary>
+    private static bool Counts(KubeObject budget, KubeObject pod)
+    {
+        JsonElement selector = budget.Spec.Get("selector");
+        return budget.Namespace == pod.Namespace && pod.Labels.Count > 0
+            && (selector.TextMap("matchLabels").Count > 0 || selector.Items("matchExpressions").Any())
+            && PodSelectors.Read(selector).Matches(pod.Labels) && !budget.Status.Get("disruptedPods").Has(pod.Name);
     }
 
     private static string Started(PodInfo pod) => pod.Object.Status.Text("startTime") is { Length: > 0 } time ? time : "9";

@@ -51,8 +51,8 @@ public sealed class StorageTests
         .Then("the released volume is deleted; another is lost", static c =>
         {
             c.Delete("persistentvolumes/small");
-            c.Change("persistentvolumes/pv-made", "{metadata: {finalizers: null}}");
             c.Delete("persistentvolumes/pv-made");
+            c.Change("persistentvolumes/pv-made", "{metadata: {finalizers: null}}");
         }));
 
     [Theory]

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Kapell.Client.Informers;
 using Kapell.Core.Pods;
 using Kapell.Core.Volumes;
@@ -13,59 +14,147 @@ internal sealed class VolumeBindingPlugin(
     : IFilterPlugin, IReservePlugin
 {
     private const string NoProvisioner = "kubernetes.io/no-provisioner";
+    private const string NoVolume = "node(s) didn't find available persistent volumes to bind";
+    private readonly ConcurrentDictionary<string, List<ClaimPlan>> _reserved = new(); // by pod UID, until its claims are bound
+    private readonly Dictionary<string, List<ClaimPlan>> _plans = []; // of the pod that was last asked about, by node
     private PodInfo? _asked;
     private ObjectKey[] _claimsOfAsked = [];
 
     public string Name => "VolumeBinding";
 
-    public bool Concerns(PodInfo pod) => Array.Exists(ClaimsOfAsked(pod), c => !IsAnywhere(c));
+    public bool Concerns(PodInfo pod) => Array.Exists(ClaimsOfAsked(pod), c => !IsAnywhere(pod.Object, c));
 
     public bool MayHelp(PodInfo pod, ClusterChange change) => change.Node is not null || change.IsAboutVolumes;
 
     public FilterResult Filter(PodInfo pod, NodeInfo node)
     {
+        List<KubeObject> waiting = [];
         foreach (ObjectKey key in ClaimsOfAsked(pod))
         {
-            FilterResult result = Filter(pod.Object, key, node.Node!);
+            KubeObject? claim = claims.Get(key);
+            FilterResult result = Filter(pod.Object, key, claim, node.Node!);
             if (!result.IsFit)
             {
                 return result;
             }
+
+            if (claim is not null && !VolumeMatch.IsBound(claim))
+            {
+                waiting.Add(claim);
+            }
         }
 
+        List<ClaimPlan> plans = [];
+        foreach (KubeObject claim in waiting.OrderBy(static c => VolumeMatch.SizeOf(c.Spec.Get("resources", "requests"))))
+        {
+            if (Plan(claim, node.Node!, plans) is { } obstacle)
+            {
+                return FilterResult.Never(obstacle);
+            }
+        }
+
+        _plans[node.Name] = plans;
         return FilterResult.Fits;
     }
 
     public void Reserve(PodInfo pod, string node)
     {
-        // Nothing to reserve: the volume binder controller chooses the volume for each claim.
+        if (ReferenceEquals(_asked, pod) && _plans.GetValueOrDefault(node) is { Count: > 0 } plans)
+        {
+            _reserved[pod.Uid] = plans;
+        }
+
+        _plans.Clear();
     }
 
-    public bool HasWork(PodInfo pod) => Waiting(pod.Object).Any();
+    public bool HasWork(PodInfo pod) => _reserved.ContainsKey(pod.Uid);
 
-    public Task PrepareAsync(PodInfo pod, string node, CancellationToken stopping) =>
-        wait.BindAsync([.. Waiting(pod.Object)], node, stopping);
-
-    public void Release(PodInfo pod)
+    public async Task PrepareAsync(PodInfo pod, string node, CancellationToken stopping)
     {
-        // Nothing to undo: the claims keep their selected-node annotation until the next attempt replaces it.
+        if (_reserved.TryGetValue(pod.Uid, out List<ClaimPlan>? plans))
+        {
+            await wait.BindAsync(plans, stopping);
+            Release(pod);
+        }
     }
 
-    /// <summary>Returns the pod's unbound claims, which wait for a node to be selected.</summary>
-    private IEnumerable<KubeObject> Waiting(KubeObject pod) =>
-        ClaimsOf(pod).Select(claims.Get).OfType<KubeObject>()
-            .Where(static c => !VolumeMatch.IsBound(c) && c.Spec.Text("volumeName").Length == 0);
+    public void Release(PodInfo pod) => _reserved.TryRemove(pod.Uid, out _);
 
-    /// <summary>True if the claim is bound to a volume without node affinity.</summary>
-    private bool IsAnywhere(ObjectKey key) => claims.Get(key) is { IsDeleting: false } claim && VolumeMatch.IsBound(claim)
+    /// <summary>Adds to <paramref name="plans"/> how the claim gets a volume on the node, or returns why it cannot.</summary>
+    private string? Plan(KubeObject claim, KubeObject node, List<ClaimPlan> plans)
+    {
+        ClaimPlan[] made = [.. _reserved.SelectMany(static r => r.Value), .. plans];
+        ClaimPlan? shared = Array.Find(made, p => p.Claim.Uid == claim.Uid);
+        string? selected = claim.Annotations.GetValueOrDefault(VolumeAnnotations.SelectedNode);
+        string? chosen = shared is { Volume: null } ? shared.Node.Name : selected;
+        if (ClassOf(claim) is not { } storageClass)
+        {
+            return NoVolume;
+        }
+
+        bool canProvision = storageClass.Root.Text("provisioner") != NoProvisioner && shared?.Volume is null;
+        if (chosen is null || !canProvision)
+        {
+            HashSet<string?> taken = [.. made.Select(static p => p.Volume?.Name)];
+            IEnumerable<KubeObject> free = shared?.Volume is { } same ? [same] : volumes.List().Where(v => !taken.Contains(v.Name));
+            if (VolumeMatch.Best(claim, free, node) is { } volume)
+            {
+                plans.Add(new ClaimPlan(claim, node, volume));
+                return null;
+            }
+        }
+
+        if (!canProvision || (chosen ?? node.Name) != node.Name || !IsAllowed(storageClass, node))
+        {
+            return NoVolume;
+        }
+
+        if (!capacities.HasRoom(claim, storageClass, node))
+        {
+            return "node(s) did not have enough free storage";
+        }
+
+        plans.Add(new ClaimPlan(claim, node, null));
+        return null;
+    }
+
+    private KubeObject? ClassOf(KubeObject claim) => classes.Get(new ObjectKey("", VolumeMatch.ClassOf(claim) ?? ""));
+
+    /// <summary>True if the pod may use the claim, and it is bound to a volume without node affinity.</summary>
+    private bool IsAnywhere(KubeObject pod, ObjectKey key) => claims.Get(key) is { } claim && Unusable(pod, claim) is null
+        && VolumeMatch.IsBound(claim)
         && volumes.Get(new ObjectKey("", claim.Spec.Text("volumeName"))) is { } volume && !volume.Spec.Has("nodeAffinity");
+
+    /// <summary>Returns why the pod can use the claim on no node, or null.</summary>
+    private static string? Unusable(KubeObject pod, KubeObject claim)
+    {
+        if (claim.Status.Text("phase") == "Lost")
+        {
+            return LostVolume(claim);
+        }
+
+        if (claim.IsDeleting)
+        {
+            return $"persistentvolumeclaim \"{claim.Name}\" is being deleted";
+        }
+
+        bool isOwner = claim.Metadata.Items("ownerReferences").Any(o => o.Bool("controller") && o.Text("uid") == pod.Uid);
+        return IsEphemeral(pod, claim.Name) && !isOwner ? $"PVC {claim.Key} was not created for pod {pod.Key} (pod is not owner)" : null;
+    }
+
+    private static string LostVolume(KubeObject claim) =>
+        $"persistentvolumeclaim \"{claim.Name}\" bound to non-existent persistentvolume \"{claim.Spec.Text("volumeName")}\"";
+
+    private static bool IsEphemeral(KubeObject pod, string claim) =>
+        pod.Spec.Items("volumes").Any(v => v.Has("ephemeral") && $"{pod.Name}-{v.Text("name")}" == claim);
 
     /// <summary>Returns the pod's claims, cached across the nodes of one scheduling cycle.</summary>
     private ObjectKey[] ClaimsOfAsked(PodInfo pod)
     {
         if (!ReferenceEquals(_asked, pod))
         {
-            (_asked, _claimsOfAsked) = (pod, [.. ClaimsOf(pod.Object)]);
+            (_asked, _claimsOfAsked) = (pod, [.. ClaimsOf(pod.Object).Distinct()]);
+            _plans.Clear();
         }
 
         return _claimsOfAsked;
@@ -74,43 +163,35 @@ internal sealed class VolumeBindingPlugin(
     private static IEnumerable<ObjectKey> ClaimsOf(KubeObject pod) =>
         PodReferences.Of(pod).Where(static r => r.Resource == "persistentvolumeclaims").Select(r => new ObjectKey(pod.Namespace, r.Name));
 
-    private FilterResult Filter(KubeObject pod, ObjectKey key, KubeObject node)
+    private FilterResult Filter(KubeObject pod, ObjectKey key, KubeObject? claim, KubeObject node)
     {
-        if (claims.Get(key) is not { } claim)
+        if (claim is null)
         {
-            bool isOwn = pod.Spec.Items("volumes").Any(v => v.Has("ephemeral") && $"{pod.Name}-{v.Text("name")}" == key.Name);
+            bool isOwn = IsEphemeral(pod, key.Name);
             return FilterResult.Never(
                 isOwn ? $"waiting for ephemeral volume controller to create the persistentvolumeclaim \"{key.Name}\""
                     : $"persistentvolumeclaim \"{key.Name}\" not found");
         }
 
-        if (claim.IsDeleting)
+        if (Unusable(pod, claim) is { } reason)
         {
-            return FilterResult.Never($"persistentvolumeclaim \"{key.Name}\" is being deleted");
+            return FilterResult.Never(reason);
         }
 
-        if (claim.Spec.Text("volumeName") is { Length: > 0 } name)
+        string name = claim.Spec.Text("volumeName");
+        if (!VolumeMatch.IsBound(claim))
         {
-            return volumes.Get(new ObjectKey("", name)) is not { } volume
-                ? FilterResult.Never($"persistentvolumeclaim \"{key.Name}\" bound to non-existent persistentvolume \"{name}\"")
-                : !VolumeMatch.IsBound(claim) ? FilterResult.Never("pod has unbound immediate PersistentVolumeClaims")
-                : VolumeMatch.ReachedFrom(volume, node) ? FilterResult.Fits
-                : FilterResult.Never("node(s) didn't match PersistentVolume's node affinity");
+            bool isDelayed = name.Length == 0 && VolumeMatch.WaitsForPod(ClassOf(claim));
+            return isDelayed ? FilterResult.Fits : FilterResult.Never("pod has unbound immediate PersistentVolumeClaims");
         }
 
-        KubeObject? storageClass = VolumeMatch.ClassOf(claim) is { Length: > 0 } wanted ? classes.Get(new ObjectKey("", wanted)) : null;
-        if (!VolumeMatch.WaitsForPod(storageClass))
+        if (volumes.Get(new ObjectKey("", name)) is not { } volume)
         {
-            return FilterResult.Never("pod has unbound immediate PersistentVolumeClaims");
+            return FilterResult.Never(LostVolume(claim));
         }
 
-        string chosen = claim.Annotations.GetValueOrDefault(VolumeAnnotations.SelectedNode, "");
-        bool isMade = storageClass!.Root.Text("provisioner") != NoProvisioner && (chosen.Length == 0 || chosen == node.Name)
-            && IsAllowed(storageClass, node);
-        return (isMade && capacities.HasRoom(claim, storageClass, node)) || VolumeMatch.Best(claim, volumes.List(), node) is not null
-            ? FilterResult.Fits
-            : FilterResult.Never(
-                isMade ? "node(s) did not have enough free storage" : "node(s) didn't find available persistent volumes to bind");
+        bool isReached = VolumeMatch.ReachedFrom(volume, node);
+        return isReached ? FilterResult.Fits : FilterResult.Never("node(s) didn't match PersistentVolume's node affinity");
     }
 
     private static bool IsAllowed(KubeObject storageClass, KubeObject node)

@@ -3,48 +3,90 @@ using Kapell.Client;
 using Kapell.Client.Informers;
 using Kapell.Core.Volumes;
 using Kapell.Machinery;
+using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.VolumeBinding;
 
-/// <summary>Sets the selected-node annotation on a pod's unbound claims, and waits until they are bound.</summary>
-internal sealed class VolumeBindingWait(KubeClient client, Informer claims, TimeSpan patience, TimeProvider time)
+/// <summary>The choice for an unbound claim: an existing volume, or null for a new one that is provisioned for the node.</summary>
+internal sealed record ClaimPlan(KubeObject Claim, KubeObject Node, KubeObject? Volume);
+
+/// <summary>Writes the choices for a pod's unbound claims, and waits until the volume binder has bound them.</summary>
+internal sealed class VolumeBindingWait(KubeClient client, Informer claims, Informer volumes, TimeSpan patience, TimeProvider time)
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
-    /// <exception cref="TimeoutException">The claims were not bound in time, or the provisioner rejected the node.</exception>
-    public async Task BindAsync(IReadOnlyList<KubeObject> waiting, string node, CancellationToken stopping)
+    /// <exception cref="BindingException">A choice was undone, or the claims were not bound in time.</exception>
+    public async Task BindAsync(IReadOnlyList<ClaimPlan> plans, CancellationToken stopping)
     {
-        foreach (KubeObject claim in waiting.Where(c => c.Annotations.GetValueOrDefault(VolumeAnnotations.SelectedNode) != node))
+        foreach (ClaimPlan plan in plans)
         {
-            JsonObject patch = new() { ["metadata"] =
-                new JsonObject { ["annotations"] = new JsonObject { [VolumeAnnotations.SelectedNode] = node } } };
-            await client.PatchAsync(Resources.PersistentVolumeClaims, claim.Key, PatchKind.Merge, patch, stopping);
+            await WriteAsync(plan, stopping);
         }
 
         long began = time.GetTimestamp();
-        HashSet<ObjectKey> seen = [];
-        while (waiting.Any(c => !IsReady(c.Key)))
+        while (plans.Where(p => !IsBound(p)).Select(static p => p.Claim.Key).ToList() is { Count: > 0 } waiting)
         {
-            if (time.GetElapsedTime(began) > patience || waiting.Any(c => IsTakenBack(c.Key)))
+            if (time.GetElapsedTime(began) > patience)
             {
-                throw new TimeoutException("binding volumes: no volume was made for " + string.Join(", ", waiting.Select(c => c.Key)));
+                throw new BindingException("binding volumes: no volume was made for " + string.Join(", ", waiting));
             }
 
             await time.DelayAsync(Pause, stopping);
         }
+    }
 
-        bool IsReady(ObjectKey key) => claims.Get(key) is { } claim && VolumeMatch.IsBound(claim);
+    private static bool SelectsNode(KubeObject claim, ClaimPlan plan) =>
+        claim.Annotations.GetValueOrDefault(VolumeAnnotations.SelectedNode) == plan.Node.Name;
 
-        // A provisioner that cannot provision for the node removes the selected-node annotation.
-        bool IsTakenBack(ObjectKey key)
+    /// <summary>Writes by compare-and-swap, so that every later version of the object shows the choice, unless it was undone.</summary>
+    private async Task WriteAsync(ClaimPlan plan, CancellationToken stopping)
+    {
+        if (plan.Volume is { } volume)
         {
-            if (claims.Get(key)?.Annotations.GetValueOrDefault(VolumeAnnotations.SelectedNode) == node)
+            await client.UpdateAsync(Resources.PersistentVolumes, volume.Key, VolumeMatch.BoundTo(volume, plan.Claim), stopping);
+        }
+        else if (!SelectsNode(plan.Claim, plan))
+        {
+            JsonObject claim = plan.Claim.ToNode();
+            claim.ObjectOrNew("metadata").ObjectOrNew("annotations")[VolumeAnnotations.SelectedNode] = plan.Node.Name;
+            await client.UpdateAsync(Resources.PersistentVolumeClaims, plan.Claim.Key, claim, stopping);
+        }
+    }
+
+    private bool IsBound(ClaimPlan plan)
+    {
+        if (claims.Get(plan.Claim.Key) is not { } claim || claim.Uid != plan.Claim.Uid)
+        {
+            throw new BindingException($"binding volumes: the claim {plan.Claim.Key} was deleted");
+        }
+
+        if (VolumeMatch.IsBound(claim) && volumes.Get(new ObjectKey("", claim.Spec.Text("volumeName"))) is { } volume)
+        {
+            if (!VolumeMatch.ReachedFrom(volume, plan.Node))
             {
-                seen.Add(key);
-                return false;
+                throw new BindingException($"binding volumes: pv \"{volume.Name}\" node affinity doesn't match node \"{plan.Node.Name}\"");
             }
 
-            return seen.Contains(key);
+            return true;
         }
+
+        if (IsUndone(plan, claim))
+        {
+            throw new BindingException($"binding volumes: no volume was made for {claim.Key}");
+        }
+
+        return false;
+    }
+
+    private bool IsUndone(ClaimPlan plan, KubeObject claim)
+    {
+        if (plan.Volume is null)
+        {
+            // A provisioner that cannot provision for the node removes the selected-node annotation.
+            return claim.ResourceVersion != plan.Claim.ResourceVersion && !SelectsNode(claim, plan);
+        }
+
+        return volumes.Get(plan.Volume.Key) is not { } volume
+            || (volume.ResourceVersion != plan.Volume.ResourceVersion && !VolumeMatch.IsReservedFor(volume, claim));
     }
 }
