@@ -105,7 +105,8 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
             _events.Normal(node, "NodeNotReady", $"Node {node.Name} status is now: NodeNotReady");
         }
 
-        if (reported && node.Condition("Ready").Text("status") != "True")
+        // A kubelet that reports its node as not ready still reports its pods, which may go on serving.
+        if (reported && node.Condition("Ready").Text("status") == "Unknown")
         {
             await MarkPodsNotReadyAsync(node, cancellation);
         }
@@ -196,7 +197,7 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
     /// </summary>
     private bool MayEvict(KubeObject node)
     {
-        IReadOnlyList<KubeObject> all = _nodes.List();
+        KubeObject[] all = [.. _nodes.List().Where(static n => !n.Labels.ContainsKey("node.kubernetes.io/exclude-disruption"))];
         bool anyUp = all.Any(n => n.Name != node.Name && ObjectConditions.IsReady(n));
         return anyUp && (node.Spec.Items("taints").Any(static t => NodeTaints.DrivesAway(t)) || _evictions.Allows(node, all));
     }
@@ -300,7 +301,7 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
                 marked.Add(pod.Uid);
                 _events.Warning(pod, "NodeNotReady", "Node is not ready");
             }
-            catch (StatusException e) when (e.IsNotFound || e.IsConflict)
+            catch (StatusException e) when (e.IsGoneOrReplaced || e.IsConflict)
             {
                 // The pod was deleted or recreated, so there is nothing to mark.
             }

@@ -9,6 +9,9 @@ namespace Kapell.Controllers.Nodes;
 /// <summary>The identity of a taint: its key and effect.</summary>
 internal readonly record struct TaintKey(string Key, string Effect);
 
+/// <summary>The time from which a pod has tolerated its node's taints, and the time of its eviction.</summary>
+internal sealed record Countdown(DateTimeOffset Start, DateTimeOffset End);
+
 /// <summary>Derives a node's taints from its conditions, and the eviction time of pods from NoExecute taints. Pure.</summary>
 /// <remarks>Kubernetes: pkg/controller/nodelifecycle, pkg/controller/tainteviction</remarks>
 internal static class NodeTaints
@@ -36,11 +39,11 @@ internal static class NodeTaints
     {
         List<TaintKey> taints = [];
         string ready = node.Condition("Ready").Text("status");
-        string? trouble = ready switch { "True" => null, "Unknown" => "unreachable", _ => "not-ready" };
+        string? trouble = ready switch { "False" => "not-ready", "Unknown" => "unreachable", _ => null };
         if (trouble is not null)
         {
             taints.Add(new TaintKey(Prefix + trouble, "NoSchedule"));
-            if (mayEvict && ready.Length > 0)
+            if (mayEvict)
             {
                 taints.Add(new TaintKey(Prefix + trouble, "NoExecute"));
             }
@@ -86,39 +89,39 @@ internal static class NodeTaints
         return taints;
     }
 
+    public static IEnumerable<JsonElement> NoExecute(KubeObject node) =>
+        node.Spec.Items("taints").Where(static t => t.Text("effect") == "NoExecute");
+
     /// <summary>
-    /// Returns when a pod must be evicted, or null for never. An untolerated NoExecute taint evicts at once. Otherwise the earliest
-    /// deadline applies: a taint's timeAdded plus the tolerationSeconds of a matching toleration.
+    /// Returns when a pod must be evicted, or null for never. An untolerated NoExecute taint evicts at once. For each other taint the first
+    /// matching toleration counts, and the shortest of those applies. A taint's timeAdded does not count: the pod may be younger.
     /// </summary>
-    /// <param name="seen">Returns when a taint without timeAdded was first observed.</param>
-    public static DateTimeOffset? EvictionTime(KubeObject pod, KubeObject node, DateTimeOffset now,
-        Func<JsonElement, DateTimeOffset>? seen = null)
+    /// <param name="running">The countdown that an earlier call returned. A later taint or toleration never shortens it.</param>
+    public static Countdown? Eviction(KubeObject pod, KubeObject node, DateTimeOffset now, Countdown? running)
     {
-        JsonElement[] taints = [.. node.Spec.Items("taints").Where(t => t.Text("effect") == "NoExecute")];
-        if (taints.Length == 0)
+        List<long> seconds = [];
+        foreach (JsonElement taint in NoExecute(node))
+        {
+            JsonElement toleration = pod.Spec.Items("tolerations").FirstOrDefault(t => Tolerates(t, taint));
+            if (toleration.ValueKind == JsonValueKind.Undefined)
+            {
+                return new Countdown(now, now);
+            }
+
+            if (toleration.Has("tolerationSeconds"))
+            {
+                seconds.Add(Math.Max(0, toleration.Long("tolerationSeconds")));
+            }
+        }
+
+        if (seconds.Count == 0)
         {
             return null;
         }
 
-        JsonElement[] tolerations = [.. pod.Spec.Items("tolerations")];
-        DateTimeOffset? first = null;
-        foreach (JsonElement taint in taints)
-        {
-            JsonElement[] used = [.. tolerations.Where(t => Tolerates(t, taint))];
-            if (used.Length == 0)
-            {
-                return now;
-            }
-
-            DateTimeOffset since = Times.TryParse(taint.Text("timeAdded"), out DateTimeOffset added) ? added : seen?.Invoke(taint) ?? now;
-            foreach (JsonElement t in used.Where(t => t.Has("tolerationSeconds")))
-            {
-                DateTimeOffset at = since.PlusSeconds(Math.Max(0, t.Long("tolerationSeconds")));
-                first = first is null || at < first ? at : first;
-            }
-        }
-
-        return first;
+        DateTimeOffset start = running?.Start ?? now;
+        DateTimeOffset end = start.PlusSeconds(seconds.Min());
+        return running?.End > end ? running : new Countdown(start, end);
     }
 
     // Kubernetes: staging/src/k8s.io/api/core/v1/toleration.go ToleratesTaint

@@ -16,14 +16,14 @@ namespace Kapell.Controllers.Nodes;
 internal sealed class TaintEvictionController : IReconciler<ObjectKey>
 {
     public const string NodeIndex = "node";
+    private const string Reason = "DeletionByTaintManager";
     private readonly KubeClient _client;
     private readonly EventRecorder _events;
     private readonly Informer _pods;
     private readonly Informer _nodes;
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly TimeProvider _time;
-    // When each taint without timeAdded was first observed.
-    private readonly ConcurrentDictionary<(string Node, string Key, string Value), DateTimeOffset> _seen = new();
+    private readonly ConcurrentDictionary<ObjectKey, (string Uid, Countdown Countdown)> _running = new();
 
     private TaintEvictionController(ControllerContext context)
     {
@@ -37,9 +37,11 @@ internal sealed class TaintEvictionController : IReconciler<ObjectKey>
         _pods.AddHandler(new InformerHandler
         {
             OnAdded = p => _queue.Add(p.Key),
+            OnDeleted = p => _queue.Add(p.Key),
             OnUpdated = (old, p) =>
             {
-                if (old.NodeName() != p.NodeName() || old.Spec.Get("tolerations").ToString() != p.Spec.Get("tolerations").ToString())
+                if (old.Uid != p.Uid || old.NodeName() != p.NodeName()
+                    || old.Spec.Get("tolerations").ToString() != p.Spec.Get("tolerations").ToString())
                 {
                     _queue.Add(p.Key);
                 }
@@ -48,11 +50,11 @@ internal sealed class TaintEvictionController : IReconciler<ObjectKey>
         _nodes.AddHandler(new InformerHandler
         {
             OnAdded = AddPods,
+            OnDeleted = AddPods,
             OnUpdated = (old, n) =>
             {
-                if (old.Spec.Get("taints").ToString() != n.Spec.Get("taints").ToString())
+                if (string.Concat(NodeTaints.NoExecute(old)) != string.Concat(NodeTaints.NoExecute(n)))
                 {
-                    ForgetTaints(n);
                     AddPods(n);
                 }
             },
@@ -69,22 +71,34 @@ internal sealed class TaintEvictionController : IReconciler<ObjectKey>
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
     {
-        if (_pods.Get(key) is not { } pod || pod.IsDeleting || pod.IsFinished()
-            || _nodes.Get(new ObjectKey("", pod.NodeName())) is not { } node)
+        _running.TryRemove(key, out (string Uid, Countdown Countdown) earlier);
+        if (_pods.Get(key) is not { } pod || _nodes.Get(new ObjectKey("", pod.NodeName())) is not { } node)
         {
             return ReconcileResult.Done;
         }
 
         DateTimeOffset now = _time.GetUtcNow();
-        if (NodeTaints.EvictionTime(pod, node, now,
-            taint => _seen.GetOrAdd((node.Uid, taint.Text("key"), taint.Text("value")), now)) is not { } when)
+        Countdown? running = earlier.Uid == pod.Uid ? earlier.Countdown : null;
+        if (NodeTaints.Eviction(pod, node, now, running) is not { } countdown)
         {
+            if (running?.End > now)
+            {
+                _events.Normal(pod, "TaintManagerEviction", $"Cancelling deletion of Pod {pod.Key}");
+            }
+
             return ReconcileResult.Done;
         }
 
-        if (when > now)
+        _running[key] = (pod.Uid, countdown);
+        if (countdown.End > now)
         {
-            return ReconcileResult.After(when - now);
+            return ReconcileResult.After(countdown.End - now);
+        }
+
+        // A terminating pod gets the condition too, since a Job's failure policy reads it.
+        if (pod.IsDeleting && pod.Condition("DisruptionTarget").Text("reason") == Reason)
+        {
+            return ReconcileResult.Done;
         }
 
         _events.Normal(pod, "TaintManagerEviction", $"Marking for deletion Pod {pod.Key}");
@@ -96,24 +110,13 @@ internal sealed class TaintEvictionController : IReconciler<ObjectKey>
     {
         try
         {
-            JsonObject patch = DisruptionTarget.Patch(pod, "DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint",
-                _time.GetUtcNow());
+            JsonObject patch = DisruptionTarget.Patch(pod, Reason, "Taint manager: deleting due to NoExecute taint", _time.GetUtcNow());
             await _client.PatchAsync(Resources.Pods, pod.Key, PatchKind.Strategic, patch, RequestOptions.For("status"), cancellation);
             await _client.DeleteAsync(Resources.Pods, pod.Key, new DeleteOptions { PreconditionUid = pod.Uid }, cancellation);
         }
         catch (StatusException e) when (e.IsGoneOrReplaced)
         {
             // The pod was already deleted or recreated.
-        }
-    }
-
-    private void ForgetTaints(KubeObject node)
-    {
-        HashSet<(string, string)> there = [.. node.Spec.Items("taints").Select(static t => (t.Text("key"), t.Text("value")))];
-        foreach ((string Node, string Key,
-            string Value) old in _seen.Keys.Where(s => s.Node == node.Uid && !there.Contains((s.Key, s.Value))).ToArray())
-        {
-            _seen.TryRemove(old, out _);
         }
     }
 

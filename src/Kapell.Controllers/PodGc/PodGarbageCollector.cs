@@ -67,7 +67,9 @@ internal sealed class PodGarbageCollector(ControllerContext context) : IControll
     {
         IReadOnlyList<KubeObject> ended = _pods.Store.ByIndex(ByEnd, Ended), deleting = _pods.Store.ByIndex(ByEnd, Deleting);
         int excess = _threshold > 0 ? ended.Count - _threshold : 0;
-        foreach (KubeObject pod in excess > 0 ? ended.OrderBy(static p => p.Created()).Take(excess) : [])
+        IEnumerable<KubeObject> evictedFirst = ended.OrderBy(static p => p.Status.Text("reason") != "Evicted")
+            .ThenBy(static p => p.Created()).ThenBy(static p => p.Name, StringComparer.Ordinal);
+        foreach (KubeObject pod in evictedFirst.Take(excess))
         {
             await RemoveAsync(pod, null, cancellation);
         }
@@ -80,7 +82,7 @@ internal sealed class PodGarbageCollector(ControllerContext context) : IControll
         // The out-of-service taint declares that a node is shut down, so no kubelet will finish terminating its pods (KEP-2268).
         foreach (KubeObject pod in deleting.Where(p => _nodes.Get(new ObjectKey("", p.NodeName()))?.IsOutOfService() == true))
         {
-            await RemoveAsync(pod, "PodGC: node has the out-of-service taint", cancellation);
+            await RemoveAsync(pod, null, cancellation);
         }
 
         foreach (KubeObject pod in deleting.Where(static p => p.NodeName().Length == 0))
@@ -139,9 +141,13 @@ internal sealed class PodGarbageCollector(ControllerContext context) : IControll
             await _client.DeleteAsync(Resources.Pods, pod.Key, new DeleteOptions { GracePeriodSeconds = 0, PreconditionUid = pod.Uid },
                 cancellation);
         }
-        catch (StatusException e) when (e.IsNotFound || e.IsConflict)
+        catch (StatusException e) when (e.IsGoneOrReplaced || e.IsConflict)
         {
             // The pod was already deleted or recreated.
+        }
+        catch (StatusException e)
+        {
+            Log.Trouble(_log, "pod-garbage-collector-controller", $"pod {pod.Key} stays until the next round: {e.Message}");
         }
     }
 }

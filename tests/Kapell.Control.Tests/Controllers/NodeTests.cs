@@ -29,7 +29,7 @@ public sealed class NodeTests
         })
         .Then("n1 falls silent", TimeSpan.FromSeconds(10), static c => Beat(c, "n2", "n3"))
         .Then("and is unknown now", TimeSpan.FromSeconds(45), static c => Beat(c, "n2", "n3"))
-        .Then("its pods may stay for a minute", TimeSpan.FromSeconds(10), static c => Beat(c, "n2", "n3"))
+        .Then("its pods may stay for a minute", TimeSpan.FromSeconds(25), static c => Beat(c, "n2", "n3"))
         .Then("and must go then", TimeSpan.FromSeconds(45), static c => Beat(c, "n2", "n3"))
         .Then("n1 is back", TimeSpan.FromSeconds(10), static c => Beat(c, "n1", "n2", "n3"))
         .Then("n2 gets a taint that drives pods away", TimeSpan.FromSeconds(10), static c =>

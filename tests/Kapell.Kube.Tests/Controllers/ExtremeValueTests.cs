@@ -108,7 +108,7 @@ public sealed class ExtremeValueTests
         _ = DaemonPlan.Changes(set, [node], [pod], new("h"), Now, _ => true);
         _ = DaemonPlan.Roll(set, [node], [pod], new("h"), Now);
         _ = DaemonPlan.Status(set, [node], [pod], new("h"), Now);
-        Assert.NotNull(NodeTaints.EvictionTime(pod, node, Now));
+        Assert.NotNull(NodeTaints.Eviction(pod, node, Now, null));
         KubeObject budget = With(n, time,
             """{"apiVersion":"policy/v1","kind":"PodDisruptionBudget","metadata":{"name":"b"},"spec":{"maxUnavailable":INT,"minAvailable":NUM},"status":{"disruptedPods":{"s-0":"TIME"}}}""");
         JsonObject disrupted = BudgetPlan.Disrupted(budget, [pod], Now, _ => { }, out _);

@@ -44,9 +44,9 @@ public sealed class NodeDecisionTests
             """{"key":"node.kubernetes.io/unreachable","effect":"NoExecute","timeAdded":"2026-01-01T00:08:00Z"}""");
         KubeObject pod = Doc.Pod("a",
             more: ""","tolerations":[{"key":"node.kubernetes.io/unreachable","operator":"Exists","effect":"NoExecute","tolerationSeconds":300}]""");
-        Assert.Equal(Now.AddMinutes(3), NodeTaints.EvictionTime(pod, node, Now));
-        Assert.Equal(Now, NodeTaints.EvictionTime(Doc.Pod("b"), node, Now));
-        Assert.Null(NodeTaints.EvictionTime(Doc.Pod("c", more: ""","tolerations":[{"operator":"Exists"}]"""), node, Now));
+        Assert.Equal(Now.AddMinutes(5), NodeTaints.Eviction(pod, node, Now, null)?.End);
+        Assert.Equal(Now, NodeTaints.Eviction(Doc.Pod("b"), node, Now, null)?.End);
+        Assert.Null(NodeTaints.Eviction(Doc.Pod("c", more: ""","tolerations":[{"operator":"Exists"}]"""), node, Now, null));
     }
 
     [Fact]
@@ -54,7 +54,8 @@ public sealed class NodeDecisionTests
     {
         KubeObject node = Node("Unknown", """{"key":"mine","effect":"NoExecute"}""");
         KubeObject pod = Doc.Pod("a", more: ""","tolerations":[{"key":"mine","operator":"Exists","tolerationSeconds":60}]""");
-        Assert.Equal(Now.AddSeconds(50), NodeTaints.EvictionTime(pod, node, Now, _ => Now.AddSeconds(-10)));
+        Countdown? running = NodeTaints.Eviction(pod, node, Now.AddSeconds(-10), null);
+        Assert.Equal(Now.AddSeconds(50), NodeTaints.Eviction(pod, node, Now, running)?.End);
     }
 
     [Theory]
