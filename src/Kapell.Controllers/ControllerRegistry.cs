@@ -33,6 +33,7 @@ internal static class ControllerRegistry
         ("job-controller", "job", Jobs.OrphanPodController.Create),
         ("cronjob-controller", "cronjob", CronJobs.CronJobController.Create),
         ("disruption-controller", "disruption", Disruptions.DisruptionController.Create),
+        ("disruption-controller", "disruption", Disruptions.StaleDisruptionCleaner.Create),
         ("horizontal-pod-autoscaler-controller", "horizontalpodautoscaling", Autoscaling.AutoscalerController.Create),
         ("ttl-after-finished-controller", "ttl-after-finished", Jobs.TtlAfterFinishedController.Create),
         ("pod-garbage-collector-controller", "podgc", PodGc.PodGarbageCollector.Create),

@@ -1,4 +1,4 @@
-using System.Globalization;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
@@ -15,7 +15,7 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
     TimeProvider time) : ISubresourceEndpoint
 {
     private const int RetrySeconds = 10;
-    private const long GraceDefault = 30;
+    private const int DisruptedPodsMax = 2000;
 
     public GroupResource Resource => pods.GroupResource;
 
@@ -42,6 +42,14 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
         KubeObject pod = await store.GetAsync(pods, key, cancellation) ?? throw new StatusException(Status.NotFound(Resource, info.Name));
         // Admission and the budget judge this pod, so a pod that replaces it under the same name must stay.
         Preconditions preconditions = new(NullIfEmpty(demands.Text("uid")) ?? pod.Uid, NullIfEmpty(demands.Text("resourceVersion")));
+        DeleteOptions deletion = new()
+        {
+            GracePeriodSeconds = options.LongOrNull("gracePeriodSeconds"),
+            PropagationPolicy = NullIfEmpty(options.Text("propagationPolicy")),
+            OrphanDependents = options?["orphanDependents"] is null ? null : options.Bool("orphanDependents"),
+            Preconditions = preconditions,
+        };
+        Deletion.Validate(deletion);
         AdmissionRequest request = new()
         {
             Operation = AdmissionOperation.Create, Definition = pods, Subresource = Subresource, Namespace = info.Namespace,
@@ -51,10 +59,16 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
         await admission.MutateAsync(request, cancellation);
         await admission.ValidateAsync(request, cancellation);
         context.AddWarnings(request.Warnings);
-        await SpendBudgetAsync(pod, dryRun, cancellation);
-        if (!dryRun)
+        await store.UpdateAsync(pods, key, preconditions, static _ => null, cancellation); // checks them before the budget is spent
+        while (true)
         {
-            await DeleteAsync(key, preconditions, options?["gracePeriodSeconds"].AsGrace(), cancellation);
+            bool isExempt = await SpendBudgetAsync(pod, dryRun, cancellation);
+            if (dryRun || await DeleteAsync(pod, isExempt, deletion, cancellation) is not { } healthier)
+            {
+                break;
+            }
+
+            pod = healthier;
         }
 
         await EndpointJson.WriteSuccessAsync(context, cancellation);
@@ -63,11 +77,12 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
     private static string? NullIfEmpty(string text) => text.Length == 0 ? null : text;
 
     /// <summary>Decrements disruptionsAllowed of the PodDisruptionBudget that selects the pod, if there is one.</summary>
-    private async Task SpendBudgetAsync(KubeObject pod, bool dryRun, CancellationToken cancellation)
+    /// <returns>True if the pod is exempt because of its state.</returns>
+    private async Task<bool> SpendBudgetAsync(KubeObject pod, bool dryRun, CancellationToken cancellation)
     {
-        if (budgets is null || pod.Status.Text("phase") is "Succeeded" or "Failed" or "Pending" || pod.IsDeleting)
+        if (budgets is null || HealthOf(pod) == Health.NotRunning)
         {
-            return;
+            return true;
         }
 
         ObjectList all = await store.ListAsync(budgets, pod.Namespace, cancellation);
@@ -80,12 +95,12 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
 
         if (matching.Length == 0)
         {
-            return;
+            return false;
         }
 
         if (!ObjectConditions.IsReady(pod) && MayGoUnhealthy(matching[0]))
         {
-            return;
+            return true;
         }
 
         await store.UpdateAsync(budgets, matching[0].Key, null, budget =>
@@ -93,6 +108,17 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
             Spend(budget, pod.Name);
             return dryRun ? null : budget;
         }, cancellation);
+        return false;
+    }
+
+    private static Health HealthOf(KubeObject pod)
+    {
+        if (pod.Status.Text("phase") is "Succeeded" or "Failed" or "Pending" || pod.IsDeleting)
+        {
+            return Health.NotRunning;
+        }
+
+        return pod.IsReady() ? Health.Ready : Health.Unready;
     }
 
     /// <summary>
@@ -111,58 +137,80 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
         string name = budget.Object("metadata").Text("name");
         bool seen = status.Long("observedGeneration") >= budget.Object("metadata").Long("generation");
         long allowed = status.Long("disruptionsAllowed");
+        JsonObject? condition = status.Array("conditions")?.OfType<JsonObject>().FirstOrDefault(c => c.Text("type") == "DisruptionAllowed");
         if (!seen || allowed <= 0)
         {
-            string message = seen
-                ? $"The disruption budget {name} needs {status.LongOrNull("desiredHealthy")} healthy pods and has "
-                    + $"{status.LongOrNull("currentHealthy")} currently"
-                : $"The disruption budget {name} is still being processed by the server.";
+            string reason = seen ? Refusal(status, condition) : "is still being processed by the server.";
             throw new StatusException(
                 Status.TooManyRequests("Cannot evict pod as it would violate the pod's disruption budget.", seen ? 0 : RetrySeconds) with
             {
-                Causes = [new StatusCause("DisruptionBudget", message, "")],
+                Causes = [new StatusCause("DisruptionBudget", $"The disruption budget {name} {reason}", "")],
             });
         }
 
+        if (status.Object("disruptedPods")?.Count > DisruptedPodsMax)
+        {
+            throw new StatusException(Status.Forbidden(new GroupResource("policy", "poddisruptionbudget"), name,
+                "DisruptedPods map too big - too many evictions not confirmed by PDB controller"));
+        }
+
+        string now = KubeTime.Format(time.GetUtcNow());
         status["disruptionsAllowed"] = allowed - 1;
-        status.ObjectOrNew("disruptedPods")[pod] = KubeTime.Format(time.GetUtcNow());
+        status.ObjectOrNew("disruptedPods")[pod] = now;
+        if (allowed == 1 && condition is not null)
+        {
+            condition["status"] = "False";
+            condition["reason"] = "InsufficientPods";
+            condition["lastTransitionTime"] = now;
+        }
     }
 
-    private async Task DeleteAsync(ObjectKey key, Preconditions preconditions, long? grace, CancellationToken cancellation)
+    private static string Refusal(JsonObject status, JsonObject? condition)
     {
-        bool atOnce = false;
-        await store.UpdateAsync(pods, key, preconditions, pod =>
+        if (condition.Text("reason") == "SyncFailed")
         {
-            JsonObject metadata = pod.ObjectOrNew("metadata");
-            bool never = pod.Object("spec").Text("nodeName").Length == 0 || pod.Object("status").Text("phase") is "Succeeded" or "Failed";
-            long seconds = never ? 0 : grace ?? pod.Object("spec")?["terminationGracePeriodSeconds"].AsGrace() ?? GraceDefault;
-            atOnce = seconds == 0 && metadata.Array("finalizers") is not { Count: > 0 };
-            if (atOnce || metadata["deletionTimestamp"] is not null)
+            return "does not allow evicting pods currently because it failed sync: " + condition.Text("message");
+        }
+
+        long healthy = status.Long("currentHealthy"), desired = status.Long("desiredHealthy");
+        return healthy <= desired ? $"needs {desired} healthy pods and has {healthy} currently" : "does not allow evicting pods currently";
+    }
+
+    /// <returns>Null if the pod was evicted. An exempt pod that has since started or become ready is returned to be judged again.</returns>
+    private async Task<KubeObject?> DeleteAsync(KubeObject judged, bool isExempt, DeleteOptions options, CancellationToken cancellation)
+    {
+        KubeObject? healthier = null;
+        Deletion.Plan plan = Deletion.Plan.Nothing;
+        await store.UpdateAsync(pods, judged.Key, options.Preconditions, pod =>
+        {
+            KubeObject current = KubeObject.From(pod);
+            healthier = isExempt && HealthOf(current) > HealthOf(judged) ? current : null;
+            if (healthier is not null)
             {
                 return null;
             }
 
-            DisruptionTarget.Mark(pod, "EvictionByEvictionAPI", "Eviction API: evicting", time.GetUtcNow());
-            metadata["deletionTimestamp"] = KubeTime.Format(time.GetUtcNow().PlusSeconds(seconds));
-            metadata["deletionGracePeriodSeconds"] = seconds;
-            if (metadata["generation"].AsLong() is > 0 and var generation)
+            JsonElement condition = current.Condition("DisruptionTarget");
+            if (condition.Text("status") != "True" || condition.Text("reason") != "EvictionByEvictionAPI")
             {
-                metadata["generation"] = generation + 1;
+                DisruptionTarget.Mark(pod, "EvictionByEvictionAPI", "Eviction API: evicting", time.GetUtcNow());
             }
 
-            return pod;
+            plan = Deletion.Decide(pods, pod, options, time.GetUtcNow());
+            return plan == Deletion.Plan.Remove ? null : pod;
         }, cancellation);
-        if (atOnce)
+        if (healthier is null && plan == Deletion.Plan.Remove)
         {
-            await store.DeleteAsync(pods, key, preconditions, cancellation);
+            await store.DeleteAsync(pods, judged.Key, options.Preconditions, cancellation);
         }
-    }
-}
 
-/// <summary>Reads a grace period, which clients send as a number.</summary>
-internal static class GraceReading
-{
-    public static long? AsGrace(this JsonNode? node) =>
-        node is JsonValue value && long.TryParse(value.ToString(), NumberStyles.None, CultureInfo.InvariantCulture, out long seconds)
-            ? seconds : null;
+        return healthier;
+    }
+
+    private enum Health
+    {
+        NotRunning,
+        Unready,
+        Ready,
+    }
 }

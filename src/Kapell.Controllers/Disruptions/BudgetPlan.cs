@@ -27,6 +27,11 @@ internal static class BudgetPlan
                 Math.Max(0, wanted - IntOrPercent.Scale(budget.Spec.Get("maxUnavailable"), wanted, roundUp: true, absent: 0)));
         }
 
+        if (!budget.Spec.Has("minAvailable"))
+        {
+            return new BudgetNeed(0, 0); // A budget that expects no pods allows no disruption.
+        }
+
         JsonElement least = budget.Spec.Get("minAvailable");
         return least.ValueKind == JsonValueKind.String
             ? new BudgetNeed(wanted, IntOrPercent.Scale(least, wanted, roundUp: true, absent: 0))

@@ -50,7 +50,7 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
         });
         foreach (Informer workloads in (Informer[])[_replicaSets, _deployments, _statefulSets, _replicationControllers])
         {
-            workloads.AddHandler(new InformerHandler { OnUpdated = ScaleChanged });
+            workloads.AddHandler(new InformerHandler { OnAdded = AddBudgetsBeside, OnUpdated = ScaleChanged });
         }
     }
 
@@ -66,7 +66,7 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
     {
-        if (_budgets.Get(key) is not { } budget || budget.IsDeleting)
+        if (_budgets.Get(key) is not { } budget)
         {
             return ReconcileResult.Done;
         }
@@ -127,17 +127,24 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
                 continue;
             }
 
-            scales[owner.Uid] = 0; // a deleted workload counts as zero, because its pods will be deleted too
+            string missing = $"found no controllers for pod \"{pod.Name}\"";
             if (InformerOf(owner) is not null)
             {
-                if (Scaled(pod.Namespace, owner) is { } workload)
+                if (Scaled(pod.Namespace, owner) is not { } workload)
                 {
-                    scales[workload.Uid] = workload.Spec.Long("replicas", 1);
+                    return (0, missing);
                 }
+
+                scales[workload.Uid] = workload.Spec.Long("replicas", 1);
             }
             else if (await _scales.FindAsync(owner, cancellation) is { } resource)
             {
-                scales[owner.Uid] = await _scales.ReplicasAsync(resource, pod.Namespace, owner, cancellation) ?? 0;
+                if (await _scales.ReplicasAsync(resource, pod.Namespace, owner, cancellation) is not { } replicas)
+                {
+                    return (0, missing);
+                }
+
+                scales[owner.Uid] = replicas;
             }
             else
             {
@@ -167,7 +174,7 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
         }
 
         return owner.Kind == "ReplicaSet" && Owners.ControllerOf(found) is { } above && InformerOf(above) == _deployments
-            ? Scaled(ns, above) : found;
+            ? Scaled(ns, above) ?? found : found;
     }
 
     private Informer? InformerOf(OwnerReference owner) => (owner.ApiVersion.Split('/')[0], owner.Kind) switch
@@ -202,10 +209,15 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
     {
         if (old.Spec.Long("replicas", 1) != now.Spec.Long("replicas", 1))
         {
-            foreach (KubeObject budget in _budgets.Store.List(now.Namespace))
-            {
-                _queue.Add(budget.Key);
-            }
+            AddBudgetsBeside(now);
+        }
+    }
+
+    private void AddBudgetsBeside(KubeObject workload)
+    {
+        foreach (KubeObject budget in _budgets.Store.List(workload.Namespace))
+        {
+            _queue.Add(budget.Key);
         }
     }
 }
