@@ -35,7 +35,7 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
             return ReconcileResult.Done;
         }
 
-        KubeObject? live = await GetAsync(resource.Resource, node.Identity.Key, cancellation);
+        KubeObject? live = await client.FindAsync(resource.Resource, node.Identity.Key, cancellation);
         if (live is null || live.Uid != key)
         {
             collector.NoteGone(key);
@@ -75,7 +75,9 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
     private async Task JudgeAsync(NodeState node, ApiResource resource, KubeObject live, CancellationToken cancellation)
     {
         OwnerReference[] owners = [.. Owners.Of(live)];
-        if (owners.Length == 0)
+
+        // A cluster-scoped object cannot have a namespaced owner. As in upstream, it is left alone.
+        if (owners.Length == 0 || (!resource.Namespaced && owners.Any(r => resources.Find(r) is { Namespaced: true })))
         {
             return;
         }
@@ -117,38 +119,36 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
 
     private async Task<OwnerState> StateOfAsync(OwnerReference r, string ns, CancellationToken cancellation)
     {
-        ObjectIdentity identity = new(r.ApiVersion, r.Kind, new ObjectKey("", r.Name), r.Uid);
-        if (resources.Find(identity.Group, r.Kind) is not { } resource)
+        // An owner that cannot be read may be alive, unless the watch has reported its deletion.
+        bool wasDeleted = collector.Node(r.Uid) is { WasDeleted: true } node && node.Identity.ApiVersion == r.ApiVersion;
+        if (resources.Find(r) is not { } resource)
         {
+            if (wasDeleted)
+            {
+                return OwnerState.Dangling;
+            }
+
             throw new StatusException(Status.InternalError($"no matches for kind \"{r.Kind}\" in version \"{r.ApiVersion}\""));
         }
 
-        if (resource.Namespaced && ns.Length == 0)
+        KubeObject owner;
+        try
         {
-            // A cluster-scoped object cannot have a namespaced owner. As in upstream, it is not collected.
-            return OwnerState.Solid;
+            owner = await client.GetAsync(resource.Resource, new ObjectKey(resource.Namespaced ? ns : "", r.Name), cancellation);
+        }
+        catch (StatusException e) when (e.IsNotFound && (wasDeleted || e.Status.Name == r.Name))
+        {
+            // A 404 that does not name the object means that the version is no longer served.
+            return OwnerState.Dangling;
         }
 
-        KubeObject? owner = await GetAsync(resource.Resource, new ObjectKey(resource.Namespaced ? ns : "", r.Name), cancellation);
-        if (owner is null || owner.Uid != r.Uid)
+        if (owner.Uid != r.Uid)
         {
             return OwnerState.Dangling;
         }
 
         return owner.IsDeleting && owner.Metadata.Items("finalizers").Any(f => f.GetString() == OwnerGraph.ForegroundFinalizer)
             ? OwnerState.WaitsForDependents : OwnerState.Solid;
-    }
-
-    private async Task<KubeObject?> GetAsync(GroupVersionResource resource, ObjectKey key, CancellationToken cancellation)
-    {
-        try
-        {
-            return await client.GetAsync(resource, key, cancellation);
-        }
-        catch (StatusException e) when (e.IsNotFound)
-        {
-            return null;
-        }
     }
 
     private async Task DeleteAsync(GroupVersionResource resource, KubeObject live, string policy, CancellationToken cancellation)

@@ -19,6 +19,7 @@ internal sealed class GarbageCollector : IController
 {
     private const int QuietPeriods = 10;
     private static readonly TimeSpan DiscoveryPeriod = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan FirstListsMax = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan DiscoveryPause = TimeSpan.FromMilliseconds(100);
     private static readonly InformerOptions MetadataOnly = new() { MetadataOnly = true };
     private readonly KubeClient _client;
@@ -60,7 +61,7 @@ internal sealed class GarbageCollector : IController
         {
             // Wait for all informers: an owner that is not listed yet would look absent. The worker's live check would catch that, but at
             // the cost of one GET per object.
-            await _informers.WaitForSyncAsync(cancellation);
+            await WaitForListsAsync(cancellation);
             DeleteWorker deleteWorker = new(_client, this, _resources);
             OrphanWorker orphanWorker = new(_client, this, _resources);
             tasks.Add(new ReconcilerHost<string>(deleteWorker, _delete, _log).RunAsync(_workers, stop.Token));
@@ -92,11 +93,11 @@ internal sealed class GarbageCollector : IController
     }
 
     /// <summary>Records that an object no longer exists, and enqueues its dependents.</summary>
-    public void NoteGone(string uid)
+    public void NoteGone(string uid, bool wasDeleted = false)
     {
         lock (_gate)
         {
-            Enqueue(_graph.Gone(uid));
+            Enqueue(_graph.Gone(uid, wasDeleted));
         }
     }
 
@@ -138,6 +139,19 @@ internal sealed class GarbageCollector : IController
             _events.Warning(child.ToObject(), "OwnerRefInvalidNamespace",
                 $"ownerRef [{owner.ApiVersion}/{owner.Kind}, namespace: {child.Key.Namespace}, name: {owner.Key.Name}, uid: {owner.Uid}] "
                     + $"does not exist in namespace \"{child.Key.Namespace}\"");
+        }
+    }
+
+    /// <summary>The wait is limited: a kind that cannot be listed, such as one with a broken webhook, must not stop the others.</summary>
+    private async Task WaitForListsAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            await _informers.WaitForSyncAsync(cancellation).WaitAsync(FirstListsMax, _time, cancellation);
+        }
+        catch (TimeoutException)
+        {
+            Log.Trouble(_log, "garbage-collector", "some resources cannot be listed yet; collecting the others");
         }
     }
 
@@ -233,7 +247,7 @@ internal sealed class GarbageCollector : IController
             _informers.For(r.Resource, MetadataOnly).AddHandler(new InformerHandler
             {
                 OnAdded = o => Seen(o, apiVersion, r.Kind), OnUpdated = (_, o) => Seen(o, apiVersion, r.Kind),
-                OnDeleted = o => NoteGone(o.Uid),
+                OnDeleted = o => NoteGone(o.Uid, wasDeleted: true),
             });
         }
     }
@@ -245,6 +259,11 @@ internal sealed class GarbageCollector : IController
             _monitored.Remove(gone);
             Informer informer = _informers.For(gone, MetadataOnly);
             _informers.Forget(gone, MetadataOnly);
+            if (wanted.Any(w => w.GroupResource == gone.GroupResource))
+            {
+                continue; // The objects live on in another version.
+            }
+
             foreach (KubeObject o in informer.List())
             {
                 NoteGone(o.Uid);

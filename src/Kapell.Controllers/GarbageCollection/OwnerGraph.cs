@@ -21,7 +21,7 @@ internal readonly record struct ObjectIdentity(string ApiVersion, string Kind, O
 /// <summary>A snapshot of one node of the ownership graph.</summary>
 internal sealed record NodeState(
     ObjectIdentity Identity, IReadOnlyList<OwnerReference> Owners, IReadOnlyList<ObjectIdentity> Dependents,
-    bool IsVirtual, bool IsBeingDeleted, bool IsDeletingDependents);
+    bool IsVirtual, bool IsBeingDeleted, bool IsDeletingDependents, bool WasDeleted);
 
 /// <summary>The work that results from a graph update: UIDs to check for deletion, and UIDs whose dependents must be orphaned.</summary>
 internal sealed class GraphWork
@@ -68,6 +68,7 @@ internal sealed class OwnerGraph
 
         node.Identity = identity;
         node.IsVirtual = false;
+        node.WasDeleted = false;
         SetOwners(node, owners, ownerKey, work);
         bool wasDeletingDependents = node.IsDeletingDependents;
         node.IsBeingDeleted = o.IsDeleting;
@@ -91,7 +92,8 @@ internal sealed class OwnerGraph
     }
 
     /// <summary>Records that an object was deleted or never existed.</summary>
-    public GraphWork Gone(string uid)
+    /// <param name="wasDeleted">True if a watch reported the deletion; false if the object merely cannot be found.</param>
+    public GraphWork Gone(string uid, bool wasDeleted = false)
     {
         GraphWork work = new();
         if (!_nodes.TryGetValue(uid, out Node? node))
@@ -122,6 +124,7 @@ internal sealed class OwnerGraph
         {
             // Dependents still refer to this owner, so it remains as a virtual node until they are deleted or changed.
             node.IsVirtual = true;
+            node.WasDeleted |= wasDeleted;
             node.IsBeingDeleted = false;
             node.IsDeletingDependents = false;
             node.Owners = [];
@@ -131,7 +134,8 @@ internal sealed class OwnerGraph
     }
 
     public NodeState? Get(string uid) => !_nodes.TryGetValue(uid, out Node? n) ? null : new NodeState(
-        n.Identity, n.Owners, [.. n.Dependents.Select(d => _nodes[d].Identity)], n.IsVirtual, n.IsBeingDeleted, n.IsDeletingDependents);
+        n.Identity, n.Owners, [.. n.Dependents.Select(d => _nodes[d].Identity)], n.IsVirtual, n.IsBeingDeleted, n.IsDeletingDependents,
+        n.WasDeleted);
 
     /// <summary>Returns the dependents that block the foreground deletion of this owner.</summary>
     public IReadOnlyList<string> Blocking(string uid) => !_nodes.TryGetValue(uid, out Node? n) ? []
@@ -222,6 +226,8 @@ internal sealed class OwnerGraph
         public HashSet<string> Dependents { get; } = new(StringComparer.Ordinal);
 
         public bool IsVirtual { get; set; }
+
+        public bool WasDeleted { get; set; }
 
         public bool IsBeingDeleted { get; set; }
 

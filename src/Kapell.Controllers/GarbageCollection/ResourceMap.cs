@@ -12,13 +12,16 @@ internal sealed class ResourceMap
 
     public ApiResource? Find(string group, string kind) => _byKind.GetValueOrDefault((group, kind));
 
-    /// <summary>Returns the key of an owner referenced from <paramref name="ns"/>. A cluster-scoped owner has no namespace.</summary>
-    public ObjectKey OwnerKey(OwnerReference r, string ns)
+    /// <summary>Returns the resource of an owner; null if its kind is not served in the reference's version.</summary>
+    public ApiResource? Find(OwnerReference owner)
     {
-        int slash = r.ApiVersion.IndexOf('/', StringComparison.Ordinal);
-        ApiResource? resource = Find(slash < 0 ? "" : r.ApiVersion[..slash], r.Kind);
-        return new ObjectKey(resource is { Namespaced: false } ? "" : ns, r.Name);
+        int slash = owner.ApiVersion.IndexOf('/', StringComparison.Ordinal);
+        ApiResource? resource = Find(slash < 0 ? "" : owner.ApiVersion[..slash], owner.Kind);
+        return resource is not null && resource.ApiVersions.Contains(owner.ApiVersion) ? resource : null;
     }
+
+    /// <summary>Returns the key of an owner referenced from <paramref name="ns"/>. A cluster-scoped owner has no namespace.</summary>
+    public ObjectKey OwnerKey(OwnerReference r, string ns) => new(Find(r) is { Namespaced: false } ? "" : ns, r.Name);
 
     /// <summary>
     /// Stores a discovery result and returns the collectable resources: those with list, watch and delete, except events.

@@ -5,10 +5,15 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Shared;
 
 /// <summary>An API resource as discovery reports it.</summary>
-internal sealed record ApiResource(GroupVersionResource Resource, string Kind, bool Namespaced, IReadOnlySet<string> Verbs);
+internal sealed record ApiResource(GroupVersionResource Resource, string Kind, bool Namespaced, IReadOnlySet<string> Verbs)
+{
+    /// <summary>Every apiVersion in which the resource is served.</summary>
+    public IReadOnlyList<string> ApiVersions { get; init; } = [Resource.ApiVersion];
+}
 
 /// <summary>
-/// The served resources in each group's preferred version. <paramref name="Failures"/> lists the groups whose discovery failed.
+/// Each served resource once, in the most preferred version that has it. <paramref name="Failures"/> lists the group versions whose
+/// discovery failed.
 /// </summary>
 internal sealed record Discovered(IReadOnlyList<ApiResource> Resources, IReadOnlyList<string> Failures);
 
@@ -16,24 +21,24 @@ internal sealed record Discovered(IReadOnlyList<ApiResource> Resources, IReadOnl
 /// <remarks>Kubernetes: staging/src/k8s.io/client-go/discovery ServerPreferredResources</remarks>
 internal static class Discovery
 {
-    private const int GroupsMax = 1000;
-
     public static async Task<Discovered> PreferredAsync(KubeClient client, CancellationToken cancellation)
     {
         List<ApiResource> all = [];
         List<string> failures = [];
         await AddAsync(client, "/api/v1", "v1", all, failures, cancellation);
         KubeObject groups = await client.GetPathAsync("/apis", cancellation);
-        foreach (JsonElement group in groups.Root.Items("groups").Take(GroupsMax))
+        foreach (JsonElement group in groups.Root.Items("groups"))
         {
-            string version = group.Get("preferredVersion").Text("groupVersion");
-            if (version.Length > 0)
+            IEnumerable<JsonElement> versions = group.Items("versions").Prepend(group.Get("preferredVersion"));
+            foreach (string version in versions.Select(static v => v.Text("groupVersion")).Where(static v => v.Length > 0).Distinct())
             {
                 await AddAsync(client, "/apis/" + version, version, all, failures, cancellation);
             }
         }
 
-        return new Discovered(all, failures);
+        IEnumerable<ApiResource> preferred = all.GroupBy(static r => r.Resource.GroupResource)
+            .Select(static same => same.First() with { ApiVersions = [.. same.Select(static r => r.Resource.ApiVersion)] });
+        return new Discovered([.. preferred], failures);
     }
 
     private static async Task AddAsync(
