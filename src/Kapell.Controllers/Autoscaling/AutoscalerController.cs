@@ -27,6 +27,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
     private readonly MetricValues _metrics;
     private readonly ScaleTargets _targets;
     private readonly ConcurrentDictionary<ObjectKey, ScalingHistory> _histories = new();
+    private readonly ConcurrentDictionary<ObjectKey, LabelSelector> _selectors = new();
 
     private AutoscalerController(ControllerContext context, WorkQueue<ObjectKey> queue)
     {
@@ -48,7 +49,11 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
                     queue.Add(now.Key);
                 }
             },
-            OnDeleted = a => _histories.TryRemove(a.Key, out _),
+            OnDeleted = a =>
+            {
+                _histories.TryRemove(a.Key, out _);
+                _selectors.TryRemove(a.Key, out _);
+            },
         });
     }
 
@@ -110,6 +115,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         }
         catch (Exception e) when (e is StatusException or MetricException)
         {
+            _targets.Doubt();
             _events.Warning(autoscaler, "FailedGetScale", e.Message);
             Say(status, "AbleToScale", "False", "FailedGetScale",
                 "the HPA controller was unable to get the target's current scale: " + e.Message);
@@ -118,7 +124,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
 
         Say(status, "AbleToScale", "True", "SucceededGetScale", "the HPA controller was able to get the target's current scale");
         long current = scale.Spec.Long("replicas"), min = autoscaler.Spec.Long("minReplicas", 1), max = autoscaler.Spec.Long("maxReplicas");
-        status["currentReplicas"] = scale.Status.Long("replicas");
+        status.SetOrRemove("currentReplicas", current);
         bool scaledToZero = autoscaler.Condition(ScaledToZero).Text("status") == "True";
         if (scaledToZero && current > 0)
         {
@@ -170,11 +176,17 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         if (selectorText.Length == 0 || !LabelSelector.TryParse(selectorText, out LabelSelector selector, out _))
         {
             _events.Warning(autoscaler, "SelectorRequired", "selector is required");
-            Say(status, "ScalingActive", "False", "InvalidSelector", "the HPA target's scale is missing a selector");
-            return (-1, "");
+            return Inactive(autoscaler, status, "InvalidSelector", "the HPA target's scale is missing a selector");
         }
 
         KubeObject[] pods = [.. _pods.Store.List(autoscaler.Namespace).Where(p => selector.Matches(p.Labels))];
+        if (RivalsOf(autoscaler, selector, pods) is { Length: > 0 } rivals)
+        {
+            string message = $"pods by selector {selectorText} are controlled by multiple HPAs: [{autoscaler.Key} {rivals}]";
+            _events.Warning(autoscaler, "AmbiguousSelector", message);
+            return Inactive(autoscaler, status, "AmbiguousSelector", message);
+        }
+
         JsonArray values = [];
         (string Reason, string Message)? fault = null;
         JsonElement[] metrics = [.. autoscaler.Spec.Items("metrics")];
@@ -191,7 +203,9 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
             }
             catch (MetricException e)
             {
-                fault ??= ($"FailedGet{metric.Text("type")}Metric", e.Message);
+                string reason = $"FailedGet{metric.Text("type")}Metric";
+                _events.Warning(autoscaler, reason, e.Message);
+                fault ??= (reason, e.Message);
             }
         }
 
@@ -199,9 +213,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         if (fault is { } first && (values.Count == 0 || most < current))
         {
             // Never scale down while a metric is unavailable: that metric might need more replicas.
-            _events.Warning(autoscaler, first.Reason, first.Message);
-            Say(status, "ScalingActive", "False", first.Reason, "the HPA was unable to compute the replica count: " + first.Message);
-            return (-1, "");
+            return Inactive(autoscaler, status, first.Reason, "the HPA was unable to compute the replica count: " + first.Message);
         }
 
         Say(status, "ScalingActive", "True", "ValidMetricFound", "the HPA was able to successfully calculate a replica count from " + best);
@@ -217,6 +229,22 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
 
         Say(status, "ScalingLimited", limited.Reason == "DesiredWithinRange" ? "False" : "True", limited.Reason, limited.Message);
         return (limited.Replicas, limited.Replicas > current ? best + " above target" : "All metrics below target");
+    }
+
+    /// <summary>Names the other autoscalers that select one of the pods. Each would undo the others' scaling.</summary>
+    private string RivalsOf(KubeObject autoscaler, LabelSelector selector, KubeObject[] pods)
+    {
+        _selectors[autoscaler.Key] = selector;
+        IEnumerable<KubeObject> rivals = _autoscalers.Store.List(autoscaler.Namespace).Where(other => other.Key != autoscaler.Key
+            && _selectors.TryGetValue(other.Key, out LabelSelector? theirs) && pods.Any(p => theirs.Matches(p.Labels)));
+        return string.Join(' ', rivals.Select(static r => r.Key.ToString()).Order(StringComparer.Ordinal));
+    }
+
+    private (long Replicas, string Why) Inactive(KubeObject autoscaler, JsonObject status, string reason, string message)
+    {
+        _events.Warning(autoscaler, "FailedComputeMetricsReplicas", message);
+        Say(status, "ScalingActive", "False", reason, message);
+        return (-1, "");
     }
 
     private async Task RescaleAsync(KubeObject autoscaler, JsonObject status, ScaleTarget target, KubeObject scale, long wanted, string why,

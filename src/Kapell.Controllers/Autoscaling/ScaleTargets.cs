@@ -14,6 +14,10 @@ internal sealed class ScaleTargets(KubeClient client, TimeProvider time)
     private readonly SemaphoreSlim _asking = new(1, 1);
     private Dictionary<(string Group, string Kind), GroupVersionResource> _known = [];
     private DateTimeOffset _askedAt = DateTimeOffset.MinValue;
+    private volatile bool _isDoubted;
+
+    /// <summary>Makes the next look-up use a new discovery, because the version that was found may no longer be served.</summary>
+    public void Doubt() => _isDoubted = true;
 
     /// <exception cref="MetricException">The server knows no such kind.</exception>
     public async Task<ScaleTarget> FindAsync(JsonElement reference, CancellationToken cancellation)
@@ -24,12 +28,13 @@ internal sealed class ScaleTargets(KubeClient client, TimeProvider time)
         await _asking.WaitAsync(cancellation);
         try
         {
-            if (!_known.ContainsKey(key) && time.GetUtcNow() - _askedAt > Fresh)
+            if ((_isDoubted || !_known.ContainsKey(key)) && time.GetUtcNow() - _askedAt > Fresh)
             {
                 Discovered served = await Discovery.PreferredAsync(client, cancellation);
                 _known = served.Resources.DistinctBy(static r => (r.Resource.Group, r.Kind))
                     .ToDictionary(static r => (r.Resource.Group, r.Kind), static r => r.Resource);
                 _askedAt = time.GetUtcNow();
+                _isDoubted = false;
             }
 
             return _known.TryGetValue(key, out GroupVersionResource resource)

@@ -30,7 +30,9 @@ internal sealed class ScalingHistory(long initial, DateTimeOffset since)
         (long replicas, string reason, string message) = (stable, "DesiredWithinRange", "the desired count is within the acceptable range");
         if (stable > current)
         {
-            long limit = Math.Max(current, Bound(behavior.Get("scaleUp"), UpPolicies, current, isUp: true, now));
+            // Without a behavior, each sync may double the replicas, or go to four.
+            long limit = behavior.ValueKind != JsonValueKind.Object ? Math.Max(2 * current, 4)
+                : Math.Max(current, Bound(behavior.Get("scaleUp"), UpPolicies, current, isUp: true, now));
             if (stable > Math.Min(max, limit))
             {
                 (replicas, reason, message) = max > limit

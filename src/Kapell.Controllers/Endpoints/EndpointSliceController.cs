@@ -1,7 +1,10 @@
 using Kapell.Client;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
+using Kapell.Controllers.Nodes;
 using Kapell.Controllers.Running;
+using Kapell.Controllers.Shared;
+using Kapell.Core.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Controllers.Endpoints;
@@ -25,17 +28,11 @@ internal sealed class EndpointSliceController : IReconciler<ObjectKey>
         _watch = new ServiceWatch(context.Informers, _queue, context.Options.EndpointSlicesBatchPeriod);
         _endpointsMax = context.Options.EndpointsPerSliceMax;
         _nodes = context.Informers.For(Resources.Nodes);
+        _watch.Pods.AddIndex(TaintEvictionController.NodeIndex, static p => [p.NodeName()]);
+        _nodes.AddHandler(new InformerHandler { OnAdded = AddServicesOn });
         _slices = context.Informers.For(Resources.EndpointSlices);
         _slices.AddIndex(ServiceIndex, s => ServiceOf(s) is { } key ? [key.ToString()] : []);
-        _slices.AddHandler(new InformerHandler
-        {
-            OnUpdated = (_, s) => Add(s), OnDeleted = Add,
-            OnAdded = s =>
-            {
-                // After a restart, this finds leftover slices, such as those of a deleted Service.
-                Add(s);
-            },
-        });
+        _slices.AddHandler(InformerHandler.ForAll(Add));
     }
 
     public string Name => "endpointslice-controller";
@@ -49,20 +46,35 @@ internal sealed class EndpointSliceController : IReconciler<ObjectKey>
 
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
     {
-        KubeObject? service = _watch.Services.Get(key);
-        IReadOnlyList<KubeObject> slices = [.. _slices.Store.ByIndex(ServiceIndex, key.ToString())];
-        IReadOnlyList<KubeObject>? pods = service is null || service.IsDeleting ? null : _watch.PodsOf(service);
-        if (service is null || pods is null)
+        // The slices of a deleted Service are left to the garbage collector, which knows whether they were orphaned.
+        if (_watch.Services.Get(key) is not { } service)
         {
-            // The Service was deleted or has no selector: delete its slices now instead of waiting for the garbage collector.
-            await _writer.ApplyAsync(key.Namespace, new SliceChanges([], [], service is { IsDeleting: true } ? [] : slices), cancellation);
             return ReconcileResult.Done;
         }
 
+        IReadOnlyList<KubeObject> slices = [.. _slices.Store.ByIndex(ServiceIndex, key.ToString())];
+        if (_watch.PodsOf(service) is not { } selected)
+        {
+            KubeObject[] own = [.. slices.Where(s => Owners.IsControlledBy(s, service))];
+            await _writer.ApplyAsync(key.Namespace, new SliceChanges([], [], own), cancellation);
+            return ReconcileResult.Done;
+        }
+
+        // The pods of a deleted node look ready until they are collected.
+        bool publishesAll = service.Spec.Bool("publishNotReadyAddresses");
+        KubeObject[] pods = [.. selected.Where(p => publishesAll || _nodes.Get(new ObjectKey("", p.NodeName())) is not null)];
         SliceChanges changes = SlicePlan.Changes(service, EndpointPlan.Of(service, pods, ZoneOf), slices, _endpointsMax);
         TriggerTime.Stamp(changes, service, pods, slices);
-        await _writer.ApplyAsync(key.Namespace, changes, cancellation);
+        await _writer.ApplyAsync(key.Namespace, service.IsDeleting ? changes with { Create = [], Delete = [] } : changes, cancellation);
         return ReconcileResult.Done;
+    }
+
+    private void AddServicesOn(KubeObject node)
+    {
+        foreach (KubeObject pod in _watch.Pods.Store.ByIndex(TaintEvictionController.NodeIndex, node.Name))
+        {
+            _watch.AddServices(_queue, pod, pod);
+        }
     }
 
     private string ZoneOf(string node) =>

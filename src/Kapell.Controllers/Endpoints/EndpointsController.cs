@@ -121,8 +121,9 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
     {
         // Endpoints hold only one IP family: the Service's primary one.
         string family = service.Spec.Items("ipFamilies").Select(f => f.GetString()).FirstOrDefault() ?? "IPv4";
+        bool hasPorts = service.Spec.Items("ports").Any();
         JsonArray subsets = [];
-        foreach (EndpointGroup group in groups.Where(g => g.Family == family))
+        foreach (EndpointGroup group in groups.Where(g => g.Family == family && (g.Ports.Count > 0 || !hasPorts)))
         {
             // Terminating pods are left out, unless publishNotReadyAddresses marks them as ready.
             EndpointEntry[] live = [.. group.Endpoints.Where(e => !e.Terminating || e.Ready).Take(AddressesMax)];

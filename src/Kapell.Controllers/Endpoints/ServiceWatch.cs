@@ -54,7 +54,7 @@ internal sealed class ServiceWatch
         return [.. Pods.Store.ByIndex(NamespaceIndex, service.Namespace).Where(p => match.Matches(p.Labels))];
     }
 
-    private void AddServices(WorkQueue<ObjectKey> queue, KubeObject old, KubeObject now)
+    public void AddServices(WorkQueue<ObjectKey> queue, KubeObject old, KubeObject now)
     {
         foreach (KubeObject service in Services.Store.ByIndex(NamespaceIndex, now.Namespace))
         {

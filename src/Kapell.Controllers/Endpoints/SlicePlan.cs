@@ -25,10 +25,11 @@ internal static class SlicePlan
         List<(ObjectKey, JsonObject)> update = [];
         List<KubeObject> unused =
             [.. existing.Where(s => !s.IsDeleting).OrderBy(s => s.Created()).ThenBy(s => s.Name, StringComparer.Ordinal)];
-        foreach (EndpointGroup group in groups.Count > 0 ? groups : Placeholder(service))
+        foreach (EndpointGroup group in groups.Concat(Placeholder(service).Where(p => groups.All(g => g.Family != p.Family))))
         {
             string ports = TextOf(Ports(group.Ports));
-            List<KubeObject> same = [.. unused.Where(s => s.Root.Text("addressType") == group.Family && TextOf(PortsOf(s.Root)) == ports)];
+            List<KubeObject> same = [.. unused.Where(s => Owners.IsControlledBy(s, service)
+                && s.Root.Text("addressType") == group.Family && TextOf(PortsOf(s.Root)) == ports)];
             EndpointEntry[][] chunks = group.Endpoints.Count == 0 ? [[]] : [.. group.Endpoints.Chunk(endpointsMax)];
             for (int i = 0; i < chunks.Length; i++)
             {

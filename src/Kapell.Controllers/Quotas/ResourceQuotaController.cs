@@ -79,7 +79,7 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
     public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
     {
         ForgetUnnamed();
-        if (_quotas.Get(key) is not { } quota || quota.IsDeleting)
+        if (_quotas.Get(key) is not { } quota)
         {
             return ReconcileResult.Done;
         }
@@ -199,7 +199,8 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
     }
 
     private IEnumerable<string> Uses(GroupResource resource, KubeObject o) =>
-        QuotaUsage.Of(resource, o, _time.GetUtcNow()).Select(static u => $"{u.Key}={u.Value}");
+        QuotaUsage.Of(resource, o, _time.GetUtcNow()).Select(static u => $"{u.Key}={u.Value}")
+            .Concat(_quotas.Store.ByIndex(NamespaceIndex, o.Namespace).Where(q => QuotaUsage.InScope(q, resource, o)).Select(q => q.Uid));
 
     private void Recount(KubeObject o) => Recount(o, TimeSpan.Zero);
 

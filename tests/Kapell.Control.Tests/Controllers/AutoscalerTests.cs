@@ -37,14 +37,14 @@ public sealed class AutoscalerTests
                 cpu = 20;
             })
             .Then("and have done little for five minutes", TimeSpan.FromMinutes(6), static _ => { })
-            .Then("a queue grows", TimeSpan.FromMinutes(1), c =>
+            .Then("a queue grows", TimeSpan.FromMinutes(2), c =>
             {
                 queue = 70;
                 c.Change("horizontalpodautoscalers/web",
                     "{spec: {metrics: [{type: External, external: {metric: {name: jobs}, target: {type: AverageValue, averageValue: "
                         + "10}}}], behavior: {scaleUp: {policies: [{type: Pods, value: 3, periodSeconds: 30}]}}}}");
             })
-            .Then("somebody wants more than the most", TimeSpan.FromMinutes(1),
+            .Then("somebody wants more than the most", TimeSpan.FromMinutes(2),
                 static c => c.Change("replicasets/web", "{spec: {replicas: 20}}"))
             .Then("the metric is not there", TimeSpan.FromMinutes(1), static c =>
                 c.Change("horizontalpodautoscalers/web",
