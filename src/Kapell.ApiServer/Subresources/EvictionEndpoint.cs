@@ -14,6 +14,7 @@ namespace Kapell.ApiServer.Subresources;
 internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition pods, ResourceDefinition? budgets, AdmissionChain admission,
     TimeProvider time) : ISubresourceEndpoint
 {
+    private const string Unsafe = "ignoreStoreReadErrorWithClusterBreakingPotential";
     private const int RetrySeconds = 10;
     private const int DisruptedPodsMax = 2000;
 
@@ -35,20 +36,21 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
             throw new StatusException(Status.BadRequest("name in URL does not match name in Eviction object"));
         }
 
-        JsonObject? options = eviction.Object("deleteOptions");
+        JsonObject options = eviction.Object("deleteOptions") ?? [];
+        if (options.Bool(Unsafe))
+        {
+            throw new StatusException(Status.Invalid(new GroupKind("policy", "Eviction"), info.Name, [FieldError.Invalid(
+                FieldPath.New("deleteOptions").Child(Unsafe), true, "can not be set for pod eviction, try after removing the option")]));
+        }
+
         JsonObject? demands = options.Object("preconditions");
-        bool dryRun = QueryOptions.DryRun(context.Request.Query["dryRun"], "CreateOptions") || options.Array("dryRun") is { Count: > 0 };
+        (DeleteOptions deletion, bool dryRun) = QueryOptions.Delete(JsonBytes.Of(options), QueryCollection.Empty);
+        dryRun |= QueryOptions.DryRun(context.Request.Query["dryRun"], "CreateOptions");
         ObjectKey key = new(info.Namespace, info.Name);
         KubeObject pod = await store.GetAsync(pods, key, cancellation) ?? throw new StatusException(Status.NotFound(Resource, info.Name));
         // Admission and the budget judge this pod, so a pod that replaces it under the same name must stay.
         Preconditions preconditions = new(NullIfEmpty(demands.Text("uid")) ?? pod.Uid, NullIfEmpty(demands.Text("resourceVersion")));
-        DeleteOptions deletion = new()
-        {
-            GracePeriodSeconds = options.LongOrNull("gracePeriodSeconds"),
-            PropagationPolicy = NullIfEmpty(options.Text("propagationPolicy")),
-            OrphanDependents = options?["orphanDependents"] is null ? null : options.Bool("orphanDependents"),
-            Preconditions = preconditions,
-        };
+        deletion = deletion with { Preconditions = preconditions };
         Deletion.Validate(deletion);
         AdmissionRequest request = new()
         {
