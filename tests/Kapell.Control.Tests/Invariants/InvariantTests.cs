@@ -15,6 +15,7 @@ public sealed class InvariantTests(ITestOutputHelper output)
         ["daemonset"] = (4, static run => new DaemonSetScenario(run)),
         ["budget"] = (3, static run => new BudgetScenario(run)),
         ["job"] = (4, static run => new JobScenario(run)),
+        ["volume"] = (8, static run => new VolumeScenario(run)),
         ["garbage"] = (3, static run => new GarbageScenario(run)),
     };
 
