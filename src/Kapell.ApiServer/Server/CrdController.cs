@@ -110,7 +110,7 @@ internal sealed class CrdController(IObjectStore store, CatalogueSource catalogu
             {
                 served = CustomDefinitions.IsEstablished(crd) ? CustomDefinitions.Of(crd) : [];
             }
-            catch (Exception e) when (e is FormatException or ArgumentException or InvalidOperationException)
+            catch (Exception e) when (e is FormatException or ArgumentException or InvalidOperationException or Cel.CelException)
             {
                 HttpLog.DefinitionFailed(log, name, e);
             }

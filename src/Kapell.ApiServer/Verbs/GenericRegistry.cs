@@ -307,7 +307,7 @@ internal sealed class GenericRegistry(
     {
         if (request.Definition.Custom is null)
         {
-            return ValidationRatcheting.Validate(next, old, (a, b) => Faults(request, a, b), request.Definition.Default);
+            return ValidationRatcheting.Validate(next, old, (a, b) => Faults(request, a, b), request.Definition.Default, request.Warn);
         }
 
         // A custom resource ratchets its own errors, except those of transition rules.

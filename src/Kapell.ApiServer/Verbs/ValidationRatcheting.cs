@@ -13,8 +13,9 @@ internal static partial class ValidationRatcheting
     /// <summary>Validates an update. The stored object is validated only if the update has errors.</summary>
     /// <param name="validate">Returns the errors of an update, given (new, old).</param>
     /// <param name="setDefaults">Sets the kind's defaults, some of which an older server may not have set.</param>
+    /// <param name="warn">Receives the excused errors of a pod template, since a rollout deletes pods that it cannot replace.</param>
     public static List<FieldError> Validate(JsonObject next, JsonObject old, Func<JsonObject, JsonObject, List<FieldError>> validate,
-        Action<JsonObject>? setDefaults)
+        Action<JsonObject>? setDefaults, Action<string> warn)
     {
         List<FieldError> errors = validate(next, old);
         if (errors.Count == 0)
@@ -31,7 +32,16 @@ internal static partial class ValidationRatcheting
             errors.RemoveAll(e => !paths.Contains(e.Path.ToString()));
         }
 
-        return Subtract(errors, next, validate(stored, stored), stored);
+        List<FieldError> added = Subtract(errors, next, validate(stored, stored), stored);
+        foreach (FieldError excused in errors.Except(added))
+        {
+            if (excused.Path.ToString().Contains("spec.template.", StringComparison.Ordinal))
+            {
+                warn($"{excused.Path}: {excused.Body}; new pods may be refused until you correct the template");
+            }
+        }
+
+        return added;
     }
 
     /// <summary>Returns the new errors. Each stored error excuses one equal error, so an invalid list item cannot be copied.</summary>

@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Verbs;
 using Kapell.Etcd.Client;
+using Kapell.Kinds.Resources.ApiExtensions;
 using Kapell.Machinery;
 using Xunit;
 
@@ -39,7 +40,8 @@ public sealed class StoredFaultsTests
 
         await using TestServer server = await TestServer.StartAsync(store: store);
         JsonObject stored = (await server.Get(url)).Is(200).Json;
-        (await server.Send("PUT", url, stored.ToJsonString())).Is(200);
+        string?[] warnings = (await server.Send("PUT", url, stored.ToJsonString())).Is(200).Warnings;
+        Assert.Equal(resource != "pods", warnings.Any(static w => w!.Contains("correct the template", StringComparison.Ordinal)));
         (await server.Patch(url + "/status", Merge, """{"status":{"observedGeneration":1}}""")).Is(200);
         JsonObject edited = (await server.Patch(url, Merge, """{"metadata":{"labels":{"a":"c"}}}""")).Is(200).Json;
         Assert.True(JsonNode.DeepEquals(stored["spec"], edited["spec"]));
@@ -77,6 +79,29 @@ public sealed class StoredFaultsTests
         await using TestServer server = await TestServer.StartAsync(store: store);
         (await server.Patch(Volumes + "/x", Merge, """{"spec":{"hostPath":{"path":"/b"}}}""")).Is(422);
         (await server.Patch(Volumes + "/x", Merge, """{"metadata":{"labels":{"a":"b"}}}""")).Is(200);
+    }
+
+    [Fact]
+    public async Task A_stored_fault_does_not_let_a_resize_change_the_QoS_class()
+    {
+        MemoryEtcd store = await StoreAsync(Pods, """{"containers":[{"name":"a","image":"a:1","workingDir":"/"}]}""");
+        await ReplaceAsync(store, "/registry/pods/default/x", "\"workingDir\":\"/\"", "\"securityContext\":{\"procMount\":\"Unmasked\"}");
+
+        await using TestServer server = await TestServer.StartAsync(store: store);
+        const string Resize = """{"spec":{"containers":[{"name":"a","resources":{"requests":{"cpu":"1"}}}]}}""";
+        (await server.Patch(Pods + "/x/resize", "application/strategic-merge-patch+json", Resize)).Is(422);
+    }
+
+    [Fact]
+    public void A_stored_fault_in_a_schema_does_not_let_an_unchecked_rule_in()
+    {
+        static JsonObject Definition(string rule) => JsonNode.Parse($$"""
+            {"spec":{"versions":[{"name":"v1","schema":{"openAPIV3Schema":
+            {"type":"object","x-kubernetes-preserve-unknown-fields":false,"x-kubernetes-validations":[{"rule":"{{rule}}"}]} } }]} }
+            """)!.AsObject();
+
+        Assert.Empty(DefinitionValidation.ValidateUpdate(Definition("true"), Definition("true")));
+        Assert.Single(DefinitionValidation.ValidateUpdate(Definition("self.("), Definition("true")));
     }
 
     [Theory]

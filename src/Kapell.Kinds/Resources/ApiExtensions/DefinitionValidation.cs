@@ -80,7 +80,31 @@ internal static class DefinitionValidation
             i++;
         }
 
+        errors.AddRange(FaultsInChangedSchemas(spec, before));
         return errors;
+    }
+
+    /// <summary>
+    /// Refuses a change of a schema that keeps a stored fault. Ratcheting would excuse the fault, which keeps the schema's new rules and
+    /// defaults from being checked.
+    /// </summary>
+    private static IEnumerable<FieldError> FaultsInChangedSchemas(JsonObject spec, JsonObject before)
+    {
+        static JsonObject? SchemaOf(JsonObject version) => version.Object("schema", "openAPIV3Schema");
+        static List<FieldError> FaultsOf(JsonObject version, int index) => SchemaOf(version) is not { } schema ? [] :
+            SchemaValidation.Validate(schema, FieldPath.New("spec", "versions").Index(index).Child("schema", "openAPIV3Schema"),
+                hasStatus: version.Object("subresources").Has("status"));
+
+        JsonObject[] stored = [.. before.Items("versions")];
+        bool IsChanged(JsonObject version) => !stored.Any(old => SchemaOf(old).SameAs(SchemaOf(version)));
+        if (!spec.Items("versions").Any(IsChanged) || !stored.SelectMany(FaultsOf).Any())
+        {
+            return [];
+        }
+
+        return spec.Items("versions").Index().Where(version => IsChanged(version.Item) && FaultsOf(version.Item, version.Index).Count > 0)
+            .Select(version => FieldError.Forbidden(FieldPath.New("spec", "versions").Index(version.Index).Child("schema"),
+                $"a schema that changes must be valid as a whole: {FaultsOf(version.Item, version.Index)[0]}"));
     }
 
     /// <summary>Names the printer columns that tables leave out. Upstream accepts any path that begins with a dot.</summary>

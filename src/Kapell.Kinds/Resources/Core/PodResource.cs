@@ -245,7 +245,7 @@ internal static class PodResource
 
         List<FieldError> errors = PodValidation.Pod(updated);
         PodLevelResources.Validate(errors, updated.Object("spec") ?? [], FieldPath.New("spec"));
-        if (errors.Count == 0 && QosOf(updated) != QosOf(old))
+        if (QosOf(updated) != QosOf(old))
         {
             errors.Add(FieldError.Invalid(FieldPath.New("spec"), old.Object("status").Text("qosClass"),
                 "Pod QOS Class may not change as a result of resizing"));
