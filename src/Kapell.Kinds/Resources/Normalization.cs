@@ -83,6 +83,11 @@ internal sealed class Normalization(JsonObject? stored)
             case "Node":
                 Drop(status, "config");
                 Round(status, "capacity", "allocatable");
+                if (status?["capacity"] is { } capacity)
+                {
+                    status["allocatable"] ??= capacity.DeepClone();
+                }
+
                 break;
             case "PersistentVolumeClaim":
                 Round(status, "capacity", "allocatedResources");

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Tables;
 using Kapell.Machinery;
+using Kapell.Machinery.Decoding;
 
 namespace Kapell.Kinds.Resources.Core;
 
@@ -97,7 +98,10 @@ internal static class NodeResource
 
         Quantities.Canonicalize(status.Object("capacity"));
         Quantities.Canonicalize(status.Object("allocatable"));
-        if (!status.Has("allocatable") && status.Object("capacity") is { } capacity)
+
+        // An empty map is filled only by the normalization, after the owners are recorded.
+        if (!status.Has("allocatable") && !Respelled.EmptyFieldsOf(status).Contains("allocatable")
+            && status.Object("capacity") is { } capacity)
         {
             status["allocatable"] = capacity.DeepClone();
         }
