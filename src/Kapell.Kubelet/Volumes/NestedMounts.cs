@@ -39,6 +39,11 @@ internal static class NestedMounts
         }
 
         using OpenFolder? existing = parent.Find(path[0]);
+        if (existing is null && parent.Names().Contains(path[0]))
+        {
+            return; // The runtime has made a file as the mount point.
+        }
+
         using OpenFolder folder = existing ?? parent.Make(path[0], FolderMode);
         if (existing is null)
         {

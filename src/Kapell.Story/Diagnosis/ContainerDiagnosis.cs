@@ -96,6 +96,11 @@ internal sealed partial class ContainerDiagnosis(
         long code = ended.Long("exitCode");
         bool isRestarted = !IsInit && (pod.Spec.Text("restartPolicy") == "Always" || Spec.Text("restartPolicy") == "Always");
 
+        if (ended.Text("reason") == "ContainerStatusUnknown" && status.Text("containerID").Length == 0)
+        {
+            return null; // The pod ended before this container was created.
+        }
+
         // A container that has often failed has recovered only once it outlasts its last run.
         TimeSpan lastRun = status.Long("restartCount") < RestartsOfHabit ? TimeSpan.Zero
             : ended.Time("finishedAt") - ended.Time("startedAt") ?? TimeSpan.Zero;
