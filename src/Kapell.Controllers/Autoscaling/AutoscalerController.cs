@@ -257,7 +257,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
             await _client.UpdateAsync(target.Resource, new ObjectKey(autoscaler.Namespace, target.Name), json, RequestOptions.For("scale"),
                 cancellation);
         }
-        catch (StatusException e)
+        catch (StatusException e) when (!e.IsConflict)
         {
             _events.Warning(autoscaler, "FailedRescale", $"New size: {wanted}; reason: {why}; error: {e.Message}");
             Say(status, "AbleToScale", "False", "FailedUpdateScale",

@@ -3,7 +3,6 @@ using Kapell.Client;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
-using Kapell.Controllers.Nodes;
 using Kapell.Controllers.ReplicaSets;
 using Kapell.Controllers.Running;
 using Kapell.Controllers.Shared;
@@ -18,6 +17,7 @@ namespace Kapell.Controllers.DaemonSets;
 /// <remarks>Kubernetes: pkg/controller/daemon</remarks>
 internal sealed class DaemonSetController : IReconciler<ObjectKey>
 {
+    private const string TargetIndex = "daemon-node";
     private const int BurstReplicas = 250;
     private readonly KubeClient _client;
     private readonly Informer _sets;
@@ -55,7 +55,7 @@ internal sealed class DaemonSetController : IReconciler<ObjectKey>
             OnAdded = s => _queue.Add(s.Key), OnUpdated = (_, s) => _queue.Add(s.Key), OnDeleted = s => _expectations.Forget(s.Key),
         });
         _pods.AddHandler(new InformerHandler { OnAdded = PodAdded, OnUpdated = PodChanged, OnDeleted = PodGone });
-        _pods.AddIndex(TaintEvictionController.NodeIndex, static p => [p.NodeName()]);
+        _pods.AddIndex(TargetIndex, static p => Owners.ControllerOf(p) is { Kind: "DaemonSet" } ? [DaemonPods.TargetNode(p)] : []);
         _revisions.AddHandler(InformerHandler.ForAll(AddOwnerOrAdopters));
         _nodes.AddHandler(new InformerHandler { OnAdded = NodeChanged, OnUpdated = NodeUpdated, OnDeleted = _ => AddAll() });
     }
@@ -264,7 +264,7 @@ internal sealed class DaemonSetController : IReconciler<ObjectKey>
     private void NodeChanged(KubeObject node)
     {
         HashSet<string?> present =
-            [.. _pods.Store.ByIndex(TaintEvictionController.NodeIndex, node.Name).Select(p => Owners.ControllerOf(p)?.Uid)];
+            [.. _pods.Store.ByIndex(TargetIndex, node.Name).Select(p => Owners.ControllerOf(p)?.Uid)];
         foreach (KubeObject set in _sets.List())
         {
             (bool shouldRun, bool mayStay) = DaemonPods.Fits(set, node);

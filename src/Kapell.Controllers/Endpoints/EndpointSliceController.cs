@@ -4,7 +4,6 @@ using Kapell.Client.Queues;
 using Kapell.Controllers.Nodes;
 using Kapell.Controllers.Running;
 using Kapell.Controllers.Shared;
-using Kapell.Core.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Controllers.Endpoints;

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Client.Informers;
@@ -20,6 +21,7 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
     private readonly Informer _endpoints;
     private readonly ServiceWatch _watch;
     private readonly WorkQueue<ObjectKey> _queue;
+    private readonly ConcurrentDictionary<ObjectKey, string> _leftBehind = new(); // the UIDs of the Endpoints of deleted Services
 
     private EndpointsController(ControllerContext context)
     {
@@ -27,7 +29,8 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
         _queue = context.Queue();
         _watch = new ServiceWatch(context.Informers, _queue, context.Options.EndpointsBatchPeriod);
         _endpoints = context.Informers.For(Resources.Endpoints);
-        _endpoints.AddHandler(new InformerHandler { OnDeleted = e => _queue.Add(e.Key), OnAdded = e => _queue.Add(e.Key) });
+        _endpoints.AddHandler(new InformerHandler { OnDeleted = EndpointsDeleted, OnAdded = e => _queue.Add(e.Key) });
+        _watch.Services.AddHandler(new InformerHandler { OnDeleted = ServiceDeleted });
     }
 
     public string Name => "endpoints-controller";
@@ -44,9 +47,9 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
         KubeObject? existing = _endpoints.Get(key);
         if (_watch.Services.Get(key) is not { } service)
         {
-            // Delete only Endpoints that this controller created. Others exist without a Service on purpose, such as legacy leader election
-            // locks.
-            if (existing is not null && existing.Labels.GetValueOrDefault(ManagedBy) == Manager)
+            // Endpoints that never had a Service exist on purpose, such as legacy leader election locks.
+            if (existing is not null
+                && (existing.Labels.GetValueOrDefault(ManagedBy) == Manager || _leftBehind.GetValueOrDefault(key) == existing.Uid))
             {
                 await DeleteAsync(existing, cancellation);
             }
@@ -86,6 +89,21 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
         return ReconcileResult.Done;
     }
 
+    private void ServiceDeleted(KubeObject service)
+    {
+        if (_endpoints.Get(service.Key) is { } endpoints)
+        {
+            _leftBehind[service.Key] = endpoints.Uid;
+            _queue.Add(service.Key);
+        }
+    }
+
+    private void EndpointsDeleted(KubeObject endpoints)
+    {
+        _leftBehind.TryRemove(endpoints.Key, out _);
+        _queue.Add(endpoints.Key);
+    }
+
     private async Task CreateAsync(KubeObject service, JsonArray subsets, JsonObject labels, CancellationToken cancellation)
     {
         JsonObject json = new()
@@ -121,20 +139,18 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
     {
         // Endpoints hold only one IP family: the Service's primary one.
         string family = service.Spec.Items("ipFamilies").Select(f => f.GetString()).FirstOrDefault() ?? "IPv4";
-        bool hasPorts = service.Spec.Items("ports").Any();
+
+        // Terminating pods are left out, unless publishNotReadyAddresses marks them as ready.
+        EndpointGroup[] published = [.. groups.Where(g => g.Family == family)
+            .Select(static g => g with { Endpoints = [.. g.Endpoints.Where(static e => !e.Terminating || e.Ready)] })
+            .Where(static g => g.Endpoints.Count > 0)];
         JsonArray subsets = [];
-        foreach (EndpointGroup group in groups.Where(g => g.Family == family && (g.Ports.Count > 0 || !hasPorts)))
+        foreach (EndpointGroup group in service.Spec.Items("ports").Any() ? ByPort(published) : published)
         {
-            // Terminating pods are left out, unless publishNotReadyAddresses marks them as ready.
-            EndpointEntry[] live = [.. group.Endpoints.Where(e => !e.Terminating || e.Ready).Take(AddressesMax)];
+            EndpointEntry[] live = [.. group.Endpoints.Take(AddressesMax)];
             JsonObject subset = new();
             Add(subset, "addresses", live.Where(e => e.Ready));
             Add(subset, "notReadyAddresses", live.Where(e => !e.Ready));
-            if (subset.Count == 0)
-            {
-                continue;
-            }
-
             if (group.Ports.Count > 0)
             {
                 subset["ports"] = new JsonArray([.. group.Ports.Select(Port)]);
@@ -144,6 +160,18 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
         }
 
         return subsets;
+    }
+
+    /// <summary>Regroups so that each port stands once, with all pods that have it. Ports of the same pods share a group.</summary>
+    /// <remarks>Kubernetes: pkg/api/v1/endpoints RepackSubsets</remarks>
+    private static IEnumerable<EndpointGroup> ByPort(EndpointGroup[] groups)
+    {
+        IEnumerable<EndpointPort> all = groups.SelectMany(static g => g.Ports).Distinct();
+        foreach (IGrouping<string, EndpointPort> ports in all.GroupBy(port => string.Concat(groups.Select(g => g.Ports.Contains(port)))))
+        {
+            IEnumerable<EndpointEntry> pods = groups.Where(g => g.Ports.Contains(ports.First())).SelectMany(static g => g.Endpoints);
+            yield return new EndpointGroup(groups[0].Family, [.. ports], [.. pods]);
+        }
     }
 
     private static void Add(JsonObject subset, string field, IEnumerable<EndpointEntry> entries)

@@ -76,16 +76,18 @@ internal static class MirrorPlan
                     groups[key] = entries = [];
                 }
 
-                entries.Add(Endpoint(address, ready));
+                entries.Add(Endpoint(address, ip, ready));
             }
         }
 
         return groups;
     }
 
-    private static JsonObject Endpoint(JsonElement address, bool ready)
+    private static JsonObject Endpoint(JsonElement address, IPAddress ip, bool ready)
     {
-        JsonObject json = new() { ["addresses"] = new JsonArray(address.Text("ip")),
+        // An EndpointSlice needs canonical IPv6. IPv4 stays as written, because .NET reads leading zeros as octal.
+        string text = ip.AddressFamily == AddressFamily.InterNetworkV6 ? ip.ToString() : address.Text("ip");
+        JsonObject json = new() { ["addresses"] = new JsonArray(text),
             ["conditions"] = new JsonObject { ["ready"] = ready } };
         json.SetOrRemove("nodeName", address.Text("nodeName"));
         json.SetOrRemove("hostname", address.Text("hostname"));

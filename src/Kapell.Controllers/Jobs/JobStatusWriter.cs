@@ -135,7 +135,9 @@ internal sealed class JobStatusWriter(KubeClient client, FinalizerRemovals freed
         DateTimeOffset now = time.GetUtcNow();
         JsonObject status = p.Job.Status.Object();
         bool suspended = p.Job.Spec.Bool("suspend");
-        if (!suspended)
+
+        // A finished Job needs a startTime, unless it is suspended and has no completions to reach.
+        if (!suspended || (p.End is not null && p.Job.Completions() != 0))
         {
             status["startTime"] ??= Times.Text(now);
         }

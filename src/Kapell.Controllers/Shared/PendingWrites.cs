@@ -37,7 +37,7 @@ internal sealed class PendingWrites(KubeClient client, Informer children)
         {
             long? cached = VersionOf(children.Get(write.Child));
             bool isUnchanged = cached == write.Before || cached < write.Before;
-            if (isUnchanged && await LiveVersionAsync(write.Child, cancellation) != cached)
+            if (isUnchanged && VersionOf(await client.FindAsync(children.Resource, write.Child, cancellation)) != cached)
             {
                 return true;
             }
@@ -51,18 +51,6 @@ internal sealed class PendingWrites(KubeClient client, Informer children)
 
     private void Add(KubeObject owner, ObjectKey child, long? before) =>
         _byOwner.GetOrAdd(owner.Key, static _ => new()).Enqueue((child, before));
-
-    private async Task<long?> LiveVersionAsync(ObjectKey child, CancellationToken cancellation)
-    {
-        try
-        {
-            return VersionOf(await client.GetAsync(children.Resource, child, cancellation));
-        }
-        catch (StatusException e) when (e.IsNotFound)
-        {
-            return null;
-        }
-    }
 
     private static long? VersionOf(KubeObject? child) =>
         child is null ? null : long.Parse(child.ResourceVersion, CultureInfo.InvariantCulture);
