@@ -96,19 +96,20 @@ internal sealed class ControlPlane : IAsyncDisposable
 
         string[] common =
         [
-            $"--kubeconfig={Kubeconfig}", "--secure-port=0", "--leader-elect=false", "--kube-api-qps=300", "--kube-api-burst=500", .. gates,
+            $"--kubeconfig={Kubeconfig}", "--secure-port=0", "--leader-elect=false", "--kube-api-qps=300", "--kube-api-burst=500",
         ];
         if (options.ControllerManager is { } managerFlags)
         {
             Start("kube-controller-manager",
             [
                 .. common, "--use-service-account-credentials=true", "--service-account-private-key-file=sa.key", "--root-ca-file=ca.crt",
-                "--cluster-signing-cert-file=ca.crt", "--cluster-signing-key-file=ca.key", .. managerFlags,
+                "--cluster-signing-cert-file=ca.crt", "--cluster-signing-key-file=ca.key", .. gates, .. managerFlags,
             ]);
         }
 
         if (options.Scheduler is { } schedulerFlags)
         {
+            // With the gates, the scheduler would wait for an alpha API that is not served.
             Start("kube-scheduler", [.. common, .. schedulerFlags]);
         }
     }
