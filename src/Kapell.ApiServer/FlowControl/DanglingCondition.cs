@@ -7,20 +7,17 @@ namespace Kapell.ApiServer.FlowControl;
 /// <remarks>Kubernetes: apiserver/pkg/util/flowcontrol/apf_controller.go presyncFlowSchemaStatus</remarks>
 internal static class DanglingCondition
 {
+    public const string Manager = "api-priority-and-fairness-config-consumer-v1";
     private const string Type = "Dangling";
 
     public static string LevelOf(KubeObject schema) => schema.Spec.Get("priorityLevelConfiguration").Text("name");
 
-    /// <returns>The schema's new status; null if it is up to date.</returns>
+    /// <returns>The status to apply; null if the schema is up to date.</returns>
     public static JsonObject? StatusOf(KubeObject schema, bool hasLevel, DateTimeOffset now)
     {
         JsonObject condition = Of(LevelOf(schema), hasLevel, now);
         return schema.Status.Items("conditions").Any(c => c.Text("type") == Type && c.Text("message") == condition.Text("message")) ? null
-            : new JsonObject
-            {
-                ["conditions"] = new JsonArray([.. schema.ToNode().Object("status").Items("conditions")
-                    .Where(static c => c.Text("type") != Type).Select(static c => c.DeepClone()), condition]),
-            };
+            : new JsonObject { ["conditions"] = new JsonArray(condition) };
     }
 
     public static JsonObject Of(string level, bool hasLevel, DateTimeOffset now) => new()

@@ -321,7 +321,10 @@ internal static class ApiServerBuilder
         TaskCompletionSource written = new(TaskCreationOptions.RunContinuationsAsynchronously);
         StatusKeeper dangling = new(context.Store, schema => DanglingCondition.StatusOf(
             schema, levels.Find(new ObjectKey("", DanglingCondition.LevelOf(schema))) is not null, context.Time.GetUtcNow()), schemas,
-            levels);
+            levels)
+        {
+            Applier = (DanglingCondition.Manager, context.Time),
+        };
         parts.Background.Add(("flow-schema-status", async cancellation =>
         {
             await written.Task.WaitAsync(cancellation);

@@ -2,7 +2,9 @@ using System.Text.Json.Nodes;
 using System.Threading.Channels;
 using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
+using Kapell.ApiServer.OpenApi;
 using Kapell.Machinery;
+using Kapell.Machinery.Apply;
 
 namespace Kapell.ApiServer.Server;
 
@@ -22,6 +24,9 @@ internal sealed class StatusKeeper
         (_store, _statusOf, _mirrors) = (store, statusOf, mirrors);
         Array.ForEach(mirrors, m => m.Listen(_ => _changed.Writer.TryWrite(true), _ => _changed.Writer.TryWrite(true)));
     }
+
+    /// <summary>If set, a status is applied in this manager's name. Otherwise it replaces the stored one.</summary>
+    public (string Manager, TimeProvider Time)? Applier { get; init; }
 
     public async Task RunAsync(CancellationToken cancellation)
     {
@@ -45,6 +50,14 @@ internal sealed class StatusKeeper
         {
             await _store.UpdateAsync(_mirrors[0].Resource, seen.Key, new Preconditions(seen.Uid, seen.ResourceVersion), current =>
             {
+                if (Applier is (string manager, TimeProvider time))
+                {
+                    string version = current.Text("apiVersion");
+                    JsonObject config = new() { ["apiVersion"] = version, ["status"] = status.DeepClone() };
+                    return ServerSideApply.Apply(current, config, manager, force: true, version, "status", time.GetUtcNow(),
+                        BuiltinSchemas.Set.Get(_mirrors[0].Resource.SchemaName));
+                }
+
                 current["status"] = status.DeepClone();
                 return current;
             }, cancellation);
