@@ -127,7 +127,8 @@ internal static class JobPlan
             return null;
         }
 
-        foreach (KubeObject pod in pods.Where(p => p.HasFailed(job)))
+        // The controller removes the finalizer of a pod that it ends itself, as for a suspension. Such a pod's exit code is no failure.
+        foreach (KubeObject pod in pods.Where(p => p.HasFailed(job) && (p.HasTracking() || !p.IsDeleting)))
         {
             if (FailureVerdict.Of(job, pod) is { Action: FailureAction.FailJob, Message: var message })
             {
