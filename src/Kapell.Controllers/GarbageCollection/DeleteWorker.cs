@@ -65,11 +65,32 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
         IReadOnlyList<string> blocking = collector.Blocking(node.Identity.Uid);
         if (blocking.Count == 0)
         {
+            // An owner that outlives this finalizer looks alive again, and would keep the dependents that do not block.
+            if (live.Metadata.Items("finalizers").Count() > 1 || live.Metadata.Long("deletionGracePeriodSeconds") > 0)
+            {
+                await JudgeDependentsAsync(node, cancellation);
+            }
+
             await RemoveFinalizerAsync(client, resource.Resource, live, OwnerGraph.ForegroundFinalizer, cancellation);
             return;
         }
 
         collector.EnqueueDelete(blocking.Where(uid => collector.Node(uid) is { IsDeletingDependents: false }));
+    }
+
+    private async Task JudgeDependentsAsync(NodeState owner, CancellationToken cancellation)
+    {
+        foreach (string uid in owner.Dependents.Select(static d => d.Uid).Where(uid => collector.Node(uid) is { IsBeingDeleted: false }))
+        {
+            try
+            {
+                await ReconcileAsync(uid, cancellation);
+            }
+            catch (StatusException)
+            {
+                collector.EnqueueDelete([uid]); // it must not block its owner; the queue reports and retries the failure
+            }
+        }
     }
 
     private async Task JudgeAsync(NodeState node, ApiResource resource, KubeObject live, CancellationToken cancellation)
