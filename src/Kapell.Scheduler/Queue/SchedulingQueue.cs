@@ -17,6 +17,7 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
     private readonly SortedSet<Waiting> _active = new(Waiting.ByPriorityThenAge);
     private readonly HashSet<Waiting> _refused = []; // the pods in Place.Unschedulable
     private readonly HashSet<Waiting> _backoff = []; // the pods in Place.Backoff
+    private readonly SortedSet<Waiting> _early = new(Waiting.ByPriorityThenAge); // those of them that an idle scheduler tries at once
     private long _sequence;
     private long _moves;
     private DateTimeOffset _nothingDueBefore = DateTimeOffset.MaxValue; // avoids scanning the whole queue on every Pop
@@ -78,6 +79,7 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
             _active.Remove(known);
             _refused.Remove(known);
             _backoff.Remove(known);
+            _early.Remove(known);
         }
     }
 
@@ -94,6 +96,11 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
             }
 
             _nothingDueBefore = NextDue() ?? DateTimeOffset.MaxValue;
+        }
+
+        if (_active.Count == 0 && _early.Min is { } early)
+        {
+            Activate(early);
         }
 
         if (_active.Min is not { } first)
@@ -118,6 +125,7 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
         _active.Remove(waiting);
         _refused.Remove(waiting);
         _backoff.Remove(waiting);
+        _early.Remove(waiting);
         waiting.Place = Place.InFlight;
         waiting.MovesAtPop = _moves;
         waiting.Attempts++;
@@ -160,6 +168,7 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
         waiting.Refusers = refusers is { Count: > 0 } ? [.. refusers] : null;
         waiting.Place = Place.Unschedulable;
         _backoff.Remove(waiting);
+        _early.Remove(waiting);
         _refused.Add(waiting);
         Note(waiting);
         if (retry || waiting.MovesAtPop != _moves)
@@ -176,6 +185,12 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
             .ToArray())
         {
             Release(waiting, now);
+
+            // Room that a pod has left need not stay unused for a back-off (upstream: SchedulerPopFromBackoffQ).
+            if (change.Gone is not null && waiting.Place == Place.Backoff)
+            {
+                _early.Add(waiting);
+            }
         }
     }
 
@@ -215,6 +230,7 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
     {
         _refused.Remove(waiting);
         _backoff.Remove(waiting);
+        _early.Remove(waiting);
         waiting.Place = Place.Active;
         _active.Add(waiting);
     }
