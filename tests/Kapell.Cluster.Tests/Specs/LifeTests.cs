@@ -82,7 +82,8 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
         { "apps/v1/daemonsets", true, $"spec: {{{Workload}}}", Conditions },
         { "apps/v1/deployments", true, $"spec: {{replicas: 0, {Workload}}}", Conditions },
         { "apps/v1/replicasets", true, $"spec: {{replicas: 0, {Workload}}}", Conditions },
-        { "apps/v1/statefulsets", true, $"spec: {{replicas: 0, {Workload}}}", Conditions },
+        { "apps/v1/statefulsets", true, $"spec: {{replicas: 0, {Workload}}}",
+            """{"collisionCount":0,"conditions":[{"type":"Seen","status":"True"}]}""" },
         { "batch/v1/cronjobs", true, $"spec: {{suspend: true, schedule: '@yearly', jobTemplate: {{spec: {{template: {{{Pod}}}}}}}}}",
             """{"lastScheduleTime":"2026-01-02T03:04:05Z"}""" },
         { "policy/v1/poddisruptionbudgets", true, "spec: {minAvailable: 1, selector: {matchLabels: {a: none}}}", Conditions },
@@ -207,8 +208,10 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
         Assert.Equal(before.Uid, patched.Uid);
         Assert.True(Includes(patched.Status, wanted), patched.Status.ToString());
 
-        // A signer may write the status of a PodCertificateRequest, and nothing else.
-        Assert.Equal(resource.Resource != "podcertificaterequests", patched.Annotations.ContainsKey("status"));
+        // For these kinds, upstream lets a writer of the status change no metadata.
+        bool keepsMetadata = resource.Resource is "podcertificaterequests" or "validatingadmissionpolicies" or "resourceclaims"
+            or "volumeattachments" or "servicecidrs" or "flowschemas" or "prioritylevelconfigurations";
+        Assert.Equal(!keepsMetadata, patched.Annotations.ContainsKey("status"));
         if (before.Spec.ValueKind == JsonValueKind.Object)
         {
             // Controllers may add fields at the same time, a node's podCIDR for example.

@@ -76,7 +76,11 @@ public sealed class BackupCommandTests : IAsyncLifetime
             await CreateAsync(Resources.Jobs, "Job", job, $$""" "spec":{"template":{"spec":{"restartPolicy":"Never",{{Pod}} } } } """);
         }
 
-        await PatchAsync(Resources.Jobs, "charge", """{"status":{"conditions":[{"type":"Complete","status":"True"}]}}""", "status");
+        await UntilAsync(Resources.Jobs, "charge", static o => o!.Status.Long("active") == 1);
+        await PatchAsync(Resources.Jobs, "charge", """
+            {"status":{"active":0,"ready":0,"succeeded":1,"completionTime":"2126-01-01T00:00:00Z",
+            "conditions":[{"type":"SuccessCriteriaMet","status":"True"},{"type":"Complete","status":"True"}]}}
+            """, "status");
         await CreateAsync(Resources.Pods, "Pod", "once", $$""" "spec":{"restartPolicy":"Never",{{Pod}} } """);
         await PatchAsync(Resources.Pods, "once", """{"status":{"phase":"Succeeded"}}""", "status");
         await ClaimAsync("saved", "Delete", "a row");
