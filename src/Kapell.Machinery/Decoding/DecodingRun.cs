@@ -96,6 +96,7 @@ internal sealed class DecodingRun(bool keepsZeros)
             _names.Add(name);
             _strictPath.Add((name, 0));
             bool isOmitted = !keepsZeros && ZeroFields.IsAt(ref reader, field);
+            _respellings += isOmitted && field.Value.Kind == ValueKind.Bytes ? 1 : 0; // in Go, an empty list
             JsonNode? value = Value(ref reader, field.Value, field.Required || EmptyCounts(type.GoName, name));
             _strictPath.RemoveAt(_strictPath.Count - 1);
             _names.RemoveAt(_names.Count - 1);

@@ -88,11 +88,17 @@ internal static class NetworkingResources
         Default = PolicyDefault,
         PrepareForCreate = static (o, _) => o.ObjectOrNew("metadata")["generation"] = 1L,
         PrepareForUpdate = static (updated, old, _) =>
-            Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"]) && !Respelled.Contains(updated["spec"])),
+            Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"]) && !HasEmptyList(updated.Object("spec") ?? [])),
         Validate = NetworkingValidation.NetworkPolicy,
         Columns = [Columns.Name, Columns.Text("Pod-Selector", "Selects the pods the policy is about."), Columns.Age],
         Row = static (o, now) => [Columns.NameOf(o), Columns.LabelSelector(o.Get("spec", "podSelector")), HumanDuration.Age(o, now)],
     };
+
+    /// <summary>True if a policy was written with an empty list or map that no default has filled.</summary>
+    private static bool HasEmptyList(JsonObject spec) =>
+        Respelled.EmptyFieldsOf(spec).Any(name => !spec.Has(name))
+        || Respelled.Contains(spec["podSelector"])
+        || spec.Items("ingress").Concat(spec.Items("egress")).Any(Respelled.Contains);
 
     private static void PolicyDefault(JsonObject o)
     {
