@@ -120,7 +120,7 @@ public abstract class KindsTests(ClusterFixture cluster)
         Assert.StartsWith("10.96.", service["spec.clusterIP"], StringComparison.Ordinal);
         (await _api.Patch($"/api/v1/namespaces/{ns}/services/s", ApiClient.MergePatch,
             """{"spec":{"clusterIP":"10.96.200.200","clusterIPs":["10.96.200.200"]}}""")).Is(422)
-            .Because("FieldValueInvalid|spec.clusterIPs[0]|Invalid value: \"10.96.200.200\": may not change once set");
+            .Because("FieldValueInvalid|spec.clusterIPs[0]|Invalid value: [\"10.96.200.200\"]: may not change once set");
     }
 
     [Theory]
