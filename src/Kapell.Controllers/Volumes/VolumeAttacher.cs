@@ -108,6 +108,14 @@ internal sealed class VolumeAttacher : IReconciler<ObjectKey>
                 continue;
             }
 
+            if (facts.HeldBefore($"attaching {attachment.Uid}"))
+            {
+                foreach ((KubeObject pod, KubeObject volume) in uses)
+                {
+                    _events.Normal(pod, "SuccessfulAttachVolume", $"AttachVolume.Attach succeeded for volume \"{volume.Name}\"");
+                }
+            }
+
             // A node can report the unmount before the end of the pod. That report counts unless another pod has come since.
             string users = $"used {attachment.Uid} by {string.Join(' ', uses.Select(static u => u.Pod.Uid).Order(StringComparer.Ordinal))}";
             facts.Note(users);
