@@ -37,6 +37,7 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
         }
 
         JsonObject options = eviction.Object("deleteOptions") ?? [];
+        options.Remove("kind"); // the field gives the type
         if (options.Bool(Unsafe))
         {
             throw new StatusException(Status.Invalid(new GroupKind("policy", "Eviction"), info.Name, [FieldError.Invalid(

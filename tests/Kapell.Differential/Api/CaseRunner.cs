@@ -95,7 +95,7 @@ internal sealed class CaseRunner(Servers servers)
         {
             (Answer ours, Answer upstream) = await servers.BothAsync(client => step.SendAsync(client, subject));
             IReadOnlyList<string> differences = Compare((ours, upstream), subject.SteersServer);
-            if (differences.Count == 0 && ours.IsSuccess)
+            if (differences.Count == 0 && (ours.IsSuccess || step.Target.Subresource == "/eviction"))
             {
                 differences = await CompareEffectAsync(subject, step);
             }
@@ -122,7 +122,7 @@ internal sealed class CaseRunner(Servers servers)
         return null;
     }
 
-    /// <summary>Compares what an accepted step's own answer does not show.</summary>
+    /// <summary>Compares what a step's own answer does not show.</summary>
     private async Task<IReadOnlyList<string>> CompareEffectAsync(Subject subject, Step step)
     {
         if (step.Verb == Verb.Delete || step.Target.Schema != subject.Main.Schema)
