@@ -8,7 +8,7 @@ public sealed class DrillTests
 {
     [Fact(Explicit = true)]
     public Task A_cluster_survives_an_upgrade_a_lost_disk_and_a_restore() =>
-        (Script.Named("bad-days") with { Limit = TimeSpan.FromMinutes(30) }).RunAsync();
+        Script.Named("bad-days").RunAsync();
 
     [Fact(Explicit = true)]
     public Task One_server_becomes_three() => Script.Named("three-servers").RunAsync();

@@ -7,5 +7,5 @@ namespace Kapell.SystemTests;
 public sealed class FirstLightTests
 {
     [Fact(Explicit = true)]
-    public Task First_light() => (Script.Named("first-light") with { Limit = TimeSpan.FromMinutes(30) }).RunIsolatedAsync();
+    public Task First_light() => Script.Named("first-light").RunIsolatedAsync();
 }

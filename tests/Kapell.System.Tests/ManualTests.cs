@@ -7,7 +7,7 @@ namespace Kapell.SystemTests;
 public sealed class ManualTests
 {
     [Fact(Explicit = true)]
-    public Task The_documented_commands_work() => (Script.Named("documented") with { Limit = TimeSpan.FromMinutes(40) }).RunAsync();
+    public Task The_documented_commands_work() => Script.Named("documented").RunAsync();
 
     [Fact(Explicit = true)]
     public Task Up_works_without_a_registry() => Script.Named("no-registry").RunAsync();

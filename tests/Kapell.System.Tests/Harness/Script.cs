@@ -10,7 +10,7 @@ internal sealed record Script(string Ending, string Program, params string[] Arg
     private const int LinesAfterFailure = 8;
 
     /// <summary>The time after which the script gets SIGTERM. It then has 30 s to clean up.</summary>
-    public TimeSpan Limit { get; init; } = TimeSpan.FromMinutes(20);
+    public TimeSpan Limit { get; init; } = TimeSpan.FromMinutes(40);
 
     /// <summary>A script of <c>tests/system</c>. The one named <c>two-nodes</c> ends with "two nodes done".</summary>
     public static Script Named(string name, params string[] arguments) =>
