@@ -53,7 +53,7 @@ public static partial class TextFormats
     private static bool IsIPv4(string value) => value.Split('.') is { Length: 4 } parts && parts.All(static part => IsAtMost(part, 255));
 
     private static bool IsIPv6(string value) =>
-        value.Contains(':', StringComparison.Ordinal) && !value.AsSpan().ContainsAny('%', '[', '/') && IPAddress.IsValid(value);
+        value.Contains(':', StringComparison.Ordinal) && !value.AsSpan().ContainsAny('%', '[', '/') && IPAddress.TryParse(value, out _);
 
     private static string WithoutSeparators(string value) => string.Concat(value.Where(static c => c != '-' && !char.IsWhiteSpace(c)));
 
