@@ -27,7 +27,7 @@ internal static partial class ValidationRatcheting
         setDefaults?.Invoke(stored);
         if (!JsonNode.DeepEquals(stored, old))
         {
-            // A new default is no change of an immutable field.
+            // A default that the stored object lacks does not count as a change of an immutable field.
             HashSet<string> paths = [.. validate(next, stored).Select(static e => e.Path.ToString())];
             errors.RemoveAll(e => !paths.Contains(e.Path.ToString()));
         }

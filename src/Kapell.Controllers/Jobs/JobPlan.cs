@@ -127,7 +127,7 @@ internal static class JobPlan
             return null;
         }
 
-        // The controller removes the finalizer of a pod that it ends itself, as for a suspension. Such a pod's exit code is no failure.
+        // A terminating pod without the tracking finalizer was deleted by this controller or is counted already, so no rule applies.
         foreach (KubeObject pod in pods.Where(p => p.HasFailed(job) && (p.HasTracking() || !p.IsDeleting)))
         {
             if (FailureVerdict.Of(job, pod) is { Action: FailureAction.FailJob, Message: var message })
