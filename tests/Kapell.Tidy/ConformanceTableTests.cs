@@ -51,7 +51,7 @@ public sealed partial class ConformanceTableTests
     /// <summary>Returns all test methods, transcripts, scripts and checks of system scripts, in the notation of the list.</summary>
     private static HashSet<string> KnownTests()
     {
-        const string Approved = "tests/Kapell.Control.Tests/Approved";
+        const string Approved = "tests/kubernetes/Kapell.Control.Tests/Approved";
         IEnumerable<string> methods = Repository.Files("*Tests.cs", "tests").SelectMany(static f =>
             TestMethod().Matches(File.ReadAllText(f)).Select(m => $"{Path.GetFileNameWithoutExtension(f)}.{m.Groups[1].Value}"));
         IEnumerable<string> texts = Repository.Files("*.txt", Approved + "/Api", Approved + "/Scripts")

@@ -13,7 +13,8 @@ public sealed partial class IntelliSenseTests
     public void The_supporting_packages_show_only_the_types_that_users_need() => Assert.Equal(
         "GroupKind GroupResource GroupVersionKind GroupVersionResource JsonElementReading KubeObject ObjectKey Quantity QuantityFormat "
             + "SimulatedBehavior SimulationRules Status StatusCause StatusException",
-        string.Join(' ', Repository.Files("*.cs", "src/Kapell.Base", "src/Kapell.Machinery", "src/Kapell.Kubelet")
+        string.Join(' ', Repository.Files("*.cs", "src/shared/Kapell.Base", "src/kubernetes/Kapell.Machinery",
+                "src/kubernetes/Kapell.Kubelet")
             .SelectMany(static f => Shown().Matches(File.ReadAllText(f))).Select(static m => m.Groups[1].Value)
             .Order(StringComparer.Ordinal)));
 

@@ -30,8 +30,7 @@ public sealed class RepetitionTests
         Assert.Empty(repeated);
     }
 
-    private static bool IsStore(string file) => file.Split('/')[1] is "Kapell.Base" or "Kapell.Raft" or "Kapell.Storage" or "Kapell.Mvcc"
-        || file.StartsWith("src/Kapell.Etcd.", StringComparison.Ordinal);
+    private static bool IsStore(string file) => file.Split('/') is [_, "shared" or "etcd", ..] or [_, _, "Kapell.Etcd.Extensions", ..];
 
     /// <summary>False for lines that the duplicate search ignores: comments, using directives and lone braces.</summary>
     private static bool Counts(string line) =>

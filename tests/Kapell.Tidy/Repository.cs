@@ -8,11 +8,14 @@ internal static class Repository
     public static string Root { get; } = FindRoot();
 
     public static IEnumerable<string> Files(string pattern, params string[] folders) => folders
-        .Select(f => Path.Combine(Root, f)).Where(Directory.Exists)
+        .Select(f => Path.Combine(Root, f))
         .SelectMany(f => Directory.EnumerateFiles(f, pattern, SearchOption.AllDirectories))
         .Where(f => !f.Contains("/obj/", StringComparison.Ordinal) && !f.Contains("/bin/", StringComparison.Ordinal));
 
     public static string Relative(string path) => Path.GetRelativePath(Root, path);
+
+    public static string ProjectOf(string file) =>
+        Relative(file).Split('/').First(static name => name.StartsWith("Kapell", StringComparison.Ordinal));
 
     private static string FindRoot([CallerFilePath] string self = "")
     {

@@ -24,7 +24,7 @@ public sealed partial class SourceTests
     public void Namespaces_are_file_scoped_and_follow_the_folder(string folder)
     {
         // A public type keeps its full name when its file moves.
-        string names = Path.Combine(Repository.Root, "tests/Kapell.Kube.Tests/Packages/public-names.txt");
+        string names = Path.Combine(Repository.Root, "tests/kubernetes/Kapell.Kube.Tests/Packages/public-names.txt");
         HashSet<string> kept = [.. File.ReadLines(names).Select(static l => l.Split(' ')[1])];
         List<string> wrong = [];
         foreach (string project in Repository.Files("*.csproj", folder))
@@ -53,7 +53,7 @@ public sealed partial class SourceTests
     {
         IEnumerable<string> numbers = Repository.Files("*.cs", "src").SelectMany(
             static f => EventNumber().Matches(File.ReadAllText(f))
-                .Select(m => $"{Repository.Relative(f).Split('/')[1]} {m.Groups[1].Value}"));
+                .Select(m => $"{Repository.ProjectOf(f)} {m.Groups[1].Value}"));
         Assert.Empty(numbers.GroupBy(static n => n).Where(static g => g.Count() > 1).Select(static g => g.Key));
     }
 
@@ -94,7 +94,7 @@ public sealed partial class SourceTests
     {
         IEnumerable<string> Using(string word) => Repository.Files("*.cs", "src").Concat(Repository.Files("*.csproj", "src"))
             .Where(f => File.ReadAllText(f).Contains(word, StringComparison.Ordinal)).Select(Repository.Relative)
-            .Where(static f => !f.StartsWith("src/Kapell.Machinery/", StringComparison.Ordinal));
+            .Where(static f => !f.StartsWith("src/kubernetes/Kapell.Machinery/", StringComparison.Ordinal));
         Assert.Empty(Using("YamlDotNet"));
         Assert.Empty(Using("YamlToJson.").Select(Path.GetFileName)
             .Except(["RequestBodies.cs", "PatchEngine.cs", "ClusterFinder.cs", "ClusterActions.cs", "ManifestFiles.cs"]));
@@ -119,8 +119,8 @@ public sealed partial class SourceTests
     [Fact]
     public void No_tests_sleep()
     {
-        string[] projects = ["tests/Kapell.Etcd.Tests", "tests/Kapell.Kube.Tests", "tests/Kapell.Control.Tests",
-            "tests/Kapell.Cluster.Tests"];
+        string[] projects = ["tests/etcd/Kapell.Etcd.Tests", "tests/kubernetes/Kapell.Kube.Tests", "tests/kubernetes/Kapell.Control.Tests",
+            "tests/cluster/Kapell.Cluster.Tests"];
         Assert.Empty(Repository.Files("*.cs", projects)
             .SelectMany(static f => Sleeping().Matches(File.ReadAllText(f)).Where(static m => IsLong(m))
                 .Select(m => $"{Repository.Relative(f)}: {m.Value}")));
@@ -138,8 +138,8 @@ public sealed partial class SourceTests
     /// </summary>
     [Fact]
     public void The_control_plane_does_not_call_Task_Delay_directly() => Assert.Empty(
-        Repository.Files("*.cs", "src/Kapell.ApiServer", "src/Kapell.Client", "src/Kapell.Controllers", "src/Kapell.Kubelet",
-            "src/Kapell.Network", "src/Kapell.Scheduler")
+        Repository.Files("*.cs", "src/kubernetes/Kapell.ApiServer", "src/kubernetes/Kapell.Client", "src/kubernetes/Kapell.Controllers",
+            "src/kubernetes/Kapell.Kubelet", "src/kubernetes/Kapell.Network", "src/kubernetes/Kapell.Scheduler")
             .Where(f => Path.GetFileName(f) != "Waits.cs")
             .Where(f => File.ReadLines(f)
                 .Any(l => l.Contains("Task.Delay(", StringComparison.Ordinal) && !l.Contains("Infinite", StringComparison.Ordinal)))

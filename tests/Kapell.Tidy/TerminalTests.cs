@@ -9,7 +9,7 @@ public sealed partial class TerminalTests
     private static readonly string[] Allowed =
     [
         "src/Kapell/TerminalWriter.cs",
-        "src/Kapell.ApiServer/Audit/AuditLog.cs", // --audit-log-path=- writes JSON lines for a collector, as bytes
+        "src/kubernetes/Kapell.ApiServer/Audit/AuditLog.cs", // --audit-log-path=- writes JSON lines for a collector, as bytes
     ];
 
     [Fact]

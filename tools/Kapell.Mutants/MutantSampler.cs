@@ -9,7 +9,7 @@ internal static class MutantSampler
     {
         string[] files =
         [
-            .. projects.Select(p => Path.Combine(root, "src", p)).Where(Directory.Exists)
+            .. projects.Select(p => Path.Combine(root, "src", "kubernetes", p))
                 .SelectMany(static p => Directory.EnumerateFiles(p, "*.cs", SearchOption.AllDirectories))
                 .Select(f => Path.GetRelativePath(root, f)).Where(static f => !f.Split('/').Any(static p => p is "obj" or "bin"))
                 .Where(f => only.Split(',').Any(o => f.StartsWith(o, StringComparison.Ordinal))).Order(StringComparer.Ordinal),

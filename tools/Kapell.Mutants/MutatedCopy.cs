@@ -23,7 +23,8 @@ internal sealed partial class MutatedCopy(string root, string folder, IReadOnlyL
             foreach (string test in tests)
             {
                 (int code, string output) = Run("dotnet",
-                    ["build", $"tests/{test}", "-c", "Release", "-v", "q", "--nologo", "-clp:ErrorsOnly", "-p:RunAnalyzers=false",
+                    ["build", $"tests/kubernetes/{test}", "-c", "Release", "-v", "q", "--nologo", "-clp:ErrorsOnly",
+                        "-p:RunAnalyzers=false",
                         "-p:TreatWarningsAsErrors=false", "-p:SharedCompilationId=mutants"], folder);
                 foreach (Match error in Error().Matches(output))
                 {
@@ -88,7 +89,8 @@ internal sealed partial class MutatedCopy(string root, string folder, IReadOnlyL
     private void Write(SortedDictionary<int, Mutant> mutants)
     {
         ILookup<string, KeyValuePair<int, Mutant>> byFile = mutants.ToLookup(static m => m.Value.File);
-        HashSet<string> written = ["src/Kapell.Base/MutantSwitch.cs", .. tests.Select(static t => $"tests/{t}/MutantHook.cs")];
+        HashSet<string> written =
+            ["src/shared/Kapell.Base/MutantSwitch.cs", .. tests.Select(static t => $"tests/kubernetes/{t}/MutantHook.cs")];
         foreach (string file in Run("git", ["ls-files", "--cached", "--others", "--exclude-standard"], root).Output.Split('\n',
             StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries))
         {
@@ -133,10 +135,10 @@ internal sealed partial class MutatedCopy(string root, string folder, IReadOnlyL
             File.Delete(Path.Combine(folder, old));
         }
 
-        Put("src/Kapell.Base/MutantSwitch.cs", Resource("Switch.cs"));
+        Put("src/shared/Kapell.Base/MutantSwitch.cs", Resource("Switch.cs"));
         foreach (string test in tests)
         {
-            Put($"tests/{test}/MutantHook.cs", Resource("Hook.cs"));
+            Put($"tests/kubernetes/{test}/MutantHook.cs", Resource("Hook.cs"));
         }
     }
 

@@ -4,7 +4,7 @@ using System.Globalization;
 using Kapell.Mutants;
 
 // Mutation testing: mutates random lines of the control plane and lists the mutants that the tests without a cluster miss.
-//   Kapell.Mutants --seed 7 [--count 50] [--folder DIR] [--only src/Kapell.Controllers/Jobs,src/Kapell.Scheduler]
+//   Kapell.Mutants --seed 7 [--count 50] [--folder DIR] [--only src/kubernetes/Kapell.Controllers/Jobs,src/kubernetes/Kapell.Scheduler]
 //   Kapell.Mutants --seed 7 --count 400 --reach    runs all tests once and only lists the lines that none reaches
 string[] projects = ["Kapell.ApiServer", "Kapell.Controllers", "Kapell.Kinds", "Kapell.Kubelet", "Kapell.Scheduler"];
 string[] tests = ["Kapell.Control.Tests", "Kapell.Kube.Tests"];

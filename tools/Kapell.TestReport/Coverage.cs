@@ -17,7 +17,7 @@ internal static class Coverage
 
         File.WriteAllLines(list, files.Where(static f => f.Missed > 0).Select(static f => $"{f.Path}: {string.Join(' ', Gaps(f))}"));
         Console.WriteLine("== lines that no test reached, by project");
-        foreach (IGrouping<string, SourceFile> project in files.GroupBy(static f => f.Path.Split('/')[1]).OrderBy(static p => p.Key))
+        foreach (IGrouping<string, SourceFile> project in files.GroupBy(ProjectOf).OrderBy(static p => p.Key))
         {
             Console.WriteLine($"{project.Sum(static f => f.Missed),6} of {project.Sum(static f => f.Reached.Count),6}  {project.Key}");
         }
@@ -28,6 +28,9 @@ internal static class Coverage
             Console.WriteLine($"{file.Missed,6} of {file.Reached.Count,6}  {file.Path}");
         }
     }
+
+    private static string ProjectOf(SourceFile file) =>
+        file.Path.Split('/').First(static name => name.StartsWith("Kapell", StringComparison.Ordinal));
 
     private static IEnumerable<SourceFile> Read(string[] reports)
     {
