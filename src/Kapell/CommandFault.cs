@@ -1,10 +1,10 @@
 using System.Net.Sockets;
 using System.Text.Json;
-using Kapell.Cli.Node;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Lab;
 using Kapell.Machinery;
+using Kapell.Node.Runtime;
 
 namespace Kapell.Cli;
 

@@ -1,5 +1,5 @@
 using Kapell.Base;
-using Kapell.Cli.Node;
+using Kapell.Node.Runtime;
 using Kapell.Storage;
 
 namespace Kapell.Cli;

@@ -6,7 +6,6 @@ using Kapell.Cli.Browser;
 using Kapell.Cli.Hosted;
 using Kapell.Cli.Images;
 using Kapell.Cli.Lab;
-using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cli.Tour;
 using Kapell.Cli.Up;
@@ -20,6 +19,8 @@ using Kapell.Etcd.Client.Members;
 using Kapell.Etcd.Server;
 using Kapell.Etcd.Server.Commands;
 using Kapell.Lab.Processes;
+using Kapell.Node.Images;
+using Kapell.Node.Runtime;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cli;

@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
-using Kapell.Cli.Images;
 using Kapell.Cli.Settings;
 using Kapell.Cli.Up;
 using Kapell.Cli.Why;
@@ -10,6 +9,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Hosting;
 using Kapell.Cluster.Tenants;
 using Kapell.Machinery;
+using Kapell.Node.Images;
 using Kapell.S3;
 using Kapell.Story.Asking;
 

@@ -2,6 +2,8 @@ using System.Runtime.Versioning;
 using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
+using Kapell.Node.Images;
+using Kapell.Node.Runtime;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Images;
@@ -137,7 +139,7 @@ internal static class ImagesCommand
         }
         catch (Exception e) when (e is InvalidDataException or FileNotFoundException)
         {
-            throw new Node.CommandFailedException(e.Message);
+            throw new CommandFailedException(e.Message);
         }
         finally
         {

@@ -2,11 +2,11 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Lab;
 using Kapell.Lab.Facts;
 using Kapell.Lab.Keeper;
 using Kapell.Lab.Processes;
+using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Lab;
 

@@ -1,6 +1,6 @@
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Cluster.DataFolder;
+using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Settings;
 

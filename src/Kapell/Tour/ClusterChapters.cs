@@ -1,3 +1,4 @@
+using Kapell.Node.Images;
 using Kapell.Story.Diagnosis;
 
 namespace Kapell.Cli.Tour;
@@ -260,7 +261,7 @@ internal static class ClusterChapters
                 "a managed control plane is somebody else's workload. A controller replaces its pod and keeps its volume; an upgrade "
                     + "is the same with another image.",
                 "관리형 컨트롤 플레인은 다른 누군가의 워크로드입니다. 컨트롤러가 볼륨은 두고 파드만 교체하며, 업그레이드도 이미지만 다를 뿐 같습니다."],
-            Needs = [Images.NodeImage.Reference],
+            Needs = [NodeImage.Reference],
         },
         new("nodes", Scene.Server, "cluster", ServerRuns.NodesAsync)
         {

@@ -1,3 +1,5 @@
+using Kapell.Node.Images;
+
 namespace Kapell.Cli.Tour;
 
 /// <summary>The commands and checks of the chapters that would disrupt three servers, and so run on one server and a worker node.</summary>
@@ -58,7 +60,7 @@ internal static class ServerRuns
         await stage.InsistAsync($"{On} kubectl delete pod -l kapell.io/cluster=guest");
         stage.Check((await stage.InsistAsync($"{Guest} get deployments")).Says("web"),
             "a new pod serves the same objects to the same kubeconfig", "새 파드가 같은 kubeconfig에 같은 객체로 응답한다");
-        string image = Images.NodeImage.Reference; // a second tag stands for a newer release
+        string image = NodeImage.Reference; // a second tag stands for a newer release
         foreach (string machine in (string[])["server", "node1"])
         {
             await stage.RunQuietlyAsync($"kapell lab exec {machine} sh -c 'ctr -a /run/kapell/*/containerd.sock -n k8s.io images tag "

@@ -1,11 +1,11 @@
 using System.Runtime.InteropServices;
 using Kapell.Base;
-using Kapell.Cli.Images;
-using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
 using Kapell.Lab;
 using Kapell.Lab.Keeper;
+using Kapell.Node.Images;
+using Kapell.Node.Runtime;
 using Kapell.Story.Diagnosis;
 
 namespace Kapell.Cli.Tour;

@@ -1,8 +1,8 @@
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
 using Kapell.Lifecycle;
+using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;
 

@@ -1,9 +1,9 @@
 using System.Text.Json.Nodes;
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
+using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;
 

@@ -1,8 +1,8 @@
 using System.Net;
-using Kapell.Cli.Node;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;
 

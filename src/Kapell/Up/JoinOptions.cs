@@ -1,10 +1,10 @@
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
 using Kapell.Machinery;
+using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;
 

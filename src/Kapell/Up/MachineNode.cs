@@ -1,13 +1,13 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
-using Kapell.Cli.Images;
-using Kapell.Cli.Node;
 using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Kubelet;
 using Kapell.Network.Proxy;
+using Kapell.Node.Images;
+using Kapell.Node.Runtime;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cli.Up;

@@ -1,12 +1,12 @@
 using System.Net;
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Settings;
 using Kapell.Machinery;
+using Kapell.Node.Runtime;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cli.Up;

@@ -1,9 +1,9 @@
 using System.Net;
 using System.Net.NetworkInformation;
-using Kapell.Cli.Node;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Network.Addresses;
+using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;
 

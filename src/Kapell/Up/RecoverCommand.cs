@@ -1,11 +1,11 @@
 using System.Runtime.Versioning;
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Lifecycle;
+using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;
 

@@ -1,6 +1,5 @@
 using System.Runtime.Versioning;
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.Backups;
@@ -9,6 +8,7 @@ using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
 using Kapell.Lifecycle;
+using Kapell.Node.Runtime;
 using Kapell.Storage;
 using Kapell.Storage.Backups;
 using Kapell.Story.Asking;

@@ -2,10 +2,10 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.RegularExpressions;
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster.Settings;
 using Kapell.Machinery;
+using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;
 

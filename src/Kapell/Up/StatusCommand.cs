@@ -1,8 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
-using Kapell.Cli.Images;
-using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster;
@@ -12,6 +10,8 @@ using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
+using Kapell.Node.Images;
+using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;
 

@@ -1,10 +1,10 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Node.Runtime;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;

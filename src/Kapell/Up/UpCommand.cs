@@ -1,9 +1,9 @@
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Node.Runtime;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;

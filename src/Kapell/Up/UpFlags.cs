@@ -1,12 +1,13 @@
 using System.Globalization;
 using System.Net;
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.Hosting;
 using Kapell.Cluster.Settings;
 using Kapell.Machinery;
+using Kapell.Node.Images;
+using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;
 
@@ -44,7 +45,7 @@ internal sealed class UpFlags
         _consul = flags.Bool("consul", false,
             "Run a Consul server on 127.0.0.1:8500 whose catalog has the cluster's Services; this machine's pods resolve *.consul.");
         _hosting = flags.Bool("hosting", false, "Run the clusters that kapell cluster create asks for, as pods. Give it to one server.");
-        _hostingImage = flags.String("hosting-image", Images.NodeImage.Reference,
+        _hostingImage = flags.String("hosting-image", NodeImage.Reference,
             "With --hosting: the image of kapell images build --node.");
         _apply = flags.String("apply", "", "A folder of manifests, applied at the start and whenever a file changes. Nothing is deleted.");
         _disable = flags.String("disable", "",

@@ -1,12 +1,12 @@
 using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
 using Kapell.Lifecycle;
+using Kapell.Node.Runtime;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;

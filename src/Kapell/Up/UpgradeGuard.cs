@@ -1,9 +1,9 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.Versioning;
-using Kapell.Cli.Node;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
+using Kapell.Node.Runtime;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;

@@ -1,5 +1,5 @@
-using Kapell.Cli.Node;
 using Kapell.Cluster.DataFolder;
+using Kapell.Node.Runtime;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;

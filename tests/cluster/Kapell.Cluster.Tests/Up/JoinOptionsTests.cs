@@ -1,8 +1,8 @@
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Cli.Up;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
+using Kapell.Node.Runtime;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;

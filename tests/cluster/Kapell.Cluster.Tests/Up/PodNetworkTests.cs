@@ -1,6 +1,6 @@
-using Kapell.Cli.Node;
 using Kapell.Cli.Up;
 using Kapell.Cluster.DataFolder;
+using Kapell.Node.Runtime;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;

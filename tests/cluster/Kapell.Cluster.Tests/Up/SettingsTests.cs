@@ -1,10 +1,10 @@
 using Kapell.Base;
-using Kapell.Cli.Node;
 using Kapell.Cli.Up;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Machinery;
+using Kapell.Node.Runtime;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;

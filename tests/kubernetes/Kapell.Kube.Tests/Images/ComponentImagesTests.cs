@@ -1,6 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Base;
-using Kapell.Cli.Images;
+using Kapell.Node.Images;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Images;

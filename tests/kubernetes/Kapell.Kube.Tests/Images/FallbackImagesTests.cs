@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using Kapell.Cli.Images;
+using Kapell.Node.Images;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json.Nodes;
-using Kapell.Cli.Images;
+using Kapell.Node.Images;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Images;

@@ -1,7 +1,7 @@
 using System.Formats.Tar;
 using System.IO.Compression;
 using System.Text;
-using Kapell.Cli.Images;
+using Kapell.Node.Images;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Images;

@@ -1,7 +1,7 @@
-using Kapell.Cli.Images;
-using Kapell.Cli.Node;
 using Kapell.Cluster.DataFolder;
 using Kapell.Network.Proxy;
+using Kapell.Node.Images;
+using Kapell.Node.Runtime;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Up;

@@ -2,11 +2,11 @@ using System.Net;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Lab;
-using Kapell.Cli.Node;
 using Kapell.Cli.Up;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Node.Runtime;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Up;

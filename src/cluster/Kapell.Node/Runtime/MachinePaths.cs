@@ -1,0 +1,51 @@
+using Kapell.Cluster.DataFolder;
+
+namespace Kapell.Node.Runtime;
+
+/// <summary>
+/// The standard paths at which DaemonSets expect a node's files: <c>/var/lib/kubelet</c> for CSI drivers, <c>/var/log</c> for log
+/// collectors. Only the cluster in the default data folder gets them.
+/// </summary>
+internal static class MachinePaths
+{
+    private const string Kubelet = "/var/lib/kubelet";
+    private const string PodLogs = "/var/log/pods";
+
+    /// <summary>
+    /// The standard folder for pod logs; null for other data folders, and if an earlier release keeps its logs in the kubelet's folder.
+    /// </summary>
+    public static string? LogsOf(ClusterLayout layout) =>
+        IsUsual(layout) && !Directory.Exists(Path.Combine(layout.Kubelet, "pod-logs")) ? PodLogs : null;
+
+    /// <summary>
+    /// The resolv.conf for pods with <c>dnsPolicy: Default</c>. If <c>/etc/resolv.conf</c> names only systemd-resolved's loopback stub,
+    /// which pods cannot reach, this is resolved's file with the upstream servers, as with kubeadm.
+    /// </summary>
+    internal static string ResolverFile(string settings = "/etc/resolv.conf", string behind = "/run/systemd/resolve/resolv.conf")
+    {
+        const string Server = "nameserver";
+        string[] lines = File.Exists(settings) ? File.ReadAllLines(settings) : [];
+        string[] servers = [.. lines.Where(static l => l.StartsWith(Server, StringComparison.Ordinal))
+            .Select(static l => l[Server.Length..].Trim())];
+        return servers.Length > 0 && Array.TrueForAll(servers, static s => s is "127.0.0.53" or "127.0.0.54") && File.Exists(behind)
+            ? behind : settings;
+    }
+
+    public static void Link(ClusterLayout layout)
+    {
+        if (IsUsual(layout) && new DirectoryInfo(Kubelet) is { Exists: false, LinkTarget: null })
+        {
+            File.CreateSymbolicLink(Kubelet, layout.Kubelet);
+        }
+    }
+
+    public static void Unlink(ClusterLayout layout)
+    {
+        if (new DirectoryInfo(Kubelet).LinkTarget == layout.Kubelet)
+        {
+            File.Delete(Kubelet);
+        }
+    }
+
+    private static bool IsUsual(ClusterLayout layout) => layout.DataDir == ClusterLayout.ClusterDataDir;
+}

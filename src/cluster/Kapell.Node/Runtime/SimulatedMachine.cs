@@ -1,0 +1,90 @@
+using System.Net;
+using System.Runtime.Versioning;
+using System.Text;
+using Kapell.Base;
+using Kapell.Cluster;
+using Kapell.Cluster.DataFolder;
+using Kapell.Kubelet;
+using Kapell.Kubelet.Simulation;
+using Kapell.Kubelet.Simulation.Fleet;
+using Kapell.Storage;
+
+namespace Kapell.Node.Runtime;
+
+/// <summary>The node of a machine that cannot run containers: pods are scheduled to it and reported as running.</summary>
+internal sealed class SimulatedMachine : IClusterNodes
+{
+    private const string PodNetwork = "10.244.0.0/16";
+
+    /// <summary>Reserved addresses, which lead nowhere, beyond those of <c>--simulated-nodes</c>.</summary>
+    private const string PodAddresses = "241.255.255.0/24";
+
+    /// <summary>The longest folder that leaves room for a socket's name within the 104 bytes of macOS.</summary>
+    private const int SocketFolderBytesMax = 88;
+    private readonly ClusterLayout _layout;
+    private readonly DirectoryInfo? _temporary;
+
+    public SimulatedMachine(ClusterOptions options, TimeProvider time)
+    {
+        _layout = new ClusterLayout(options.DataDir);
+        string sockets = Path.Combine(_layout.DataDir, "run"); // only root can write to /run
+        _temporary = Encoding.UTF8.GetByteCount(sockets) > SocketFolderBytesMax ? Directory.CreateTempSubdirectory("kapell-") : null;
+        sockets = _temporary?.FullName ?? sockets;
+        Options = options with { HistorySocket = Path.Combine(sockets, "history.sock"),
+            MachinesSocket = Path.Combine(sockets, "machines.sock") };
+        LocalNodes = options.HasNoNode ? []
+            : [new(options.NodeName, options.KubeletPort, Platform.IsLinux ? WholeKubelet(time) : StandIn, [])];
+    }
+
+    /// <summary>The cluster's options, with sockets that need no root.</summary>
+    public ClusterOptions Options { get; }
+
+    public IReadOnlyList<LocalNode> LocalNodes { get; }
+
+    public int MirrorPort => 0;
+
+    public Task<string>? PreparingImages => null;
+
+    public string? KubectlHint => NodePackages.KubectlHint();
+
+    private static ComponentMain StandIn => static (args, time, seed, logs, output, stopping) =>
+        LoneNode.RunAsync(args, new SimulationRules(), time, seed, logs, output, stopping);
+
+    /// <summary>The file with the cluster CIDR, which also marks the folder as that of a simulated node.</summary>
+    public static string RangeFile(ClusterLayout layout) => layout.ConfFile("simulated-cidr");
+
+    public async Task<string> ChoosePodNetworkAsync(string wanted, CancellationToken stopping)
+    {
+        string file = RangeFile(_layout);
+        string range = wanted.Length > 0 ? wanted : File.Exists(file) ? (await File.ReadAllTextAsync(file, stopping)).Trim() : PodNetwork;
+        DurableFile.WriteText(file, range + "\n", DurableFile.Public);
+        PrivateFile.SetMode(Directory.CreateDirectory(Path.GetDirectoryName(Options.HistorySocket)!).FullName,
+            UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+        return range;
+    }
+
+    public string Address(string podRange) => Options.NodeIp.Length > 0 ? Options.NodeIp
+        : HostFacts.NodeAddress("127.0.0.1", preferred: Options.NodeInterface);
+
+    public string? Gateway(string podRange) => null;
+
+    public Task<string> StartAsync(string podRange, CancellationToken stopping) =>
+        Task.FromResult(Options.HasNoNode ? "none" : "none: pods only seem to run");
+
+    public ValueTask DisposeAsync()
+    {
+        if (_temporary is not null)
+        {
+            FolderTree.Delete(_temporary.FullName);
+        }
+
+        return ValueTask.CompletedTask;
+    }
+
+    [SupportedOSPlatform("linux")]
+    private static ComponentMain WholeKubelet(TimeProvider time)
+    {
+        SimulatedNode node = new(new SimulationRules(), IPNetwork.Parse(PodAddresses), time);
+        return (args, clock, seed, logs, output, stopping) => KubeletCommand.RunAsync(args, node, clock, seed, logs, output, stopping);
+    }
+}
