@@ -7,7 +7,6 @@ using Kapell.Etcd.Files.Takeover;
 using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Etcd.Replica.Host;
 using Kapell.Etcd.Rpc;
-using Kapell.Etcd.Rpc.Tls;
 using Kapell.Etcd.Server.Commands;
 using Kapell.Etcd.Server.Comparison;
 using Kapell.Etcd.Server.Discovery;
@@ -19,6 +18,7 @@ using Kapell.Etcd.Server.Metrics;
 using Kapell.Etcd.Server.Peers;
 using Kapell.Etcd.Server.Services;
 using Kapell.Storage;
+using Kapell.Transport.Tls;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Server;

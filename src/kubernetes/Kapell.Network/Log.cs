@@ -21,9 +21,6 @@ internal static partial class Log
     [LoggerMessage(5, LogLevel.Information, "names in {Domain} are answered on {Address}")]
     public static partial void DnsServes(ILogger log, string domain, string address);
 
-    [LoggerMessage(6, LogLevel.Error, "the DNS query for {Name} failed")]
-    public static partial void QuestionFailed(ILogger log, Exception e, string name);
-
     [LoggerMessage(7, LogLevel.Information, "ingresses are served on {Address}")]
     public static partial void IngressServes(ILogger log, System.Net.IPEndPoint address);
 

@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using Kapell.Network.Dns;
+using Kapell.Transport.Names;
 
 namespace Kapell.Consul.Tests;
 

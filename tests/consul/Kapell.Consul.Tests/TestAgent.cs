@@ -4,8 +4,8 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text.Json.Nodes;
 using Kapell.Consul.Hosting;
-using Kapell.Network.Dns;
 using Kapell.TestKit;
+using Kapell.Transport.Names;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Consul.Tests;

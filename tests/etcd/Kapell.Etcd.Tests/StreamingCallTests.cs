@@ -1,10 +1,10 @@
 using System.Buffers;
 using Grpc.Core;
-using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Calls;
-using Kapell.Etcd.Rpc.Http2;
 using Kapell.Etcd.Tests.Http2;
 using Kapell.TestKit;
+using Kapell.Transport;
+using Kapell.Transport.Http2;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;

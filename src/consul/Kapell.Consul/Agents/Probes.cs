@@ -4,8 +4,8 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Consul.Http;
 using Kapell.Consul.Settings;
-using Kapell.Kubelet.Probing;
 using Kapell.Storage;
+using Kapell.Transport.Probing;
 
 namespace Kapell.Consul.Agents;
 

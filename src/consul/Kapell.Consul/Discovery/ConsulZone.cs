@@ -6,7 +6,7 @@ using Kapell.Base;
 using Kapell.Consul.Http;
 using Kapell.Consul.Settings;
 using Kapell.Consul.Tables;
-using Kapell.Network.Dns;
+using Kapell.Transport.Names;
 
 namespace Kapell.Consul.Discovery;
 

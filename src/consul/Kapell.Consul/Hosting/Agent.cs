@@ -8,7 +8,7 @@ using Kapell.Consul.Discovery;
 using Kapell.Consul.Http;
 using Kapell.Consul.Replication;
 using Kapell.Consul.Settings;
-using Kapell.Network.Dns;
+using Kapell.Transport.Names;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
 
 namespace Kapell.Consul.Hosting;

@@ -1,5 +1,5 @@
-using Kapell.Etcd.Rpc.Http2;
-using Kapell.Etcd.Rpc.Tls;
+using Kapell.Transport.Http2;
+using Kapell.Transport.Tls;
 
 namespace Kapell.Etcd.Proxy.Forwarding;
 

@@ -5,7 +5,7 @@ using Grpc.Net.Client;
 using Kapell.Base;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Rpc;
-using Kapell.Etcd.Rpc.Tls;
+using Kapell.Transport.Tls;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Proxy.Forwarding;

@@ -1,5 +1,5 @@
 using Kapell.Etcd.Replica.Machine;
-using Kapell.Etcd.Rpc;
+using Kapell.Transport;
 
 namespace Kapell.Etcd.Replica.Host;
 

@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using Kapell.Etcd.Rpc;
+using Kapell.Transport;
 
 namespace Kapell.Etcd.Replica.Host;
 

@@ -6,8 +6,8 @@ using System.Net;
 using System.Security.Cryptography.X509Certificates;
 using Grpc.Core;
 using Kapell.Base;
-using Kapell.Etcd.Rpc.Http2;
 using Kapell.Etcd.Rpc.Tracing;
+using Kapell.Transport.Http2;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.Logging;
 

@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Globalization;
 using System.Text;
 using Grpc.Core;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport.Http2;
 
 namespace Kapell.Etcd.Rpc.Calls;
 

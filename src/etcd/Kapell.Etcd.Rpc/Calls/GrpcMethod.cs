@@ -1,7 +1,8 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
 using Grpc.Core;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport;
+using Kapell.Transport.Http2;
 
 namespace Kapell.Etcd.Rpc.Calls;
 

@@ -1,6 +1,6 @@
 using System.Buffers;
 using Grpc.Core;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport.Http2;
 
 namespace Kapell.Etcd.Rpc.Calls;
 

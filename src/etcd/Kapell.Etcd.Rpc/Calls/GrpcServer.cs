@@ -1,7 +1,7 @@
 using System.Collections.Frozen;
 using Grpc.Core;
-using Kapell.Etcd.Rpc.Http2;
 using Kapell.Etcd.Rpc.Tracing;
+using Kapell.Transport.Http2;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
 

@@ -1,5 +1,5 @@
 using Grpc.Core;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport.Http2;
 
 namespace Kapell.Etcd.Rpc.Calls;
 

@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using Grpc.Core;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport.Http2;
 
 namespace Kapell.Etcd.Rpc.Calls;
 

@@ -1,4 +1,4 @@
-using Kapell.Etcd.Rpc.Tls;
+using Kapell.Transport.Tls;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Rpc.Ports;

@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using Kapell.Etcd.Rpc.Calls;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport.Http2;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 

@@ -1,8 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
 using Kapell.Base;
-using Kapell.Etcd.Rpc.Http2;
-using Kapell.Etcd.Rpc.Tls;
+using Kapell.Transport;
+using Kapell.Transport.Http2;
+using Kapell.Transport.Tls;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http.Features;

@@ -7,7 +7,7 @@ using Grpc.Core;
 using Grpc.Core.Interceptors;
 using Kapell.Base;
 using Kapell.Etcd.Protocol;
-using Kapell.Etcd.Rpc.Polling;
+using Kapell.Transport.Polling;
 
 namespace Kapell.Etcd.Rpc.Shortcut;
 

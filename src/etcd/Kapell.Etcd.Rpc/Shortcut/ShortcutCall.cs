@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using Grpc.Core;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport;
+using Kapell.Transport.Http2;
 
 namespace Kapell.Etcd.Rpc.Shortcut;
 

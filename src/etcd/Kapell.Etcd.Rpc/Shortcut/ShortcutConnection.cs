@@ -2,7 +2,8 @@ using System.Buffers;
 using System.Buffers.Binary;
 using Google.Protobuf;
 using Grpc.Core;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport;
+using Kapell.Transport.Http2;
 
 namespace Kapell.Etcd.Rpc.Shortcut;
 

@@ -1,6 +1,6 @@
 using System.Diagnostics;
-using Kapell.Etcd.Rpc.Http2;
 using Kapell.Tracing;
+using Kapell.Transport.Http2;
 using OpenTelemetry.Resources;
 using StatusCode = Grpc.Core.StatusCode;
 

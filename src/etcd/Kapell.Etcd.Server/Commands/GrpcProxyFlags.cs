@@ -1,7 +1,7 @@
 using Kapell.Base;
 using Kapell.Etcd.Proxy.Forwarding;
-using Kapell.Etcd.Rpc.Tls;
 using Kapell.Etcd.Server.Flags;
+using Kapell.Transport.Tls;
 
 namespace Kapell.Etcd.Server.Commands;
 

@@ -2,9 +2,10 @@ using Kapell.Base;
 using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Etcd.Rpc;
-using Kapell.Etcd.Rpc.Tls;
 using Kapell.Etcd.Server.Authentication;
 using Kapell.Etcd.Server.Logging;
+using Kapell.Transport;
+using Kapell.Transport.Tls;
 
 namespace Kapell.Etcd.Server.Flags;
 

@@ -2,10 +2,10 @@ using Kapell.Etcd.Files.Backups;
 using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Etcd.Rpc;
-using Kapell.Etcd.Rpc.Http2;
-using Kapell.Etcd.Rpc.Tls;
 using Kapell.Etcd.Rpc.Tracing;
 using Kapell.Etcd.Server.Authentication;
+using Kapell.Transport.Http2;
+using Kapell.Transport.Tls;
 
 namespace Kapell.Etcd.Server.Flags;
 

@@ -1,6 +1,6 @@
 using Kapell.Base;
 using Kapell.Etcd.Replica.DataDirectory;
-using Kapell.Etcd.Rpc;
+using Kapell.Transport;
 
 namespace Kapell.Etcd.Server.Flags;
 

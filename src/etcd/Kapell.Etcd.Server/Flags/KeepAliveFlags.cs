@@ -1,5 +1,5 @@
 using Kapell.Base;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport.Http2;
 
 namespace Kapell.Etcd.Server.Flags;
 

@@ -1,5 +1,5 @@
 using Kapell.Base;
-using Kapell.Etcd.Rpc.Tls;
+using Kapell.Transport.Tls;
 
 namespace Kapell.Etcd.Server.Flags;
 

@@ -1,5 +1,6 @@
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Rpc;
+using Kapell.Transport;
 
 namespace Kapell.Etcd.Server.Peers;
 

@@ -2,7 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
-using Kapell.Etcd.Rpc;
+using Kapell.Transport;
 
 namespace Kapell.Etcd.Server.Peers;
 

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
-using Kapell.Etcd.Rpc.Tls;
+using Kapell.Transport.Tls;
 
 namespace Kapell.Etcd.Server.Peers;
 

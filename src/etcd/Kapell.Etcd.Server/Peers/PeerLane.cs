@@ -1,9 +1,9 @@
 using System.Buffers;
 using System.Net;
 using Kapell.Etcd.Protocol;
-using Kapell.Etcd.Rpc.Tls;
 using Kapell.Etcd.Server.Logging;
 using Kapell.Raft;
+using Kapell.Transport.Tls;
 
 namespace Kapell.Etcd.Server.Peers;
 

@@ -5,6 +5,7 @@ using Kapell.Etcd.Replica.Host;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Etcd.Rpc;
 using Kapell.Raft;
+using Kapell.Transport;
 
 namespace Kapell.Etcd.Server.Peers;
 

@@ -5,7 +5,7 @@ using Grpc.Core;
 using Kapell.Etcd.Replica.Host;
 using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Calls;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport.Http2;
 
 namespace Kapell.Etcd.Server.Services;
 

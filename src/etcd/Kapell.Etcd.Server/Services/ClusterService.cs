@@ -6,6 +6,7 @@ using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Server.Authentication;
 using Kapell.Etcd.Server.Peers;
 using Kapell.Raft;
+using Kapell.Transport;
 
 namespace Kapell.Etcd.Server.Services;
 

@@ -5,9 +5,9 @@ using Kapell.Etcd.Replica.Machine;
 using Kapell.Etcd.Replica.Times;
 using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Calls;
-using Kapell.Etcd.Rpc.Http2;
 using Kapell.Mvcc;
 using Kapell.Mvcc.Auth;
+using Kapell.Transport.Http2;
 
 namespace Kapell.Etcd.Server.Services;
 

@@ -3,7 +3,8 @@ using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.Host;
 using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Calls;
-using Kapell.Etcd.Rpc.Polling;
+using Kapell.Transport;
+using Kapell.Transport.Polling;
 
 namespace Kapell.Etcd.Server.Services;
 

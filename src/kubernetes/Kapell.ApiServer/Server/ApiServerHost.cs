@@ -7,7 +7,7 @@ using Kapell.Client;
 using Kapell.Component;
 using Kapell.Component.Ports;
 using Kapell.Etcd.Client;
-using Kapell.Etcd.Rpc.Polling;
+using Kapell.Transport.Polling;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;

@@ -1,4 +1,4 @@
-using Kapell.Etcd.Rpc;
+using Kapell.Transport;
 
 namespace Kapell.ApiServer.Storage;
 

@@ -1,5 +1,5 @@
 using Kapell.Etcd.Client;
-using Kapell.Etcd.Rpc;
+using Kapell.Transport;
 
 namespace Kapell.ApiServer.Storage;
 

@@ -1,8 +1,8 @@
 using System.Collections.Immutable;
 using System.Runtime.InteropServices;
 using Kapell.ApiServer.Http;
-using Kapell.Etcd.Rpc;
 using Kapell.Machinery;
+using Kapell.Transport;
 
 namespace Kapell.ApiServer.Storage;
 

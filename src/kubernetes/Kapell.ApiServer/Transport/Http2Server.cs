@@ -1,6 +1,6 @@
 using Kapell.ApiServer.Http;
-using Kapell.Etcd.Rpc;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport;
+using Kapell.Transport.Http2;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http;

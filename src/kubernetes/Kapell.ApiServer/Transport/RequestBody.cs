@@ -1,7 +1,7 @@
 using System.Buffers;
 using Kapell.Base;
-using Kapell.Etcd.Rpc;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport;
+using Kapell.Transport.Http2;
 
 namespace Kapell.ApiServer.Transport;
 

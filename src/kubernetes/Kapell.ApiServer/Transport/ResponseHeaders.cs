@@ -1,6 +1,6 @@
 using System.Buffers;
 using System.Globalization;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport.Http2;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Primitives;
 

@@ -1,7 +1,7 @@
 using System.Net.Security;
 using Kapell.Base;
-using Kapell.Etcd.Rpc.Http2;
-using Kapell.Etcd.Rpc.Polling;
+using Kapell.Transport.Http2;
+using Kapell.Transport.Polling;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core.Features;

@@ -7,6 +7,7 @@ using Kapell.Kubelet.Cri.V1;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Runtime;
 using Kapell.Machinery;
+using Kapell.Transport.Probing;
 
 namespace Kapell.Kubelet.Probing;
 

@@ -5,6 +5,7 @@ using System.Text;
 using System.Text.Json;
 using Kapell.Client;
 using Kapell.Machinery;
+using Kapell.Transport.Probing;
 
 namespace Kapell.Kubelet.Probing;
 
@@ -82,24 +83,9 @@ internal sealed class HttpCalls : IDisposable
         }
         catch (Exception e) when (e is HttpRequestException or IOException or UriFormatException)
         {
-            string why = e.InnerException is SocketException s ? Dial(host, port, s) : e.InnerException?.Message ?? e.Message;
+            string why = e.InnerException is SocketException s ? PortProbes.Dial(host, port, s) : e.InnerException?.Message ?? e.Message;
             return new HandlerResult(false, $"Get \"{uri}\": {why}");
         }
-    }
-
-    /// <summary>Formats a connection error the way Go's net.Dial does.</summary>
-    public static string Dial(string host, int port, SocketException e)
-    {
-        string why = e.SocketErrorCode switch
-        {
-            SocketError.ConnectionRefused => "connect: connection refused",
-            SocketError.HostUnreachable => "connect: no route to host",
-            SocketError.NetworkUnreachable => "connect: network is unreachable",
-            SocketError.TimedOut => "i/o timeout",
-            _ => e.Message,
-        };
-        bool isV6 = IPAddress.TryParse(host, out IPAddress? ip) && ip.AddressFamily == AddressFamily.InterNetworkV6;
-        return $"dial tcp {(isV6 ? $"[{host}]" : host)}:{port}: {why}";
     }
 
     public void Dispose() => _http.Dispose();

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Kapell.Kubelet.Model;
+using Kapell.Transport.Probing;
 
 namespace Kapell.Kubelet.Probing;
 

@@ -4,6 +4,7 @@ using Kapell.Client;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Runtime;
 using Kapell.Machinery;
+using Kapell.Transport.Probing;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Probing;

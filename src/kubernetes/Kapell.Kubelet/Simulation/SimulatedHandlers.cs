@@ -2,6 +2,7 @@ using System.Text.Json;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Probing;
 using Kapell.Machinery;
+using Kapell.Transport.Probing;
 
 namespace Kapell.Kubelet.Simulation;
 

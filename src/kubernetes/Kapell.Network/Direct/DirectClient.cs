@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
-using Kapell.Etcd.Rpc.Polling;
+using Kapell.Transport.Polling;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Network.Direct;

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Text.Json;
 using Kapell.Core.Services;
 using Kapell.Machinery;
+using Kapell.Transport.Names;
 
 namespace Kapell.Network.Dns;
 

@@ -6,6 +6,7 @@ using Kapell.Client.Informers;
 using Kapell.Component.Logging;
 using Kapell.Component.Ports;
 using Kapell.Component.Settings;
+using Kapell.Transport.Names;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Dns;

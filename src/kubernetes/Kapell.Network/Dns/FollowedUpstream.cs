@@ -1,4 +1,5 @@
 using System.Net;
+using Kapell.Transport.Names;
 
 namespace Kapell.Network.Dns;
 

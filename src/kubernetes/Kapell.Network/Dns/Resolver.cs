@@ -1,3 +1,5 @@
+using Kapell.Transport.Names;
+
 namespace Kapell.Network.Dns;
 
 /// <summary>Resolves a query from the cluster's zone or through the upstream servers, and follows CNAME chains.</summary>

@@ -1,3 +1,5 @@
+using Kapell.Transport.Names;
+
 namespace Kapell.Network.Dns;
 
 /// <summary>Forwards queries for stub domains to those domains' own servers. The longest matching domain wins.</summary>

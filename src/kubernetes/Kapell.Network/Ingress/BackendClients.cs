@@ -4,9 +4,9 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Text;
 using Kapell.Base;
-using Kapell.Etcd.Rpc.Polling;
 using Kapell.Machinery;
 using Kapell.Network.Gateways;
+using Kapell.Transport.Polling;
 
 namespace Kapell.Network.Ingress;
 

@@ -1,8 +1,8 @@
 using System.Net;
 using Kapell.Base;
-using Kapell.Etcd.Rpc.Polling;
 using Kapell.Network.Direct;
 using Kapell.Network.Gateways;
+using Kapell.Transport.Polling;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.DependencyInjection;

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using System.Text;
-using Kapell.Etcd.Rpc.Polling;
+using Kapell.Transport.Polling;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Network.Ingress;

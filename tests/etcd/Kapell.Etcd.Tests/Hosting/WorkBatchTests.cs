@@ -1,4 +1,4 @@
-using Kapell.Etcd.Rpc;
+using Kapell.Transport;
 using Xunit;
 
 namespace Kapell.Etcd.Tests.Hosting;

@@ -2,8 +2,8 @@ using System.Net;
 using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using Kapell.Etcd.Rpc.Tls;
 using Kapell.Etcd.Server.Peers;
+using Kapell.Transport.Tls;
 using Xunit;
 
 namespace Kapell.Etcd.Tests.Http;

@@ -1,5 +1,5 @@
 using CsCheck;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport.Http2;
 using Xunit;
 
 namespace Kapell.Etcd.Tests.Http2;

@@ -1,8 +1,8 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using CsCheck;
-using Kapell.Etcd.Rpc.Http2;
 using Kapell.TestKit;
+using Kapell.Transport.Http2;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 using static Kapell.Etcd.Tests.Http2.Http2Peer;

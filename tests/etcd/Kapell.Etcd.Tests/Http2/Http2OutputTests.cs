@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.IO.Pipelines;
-using Kapell.Etcd.Rpc.Http2;
 using Kapell.TestKit;
+using Kapell.Transport.Http2;
 using Microsoft.AspNetCore.Connections;
 using Xunit;
 

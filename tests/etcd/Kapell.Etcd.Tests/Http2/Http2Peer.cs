@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.IO.Pipelines;
 using System.Text;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport.Http2;
 using Microsoft.AspNetCore.Connections;
 using Xunit;
 

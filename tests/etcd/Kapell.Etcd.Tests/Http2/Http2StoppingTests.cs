@@ -1,5 +1,5 @@
 using System.Buffers.Binary;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport.Http2;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 using static Kapell.Etcd.Tests.Http2.Http2Peer;

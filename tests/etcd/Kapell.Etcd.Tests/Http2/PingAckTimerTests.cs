@@ -1,4 +1,4 @@
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport.Http2;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 using static Kapell.Etcd.Tests.Http2.Http2Peer;

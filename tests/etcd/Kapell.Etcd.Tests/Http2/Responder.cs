@@ -1,5 +1,5 @@
 using System.Text;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport.Http2;
 using Microsoft.AspNetCore.Connections;
 
 namespace Kapell.Etcd.Tests.Http2;

@@ -4,8 +4,8 @@ using System.Net.Sockets;
 using Google.Protobuf;
 using Grpc.Core;
 using Kapell.Etcd.Protocol;
-using Kapell.Etcd.Rpc.Http2;
 using Kapell.Etcd.Rpc.Shortcut;
+using Kapell.Transport.Http2;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 

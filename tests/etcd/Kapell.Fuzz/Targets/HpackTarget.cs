@@ -1,6 +1,6 @@
 using System.Buffers;
-using Kapell.Etcd.Rpc.Http2;
 using Kapell.Fuzz.Inputs;
+using Kapell.Transport.Http2;
 
 namespace Kapell.Fuzz.Targets;
 

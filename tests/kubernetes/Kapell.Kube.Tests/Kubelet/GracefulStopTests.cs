@@ -8,6 +8,7 @@ using Kapell.Kubelet.Pods;
 using Kapell.Kubelet.Probing;
 using Kapell.Kubelet.Runtime;
 using Kapell.Machinery;
+using Kapell.Transport.Probing;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Text;
 using System.Text.Json;
 using Kapell.Kubelet.Probing;
+using Kapell.Transport.Probing;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;

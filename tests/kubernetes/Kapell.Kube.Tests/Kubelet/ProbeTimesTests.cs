@@ -2,6 +2,7 @@ using System.Text.Json;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Probing;
 using Kapell.Kubelet.Runtime;
+using Kapell.Transport.Probing;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;

@@ -1,6 +1,7 @@
 using System.Net;
 using Kapell.Machinery;
 using Kapell.Network.Dns;
+using Kapell.Transport.Names;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Network;

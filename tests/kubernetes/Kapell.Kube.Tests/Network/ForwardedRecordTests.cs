@@ -1,4 +1,4 @@
-using Kapell.Network.Dns;
+using Kapell.Transport.Names;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Network;

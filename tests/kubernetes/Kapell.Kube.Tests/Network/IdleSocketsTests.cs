@@ -1,5 +1,5 @@
 using System.Net.Sockets;
-using Kapell.Network.Dns;
+using Kapell.Transport.Names;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Network;

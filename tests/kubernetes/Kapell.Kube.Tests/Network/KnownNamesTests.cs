@@ -7,6 +7,7 @@ using Kapell.Kube.Tests.Kubelet;
 using Kapell.Machinery;
 using Kapell.Network.Dns;
 using Kapell.TestKit;
+using Kapell.Transport.Names;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Network;

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using Kapell.Base;
 using Kapell.Network.Dns;
+using Kapell.Transport.Names;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 

@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.Net;
 using System.Security.Cryptography;
-using Kapell.Etcd.Rpc.Http2;
+using Kapell.Transport.Http2;
 using Microsoft.AspNetCore.Http;
 using Xunit;
 

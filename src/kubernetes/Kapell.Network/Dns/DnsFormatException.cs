@@ -1,4 +1,0 @@
-namespace Kapell.Network.Dns;
-
-/// <summary>Thrown for a malformed or unsupported DNS message.</summary>
-internal sealed class DnsFormatException(string message) : Exception(message);

@@ -1,7 +1,0 @@
-namespace Kapell.Network.Dns;
-
-/// <summary>Answers the queries that a <see cref="DnsServer"/> receives.</summary>
-internal interface IResolver
-{
-    Task<DnsAnswer> ResolveAsync(string name, DnsType type, CancellationToken cancellation);
-}

@@ -1,0 +1,168 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Runtime.CompilerServices;
+using System.Runtime.Versioning;
+using Kapell.Base;
+using Kapell.Transport.Sockets;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+
+namespace Kapell.Transport.Polling;
+
+/// <summary>
+/// Sockets for Kestrel and HttpClient, whose requests run on the thread that polls them: a thread switch costs more than a small request.
+/// On other systems than Linux, .NET's sockets are used.
+/// </summary>
+/// <param name="isShared">
+/// True for the <see cref="SharedPoller"/>. False for cheaper loops, on which code that may block or compute for long must first await
+/// <see cref="LeaveLoop"/>.
+/// </param>
+internal sealed class PolledSockets(TimeProvider time, bool isShared = false) : IDisposable
+{
+    private const int LoopsMax = 16, Backlog = 4096;
+    private static readonly TimeSpan TooManyWait = TimeSpan.FromMilliseconds(100);
+    private readonly Lock _lock = new(); // guards the following fields
+    private readonly List<SocketLoop> _loops = [];
+    private int _turn;
+    private bool _isDisposed;
+
+    /// <summary>Continues on the thread pool.</summary>
+    public static ConfiguredTaskAwaitable LeaveLoop() => Task.CompletedTask.ConfigureAwait(
+        Thread.CurrentThread.IsThreadPoolThread ? ConfigureAwaitOptions.None : ConfigureAwaitOptions.ForceYielding);
+
+    /// <summary>Makes Kestrel use these sockets. Call after adding Kestrel's services, because the last transport wins.</summary>
+    public void AddTo(IServiceCollection services)
+    {
+        if (Platform.IsLinux)
+        {
+            services.Configure<SocketTransportOptions>(static options => options.Backlog = Backlog);
+            services.AddSingleton<IConnectionListenerFactory>(NewTransport);
+        }
+    }
+
+    /// <exception cref="SocketException">The address refuses, or is unreachable.</exception>
+    [SupportedOSPlatform("linux")]
+    public async ValueTask<Stream> ConnectAsync(IPEndPoint address, CancellationToken cancellation)
+    {
+        // Socket.ConnectAsync would add the socket to .NET's own epoll thread for good.
+        ISocketPoller loop = NextLoop();
+        Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true, Blocking = false };
+        PolledStream? stream = null;
+        try
+        {
+            BeginConnecting(socket, address);
+            stream = new PolledStream(socket, loop);
+            await stream.WaitForRoomAsync(cancellation);
+            return socket.GetSocketOption(SocketOptionLevel.Socket, SocketOptionName.Error) is int error and not 0
+                ? throw new SocketException(error) : stream;
+        }
+        catch
+        {
+            (stream ?? (IDisposable)socket).Dispose();
+            throw;
+        }
+    }
+
+    public void Dispose()
+    {
+        lock (_lock)
+        {
+            _isDisposed = true;
+        }
+
+        foreach (IDisposable loop in _loops)
+        {
+            loop.Dispose();
+        }
+    }
+
+    [SupportedOSPlatform("linux")]
+    private Transport NewTransport(IServiceProvider services) =>
+        new(this, services.GetRequiredService<IOptions<SocketTransportOptions>>().Value, time);
+
+    private static void BeginConnecting(Socket socket, IPEndPoint address)
+    {
+        try
+        {
+            socket.Connect(address);
+        }
+        catch (SocketException e) when (e.SocketErrorCode is SocketError.WouldBlock or SocketError.InProgress)
+        {
+            // The handshake goes on.
+        }
+    }
+
+    // A loop starts with its first connection.
+    [SupportedOSPlatform("linux")]
+    private ISocketPoller NextLoop()
+    {
+        if (isShared)
+        {
+            return SharedPoller.Instance;
+        }
+
+        lock (_lock)
+        {
+            ObjectDisposedException.ThrowIf(_isDisposed, this);
+            if (_loops.Count < Math.Clamp(Environment.ProcessorCount / 2, 1, LoopsMax))
+            {
+                using AsyncFlowControl _ = ExecutionContext.SuppressFlow();
+                _loops.Add(new SocketLoop(_loops.Count, time));
+            }
+
+            return _loops[_turn = (_turn + 1) % _loops.Count];
+        }
+    }
+
+    [SupportedOSPlatform("linux")]
+    private sealed class Transport(PolledSockets sockets, SocketTransportOptions options, TimeProvider time) : IConnectionListenerFactory
+    {
+        public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
+            new(new Listener(LoopTransport.Listen(endpoint, options), sockets, time));
+    }
+
+    [SupportedOSPlatform("linux")]
+    private sealed class Listener(Socket listening, PolledSockets sockets, TimeProvider time) : IConnectionListener
+    {
+        public EndPoint EndPoint { get; } = listening.LocalEndPoint!;
+
+        public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default)
+        {
+            while (true)
+            {
+                Socket? socket = null;
+                try
+                {
+                    socket = await listening.AcceptAsync(cancellationToken);
+                    socket.NoDelay = true;
+                    return new PolledConnection(socket, sockets.NextLoop(), time);
+                }
+                catch (Exception e) when (e is SocketException or IOException or ObjectDisposedException)
+                {
+                    socket?.Dispose();
+                    SocketError? error = (e as SocketException)?.SocketErrorCode;
+                    if (e is ObjectDisposedException || error == SocketError.OperationAborted)
+                    {
+                        return null;
+                    }
+
+                    // Out of descriptors or buffers: new connections stay in the kernel's backlog until others close.
+                    if (error is null or SocketError.TooManyOpenSockets or SocketError.NoBufferSpaceAvailable)
+                    {
+                        await Task.Delay(TooManyWait, time, cancellationToken);
+                    }
+                }
+            }
+        }
+
+        public ValueTask UnbindAsync(CancellationToken cancellationToken = default) => DisposeAsync();
+
+        public ValueTask DisposeAsync()
+        {
+            listening.Dispose();
+            return default;
+        }
+    }
+}

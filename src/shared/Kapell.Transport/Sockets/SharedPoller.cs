@@ -1,0 +1,164 @@
+using System.Collections.Concurrent;
+using System.Runtime.InteropServices;
+using System.Runtime.Versioning;
+using Microsoft.Win32.SafeHandles;
+
+namespace Kapell.Transport.Sockets;
+
+/// <summary>
+/// The process's threads for sockets whose handlers may take long. All wait in one epoll set, and the one that the kernel wakes drains the
+/// <see cref="RunQueue"/> itself. One thread always stays in the set, so unlike in a <see cref="SocketLoop"/>, no handler can stall the
+/// other sockets.
+/// </summary>
+[SupportedOSPlatform("linux")]
+internal sealed class SharedPoller : ISocketPoller, IThreadPoolWorkItem
+{
+    private const int EventsMax = 64, TimerKey = 0;
+    private static readonly int DrainersWanted = Math.Min(Environment.ProcessorCount, 32);
+
+    /// <summary>
+    /// How often queued work is checked for progress while a thread drains. Work behind a slow handler waits two periods.
+    /// </summary>
+    private static readonly TimeSpan CheckEvery = TimeSpan.FromMilliseconds(2);
+    private static readonly Lazy<SharedPoller> Shared = new(static () => new SharedPoller());
+
+    private readonly SafeFileHandle _poll = Native.CreatePoll(), _timer = Native.CreateTimer();
+    private readonly ConcurrentDictionary<int, ILoopSocket> _sockets = new();
+    private readonly Lock _lock = new(); // guards the fields below, and the timer's setting
+    private int _lastKey = TimerKey;
+    private int _threads, _busyThreads;
+    private int _drainers; // busy threads and helpers from the thread pool
+    private int _progressAtCheck;
+
+    private SharedPoller()
+    {
+        Native.Add(_poll, _timer, Native.In | Native.EdgeTriggered, TimerKey);
+        StartThread();
+    }
+
+    public static SharedPoller Instance => Shared.Value;
+
+    public void Ask(Action work) => work();
+
+    public int Add(ILoopSocket connection, SafeHandle socket)
+    {
+        int key;
+        lock (_lock)
+        {
+            do
+            {
+                key = _lastKey = _lastKey == int.MaxValue ? TimerKey + 1 : _lastKey + 1;
+            }
+            while (!_sockets.TryAdd(key, connection));
+        }
+
+        try
+        {
+            Native.Add(_poll, socket, Native.In | Native.Out | Native.ReadHangUp | Native.EdgeTriggered, key);
+            return key;
+        }
+        catch
+        {
+            _sockets.TryRemove(key, out _);
+            throw;
+        }
+    }
+
+    public void Remove(int key, SafeHandle socket)
+    {
+        _sockets.TryRemove(key, out _);
+        Native.Remove(_poll, socket);
+    }
+
+    void IThreadPoolWorkItem.Execute() => Drain(isOwnThread: false);
+
+    private void StartThread() => new Thread(Run) { IsBackground = true, Name = $"kapell-poll{_threads++}" }.UnsafeStart();
+
+    private void Run()
+    {
+        Span<byte> events = stackalloc byte[EventsMax * Native.EventBytes];
+        while (true)
+        {
+            bool isCheckDue = false;
+            for (int i = 0, count = Native.Wait(_poll, events); i < count; i++)
+            {
+                (uint what, int key) = Native.Read(events, i);
+                if (key == TimerKey)
+                {
+                    Native.Reset(_timer);
+                    isCheckDue = true;
+                }
+                else if (_sockets.TryGetValue(key, out ILoopSocket? socket))
+                {
+                    RunQueue.Add(new SocketEvent(socket, what));
+                }
+            }
+
+            if (TryBeginDrain(isCheckDue))
+            {
+                Drain(isOwnThread: true);
+            }
+        }
+    }
+
+    /// <returns>True if this thread is to drain. Otherwise the work is left to the present drainers, or to a new helper.</returns>
+    private bool TryBeginDrain(bool isCheckDue)
+    {
+        lock (_lock)
+        {
+            bool isStalled = isCheckDue && _progressAtCheck == RunQueue.Progress;
+            _progressAtCheck = isCheckDue ? RunQueue.Progress : _progressAtCheck;
+            if (RunQueue.IsEmpty || (_drainers >= DrainersWanted && !isStalled))
+            {
+                return false;
+            }
+
+            if (++_drainers == 1)
+            {
+                Native.SetTimer(_timer, CheckEvery);
+            }
+
+            if (_busyThreads == DrainersWanted)
+            {
+                ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+                return false;
+            }
+
+            if (++_busyThreads == _threads)
+            {
+                StartThread();
+            }
+
+            return true;
+        }
+    }
+
+    private void Drain(bool isOwnThread)
+    {
+        while (true)
+        {
+            RunQueue.Drain();
+            lock (_lock)
+            {
+                // A thread that found enough drainers has left its work to them.
+                if (!RunQueue.IsEmpty)
+                {
+                    continue;
+                }
+
+                _busyThreads -= isOwnThread ? 1 : 0;
+                if (--_drainers == 0)
+                {
+                    Native.SetTimer(_timer, TimeSpan.Zero);
+                }
+
+                return;
+            }
+        }
+    }
+
+    private sealed class SocketEvent(ILoopSocket socket, uint events) : IThreadPoolWorkItem
+    {
+        public void Execute() => socket.Happened(events);
+    }
+}
