@@ -1,4 +1,5 @@
 using System.Net;
+using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using Kapell.Core.Services;
@@ -12,6 +13,9 @@ namespace Kapell.Network.Ingress;
 /// <param name="WhyNone">The body of the response that is sent if the endpoint list is empty.</param>
 internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> Endpoints)
 {
+    // Boxed, so that the copies that a request makes of this record share the counter.
+    private readonly StrongBox<ulong> _turn = new();
+
     /// <summary>The guards that the request must pass.</summary>
     public IReadOnlyList<IngressGuard> Guards { get; init; } = [];
 
@@ -50,6 +54,14 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
         "grpcs" or "h2" => (true, true),
         _ => (false, false),
     };
+
+    /// <summary>Returns the index of the next endpoint, round-robin. The backend must have endpoints.</summary>
+    /// <param name="edition">Varies with each table, so that frequent rebuilds do not favor the first endpoints.</param>
+    public int NextEndpoint(ulong edition)
+    {
+        ulong start = unchecked(edition * PathRule.GoldenRatio) >> 32;
+        return (int)((start + Interlocked.Increment(ref _turn.Value)) % (ulong)Endpoints.Count);
+    }
 
     /// <summary>Returns an endpoint's URL. With a BackendTLSPolicy it is plain: the connection does the handshake.</summary>
     public string ServerOf(EndPoint endpoint) =>

@@ -1,6 +1,4 @@
 using System.Net;
-using Kapell.Base;
-using Kapell.Network.Direct;
 using Kapell.Network.Gateways;
 using Kapell.Transport.Polling;
 using Microsoft.AspNetCore.Http;
@@ -25,18 +23,16 @@ internal sealed class IngressForwarder : IDisposable
     private readonly Func<IngressTable> _table;
     private readonly RequestMirror _mirror;
     private readonly TimeProvider _time;
-    private readonly DirectClient? _direct;
-    private uint _turn;
 
     public IngressForwarder(BackendClients clients, IngressGate gate, Func<IngressTable> table, TimeProvider time)
     {
         (_clients, _gate, _table, _time, _mirror) = (clients, gate, table, time, new RequestMirror(clients, time));
         _forwarder = _yarp.GetRequiredService<IHttpForwarder>();
-        _direct = Platform.IsLinux ? new DirectClient(clients.Sockets, time) : null;
     }
 
     public async Task HandleAsync(HttpContext context)
     {
+        ConnectionHeader.RemoveNamed(context.Request.Headers);
         IngressTable table = _table();
         if (table.HasPatterns(context.Request))
         {
@@ -146,7 +142,7 @@ internal sealed class IngressForwarder : IDisposable
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
         };
         int count = backend.Endpoints.Count, stuck = backend.Tuning.Sticky?.Find(context.Request, backend.Endpoints) ?? -1;
-        int first = stuck >= 0 ? stuck : (int)(Interlocked.Increment(ref _turn) % (uint)count);
+        int first = stuck >= 0 ? stuck : backend.NextEndpoint(_table().Edition);
         bool hasNoBody = context.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody == false;
         bool isRepeatable = context.Request.Method is "GET" or "HEAD" or "OPTIONS" or "TRACE" or "CONNECT";
         if (hasNoBody && !isRepeatable)
@@ -154,21 +150,9 @@ internal sealed class IngressForwarder : IDisposable
             context.Request.ContentLength = 0; // HttpClient repeats a request without content if the backend closes the connection.
         }
 
-        using RequestHead? head = hasNoBody && !isUpgrade ? DirectRequest.Of(context, backend, target) : null;
-        ReadOnlyMemory<byte> direct = head?.Finish() ?? default;
         for (int i = 0; i < (hasNoBody ? Math.Min(TriesMax, count) : 1); i++)
         {
             EndPoint endpoint = backend.Endpoints[(first + i) % count];
-            if (Platform.IsLinux && !direct.IsEmpty && endpoint is IPEndPoint pod)
-            {
-                if (await _direct!.SendAsync(context, direct, pod, config.ActivityTimeout.Value))
-                {
-                    return;
-                }
-
-                continue;
-            }
-
             string? cookie = stuck < 0 || i > 0 ? backend.Tuning.Sticky?.SetCookie(endpoint, context.Request.IsHttps) : null;
             context.Response.StatusCode = StatusCodes.Status200OK; // the forwarder refuses a response that an earlier try has set
             ForwarderError error = await _forwarder.SendAsync(context, backend.ServerOf(endpoint), _clients.For(backend, endpoint), config,
@@ -210,7 +194,23 @@ internal sealed class IngressForwarder : IDisposable
         public override async ValueTask<bool> TransformResponseAsync(HttpContext context, HttpResponseMessage? response,
             CancellationToken cancellation)
         {
+            if (response is not null && HasTooManyHeaders(response))
+            {
+                context.Response.StatusCode = StatusCodes.Status502BadGateway;
+                return false;
+            }
+
+            if (response?.StatusCode == HttpStatusCode.NoContent)
+            {
+                response.Content.Headers.Remove("Content-Length"); // Kestrel would answer 500.
+            }
+
             bool hasBody = await base.TransformResponseAsync(context, response, cancellation);
+            if (response is not null)
+            {
+                ConnectionHeader.RemoveNamed(response, context.Response.Headers);
+            }
+
             if (cookie is not null && response is not null)
             {
                 context.Response.Headers.Append("Set-Cookie", cookie);
@@ -222,6 +222,17 @@ internal sealed class IngressForwarder : IDisposable
             }
 
             return hasBody;
+        }
+
+        private static bool HasTooManyHeaders(HttpResponseMessage response)
+        {
+            int count = 0;
+            foreach ((_, System.Net.Http.Headers.HeaderStringValues values) in response.Headers.NonValidated)
+            {
+                count += values.Count;
+            }
+
+            return count > IngressPort.HeadersMax;
         }
     }
 }

@@ -23,7 +23,8 @@ namespace Kapell.Network.Ingress;
 internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certificates, RequestDelegate handle, TimeProvider time)
     : IAsyncDisposable
 {
-    private const int HeaderBytesMax = 128 << 10, LineBytesMax = 64 << 10, HeadersMax = 500;
+    public const int HeadersMax = 500;
+    private const int HeaderBytesMax = 128 << 10, LineBytesMax = 64 << 10;
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(2), FirstBytesTimeout = TimeSpan.FromSeconds(30);
     private WebApplication? _open;
 
@@ -77,7 +78,8 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().ConfigureKestrel(k =>
         {
             (k.AddServerHeader, k.AllowAlternateSchemes) = (false, true);
-            k.RequestHeaderEncodingSelector = k.ResponseHeaderEncodingSelector = static _ => Encoding.Latin1; // keeps every byte
+            k.RequestHeaderEncodingSelector = ConnectionHeader.EncodingOf;
+            k.ResponseHeaderEncodingSelector = static _ => Encoding.Latin1; // keeps every byte
             k.Limits.MaxRequestBodySize = null; // an annotation or the backend sets the limit
             k.Limits.MinRequestBodyDataRate = k.Limits.MinResponseDataRate = null;
             k.Limits.MaxRequestLineSize = k.Limits.Http2.MaxRequestHeaderFieldSize = LineBytesMax;

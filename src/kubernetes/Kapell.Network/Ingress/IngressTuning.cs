@@ -43,7 +43,8 @@ internal sealed partial class IngressTuning
         Sticky = Read(Nginx + "affinity", "^cookie$") is not null
             ? new StickyCookie(Read(Nginx + "session-cookie-name", Token) ?? "INGRESSCOOKIE",
                 Read(Nginx + "session-cookie-path", "^/[!-:<-~]*$") ?? "/", Read(Nginx + "session-cookie-samesite", "^(None|Lax|Strict)$"),
-                new[] { Read(Nginx + "session-cookie-max-age", Number), Read(Nginx + "session-cookie-expires", Number) }.Max())
+                new[] { Read(Nginx + "session-cookie-max-age", Number), Read(Nginx + "session-cookie-expires", Number) }
+                    .OfType<string>().MaxBy(Parse))
             : IsOn(Traefik + "sticky.cookie")
             ? new StickyCookie(Read(Traefik + "sticky.cookie.name", Token) ?? "INGRESSCOOKIE", "/", null, null) : null;
 

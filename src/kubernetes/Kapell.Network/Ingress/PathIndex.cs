@@ -11,7 +11,7 @@ namespace Kapell.Network.Ingress;
 internal sealed record PathRule(
     string? Prefix, (int, int) Rank, string Created, Func<string, HttpRequest?, bool> Matches, IngressBackend[] Backends)
 {
-    private const ulong GoldenRatio = 0x9E3779B97F4A7C15;
+    public const ulong GoldenRatio = 0x9E3779B97F4A7C15;
     private readonly ulong _weights = (ulong)Backends.Sum(static b => (long)b.Weight);
     private ulong _turn;
 

@@ -13,7 +13,6 @@ namespace Kapell.Network.Ingress;
 internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates certificates, TimeProvider time)
 {
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5), HalfClosedTimeout = TimeSpan.FromSeconds(30);
-    private uint _turn;
 
     public SslStreamCertificateContext CertificateFor(int port, string host)
     {
@@ -34,7 +33,7 @@ internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates ce
         }
         else if (await ServerNameAsync(connection.Transport.Input) is { } host)
         {
-            await (table().FindPassthrough(port, host) is { } backend ? RelayAsync(connection, backend.Endpoints) : terminate(connection));
+            await (table().FindPassthrough(port, host) is { } backend ? RelayAsync(connection, backend) : terminate(connection));
         }
     }
 
@@ -55,9 +54,10 @@ internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates ce
         }
     }
 
-    private async Task RelayAsync(ConnectionContext connection, IReadOnlyList<EndPoint> endpoints)
+    private async Task RelayAsync(ConnectionContext connection, IngressBackend backend)
     {
-        uint first = Interlocked.Increment(ref _turn);
+        IReadOnlyList<EndPoint> endpoints = backend.Endpoints;
+        int first = endpoints.Count == 0 ? 0 : backend.NextEndpoint(table().Edition);
         for (int i = 0; i < Math.Min(endpoints.Count, IngressForwarder.TriesMax); i++)
         {
             using Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
@@ -65,7 +65,7 @@ internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates ce
             bool isConnected = false;
             try
             {
-                await socket.ConnectAsync(endpoints[(int)((first + i) % endpoints.Count)], late.Token);
+                await socket.ConnectAsync(endpoints[(first + i) % endpoints.Count], late.Token);
                 isConnected = true;
                 await CopyAsync(connection, socket);
                 return;

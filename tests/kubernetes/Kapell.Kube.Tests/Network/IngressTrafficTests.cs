@@ -158,6 +158,13 @@ public sealed class IngressTrafficTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task The_lifetime_of_a_cookie_is_not_chosen_by_the_alphabet()
+    {
+        Route($"{Nginx}affinity: cookie, {Nginx}session-cookie-max-age: '172800', {Nginx}session-cookie-expires: '900'");
+        Assert.Contains("Max-Age=172800", Header(await SendAsync("/"), "Set-Cookie"), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_port_that_is_taken_is_reported_and_opens_once_it_is_free()
     {
         await using IngressPort late = new(new IPEndPoint(IPAddress.Loopback, _second.Number), null, EchoAsync, TimeProvider.System);

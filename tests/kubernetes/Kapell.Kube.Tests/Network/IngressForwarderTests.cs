@@ -1,14 +1,12 @@
 using System.Net;
 using Kapell.Machinery;
-using Kapell.Network.Direct;
 using Kapell.Network.Ingress;
-using Microsoft.AspNetCore.Http;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Network;
 
-/// <summary>The ingress's own client, which sends GET and HEAD. OPTIONS goes through YARP, and serves for comparison.</summary>
-public sealed class DirectClientTests : IAsyncLifetime
+/// <summary>The ingress in front of backends that answer with given bytes.</summary>
+public sealed class IngressForwarderTests : IAsyncLifetime
 {
     private const string Ok = "HTTP/1.1 200 OK|", Chunked = Ok + "Transfer-Encoding: chunked||", Plain = Ok + "Content-Length: 2||ab";
     private readonly BackendClients _clients = new(static _ => null, TimeProvider.System);
@@ -18,7 +16,7 @@ public sealed class DirectClientTests : IAsyncLifetime
     private readonly IngressPort _ingress;
     private IngressTable? _table;
 
-    public DirectClientTests()
+    public IngressForwarderTests()
     {
         _gate = new IngressGate(0, _clients, TimeProvider.System);
         _forwarder = new IngressForwarder(_clients, _gate, () => _table!, TimeProvider.System);
@@ -45,15 +43,15 @@ public sealed class DirectClientTests : IAsyncLifetime
     [InlineData("GET", "HTTP/1.0 200 OK\nA: b\n\nab$", "200 ab", 2)]
     [InlineData("GET", Ok + "Connection: close|Content-Length: 2||ab", "200 ab", 2)]
     [InlineData("GET", Plain + "HTTP/1.1 403 No||", "200 ab", 2)]
-    [InlineData("GET", Ok + "Content-Length: 1|Transfer-Encoding: chunked||2|ab|0||", "200 ab", 2)]
-    [InlineData("GET", "HTTP/1.1 204 Empty|Content-Length: 2||", "204 ", 2)]
+    [InlineData("GET", Ok + "Content-Length: 1|Transfer-Encoding: chunked||2|ab|0||", "200 ab", 1)]
+    [InlineData("GET", "HTTP/1.1 204 Empty|Content-Length: 2||", "204 ", 1)]
     [InlineData("HEAD", Plain, "200 ", 2)]
     [InlineData("GET", Ok + "Content-Length: 1|Content-Length: 2||ab", "502 ", 2)]
     [InlineData("GET", Ok + "Content-Length: +2||ab", "502 ", 2)]
-    [InlineData("GET", Ok + "A: b\rc||", "502 ", 2)]
-    [InlineData("GET", Chunked + "ffffffffffffffff|", "502 ", 2)]
+    [InlineData("GET", Ok + "A: b\rContent-Length: 1|Content-Length: 2||ab", "200 ab", 1)] // a bare CR is a blank
+    [InlineData("GET", Chunked + "fffffffffffffffff|", "502 ", 2)]
     [InlineData("GET", "SSH-2.0|", "502 ", 2)]
-    [InlineData("GET", "$", "502 ", 2)]
+    [InlineData("GET", "$", "502 ", 8)] // HttpClient repeats a GET three times
     public async Task A_connection_is_used_again_only_after_a_clear_end(string method, string answer, string expected, int connections)
     {
         using ScriptedBackend backend = Route(_ => answer);
@@ -67,8 +65,9 @@ public sealed class DirectClientTests : IAsyncLifetime
     public async Task A_body_that_breaks_off_never_looks_whole(string answer)
     {
         using ScriptedBackend backend = Route(_ => answer);
-        await Assert.ThrowsAsync<HttpRequestException>(() => AskAsync("GET"));
-        await Assert.ThrowsAsync<HttpRequestException>(() => AskAsync("GET", version: 0));
+        await Assert.ThrowsAsync<HttpRequestException>(() => _client.GetStringAsync(Url, Cancel));
+        using HttpClient old = new(new SocketsHttpHandler { UseProxy = false }) { DefaultRequestVersion = HttpVersion.Version10 };
+        await Assert.ThrowsAsync<HttpRequestException>(() => old.GetStringAsync(Url, Cancel));
     }
 
     [Fact]
@@ -128,32 +127,40 @@ public sealed class DirectClientTests : IAsyncLifetime
         Assert.Equal(4, answers.Count(answer => answer == "200 " + body));
     }
 
-    [Fact]
-    public async Task Both_ways_pass_the_same_headers()
+    [Theory]
+    [InlineData("X-Hop")]
+    [InlineData("keep-alive, x-hop")]
+    [InlineData("X-Hop, close")]
+    [InlineData("Upgrade, X-Hop")]
+    [InlineData("X-Hop, X-Real-IP, Host")]
+    public async Task Headers_that_Connection_names_are_not_forwarded(string options)
     {
-        string[] names = [.. HeaderRules.HopByHop.Except(["Connection", "Transfer-Encoding"]), "X-Real-IP", "x-forwarded-for", "Cookie"];
-        using ScriptedBackend backend =
-            Route(_ => $"{Ok}Date: a|Empty:|Folded: a| b|Set-Cookie: a|Set-Cookie: b|{string.Join(": 1|", names)}: 1|Content-Length: 0||");
-        Array.ForEach(names, name => _client.DefaultRequestHeaders.TryAddWithoutValidation(name, "1"));
-        async Task<string> SeenAsync(HttpMethod method)
-        {
-            using HttpRequestMessage request = new(method, Url);
-            using HttpResponseMessage response = await _client.SendAsync(request, Cancel);
-            string headers = response.Headers.ToString().Replace("  ", "", StringComparison.Ordinal); // a fold may become several blanks
-            return string.Join('\n', [.. backend.Requests.Last().Skip(1).Order(), .. headers.Split('\n').Order()]);
-        }
-
-        Assert.Equal(await SeenAsync(HttpMethod.Options), await SeenAsync(HttpMethod.Get));
+        using ScriptedBackend backend = Route(_ => $"{Ok}Connection: {options}|X-Hop: 1|X-End: 1|Content-Length: 0||");
+        using HttpRequestMessage request = new(HttpMethod.Get, Url) { Headers = { { "X-Hop", "1" }, { "X-End", "1" } } };
+        request.Headers.TryAddWithoutValidation("Connection", options);
+        using HttpResponseMessage response = await _client.SendAsync(request, Cancel);
+        List<string> got = Assert.Single(backend.Requests);
+        Assert.Equal((false, true, true), (got.Contains("X-Hop: 1"), got.Contains("X-End: 1"), got.Contains("X-Real-IP: 127.0.0.1")));
+        Assert.Equal((false, true), (response.Headers.Contains("X-Hop"), response.Headers.Contains("X-End")));
+        Assert.Equal(options.EndsWith("close", StringComparison.Ordinal), response.Headers.ConnectionClose == true);
     }
 
     [Fact]
-    public async Task A_response_may_be_cut_into_packets_anywhere()
+    public async Task A_client_that_alternates_between_two_services_reaches_all_their_endpoints()
     {
-        using Trickle backend = new([.. "HTTP/1.1 200 OK\r\nA: b\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n0\r\nC: d\r\n\r\n"u8]);
-        using MemoryStream body = new();
-        HttpResponse response = new DefaultHttpContext { Response = { Body = body } }.Response;
-        Assert.True(await new ResponseRelay(backend, static () => { }).RelayAsync(response, isHead: false, Cancel));
-        Assert.Equal(("b", "6162"), (response.Headers["A"].ToString(), Convert.ToHexString(body.ToArray())));
+        using ScriptedBackend first = new(static _ => Plain), second = new(static _ => Plain);
+        KubeObject ingress = YamlObject.Of("""
+            metadata: {name: web}
+            spec: {rules: [{http: {paths: [{path: /a, backend: {service: {name: a}}}, {path: /b, backend: {service: {name: b}}}]}}]}
+            """);
+        EndPoint[] pods = [new IPEndPoint(IPAddress.Loopback, first.Port), new IPEndPoint(IPAddress.Loopback, second.Port)];
+        _table = new([ingress], (_, _) => new("", pods), static _ => null, static _ => null);
+        foreach (char path in "abab")
+        {
+            await _client.GetStringAsync($"http://127.0.0.1:{_ingress.Number}/{path}", Cancel);
+        }
+
+        Assert.All([first, second], static pod => Assert.Equal(["GET /a HTTP/1.1", "GET /b HTTP/1.1"], pod.Requests.Select(r => r[0])));
     }
 
     private ScriptedBackend Route(Func<int, string> answer, string annotations = "", int endpoints = 1)
@@ -175,11 +182,5 @@ public sealed class DirectClientTests : IAsyncLifetime
         };
         using HttpResponseMessage response = await _client.SendAsync(request, Cancel);
         return $"{(int)response.StatusCode} {await response.Content.ReadAsStringAsync(Cancel)}";
-    }
-
-    private sealed class Trickle(byte[] bytes) : MemoryStream(bytes)
-    {
-        public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
-            base.ReadAsync(buffer[..1], cancellationToken);
     }
 }
