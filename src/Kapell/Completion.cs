@@ -3,6 +3,7 @@ using Kapell.Base;
 using Kapell.Cli.Lab;
 using Kapell.Cli.Tour;
 using Kapell.Story.Diagnosis;
+using Kapell.Tour;
 
 namespace Kapell.Cli;
 

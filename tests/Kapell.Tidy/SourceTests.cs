@@ -85,7 +85,7 @@ public sealed partial class SourceTests
     [Fact]
     public void No_script_deletes_recursively() => Assert.Empty(
         Repository.Files("*.cs", "src").Concat(Repository.Files("*", "packaging")).Select(Repository.Relative)
-            .Where(static f => f != "src/Kapell/Tour/ServerRuns.cs")
+            .Where(static f => f != "src/learn/Kapell.Tour/ServerRuns.cs")
             .Where(static f => RecursiveRemove().IsMatch(File.ReadAllText(Path.Combine(Repository.Root, f)))));
 
     /// <summary>Files of settings go through <c>SettingsDocument</c>, which checks their types. Only API objects may bypass it.</summary>
@@ -167,8 +167,7 @@ public sealed partial class SourceTests
             number++;
             if (!isData && line.Length > max && !RawQuotes().IsMatch(line))
             {
-                yield return $"{Repository.Relative(file)}:{number}; next: dotnet run -c Release --project tools/Kapell.Lines -- "
-                    + $"{Repository.Relative(file)}";
+                yield return $"{Repository.Relative(file)}:{number} has {line.Length} columns";
             }
 
             isData ^= RawQuotes().Count(line) % 2 == 1;

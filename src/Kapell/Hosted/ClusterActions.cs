@@ -4,10 +4,11 @@ using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Hosting;
 using Kapell.Cluster.Joining;
 using Kapell.Cluster.Objects;
+using Kapell.Component;
 using Kapell.Core.Tokens;
+using Kapell.Hosting;
 using Kapell.Machinery;
 
 namespace Kapell.Cli.Hosted;

@@ -7,6 +7,7 @@ using Kapell.Lab.Keeper;
 using Kapell.Node.Images;
 using Kapell.Node.Runtime;
 using Kapell.Story.Diagnosis;
+using Kapell.Tour;
 
 namespace Kapell.Cli.Tour;
 

@@ -87,7 +87,7 @@ internal static class BackupSource
     {
         if (Environment.GetEnvironmentVariable(PhraseVariable) is { } typed)
         {
-            return BackupPhrase.Parse(typed) ?? throw new UpException(
+            return RecoveryPhrase.Parse(typed) ?? throw new UpException(
                 $"{PhraseVariable} is not a recovery phrase, which has 32 letters and digits",
                 "kapell backup phrase, on a server of the cluster, shows it");
         }

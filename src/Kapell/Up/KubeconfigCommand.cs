@@ -4,6 +4,7 @@ using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
+using Kapell.Component.Pki;
 using Kapell.Lifecycle;
 
 namespace Kapell.Cli.Up;

@@ -146,7 +146,7 @@ internal static class RestoreCommand
     }
 
     private static string Phrase(TextWriter output, TextReader input) =>
-        BackupPhrase.Parse(Environment.GetEnvironmentVariable(PhraseVariable) ?? Ask(output, input))
+        RecoveryPhrase.Parse(Environment.GetEnvironmentVariable(PhraseVariable) ?? Ask(output, input))
             ?? throw new UpException("this is not a recovery phrase, which has 32 letters and digits",
                 "kapell backup phrase, on a server of the cluster, shows it");
 

@@ -1,6 +1,7 @@
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Component;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster;

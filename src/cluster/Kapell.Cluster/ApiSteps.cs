@@ -5,6 +5,7 @@ using Kapell.Cluster.Keys;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Cluster.Upgrades;
+using Kapell.Component;
 using Kapell.Core.Pods;
 using Kapell.Core.Tokens;
 using Kapell.Lifecycle;

@@ -1,10 +1,11 @@
 using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Hosting;
 using Kapell.Cluster.Manifests;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
+using Kapell.Component.Pki;
+using Kapell.Hosting;
 
 namespace Kapell.Cluster;
 

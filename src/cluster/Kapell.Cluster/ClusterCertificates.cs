@@ -2,6 +2,7 @@ using System.Text;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
+using Kapell.Component.Pki;
 
 namespace Kapell.Cluster;
 

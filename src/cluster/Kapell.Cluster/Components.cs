@@ -37,7 +37,7 @@ internal static class Components
 
     public static ComponentMain Story { get; } = Kapell.Story.StoryCommand.RunAsync;
 
-    public static ComponentMain Hosting { get; } = Cluster.Hosting.HostingCommand.RunAsync;
+    public static ComponentMain Hosting { get; } = Kapell.Hosting.HostingCommand.RunAsync;
 
     public static ComponentMain Consul { get; } = Kapell.Consul.Hosting.ConsulCommand.RunAsync;
 

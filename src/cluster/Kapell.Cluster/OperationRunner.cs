@@ -8,6 +8,7 @@ using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
 using Kapell.Lifecycle;
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster;
 
@@ -169,7 +170,7 @@ internal sealed class OperationRunner(ClusterOptions options, TimeProvider time,
                 DurableFile.Rename(Path.Combine(_layout.DataDir, rename.From), Path.Combine(_layout.DataDir, rename.To));
                 break;
             case MakeKeys make:
-                Keys.Make(make.Id, make.WithPhrase ? BackupPhrase.New() : "");
+                Keys.Make(make.Id, make.WithPhrase ? RecoveryPhrase.New() : "");
                 break;
             case TakeKeys take:
                 handover.Take(take);

@@ -9,6 +9,7 @@ using Kapell.Cluster.Joining;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
+using Kapell.Component;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 

@@ -8,6 +8,7 @@ using Kapell.Cluster.Joining;
 using Kapell.Cluster.Manifests;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
+using Kapell.Component;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster;

@@ -8,6 +8,8 @@ using Kapell.Cluster.Keys;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
+using Kapell.Component;
+using Kapell.Component.Pki;
 using Kapell.Core.Certificates;
 using Kapell.Core.Tokens;
 using Kapell.Lifecycle;

@@ -5,6 +5,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text.RegularExpressions;
 using Kapell.Cluster.Pki;
 using Kapell.Node.Runtime;
+using Kapell.Component.Pki;
 using Kapell.Storage;
 using Kapell.Testing;
 using Xunit;

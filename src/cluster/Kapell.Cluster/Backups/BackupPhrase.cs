@@ -1,42 +1,21 @@
-using System.Security.Cryptography;
 using System.Text;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
 
-/// <summary>
-/// The recovery phrase of a cluster: 160 random bits in Crockford's base 32, which avoids look-alike characters. Every backup is encrypted
-/// with it, so a copy kept off the machines allows a restore after all of them are lost.
-/// </summary>
+/// <summary>The file with a cluster's <see cref="RecoveryPhrase"/>.</summary>
 internal static class BackupPhrase
 {
-    private const string Letters = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
-    private const int Length = 32;
-    private const int GroupLength = 4;
-
     /// <summary>Returns the phrase, and generates it on first use. All servers share one phrase.</summary>
     public static string Ensure(ClusterLayout layout)
     {
         string file = layout.PkiFile(ClusterLayout.PhraseName);
         if (!File.Exists(file))
         {
-            PrivateFile.Write(file, Encoding.ASCII.GetBytes(New() + "\n"));
+            PrivateFile.Write(file, Encoding.ASCII.GetBytes(RecoveryPhrase.New() + "\n"));
         }
 
-        return Show(File.ReadAllText(file).Trim());
+        return RecoveryPhrase.Show(File.ReadAllText(file).Trim());
     }
-
-    /// <summary>Generates a phrase in the form of the file, without dashes.</summary>
-    public static string New() => RandomNumberGenerator.GetString(Letters, Length);
-
-    /// <summary>Normalizes a typed phrase: any case, with or without dashes and blanks, O for 0 and I or L for 1.</summary>
-    /// <returns>Null if the text is not a valid phrase.</returns>
-    public static string? Parse(string text)
-    {
-        string plain = new([.. text.ToUpperInvariant().Where(static c => c is not ('-' or ' ' or '\n' or '\r' or '\t'))
-            .Select(static c => c switch { 'O' => '0', 'I' or 'L' => '1', _ => c })]);
-        return plain.Length == Length && plain.All(Letters.Contains) ? Show(plain) : null;
-    }
-
-    private static string Show(string plain) => string.Join('-', plain.Chunk(GroupLength).Select(static g => new string(g)));
 }

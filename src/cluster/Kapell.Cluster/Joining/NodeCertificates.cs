@@ -6,6 +6,7 @@ using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Pki;
+using Kapell.Component.Pki;
 using Kapell.Core.Certificates;
 using Kapell.Machinery;
 

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Cluster.Pki;
+using Kapell.Component.Pki;
 
 namespace Kapell.Cluster.Objects;
 

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Component;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Objects;
@@ -29,20 +30,6 @@ internal static class ClusterRequests
 
     public static KubeClient AsNode(ClusterLayout layout, TimeProvider time) =>
         new(Kubeconfig.LoadRestConfig(layout.ConfFile("kubelet.kubeconfig")) with { Timeout = Timeout }, time);
-
-    /// <returns>Null if the object does not exist.</returns>
-    public static async Task<KubeObject?> FindAsync(this KubeClient client, GroupVersionResource resource, ObjectKey key,
-        CancellationToken stopping)
-    {
-        try
-        {
-            return await client.GetAsync(resource, key, stopping);
-        }
-        catch (StatusException e) when (e.IsNotFound)
-        {
-            return null;
-        }
-    }
 
     public static Task<KubeObject> MergeAsync(this KubeClient client, GroupVersionResource resource, ObjectKey key, JsonObject patch,
         CancellationToken stopping) => client.PatchAsync(resource, key, PatchKind.Merge, patch, stopping);

@@ -1,4 +1,5 @@
 using Kapell.Cluster.Pki;
+using Kapell.Component.Pki;
 
 namespace Kapell.Cluster.Objects;
 

@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Component;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
 

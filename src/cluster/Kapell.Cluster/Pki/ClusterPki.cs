@@ -4,6 +4,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
+using Kapell.Component.Pki;
 
 namespace Kapell.Cluster.Pki;
 

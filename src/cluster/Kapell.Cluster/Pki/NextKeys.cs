@@ -5,6 +5,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Kapell.Cluster.DataFolder;
+using Kapell.Component.Pki;
 using Kapell.Lifecycle;
 using Kapell.Storage;
 

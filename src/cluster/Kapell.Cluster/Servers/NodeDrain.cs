@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Component;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
 

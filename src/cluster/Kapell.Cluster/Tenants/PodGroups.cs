@@ -4,7 +4,7 @@ using System.Text.Json.Nodes;
 using Kapell.Autoscaler.Groups;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Hosting;
+using Kapell.Hosting;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Tenants;

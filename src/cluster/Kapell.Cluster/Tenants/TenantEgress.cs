@@ -3,9 +3,9 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Threading.Channels;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Hosting;
 using Kapell.Component.Ports;
 using Kapell.Core.Nodes;
+using Kapell.Hosting;
 using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Tenants;

@@ -6,11 +6,11 @@ using Kapell.Autoscaler.Groups;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Hosting;
 using Kapell.Cluster.Joining;
 using Kapell.Cluster.Objects;
 using Kapell.Core.Schedules;
 using Kapell.Etcd.Protocol;
+using Kapell.Hosting;
 using Kapell.Machinery;
 using Kapell.Storage.Backups;
 

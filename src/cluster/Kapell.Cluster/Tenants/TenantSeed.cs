@@ -50,7 +50,7 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
             KubeletPort = 0,
             ComponentFlags = [.. settings.Closed.ComponentFlags, WithoutPolicies],
         };
-        string phrase = BackupPhrase.Parse(settings.SecretOf("from", "KAPELL_RECOVERY_PHRASE") ?? sourcePhrase)
+        string phrase = RecoveryPhrase.Parse(settings.SecretOf("from", "KAPELL_RECOVERY_PHRASE") ?? sourcePhrase)
             ?? throw new UpException("the source's Secret has no recovery phrase", "see kubectl explain cluster.spec.from");
         DateTimeOffset? at = KubeTime.TryParse(From.Text("at"), out DateTimeOffset past) ? past
             : From.Has("backup") ? null : time.GetUtcNow().AddHours(1); // the source's clock may be ahead

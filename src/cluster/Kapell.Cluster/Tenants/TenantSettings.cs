@@ -1,9 +1,9 @@
 using System.Text;
 using System.Text.Json;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Hosting;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Settings;
+using Kapell.Hosting;
 using Kapell.Machinery;
 using Kapell.Storage.Backups;
 

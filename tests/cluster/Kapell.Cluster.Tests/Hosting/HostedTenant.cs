@@ -1,9 +1,9 @@
 using System.Net;
 using System.Text.Json;
 using Kapell.Client;
-using Kapell.Cluster.Hosting;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Tenants;
+using Kapell.Hosting;
 using Kapell.Testing;
 
 namespace Kapell.Cluster.Tests.Hosting;

@@ -38,7 +38,7 @@ public sealed class BackupCopiesTests : IDisposable
     public async Task The_newest_four_of_this_cluster_stay_and_so_does_all_that_is_not_provably_its_own()
     {
         Put(_phrase, -1, 20, 21, 22, 30);
-        Put(BackupPhrase.New(), 1, 2, 3, 4, 40);
+        Put(RecoveryPhrase.New(), 1, 2, 3, 4, 40);
         (_bucket[Name(41)], _bucket[Name(42)]) = ([], [1, 2, 3]);
         foreach (string name in (string[])[Name(43) + ".log", Path.ChangeExtension(Name(44), "tar"), "one-" + Name(45), "x/" + Name(46)])
         {
@@ -53,7 +53,7 @@ public sealed class BackupCopiesTests : IDisposable
     [Fact]
     public async Task Another_clusters_copy_of_the_same_name_is_not_overwritten()
     {
-        Put(BackupPhrase.New(), 0);
+        Put(RecoveryPhrase.New(), 0);
         byte[] theirs = _bucket[Name(0)];
         Assert.Contains("not of this cluster", (await Assert.ThrowsAsync<IOException>(() => CopyAsync(Local()))).Message);
         Assert.Same(theirs, _bucket[Name(0)]);

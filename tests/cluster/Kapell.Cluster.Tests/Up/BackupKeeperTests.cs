@@ -177,8 +177,8 @@ public sealed class BackupKeeperTests : IAsyncLifetime
         await LookAsync(keeper, TimeSpan.FromDays(1));
         string own = BackupKeeper.List(_layout)[0].FullName;
         string foreign = Path.Combine(_layout.Backups, ClusterBackup.NameAt(_clock.GetUtcNow().AddDays(-1)));
-        await File.WriteAllBytesAsync(foreign, BackupCopiesTests.Sealed(BackupPhrase.New()), None);
-        await File.WriteAllTextAsync(_layout.PkiFile(ClusterLayout.PhraseName), BackupPhrase.New(), None);
+        await File.WriteAllBytesAsync(foreign, BackupCopiesTests.Sealed(RecoveryPhrase.New()), None);
+        await File.WriteAllTextAsync(_layout.PkiFile(ClusterLayout.PhraseName), RecoveryPhrase.New(), None);
         for (int i = 0; i < 4; i++)
         {
             Assert.True(File.Exists(own));

@@ -48,13 +48,13 @@ public sealed class ClusterBackupTests
     [Theory]
     [InlineData("0123-4567-89ab-cdef-ghjk-mnpq-rstv-wxyz")]
     [InlineData(" o123 4567 89AB CDEF GHJK MNPQ RSTV WXYZ\n")]
-    public void A_phrase_may_be_typed_in_many_ways(string text) => Assert.Equal(Phrase, BackupPhrase.Parse(text));
+    public void A_phrase_may_be_typed_in_many_ways(string text) => Assert.Equal(Phrase, RecoveryPhrase.Parse(text));
 
     [Theory]
     [InlineData("")]
     [InlineData("0123-4567")]
     [InlineData("U123-4567-89AB-CDEF-GHJK-MNPQ-RSTV-WXYZ")]
-    public void Other_texts_are_not_accepted_as_a_phrase(string text) => Assert.Null(BackupPhrase.Parse(text));
+    public void Other_texts_are_not_accepted_as_a_phrase(string text) => Assert.Null(RecoveryPhrase.Parse(text));
 
     [Fact]
     public void All_servers_share_the_phrase()

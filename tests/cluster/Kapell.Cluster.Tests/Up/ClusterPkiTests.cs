@@ -3,6 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Pki;
+using Kapell.Component.Pki;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 

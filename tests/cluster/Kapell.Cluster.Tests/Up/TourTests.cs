@@ -1,6 +1,7 @@
 using Kapell.Cli;
 using Kapell.Cli.Tour;
 using Kapell.Story.Diagnosis;
+using Kapell.Tour;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;

@@ -1,0 +1,46 @@
+using System.Net;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.Machinery;
+
+namespace Kapell.Hosting;
+
+/// <summary>
+/// The manager's calls to a control plane; see <see cref="TenantState"/>. Time and size are limited, so none stalls the others.
+/// </summary>
+internal sealed class TenantClient(TimeProvider time) : IDisposable
+{
+    private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false })
+    {
+        MaxResponseContentBufferSize = 64 << 10,
+        Timeout = Timeout.InfiniteTimeSpan,
+    };
+
+    /// <exception cref="HostingException">The control plane does not answer, or refuses.</exception>
+    public async Task<JsonElement> CallAsync(IPEndPoint pod, string token, string path, JsonObject body, CancellationToken cancellation)
+    {
+        using CancellationTokenSource late = new(TimeSpan.FromSeconds(path == TenantState.StatePath ? 5 : 30), time);
+        using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(cancellation, late.Token);
+        using HttpRequestMessage request = new(HttpMethod.Post, $"http://{pod}{path}")
+        {
+            Headers = { Authorization = new("Bearer", token), ConnectionClose = true },
+            Content = new StringContent(body.ToJsonString()),
+        };
+        try
+        {
+            using HttpResponseMessage response = await _http.SendAsync(request, both.Token);
+            JsonElement answer = JsonElement.Parse(await response.Content.ReadAsByteArrayAsync(both.Token));
+            return response.IsSuccessStatusCode ? answer : throw new HostingException(answer.Text("error"));
+        }
+        catch (Exception e) when (e is HttpRequestException or JsonException
+            || (e is OperationCanceledException && late.IsCancellationRequested))
+        {
+            throw new HostingException($"the control plane does not answer{(late.IsCancellationRequested ? " in time" : "")}")
+            {
+                IsPassing = true,
+            };
+        }
+    }
+
+    public void Dispose() => _http.Dispose();
+}

@@ -1,0 +1,51 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.Machinery;
+
+namespace Kapell.Hosting;
+
+/// <summary>
+/// The report of a hosted control plane to its manager, at <see cref="StatePath"/> of <see cref="Port"/>. The port needs the token in the
+/// cluster's keys. A single replica opens it once the cluster is ready.
+/// </summary>
+/// <param name="NotReady">The reason why the API server does not serve, or a standby does not vote; otherwise empty.</param>
+/// <param name="Faults">The failing background duties; empty for none.</param>
+/// <param name="WakeAt">The next run of a CronJob; empty for none.</param>
+/// <param name="Nodes">The names of the nodes that the autoscaler wants as pods, each <c>GROUP-SUFFIX</c>.</param>
+internal sealed record TenantState(string NotReady, string Faults, string LastBackup, string WakeAt, IReadOnlyList<string> Nodes)
+{
+    public const int ApiPort = 6443, Port = 6444, EgressPort = 6445;
+
+    public const string StatePath = "/state";
+
+    /// <summary>Makes the backups hold every acknowledged write.</summary>
+    public const string BackupPath = "/backup";
+
+    /// <summary>Makes the bucket hold every acknowledged write.</summary>
+    public const string CopyPath = "/copy";
+
+    /// <summary>Returns the <c>token</c> and the CA's <c>hash</c> for joining nodes.</summary>
+    public const string InvitePath = "/invite";
+
+    /// <summary>Returns the cluster's keys to a joining replica, sealed with the recovery phrase.</summary>
+    public const string KeysPath = "/keys";
+
+    /// <summary>True for a replica that runs only its member of the store.</summary>
+    public bool IsStandby { get; init; }
+
+    public static TenantState Read(JsonElement json) => new(json.Text("notReady"), json.Text("faults"), TimeOf(json.Text("lastBackup")),
+        TimeOf(json.Text("wakeAt")), [.. json.Items("nodes").Select(static n => n.ToString())])
+    { IsStandby = json.Bool("standby") };
+
+    public JsonObject ToJson() => new()
+    {
+        ["notReady"] = NotReady,
+        ["faults"] = Faults,
+        ["lastBackup"] = LastBackup,
+        ["wakeAt"] = WakeAt,
+        ["standby"] = IsStandby,
+        ["nodes"] = new JsonArray([.. Nodes.Select(static n => (JsonNode)n)]),
+    };
+
+    private static string TimeOf(string text) => KubeTime.TryParse(text, out DateTimeOffset at) ? KubeTime.Format(at) : "";
+}

@@ -1,0 +1,132 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+
+namespace Kapell.Component.Pki;
+
+/// <summary>
+/// One of the cluster's self-signed CAs, ECDSA P-256. Its key stays in the data folder, readable by the owner only. A renewed CA keeps its
+/// key and name, so certificates that it issued before stay valid.
+/// </summary>
+internal sealed class CertificateAuthority : IDisposable
+{
+    private const string ServerUsage = "1.3.6.1.5.5.7.3.1", ClientUsage = "1.3.6.1.5.5.7.3.2";
+    private static readonly TimeSpan AuthorityLife = TimeSpan.FromDays(3650);
+    private static readonly TimeSpan LeafLife = TimeSpan.FromDays(365);
+    private static readonly TimeSpan ClockSkew = TimeSpan.FromMinutes(5);
+    private readonly X509Certificate2 _certificate;
+    private readonly ECDsa _key;
+    private readonly TimeProvider _time;
+
+    private CertificateAuthority(X509Certificate2 certificate, ECDsa key, TimeProvider time)
+    {
+        _certificate = certificate;
+        _key = key;
+        _time = time;
+    }
+
+    /// <summary>Creates a self-signed CA certificate for a key, which is new or, for a renewal, the existing one.</summary>
+    public static CertificateAuthority Create(string commonName, ECDsa key, TimeProvider time)
+    {
+        CertificateRequest request = new("CN=" + commonName, key, HashAlgorithmName.SHA256);
+        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, true));
+        request.CertificateExtensions.Add(new X509KeyUsageExtension(
+            X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign | X509KeyUsageFlags.DigitalSignature, true));
+        request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, false));
+        DateTimeOffset now = time.GetUtcNow();
+        return new CertificateAuthority(request.CreateSelfSigned(now - ClockSkew, now + AuthorityLife), key, time);
+    }
+
+    /// <param name="certificate">A certificate of this key, as it was read from a file.</param>
+    public static CertificateAuthority Load(X509Certificate2 certificate, ECDsa key, TimeProvider time) =>
+        new(certificate.CopyWithPrivateKey(key), key, time);
+
+    public X509Certificate2 Certificate => _certificate;
+
+    public string KeyPem => _key.ExportPkcs8PrivateKeyPem() + "\n";
+
+    /// <summary>
+    /// Issues a certificate, for one year by default. NotBefore is that of the CA, as with kubeadm, so that a machine whose clock is behind
+    /// accepts it. A node's client certificate is valid only from now: otherwise it would look revoked if the node was once removed.
+    /// </summary>
+    public (string CertificatePem, string KeyPem) Issue(CertificateRequestFacts facts, TimeSpan? life = null)
+    {
+        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        X500DistinguishedNameBuilder subject = new();
+        foreach (string group in facts.Groups)
+        {
+            subject.AddOrganizationName(group);
+        }
+
+        subject.AddCommonName(facts.CommonName);
+        CertificateRequest request = new(subject.Build(), key, HashAlgorithmName.SHA256);
+        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, true));
+        request.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.DigitalSignature, true));
+        request.CertificateExtensions.Add(new X509EnhancedKeyUsageExtension(Usages(facts.Use), false));
+        request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromCertificate(_certificate, true, false));
+        CertificateNames.AddTo(request, facts.AlternativeNames);
+        DateTimeOffset now = _time.GetUtcNow();
+        bool isNode = facts.Use == CertificateUse.Client && facts.CommonName.StartsWith("system:node:", StringComparison.Ordinal);
+        using X509Certificate2 leaf = request.Create(_certificate, isNode ? now : _certificate.NotBefore, now + (life ?? LeafLife),
+            NewSerial());
+        return (leaf.ExportCertificatePem() + "\n", key.ExportPkcs8PrivateKeyPem() + "\n");
+    }
+
+    /// <summary>
+    /// Cross-signs the CA that replaces this one. Servers send the result in their chain, so that clients that trust only this CA keep
+    /// working.
+    /// </summary>
+    public string LinkTo(CertificateAuthority next)
+    {
+        CertificateRequest request = new(next._certificate.SubjectName, next._key, HashAlgorithmName.SHA256);
+        foreach (X509Extension extension in next._certificate.Extensions)
+        {
+            request.CertificateExtensions.Add(extension);
+        }
+
+        request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromCertificate(_certificate, true, false));
+        using X509Certificate2 link = request.Create(_certificate, _certificate.NotBefore, _certificate.NotAfter, NewSerial());
+        return link.ExportCertificatePem() + "\n";
+    }
+
+    /// <summary>Reads a certificate's extended key usages.</summary>
+    public static CertificateUse UseOf(X509Certificate2 certificate)
+    {
+        CertificateUse use = 0;
+        foreach (Oid usage in certificate.Extensions.OfType<X509EnhancedKeyUsageExtension>()
+            .SelectMany(e => e.EnhancedKeyUsages.Cast<Oid>()))
+        {
+            use |= usage.Value switch { ServerUsage => CertificateUse.Server, ClientUsage => CertificateUse.Client, _ => 0 };
+        }
+
+        return use;
+    }
+
+    private static byte[] NewSerial()
+    {
+        byte[] serial = RandomNumberGenerator.GetBytes(16);
+        serial[0] &= 0x7f; // positive
+        return serial;
+    }
+
+    public void Dispose()
+    {
+        _certificate.Dispose();
+        _key.Dispose();
+    }
+
+    private static OidCollection Usages(CertificateUse use)
+    {
+        OidCollection usages = [];
+        if (use.HasFlag(CertificateUse.Server))
+        {
+            usages.Add(new Oid(ServerUsage));
+        }
+
+        if (use.HasFlag(CertificateUse.Client))
+        {
+            usages.Add(new Oid(ClientUsage));
+        }
+
+        return usages;
+    }
+}

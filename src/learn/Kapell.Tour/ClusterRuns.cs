@@ -1,0 +1,188 @@
+using System.Text.Json;
+using System.Text.RegularExpressions;
+using Kapell.Machinery;
+
+namespace Kapell.Tour;
+
+/// <summary>The commands and checks of the chapters about workloads, on three servers and a worker node.</summary>
+internal static partial class ClusterRuns
+{
+    public const string Apply = "kapell lab exec server1 kubectl";
+
+    public static async Task PathAsync(Stage stage)
+    {
+        await ThreePodsAsync(stage);
+        Ran changes = await stage.RunAsync("kapell lab exec server1 kapell changes --since 10m --all deployment/web");
+        string pod = (await stage.RunQuietlyAsync($"{Apply} get pods -l app=web -o jsonpath={{.items[0].metadata.name}}")).Output;
+        Ran ofPod = await stage.RunAsync("kapell lab exec server1 kapell why --history pod/" + pod);
+        string[] writers = [.. ((string[])["kubectl", "deployment", "replicaset", "scheduler", "kubelet"])
+            .Where(w => (changes.Output + ofPod.Output).Contains(w, StringComparison.OrdinalIgnoreCase))];
+        stage.Check(writers.Length == 5, $"each step had another writer: {string.Join(" → ", writers)}",
+            $"단계마다 쓴 쪽이 다르다: {string.Join(" → ", writers)}");
+    }
+
+    public static async Task PodAsync(Stage stage)
+    {
+        using SecondTerminal watching = await stage.BeginAsync(
+            $"{Apply} get pods -l tour=pod --field-selector=spec.nodeName=node1 --watch --output-watch-events");
+        foreach ((string pod, string node) in ((string, string)[])[("elsewhere", "server1"), ("here", "node1")])
+        {
+            await stage.RunAsync($"{Apply} run {pod} --image=nginx -l tour=pod {On(node)}");
+            await stage.RunQuietlyAsync($"{Apply} wait pod/{pod} --for=condition=PodScheduled --timeout=10m");
+        }
+
+        string seen = await stage.ShowAsync(watching, "Running");
+        stage.Check(seen.Contains(" here ", StringComparison.Ordinal) && !seen.Contains("elsewhere", StringComparison.Ordinal),
+            "the watch saw the pod of node1, and not the other one", "Watch에는 node1의 파드만 나타났다");
+        const string Writes = "kapell lab exec server1 kapell changes --all pod/here";
+        await stage.UntilAsync("history", async () =>
+            (await stage.RunQuietlyAsync(Writes)).Says("kubelet node1"));
+        string writes = (await stage.RunAsync(Writes)).Output;
+        await stage.RunQuietlyAsync($"{Apply} delete pods -l tour=pod --wait=false");
+        stage.Check(PodSteps().IsMatch(writes), "created without a node, bound by the scheduler, started by the kubelet",
+            "노드 없이 만들어지고, 스케줄러가 배정하고, kubelet이 시작했다");
+    }
+
+    /// <summary>The <c>kubectl run</c> flag that pins a pod to one node with a node selector.</summary>
+    public static string On(string node) => $$$$"""--overrides='{"spec":{"nodeSelector":{"kubernetes.io/hostname":"{{{{node}}}}"}}}'""";
+
+    public static async Task SpecAsync(Stage stage)
+    {
+        const string Columns = "-o custom-columns=SPEC:.spec.replicas,READY:.status.readyReplicas,MISSING:.status.unavailableReplicas";
+        const string Show = $"{Apply} get deployment wish {Columns}", Nodes = "server1 server2 server3 node1";
+        await stage.InsistAsync($"{Apply} cordon {Nodes}");
+        try
+        {
+            await stage.RunAsync($"{Apply} create deployment wish --image=nginx --replicas=3");
+            await stage.UntilAsync("status", async () => Unmet().IsMatch((await stage.RunQuietlyAsync(Show)).Output));
+            stage.Check(Unmet().IsMatch((await stage.InsistAsync(Show)).Output), "spec says 3, and status says that all three are missing",
+                "Spec은 3인데 Status는 세 개 모두 없다고 한다");
+        }
+        finally
+        {
+            await stage.InsistAsync($"{Apply} uncordon {Nodes}");
+        }
+
+        await stage.InsistAsync($"{Apply} rollout status deployment/wish --timeout=10m");
+        await stage.InsistAsync(Show);
+        stage.Note("status has caught up, and nobody asked again", "다시 요청하지 않았는데 Status가 Spec을 따라잡았다");
+        await stage.RunQuietlyAsync($"{Apply} delete deployment wish");
+    }
+
+    public static async Task ObjectAsync(Stage stage)
+    {
+        await ThreePodsAsync(stage);
+        string name = (await PodsAsync(stage))[0]["pod/".Length..];
+        Ran stored = await stage.InsistAsync($"kapell lab exec server1 etcdctl get /registry/pods/default/{name}");
+        using JsonDocument pod = JsonDocument.Parse(stored.Output.Split('\n')[1]);
+        JsonElement metadata = pod.RootElement.Get("metadata"), owner = metadata.Items("ownerReferences").FirstOrDefault();
+        string found = $"labels {metadata.Get("labels")}, ownerReferences {owner.Text("kind")} {owner.Text("name")}";
+        stage.Check(owner.Text("kind") == "ReplicaSet", "the value holds " + found, "값 안에 들어 있다: " + found);
+    }
+
+    public static async Task HealingAsync(Stage stage)
+    {
+        await ThreePodsAsync(stage);
+        string[] before = await PodsAsync(stage);
+        await stage.RunAsync($"{Apply} delete pods -l app=web --wait=false");
+        string[] after = [];
+        await stage.UntilAsync("pods", async () => (after = await PodsAsync(stage)).Length == 3 && !after.Intersect(before).Any());
+        await stage.RunAsync($"{Apply} get pods -l app=web");
+        await stage.RunAsync($"{Apply} get deployment web -o custom-columns=SPEC:.spec.replicas,STATUS:.status.replicas");
+        stage.Note("three other pods run", "새 파드 세 개가 실행되고 있다");
+        await stage.RunAsync($"{Apply} delete deployment web");
+        await stage.UntilAsync("pods", async () =>
+            (await stage.RunQuietlyAsync($"{Apply} get pods -l app=web -o name")).Output.Trim().Length == 0);
+        stage.Note("without their owner the pods are gone too", "소유자가 없어지자 파드도 사라졌다");
+    }
+
+    public static async Task ReasonsAsync(Stage stage)
+    {
+        await stage.RunAsync($"{Apply} run wrong --image=no/such:1");
+        await stage.UntilAsync("event", async () =>
+            (await stage.RunQuietlyAsync($"{Apply} get events --field-selector=reason=Failed")).Says("no/such"));
+        await stage.RunAsync($"{Apply} get events --field-selector=reason=Failed");
+        Ran why = await stage.RunAsync("kapell lab exec server1 kapell why pod/wrong");
+        string reason = why.Output.Split('\n').FirstOrDefault(static l => l.Contains("no/such", StringComparison.Ordinal)) ?? "";
+        await stage.RunQuietlyAsync($"{Apply} delete pod wrong --wait=false");
+        stage.Check(reason.Length > 0, "the reason names the image", "이유에 이미지의 이름이 나와 있다");
+    }
+
+    public static async Task AdoptionAsync(Stage stage)
+    {
+        await ThreePodsAsync(stage);
+        const string Containers = $"{Apply} get pods -l app=web -o jsonpath='{{.items[*].status.containerStatuses[0].containerID}}'";
+        string before = (await stage.InsistAsync(Containers)).Output.Trim();
+        // Pick a server that runs one of the pods. The scheduler spreads them, so there is one.
+        string server = (await stage.RunQuietlyAsync($"{Apply} get pods -l app=web -o jsonpath='{{.items[*].spec.nodeName}}'")).Output
+            .Split(' ', StringSplitOptions.TrimEntries).Where(static n => n != "node1").Max(StringComparer.Ordinal) ?? "server2";
+        await stage.RunAsync($"kapell lab exec {server} sh -c 'kill -9 $(cat /var/lib/kapell/kapell.pid)'");
+        await stage.RunAsync($"kapell lab exec {server} kapell up --detach");
+        await stage.UntilAsync(server, async () => (await stage.RunQuietlyAsync($"kapell lab exec {server} kapell status")).IsGood);
+        string after = (await stage.InsistAsync(Containers)).Output.Trim();
+        stage.Check(before.Length > 0 && Sorted(before) == Sorted(after), "the containers are the same ones", "컨테이너가 그대로다");
+        static string Sorted(string names) => string.Join(' ', names.Split(' ').Order(StringComparer.Ordinal));
+    }
+
+    public static async Task ControllersAsync(Stage stage)
+    {
+        await stage.RunQuietlyAsync($"{Apply} delete deployment web ten --ignore-not-found");
+        string holder = await HolderAsync(stage, "server1");
+        string witness = holder == "server1" ? "server2" : "server1";
+        await stage.RunAsync($"kapell lab exec {witness} kubectl get lease kube-controller-manager -n kube-system");
+        await stage.RunAsync("kapell lab kill " + holder);
+        // Retry, because the killed machine may have been the etcd leader. A write in flight then fails, but may have been committed.
+        await stage.UntilAsync("deployment", async () =>
+            await stage.RunAsync($"kapell lab exec {witness} kubectl create deployment ten --image=nginx --replicas=10") is var created
+            && (created.IsGood || created.Says("already exists")));
+        string next = holder;
+        await stage.UntilAsync("lease", async () => (next = await HolderAsync(stage, witness)).Length > 0 && next != holder);
+        stage.Note($"{holder} held the Lease, and now {next} does", $"Lease 객체의 주인이 바뀌었다: {holder} → {next}");
+        string pods = "";
+        await stage.UntilAsync("pods", async () =>
+            (pods = (await stage.RunQuietlyAsync($"kapell lab exec {witness} kubectl get pods -l app=ten -o name")).Output.Trim()).Split(
+                '\n').Length >= 10);
+        await stage.RunAsync("kapell lab start " + holder);
+        await stage.UntilAsync(holder, async () => (await stage.RunQuietlyAsync($"kapell lab exec {holder} kapell status")).IsGood);
+        pods = (await stage.InsistAsync($"{Apply} get pods -l app=ten --field-selector=status.phase!=Failed -o name")).Output.Trim();
+        stage.Check(pods.Split('\n').Length == 10, "there are exactly ten pods", "파드는 정확히 열 개다");
+        await stage.RunQuietlyAsync($"{Apply} delete deployment ten");
+    }
+
+    public static async Task GrowingAsync(Stage stage)
+    {
+        await stage.RunAsync("kapell lab kill server3");
+        await stage.RunAsync("kapell lab wipe server3");
+        await stage.RunAsync("kapell lab start server3");
+        await stage.UntilAsync("voters", async () => (await stage.FactsAsync()).Store is { Members: 3, MayFail: 1 });
+        await stage.RunAsync("kapell lab exec server1 kapell status");
+        stage.Note("three members vote again", "다시 세 멤버가 투표한다");
+    }
+
+    private static async Task ThreePodsAsync(Stage stage)
+    {
+        await stage.UntilAsync("deployment", async () => (await stage.RunQuietlyAsync($"{Apply} get deployment web")).IsGood
+            || (await stage.RunAsync($"{Apply} create deployment web --image=nginx --replicas=3")).IsGood);
+        await stage.InsistAsync($"{Apply} rollout status deployment/web --timeout=10m");
+    }
+
+    /// <summary>The machine that holds the controller manager's lease. The holder's identity is NODE_ID.</summary>
+    private static async Task<string> HolderAsync(Stage stage, string from) =>
+        Holder().Match((await stage.RunQuietlyAsync(
+            $"kapell lab exec {from} kubectl get lease kube-controller-manager -n kube-system -o "
+                + $"jsonpath={{.spec.holderIdentity}}")).Output)
+            .Groups[1].Value;
+
+    private static async Task<string[]> PodsAsync(Stage stage) =>
+        (await stage.RunQuietlyAsync($"{Apply} get pods -l app=web --field-selector=status.phase=Running -o name")).Output
+            .Split('\n', StringSplitOptions.RemoveEmptyEntries);
+
+    [GeneratedRegex(@"created pod/here.*kube-scheduler.*spec\.nodeName node1.*kubelet node1", RegexOptions.Singleline)]
+    private static partial Regex PodSteps();
+
+    [GeneratedRegex(@"\n3 +<none> +3")]
+    private static partial Regex Unmet();
+
+    [GeneratedRegex("^([a-z0-9-]+)_")]
+    private static partial Regex Holder();
+}
