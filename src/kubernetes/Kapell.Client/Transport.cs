@@ -165,19 +165,15 @@ internal sealed class Credentials(RestConfig config, TimeProvider time)
 internal sealed class RequestLimiter(double qps, int burst, TimeProvider time)
 {
     private readonly Lock _gate = new();
-    private double _tokens = burst;
-    private long _last = time.GetTimestamp();
+    private readonly TokenBucket _bucket = new(qps, burst);
+    private readonly long _began = time.GetTimestamp();
 
     public Task WaitAsync(CancellationToken cancellation)
     {
         TimeSpan wait;
         lock (_gate)
         {
-            long now = time.GetTimestamp();
-            _tokens = Math.Min(burst, _tokens + (time.GetElapsedTime(_last, now).TotalSeconds * qps));
-            _last = now;
-            _tokens -= 1;
-            wait = _tokens >= 0 ? TimeSpan.Zero : TimeSpan.FromSeconds(-_tokens / qps);
+            wait = _bucket.Reserve(time.GetElapsedTime(_began));
         }
 
         return wait == TimeSpan.Zero ? Task.CompletedTask : time.DelayAsync(wait, cancellation);

@@ -1,8 +1,11 @@
+using Kapell.Base;
+
 namespace Kapell.ApiServer.Admission;
 
 /// <summary>A token bucket rate limiter per key. Beyond <c>keysMax</c> keys, the least recently used bucket is evicted.</summary>
 internal sealed class RateByKey(int perSecond, int burst, int keysMax, TimeProvider time)
 {
+    private readonly long _began = time.GetTimestamp();
     private readonly Lock _lock = new();
     private readonly Dictionary<string, LinkedListNode<Bucket>> _byKey = new(StringComparer.Ordinal); // under _lock
     private readonly LinkedList<Bucket> _newestFirst = new(); // under _lock
@@ -11,14 +14,13 @@ internal sealed class RateByKey(int perSecond, int burst, int keysMax, TimeProvi
     {
         lock (_lock)
         {
-            long now = time.GetTimestamp();
             if (_byKey.TryGetValue(key, out LinkedListNode<Bucket>? node))
             {
                 _newestFirst.Remove(node);
             }
             else
             {
-                node = new LinkedListNode<Bucket>(new Bucket(key, burst, now));
+                node = new LinkedListNode<Bucket>(new Bucket(key, new TokenBucket(perSecond, burst)));
                 _byKey[key] = node;
                 if (_byKey.Count > keysMax)
                 {
@@ -27,13 +29,10 @@ internal sealed class RateByKey(int perSecond, int burst, int keysMax, TimeProvi
                 }
             }
 
-            double left = Math.Min(burst, node.Value.Left + (time.GetElapsedTime(node.Value.At, now).TotalSeconds * perSecond));
-            bool may = left >= 1;
-            node.Value = new Bucket(key, may ? left - 1 : left, now);
             _newestFirst.AddFirst(node);
-            return may;
+            return node.Value.Tokens.TryTake(time.GetElapsedTime(_began));
         }
     }
 
-    private readonly record struct Bucket(string Key, double Left, long At);
+    private readonly record struct Bucket(string Key, TokenBucket Tokens);
 }

@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using System.Threading.Channels;
 using Kapell.ApiServer.Http;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Machinery;
 using Microsoft.Extensions.Logging;
@@ -20,8 +21,8 @@ internal sealed class AuditWebhook(RemoteServer server, AuditWebhookOptions opti
         Channel.CreateBounded<JsonObject>(
             new BoundedChannelOptions(options.BufferSize) { FullMode = BoundedChannelFullMode.Wait, SingleReader = true });
 
-    private double _tokens = options.Throttle?.Burst ?? 0;
-    private long _filledAt = time.GetTimestamp();
+    private readonly TokenBucket? _bucket = options.Throttle is { } throttle ? new(throttle.Rate, throttle.Burst) : null;
+    private readonly long _began = time.GetTimestamp();
 
     public async ValueTask<bool> WriteAsync(JsonObject record, CancellationToken cancellation)
     {
@@ -90,17 +91,10 @@ internal sealed class AuditWebhook(RemoteServer server, AuditWebhookOptions opti
 
     private async Task ThrottleAsync(CancellationToken stopping)
     {
-        if (options.Throttle is not { } throttle)
+        TimeSpan wait = _bucket?.Reserve(time.GetElapsedTime(_began)) ?? TimeSpan.Zero;
+        if (wait > TimeSpan.Zero)
         {
-            return;
-        }
-
-        long now = time.GetTimestamp();
-        _tokens = Math.Min(throttle.Burst, _tokens + (time.GetElapsedTime(_filledAt, now).TotalSeconds * throttle.Rate)) - 1;
-        _filledAt = now;
-        if (_tokens < 0)
-        {
-            await time.DelayAsync(TimeSpan.FromSeconds(-_tokens / throttle.Rate), stopping);
+            await time.DelayAsync(wait, stopping);
         }
     }
 

@@ -1,3 +1,5 @@
+using Kapell.Base;
+
 namespace Kapell.Client.Events;
 
 /// <summary>An event that waits to be sent.</summary>
@@ -22,7 +24,7 @@ internal sealed class EventCorrelator
     private static readonly TimeSpan SimilarWindow = TimeSpan.FromMinutes(10);
     private readonly Recent<(ObjectReference, string, string, string), Seen> _seen = new(RememberedMax);
     private readonly Recent<(ObjectReference, string, string), Similar> _similar = new(RememberedMax);
-    private readonly Recent<ObjectReference, Bucket> _buckets = new(RememberedMax);
+    private readonly Recent<ObjectReference, TokenBucket> _buckets = new(RememberedMax);
 
     /// <summary>Returns the write for an event, or null if the spam filter drops it.</summary>
     public EventPlan? Plan(EventNote note)
@@ -30,15 +32,12 @@ internal sealed class EventCorrelator
         ObjectReference about = note.About with { ResourceVersion = "" };
         note = Aggregate(note, about);
         (ObjectReference, string, string, string) key = KeyOf(note);
-        Bucket bucket = _buckets.Get(about with { FieldPath = "" }, () => new Bucket(SpamBurst, note.At));
-        bucket.Tokens = Math.Min(SpamBurst, bucket.Tokens + ((note.At - bucket.At).TotalSeconds / SpamRefillSeconds));
-        bucket.At = note.At;
-        if (bucket.Tokens < 1)
+        TokenBucket bucket = _buckets.Get(about with { FieldPath = "" }, static () => new TokenBucket(1 / SpamRefillSeconds, SpamBurst));
+        if (!bucket.TryTake(note.At - DateTimeOffset.UnixEpoch))
         {
             return null;
         }
 
-        bucket.Tokens -= 1;
         bool isNew = false;
         Seen seen = _seen.Get(key, () =>
         {
@@ -92,13 +91,6 @@ internal sealed class EventCorrelator
         public HashSet<string> Messages { get; } = new(StringComparer.Ordinal);
 
         public DateTimeOffset Last { get; set; } = at;
-    }
-
-    private sealed class Bucket(double tokens, DateTimeOffset at)
-    {
-        public double Tokens { get; set; } = tokens;
-
-        public DateTimeOffset At { get; set; } = at;
     }
 
     /// <summary>A least-recently-used (LRU) cache.</summary>
