@@ -1,8 +1,7 @@
 using System.Collections.Concurrent;
 using System.Globalization;
-using System.Text;
 using Kapell.Base;
-using Kapell.Storage;
+using Kapell.Storage.Logs;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cluster.DataFolder;
@@ -17,7 +16,7 @@ internal sealed class FileLogs(string path, LogLevel level, TimeProvider time, I
     private const long BytesMax = 32 << 20;
     private readonly ConcurrentDictionary<string, ILogger> _loggers = new(StringComparer.Ordinal);
     private readonly Lock _gate = new(); // guards all below
-    private FileStream? _file;
+    private RotatingFile? _file;
     private bool _broken; // The last line may have reached the file only in part.
     private long _lost;
     private string _lostBecause = "";
@@ -45,7 +44,8 @@ internal sealed class FileLogs(string path, LogLevel level, TimeProvider time, I
                 string before = _lost == 0 ? ""
                     : $"{(_broken ? "\n" : "")}{Stamp()} W log {CountedNoun.Of(_lost, "line")} {CountedNoun.Form(_lost, "is", "are")} "
                         + $"missing here: {_lostBecause}\n";
-                Open().Write(Encoding.UTF8.GetBytes(before + line + "\n"));
+                _file ??= new RotatingFile(path, LogRotation.KeepingOne(BytesMax), time);
+                _file.Write(before + line + "\n");
                 (_lost, _broken) = (0, false);
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -55,18 +55,6 @@ internal sealed class FileLogs(string path, LogLevel level, TimeProvider time, I
                 _broken = true;
             }
         }
-    }
-
-    private FileStream Open()
-    {
-        if (_file is { } old && old.Length > BytesMax)
-        {
-            _file = null;
-            old.Dispose();
-            UnsyncedFile.Rename(path, path + ".1");
-        }
-
-        return _file ??= UnsyncedFile.Append(path);
     }
 
     private string Stamp() => time.GetUtcNow().ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);

@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using Kapell.Base;
+using Kapell.Storage.Logs;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Server.Logging;

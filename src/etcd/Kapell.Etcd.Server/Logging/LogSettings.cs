@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Kapell.Base;
+using Kapell.Storage.Logs;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Server.Logging;
@@ -54,7 +55,7 @@ internal sealed record LogSettings
             Level = LevelOf(level),
             Json = format != "console" && logger == "zap",
             Outputs = outputs.Count > 0 ? [.. outputs.Distinct()] : ["default"],
-            Rotation = rotates ? LogRotation.Parse(rotation) : null,
+            Rotation = rotates ? RotationConfig.Parse(rotation) : null,
         };
     }
 
@@ -70,14 +71,9 @@ internal sealed record LogSettings
     };
 }
 
-/// <summary>When a log file is rotated, and how many rotated files are kept.</summary>
+/// <summary>The value of <c>--log-rotation-config-json</c>.</summary>
 /// <remarks>etcd: server/embed/config_logging.go setupLogRotation</remarks>
-/// <param name="BytesMax">The size at which a file is rotated.</param>
-/// <param name="AgeMax">The age at which rotated files are deleted; zero for no limit.</param>
-/// <param name="BackupsMax">The number of rotated files to keep; zero for no limit.</param>
-/// <param name="LocalTime">True to use local time instead of UTC in file names.</param>
-/// <param name="Compress">True to gzip rotated files.</param>
-internal sealed record LogRotation(long BytesMax, TimeSpan AgeMax, int BackupsMax, bool LocalTime, bool Compress)
+internal static class RotationConfig
 {
     private const long Megabyte = 1024 * 1024;
     private const int DaysMax = 36_500;

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Kapell.Base;
 using Kapell.Etcd.Server.Logging;
+using Kapell.Storage.Logs;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;

@@ -50,8 +50,7 @@ public sealed class AuditLogTests : IDisposable
         await log.WriteAsync(new JsonObject { ["a"] = new string('a', Megabyte - "{'a':''}\n".Length) }, stop.Token);
         WaitFor(Current, Megabyte);
         await log.WriteAsync([], stop.Token);
-        WaitFor(Path.Combine(_folder.FullName, Rotated), Megabyte + "{}\n".Length);
-        await log.WriteAsync([], stop.Token);
+        WaitFor(Path.Combine(_folder.FullName, Rotated), Megabyte);
         WaitFor(Current, "{}\n".Length);
         await stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
@@ -66,7 +65,8 @@ public sealed class AuditLogTests : IDisposable
         AuditLog log = new(new AuditLogOptions(Current, 1, 1, 0) { Form = new(Compresses: true) }, _time, _log);
         Task running = Task.Run(() => log.RunAsync(stop.Token), CancellationToken.None);
         await log.WriteAsync(new JsonObject { ["a"] = new string('a', Megabyte) }, stop.Token);
-        Wait.Until(() => Names() == Rotated + ".gz" || running.IsCompleted);
+        await log.WriteAsync([], stop.Token);
+        Wait.Until(() => Names() == Rotated + ".gz audit.log" || running.IsCompleted);
         await stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
         using StreamReader plain = new(

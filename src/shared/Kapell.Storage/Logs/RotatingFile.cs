@@ -1,9 +1,8 @@
 using System.Globalization;
 using System.IO.Compression;
 using System.Text;
-using Kapell.Storage;
 
-namespace Kapell.Etcd.Server.Logging;
+namespace Kapell.Storage.Logs;
 
 /// <summary>
 /// An append-only log file with optional rotation: a full <c>etcd.log</c> is renamed to <c>etcd-2026-01-31T12-00-00.000.log</c> (plus
@@ -15,25 +14,32 @@ internal sealed class RotatingFile : TextWriter
     private readonly string _path;
     private readonly LogRotation? _rotation;
     private readonly TimeProvider _time;
+    private readonly UnixFileMode _mode;
     private FileStream _file;
     private Task _settling = Task.CompletedTask;
 
     /// <exception cref="IOException">The file cannot be opened.</exception>
-    public RotatingFile(string path, LogRotation? rotation, TimeProvider time)
+    public RotatingFile(string path, LogRotation? rotation, TimeProvider time, UnixFileMode mode = DurableFile.Public)
     {
+        _mode = mode;
         _path = Path.GetFullPath(path);
         _rotation = rotation;
         _time = time;
         _file = Open();
     }
 
+    /// <summary>Receives the error if a rotated file cannot be compressed, or an old one deleted.</summary>
+    public Action<Exception>? OnCleanupFailure { get; init; }
+
     public override Encoding Encoding => Encoding.UTF8;
 
     public override void Write(char value) => Write(value.ToString());
 
-    public override void Write(string? value)
+    public override void Write(string? value) => Append(Encoding.UTF8.GetBytes(value ?? ""));
+
+    /// <summary>Appends the bytes in one piece: no rotation divides them.</summary>
+    public void Append(ReadOnlySpan<byte> bytes)
     {
-        byte[] bytes = Encoding.UTF8.GetBytes(value ?? "");
         if (!_file.CanWrite)
         {
             // The last rotation failed after closing the file.
@@ -61,7 +67,7 @@ internal sealed class RotatingFile : TextWriter
         base.Dispose(disposing);
     }
 
-    private FileStream Open() => UnsyncedFile.Append(_path);
+    private FileStream Open() => UnsyncedFile.Append(_path, _mode);
 
     private string Prefix => Path.GetFileNameWithoutExtension(_path) + "-";
 
@@ -71,8 +77,12 @@ internal sealed class RotatingFile : TextWriter
         string aside = Path.Combine(
             Path.GetDirectoryName(_path)!, Prefix + now.ToString(Stamp, CultureInfo.InvariantCulture) + Path.GetExtension(_path));
         _file.Dispose();
-        UnsyncedFile.Rename(_path, aside);
+        UnsyncedFile.Rename(_path, rotation.IsNumbered ? _path + ".1" : aside);
         _file = Open();
+        if (rotation.IsNumbered)
+        {
+            return;
+        }
 
         // Compress on another thread: 100 MB take a second, which would block all logging.
         Task before = _settling;
@@ -89,7 +99,7 @@ internal sealed class RotatingFile : TextWriter
         {
             if (rotation.Compress)
             {
-                using FileDraft packed = new(aside + ".gz", DurableFile.Public);
+                using FileDraft packed = new(aside + ".gz", _mode);
                 using (FileStream from = File.OpenRead(aside))
                 using (GZipStream to = new(packed.Stream, CompressionLevel.Fastest))
                 {
@@ -105,6 +115,7 @@ internal sealed class RotatingFile : TextWriter
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             // Leave the rotated file as it is; the next rotation retries deleting old files.
+            OnCleanupFailure?.Invoke(e);
         }
     }
 
