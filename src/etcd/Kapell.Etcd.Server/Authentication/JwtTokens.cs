@@ -1,10 +1,11 @@
-using System.Buffers.Text;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Mvcc.Auth;
+using Kapell.Transport.Tokens;
 
 namespace Kapell.Etcd.Server.Authentication;
 
@@ -17,24 +18,12 @@ internal sealed class JwtTokens
 {
     private static readonly TimeSpan AlmostASecond = TimeSpan.FromTicks(TimeSpan.TicksPerSecond - 1);
     private static readonly TimeSpan LifetimeDefault = TimeSpan.FromMinutes(5);
-    private static readonly JsonWriterOptions Compact =
-        new() { Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
-    private readonly Lock _lock = new(); // RSA and ECDsa instances are not thread-safe.
-    private readonly string _method;
-    private readonly HashAlgorithmName _hash;
+    private readonly TokenKey _key;
     private readonly TimeSpan _lifetime;
     private readonly bool _verifyOnly;
-    private readonly RSA? _rsa;
-    private readonly ECDsa? _curve;
-    private readonly byte[]? _secret;
 
-    private JwtTokens(string method, HashAlgorithmName hash, TimeSpan lifetime, AsymmetricAlgorithm? key, byte[]? secret, bool verifyOnly)
-    {
-        (_method, _hash, _lifetime, _secret, _verifyOnly) = (method, hash, lifetime, secret, verifyOnly);
-        _rsa = key as RSA;
-        _curve = key as ECDsa;
-    }
+    private JwtTokens(TokenKey key, TimeSpan lifetime, bool verifyOnly) => (_key, _lifetime, _verifyOnly) = (key, lifetime, verifyOnly);
 
     /// <exception cref="FlagException">The keys or the signing method are invalid; the message matches etcd's.</exception>
     public static JwtTokens Load(IReadOnlyDictionary<string, string> options)
@@ -69,50 +58,32 @@ internal sealed class JwtTokens
             return null;
         }
 
-        string header = Encode(json =>
-        {
-            json.WriteString("alg", _method);
-            json.WriteString("typ", "JWT");
-        });
-        string claims = Encode(json =>
+        JsonObject claims = new()
         {
             // Round up to whole seconds; otherwise a one-second token could expire at once.
-            json.WriteNumber("exp", (now + _lifetime + AlmostASecond).ToUnixTimeSeconds());
-            json.WriteNumber("revision", revision);
-            json.WriteString("username", user);
-        });
-        string signed = $"{header}.{claims}";
-        return $"{signed}.{Base64Url.EncodeToString(SignBytes(Encoding.ASCII.GetBytes(signed)))}";
+            ["exp"] = (now + _lifetime + AlmostASecond).ToUnixTimeSeconds(),
+            ["revision"] = revision,
+            ["username"] = user,
+        };
+        return Jwt.Sign(claims, _key, new JsonObject { ["typ"] = "JWT" });
     }
 
     /// <summary>Returns the token's user; null if the token is invalid or expired.</summary>
     public Caller? Verify(string token, DateTimeOffset now)
     {
-        string[] parts = token.Split('.');
-        if (parts.Length != 3)
-        {
-            return null;
-        }
-
         try
         {
-            using JsonDocument header = JsonDocument.Parse(Base64Url.DecodeFromChars(parts[0]));
-            bool good = header.RootElement.GetProperty("alg").GetString() == _method
-                && VerifyBytes(Encoding.ASCII.GetBytes($"{parts[0]}.{parts[1]}"), Base64Url.DecodeFromChars(parts[2]));
-            return good ? ReadClaims(Base64Url.DecodeFromChars(parts[1]), now.ToUnixTimeSeconds()) : null;
+            return Jwt.TryParse(token) is { } jwt && jwt.IsSignedBy(_key) ? ReadClaims(jwt.Claims, now.ToUnixTimeSeconds()) : null;
         }
-        catch (Exception e) when (e is FormatException or JsonException or KeyNotFoundException or InvalidOperationException
-            or CryptographicException)
+        catch (Exception e) when (e is FormatException or KeyNotFoundException or InvalidOperationException or CryptographicException)
         {
             // A malformed token is simply invalid.
             return null;
         }
     }
 
-    private static Caller? ReadClaims(byte[] json, double now)
+    private static Caller? ReadClaims(JsonElement root, double now)
     {
-        using JsonDocument claims = JsonDocument.Parse(json);
-        JsonElement root = claims.RootElement;
         bool over = root.TryGetProperty("exp", out JsonElement end) && end.GetDouble() <= now;
         bool early = root.TryGetProperty("nbf", out JsonElement begin) && begin.GetDouble() > now;
         double revision = root.GetProperty("revision").GetDouble();
@@ -123,10 +94,9 @@ internal sealed class JwtTokens
 
     private static JwtTokens Load(string method, TimeSpan lifetime, byte[] publicKey, byte[] privateKey)
     {
-        HashAlgorithmName hash = new("SHA" + method[2..]);
         if (method[0] == 'H')
         {
-            return privateKey.Length > 0 ? new JwtTokens(method, hash, lifetime, null, privateKey, false)
+            return privateKey.Length > 0 ? new JwtTokens(new TokenKey(privateKey, method), lifetime, verifyOnly: false)
                 : throw new FlagException("auth: missing key data");
         }
 
@@ -145,7 +115,7 @@ internal sealed class JwtTokens
                 throw new FlagException("auth: public and private keys don't match");
             }
 
-            return new JwtTokens(method, hash, lifetime, own ?? shown, null, own is null);
+            return new JwtTokens(new TokenKey(own ?? shown!, algorithm: method), lifetime, verifyOnly: own is null);
         }
         catch (Exception e) when (e is ArgumentException or CryptographicException)
         {
@@ -173,45 +143,8 @@ internal sealed class JwtTokens
 
         ECDsa curve = ECDsa.Create();
         curve.ImportFromPem(text);
-        int bits = method[2..] == "512" ? 521 : int.Parse(method[2..], System.Globalization.CultureInfo.InvariantCulture);
-        return curve.KeySize == bits ? curve : throw new ArgumentException($"a curve of {curve.KeySize} bits");
+        return curve;
     }
 
     private static byte[] ReadFile(string path) => path.Length == 0 ? [] : File.ReadAllBytes(path);
-
-    private static string Encode(Action<Utf8JsonWriter> write)
-    {
-        using MemoryStream bytes = new();
-        using (Utf8JsonWriter json = new(bytes, Compact))
-        {
-            json.WriteStartObject();
-            write(json);
-            json.WriteEndObject();
-        }
-
-        return Base64Url.EncodeToString(bytes.ToArray());
-    }
-
-    private RSASignaturePadding Padding => _method[0] == 'P' ? RSASignaturePadding.Pss : RSASignaturePadding.Pkcs1;
-
-    private byte[] SignBytes(byte[] data)
-    {
-        lock (_lock)
-        {
-            return _secret is not null ? CryptographicOperations.HmacData(_hash, _secret, data)
-                : _rsa is not null ? _rsa.SignData(data, _hash, Padding)
-                : _curve!.SignData(data, _hash, DSASignatureFormat.IeeeP1363FixedFieldConcatenation);
-        }
-    }
-
-    private bool VerifyBytes(byte[] data, byte[] signature)
-    {
-        lock (_lock)
-        {
-            return _secret is not null
-                ? CryptographicOperations.FixedTimeEquals(CryptographicOperations.HmacData(_hash, _secret, data), signature)
-                : _rsa is not null ? _rsa.VerifyData(data, signature, _hash, Padding)
-                : _curve!.VerifyData(data, signature, _hash, DSASignatureFormat.IeeeP1363FixedFieldConcatenation);
-        }
-    }
 }

@@ -2,6 +2,7 @@ using System.Net;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
+using Kapell.Transport.Tokens;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Authentication;

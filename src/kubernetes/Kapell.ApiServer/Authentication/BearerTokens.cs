@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using Kapell.ApiServer.Http;
+using Kapell.Transport.Tokens;
 
 namespace Kapell.ApiServer.Authentication;
 

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
+using Kapell.Transport.Tokens;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Authentication;

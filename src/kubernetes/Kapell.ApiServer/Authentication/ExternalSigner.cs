@@ -6,6 +6,7 @@ using Kapell.ApiServer.Authentication.Signing;
 using Kapell.ApiServer.Http;
 using Kapell.Client;
 using Kapell.Machinery;
+using Kapell.Transport.Tokens;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Authentication;

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Kapell.Transport.Tokens;
 
 namespace Kapell.ApiServer.Authentication;
 

@@ -2,75 +2,45 @@ using System.Buffers.Text;
 using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using Kapell.Machinery;
+using Kapell.Transport.Tokens;
 
 namespace Kapell.ApiServer.Authentication;
 
-/// <summary>One public key of an issuer's JWKS (RFC 7517), which verifies JWS signatures (RFC 7518).</summary>
-internal sealed class IssuerKey
+/// <summary>Reads one public key of an issuer's JWKS (RFC 7517).</summary>
+internal static class IssuerKey
 {
     /// <summary>The algorithms that --oidc-signing-algs accepts. All are asymmetric.</summary>
     public static readonly IReadOnlyList<string> Algorithms = ["ES256", "ES384", "ES512", "PS256", "PS384", "PS512", "RS256", "RS384",
         "RS512"];
 
-    private readonly RSA? _rsa;
-    private readonly ECDsa? _ecdsa;
-    private readonly string _algorithm;
-
-    private IssuerKey(string id, string algorithm, RSA? rsa, ECDsa? ecdsa) => (Id, _algorithm, _rsa, _ecdsa) = (id, algorithm, rsa, ecdsa);
-
-    public string Id { get; }
-
-    /// <summary>Parses a JWK; null if it is invalid, not a signing key, or of an unsupported type.</summary>
-    public static IssuerKey? TryRead(JsonObject jwk)
+    /// <summary>Returns the key once for each algorithm that it may verify; never, if it is invalid or not a signing key.</summary>
+    public static TokenKey[] Read(JsonObject jwk)
     {
-        if (jwk.Text("use") is not ("" or "sig"))
-        {
-            return null;
-        }
-
         try
         {
-            string id = jwk.Text("kid"), algorithm = jwk.Text("alg");
-            switch (jwk.Text("kty"))
+            if (jwk.Text("use") is not ("" or "sig") || PublicKeyOf(jwk) is not { } key)
             {
-                case "RSA":
-                    return new IssuerKey(id, algorithm,
-                        RSA.Create(new RSAParameters { Modulus = Bytes(jwk, "n"), Exponent = Bytes(jwk, "e") }), null);
-                case "EC" when CurveOf(jwk.Text("crv")) is { } curve:
-                    return new IssuerKey(id, algorithm, null,
-                        ECDsa.Create(new ECParameters { Curve = curve, Q = new ECPoint { X = Bytes(jwk, "x"), Y = Bytes(jwk, "y") } }));
-                default:
-                    return null;
+                return [];
             }
+
+            string only = jwk.Text("alg");
+            IEnumerable<string> algorithms = TokenKey.AlgorithmsOf(key).Where(algorithm => only.Length == 0 || algorithm == only);
+            return [.. algorithms.Select(algorithm => new TokenKey(key, jwk.Text("kid"), algorithm))];
         }
         catch (Exception e) when (e is CryptographicException or FormatException or ArgumentException)
         {
             // Skip the invalid key; the issuer's other keys may still be usable.
-            return null;
+            return [];
         }
     }
 
-    /// <param name="algorithm">The token's <c>alg</c>, which must be in <see cref="Algorithms"/> and match the key.</param>
-    /// <param name="signed">The signing input: the encoded header and claims.</param>
-    /// <param name="signature">The decoded signature.</param>
-    public bool Verify(string algorithm, byte[] signed, byte[] signature)
+    private static AsymmetricAlgorithm? PublicKeyOf(JsonObject jwk) => jwk.Text("kty") switch
     {
-        if (!Algorithms.Contains(algorithm) || (_algorithm.Length > 0 && _algorithm != algorithm))
-        {
-            return false;
-        }
-
-        HashAlgorithmName hash = algorithm[2..] switch { "256" => HashAlgorithmName.SHA256, "384" => HashAlgorithmName.SHA384,
-            _ => HashAlgorithmName.SHA512 };
-        return algorithm[0] switch
-        {
-            'R' => _rsa?.VerifyData(signed, signature, hash, RSASignaturePadding.Pkcs1) == true,
-            'P' => _rsa?.VerifyData(signed, signature, hash, RSASignaturePadding.Pss) == true,
-            _ => _ecdsa is not null && algorithm == AlgorithmOf(_ecdsa) && _ecdsa.VerifyData(signed, signature, hash),
-        };
-    }
-
-    private static string AlgorithmOf(ECDsa key) => key.KeySize switch { 256 => "ES256", 384 => "ES384", _ => "ES512" };
+        "RSA" => RSA.Create(new RSAParameters { Modulus = Bytes(jwk, "n"), Exponent = Bytes(jwk, "e") }),
+        "EC" when CurveOf(jwk.Text("crv")) is { } curve =>
+            ECDsa.Create(new ECParameters { Curve = curve, Q = new ECPoint { X = Bytes(jwk, "x"), Y = Bytes(jwk, "y") } }),
+        _ => null,
+    };
 
     private static ECCurve? CurveOf(string name) => name switch
     {

@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
+using Kapell.Transport.Tokens;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Authentication;
@@ -22,7 +23,7 @@ internal sealed class IssuerKeys(string issuer, string discoveryUrl, RemoteServe
     private Task? _fetching;
     private long? _triedAt;
     private long _fetchedAt;
-    private volatile IssuerKey[]? _keys;
+    private volatile TokenKey[]? _keys;
 
     /// <summary>Verifies the token's signature with the issuer's keys; returns the error, or null.</summary>
     public async ValueTask<string?> FaultAsync(Jwt token, CancellationToken cancellation)
@@ -69,8 +70,7 @@ internal sealed class IssuerKeys(string issuer, string discoveryUrl, RemoteServe
         await fetching.WaitAsync(cancellation);
     }
 
-    private bool IsSigned(Jwt token) => token.IsSigned((signed, signature) =>
-        _keys!.Any(k => (token.KeyId.Length == 0 || token.KeyId == k.Id) && k.Verify(token.Algorithm, signed, signature)));
+    private bool IsSigned(Jwt token) => token.IsSignedBy(_keys!);
 
     private async Task FetchOnceAsync()
     {
@@ -88,7 +88,7 @@ internal sealed class IssuerKeys(string issuer, string discoveryUrl, RemoteServe
             JsonObject set = Uri.TryCreate(document.Text("jwks_uri"), UriKind.Absolute, out Uri? keys) && keys.Scheme is "https" or "http"
                 ? await remote.GetAsync(keys, Patience, CancellationToken.None)
                 : throw new RemoteFailedException($"{url}: jwks_uri \"{document.Text("jwks_uri")}\" is not an HTTP URL", mayPass: false);
-            _keys = [.. (set.Array("keys") ?? []).OfType<JsonObject>().Select(IssuerKey.TryRead).OfType<IssuerKey>()];
+            _keys = [.. (set.Array("keys") ?? []).OfType<JsonObject>().SelectMany(IssuerKey.Read)];
             Volatile.Write(ref _fetchedAt, time.GetTimestamp());
         }
         catch (RemoteFailedException e)

@@ -4,6 +4,7 @@ using Kapell.ApiServer.Http;
 using Kapell.Cel;
 using Kapell.Cel.Values;
 using Kapell.Machinery;
+using Kapell.Transport.Tokens;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Authentication;

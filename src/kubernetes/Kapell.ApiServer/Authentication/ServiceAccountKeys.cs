@@ -1,77 +1,9 @@
-using System.Buffers.Text;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
+using Kapell.Transport.Tokens;
 
 namespace Kapell.ApiServer.Authentication;
-
-/// <summary>An RSA or ECDSA key that signs or verifies service account tokens, with its key ID.</summary>
-/// <remarks>Kubernetes: pkg/serviceaccount keyIDFromPublicKey</remarks>
-internal sealed class TokenKey
-{
-    private readonly RSA? _rsa;
-    private readonly ECDsa? _ecdsa;
-
-    /// <param name="id">The ID that an external signer gave the key. Null: the hash of the public key.</param>
-    public TokenKey(AsymmetricAlgorithm key, string? id = null)
-    {
-        _rsa = key as RSA;
-        _ecdsa = key as ECDsa;
-        if (_rsa is null && _ecdsa is null)
-        {
-            throw new CryptographicException("a service account key must be RSA or ECDSA");
-        }
-
-        Algorithm = _rsa is not null ? "RS256" : _ecdsa!.KeySize switch
-        {
-            256 => "ES256",
-            384 => "ES384",
-            521 => "ES512",
-            _ => throw new CryptographicException("an ECDSA service account key must be on curve P-256, P-384 or P-521"),
-        };
-        Id = id ?? Base64Url.EncodeToString(SHA256.HashData(key.ExportSubjectPublicKeyInfo()));
-    }
-
-    public string Id { get; }
-
-    public string Algorithm { get; }
-
-    public byte[] Sign(ReadOnlySpan<byte> data) =>
-        _rsa is not null ? _rsa.SignData(data, Hash, RSASignaturePadding.Pkcs1) : _ecdsa!.SignData(data, Hash);
-
-    public bool Verify(ReadOnlySpan<byte> data, ReadOnlySpan<byte> signature) =>
-        _rsa is not null
-            ? _rsa.VerifyData(data, signature, Hash, RSASignaturePadding.Pkcs1)
-            : _ecdsa!.VerifyData(data, signature, Hash);
-
-    /// <summary>Returns the public key as a JWK (RFC 7517).</summary>
-    public JsonObject ToJwk()
-    {
-        JsonObject jwk = new() { ["use"] = "sig", ["kty"] = _rsa is not null ? "RSA" : "EC", ["kid"] = Id };
-        if (_rsa is not null)
-        {
-            RSAParameters rsa = _rsa.ExportParameters(false);
-            jwk["alg"] = Algorithm;
-            jwk["n"] = Base64Url.EncodeToString(rsa.Modulus);
-            jwk["e"] = Base64Url.EncodeToString(rsa.Exponent);
-            return jwk;
-        }
-
-        ECParameters ec = _ecdsa!.ExportParameters(false);
-        jwk["crv"] = "P-" + _ecdsa.KeySize;
-        jwk["alg"] = Algorithm;
-        jwk["x"] = Base64Url.EncodeToString(ec.Q.X);
-        jwk["y"] = Base64Url.EncodeToString(ec.Q.Y);
-        return jwk;
-    }
-
-    private HashAlgorithmName Hash => Algorithm switch
-    {
-        "ES384" => HashAlgorithmName.SHA384,
-        "ES512" => HashAlgorithmName.SHA512,
-        _ => HashAlgorithmName.SHA256,
-    };
-}
 
 /// <summary>The keys of --service-account-key-file (to verify) and --service-account-signing-key-file (to sign).</summary>
 internal sealed class ServiceAccountKeys(IReadOnlyList<TokenKey> verifying, TokenKey? signing) : ITokenSigner

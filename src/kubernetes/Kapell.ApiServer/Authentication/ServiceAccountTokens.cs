@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
+using Kapell.Transport.Tokens;
 
 namespace Kapell.ApiServer.Authentication;
 

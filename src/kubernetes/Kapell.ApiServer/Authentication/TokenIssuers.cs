@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Client;
 using Kapell.Machinery.Settings;
+using Kapell.Transport.Tokens;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Authentication;

@@ -1,9 +1,8 @@
-using System.Buffers.Text;
 using System.Security.Cryptography;
-using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Machinery;
+using Kapell.Transport.Tokens;
 
 namespace Kapell.Controllers.Running;
 
@@ -14,33 +13,10 @@ namespace Kapell.Controllers.Running;
 /// <remarks>Kubernetes: pkg/serviceaccount/legacy.go, jwt.go</remarks>
 internal sealed class TokenSigner
 {
-    private readonly RSA? _rsa;
-    private readonly ECDsa? _ecdsa;
-    private readonly string _header;
-    private readonly HashAlgorithmName _hash = HashAlgorithmName.SHA256;
-    private readonly Lock _gate = new(); // guards the key: .NET key objects are not thread-safe
+    private readonly TokenKey _key;
 
     /// <exception cref="CryptographicException">The text holds no private RSA or ECDSA key.</exception>
-    public TokenSigner(string pem)
-    {
-        AsymmetricAlgorithm key = Read(pem);
-        _rsa = key as RSA;
-        _ecdsa = key as ECDsa;
-        string algorithm = "RS256";
-        if (_ecdsa is not null)
-        {
-            (algorithm, _hash) = _ecdsa.KeySize switch
-            {
-                256 => ("ES256", HashAlgorithmName.SHA256),
-                384 => ("ES384", HashAlgorithmName.SHA384),
-                521 => ("ES512", HashAlgorithmName.SHA512),
-                _ => throw new CryptographicException("an ECDSA service account key must be on curve P-256, P-384 or P-521"),
-            };
-        }
-
-        string id = Base64Url.EncodeToString(SHA256.HashData(key.ExportSubjectPublicKeyInfo()));
-        _header = Encode(new JsonObject { ["alg"] = algorithm, ["kid"] = id });
-    }
+    public TokenSigner(string pem) => _key = new TokenKey(Read(pem));
 
     /// <exception cref="FlagException">The file cannot be read or holds no private key.</exception>
     public static TokenSigner Load(string path)
@@ -66,17 +42,8 @@ internal sealed class TokenSigner
             ["kubernetes.io/serviceaccount/service-account.uid"] = account.Uid,
             ["sub"] = $"system:serviceaccount:{account.Namespace}:{account.Name}",
         };
-        string text = _header + "." + Encode(claims);
-        byte[] bytes = Encoding.ASCII.GetBytes(text);
-        lock (_gate)
-        {
-            // The constructor sets exactly one of _rsa and _ecdsa.
-            byte[] signature = _rsa is not null ? _rsa.SignData(bytes, _hash, RSASignaturePadding.Pkcs1) : _ecdsa!.SignData(bytes, _hash);
-            return text + "." + Base64Url.EncodeToString(signature);
-        }
+        return Jwt.Sign(claims, _key);
     }
-
-    private static string Encode(JsonObject json) => Base64Url.EncodeToString(JsonBytes.Of(json));
 
     private static AsymmetricAlgorithm Read(string pem)
     {

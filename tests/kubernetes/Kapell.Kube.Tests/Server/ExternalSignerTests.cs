@@ -4,6 +4,7 @@ using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Server;
 using Kapell.Base;
 using Kapell.Machinery;
+using Kapell.Transport.Tokens;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;

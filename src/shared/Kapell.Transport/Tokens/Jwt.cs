@@ -1,20 +1,19 @@
+using System.Buffers;
 using System.Buffers.Text;
 using System.Text;
+using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using Kapell.Machinery;
 
-namespace Kapell.ApiServer.Authentication;
+namespace Kapell.Transport.Tokens;
 
-/// <summary>
-/// A JSON Web Token in compact form (RFC 7515, 7519), limited in size. For service account tokens the key determines the algorithm; for
-/// other tokens the issuer's settings list the allowed ones.
-/// </summary>
+/// <summary>A JSON Web Token in compact form (RFC 7515, 7519), limited in size.</summary>
 internal sealed class Jwt
 {
     public const int BytesMax = 64 * 1024; // OIDC tokens can carry long lists of groups
 
     private static readonly JsonDocumentOptions ParseOptions = new() { MaxDepth = 16 };
+    private static readonly JsonWriterOptions Compact = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     private readonly string _text;
     private readonly byte[] _signature;
@@ -34,12 +33,12 @@ internal sealed class Jwt
     /// <summary>The claims, which must not be trusted before the signature is verified.</summary>
     public JsonElement Claims { get; }
 
-    public string Issuer => Claims.Text("iss");
+    public string Issuer => TextOf(Claims, "iss");
 
-    public string Algorithm => _header.Text("alg");
+    public string Algorithm => TextOf(_header, "alg");
 
     /// <summary>The <c>kid</c> header; empty if the token has none.</summary>
-    public string KeyId => _header.Text("kid");
+    public string KeyId => TextOf(_header, "kid");
 
     /// <summary>The JOSE header, which must not be trusted before the signature is verified.</summary>
     public JsonElement Header => _header;
@@ -68,43 +67,32 @@ internal sealed class Jwt
         }
     }
 
-    public static string Sign(JsonObject claims, TokenKey key)
+    /// <param name="header">The header's fields beside <c>alg</c>. Null: the key's ID.</param>
+    public static string Sign(JsonObject claims, TokenKey key, JsonObject? header = null)
     {
-        JsonObject header = new() { ["alg"] = key.Algorithm, ["kid"] = key.Id };
-        string body = Base64Url.EncodeToString(JsonBytes.Of(header)) + "." + Base64Url.EncodeToString(JsonBytes.Of(claims));
+        header ??= new JsonObject { ["kid"] = key.Id };
+        header.Insert(0, "alg", key.Algorithm);
+        string body = Encode(header) + "." + Encode(claims);
         return body + "." + Base64Url.EncodeToString(key.Sign(Encoding.ASCII.GetBytes(body)));
     }
 
-    /// <summary>
-    /// True if one of the keys verifies the signature. <c>kid</c> narrows the keys, and the key alone determines the algorithm, which rules
-    /// out <c>alg: none</c> and HMAC key confusion.
-    /// </summary>
-    public bool IsSignedBy(IReadOnlyList<TokenKey> keys)
+    /// <summary>True if one of the keys verifies the signature. <c>kid</c> narrows the keys.</summary>
+    public bool IsSignedBy(IEnumerable<TokenKey> keys)
     {
-        string id = _header.Text("kid");
-        string algorithm = _header.Text("alg");
-        byte[] signed = Encoding.ASCII.GetBytes(_text, 0, _text.LastIndexOf('.'));
-        foreach (TokenKey key in keys)
-        {
-            if ((id.Length == 0 || id == key.Id) && algorithm == key.Algorithm && key.Verify(signed, _signature))
-            {
-                return true;
-            }
-        }
-
-        return false;
+        string id = KeyId;
+        return keys.Any(key => (id.Length == 0 || id == key.Id) && IsSignedBy(key));
     }
 
-    /// <param name="verify">Called with the signing input and the signature.</param>
-    public bool IsSigned(Func<byte[], byte[], bool> verify) =>
-        verify(Encoding.ASCII.GetBytes(_text, 0, _text.LastIndexOf('.')), _signature);
+    /// <summary>The key alone determines the algorithm, which rules out <c>alg: none</c> and HMAC key confusion.</summary>
+    public bool IsSignedBy(TokenKey key) =>
+        Algorithm == key.Algorithm && key.Verify(Encoding.ASCII.GetBytes(_text, 0, _text.LastIndexOf('.')), _signature);
 
     /// <summary>The <c>aud</c> claim, which may be a string or a list of strings.</summary>
     public IReadOnlyList<string> Audiences
     {
         get
         {
-            JsonElement aud = Claims.Get("aud");
+            Claims.TryGetProperty("aud", out JsonElement aud);
             return aud.ValueKind switch
             {
                 JsonValueKind.String => [aud.GetString()!],
@@ -113,6 +101,20 @@ internal sealed class Jwt
                 _ => [],
             };
         }
+    }
+
+    private static string TextOf(JsonElement json, string name) =>
+        json.TryGetProperty(name, out JsonElement value) && value.ValueKind == JsonValueKind.String ? value.GetString()! : "";
+
+    private static string Encode(JsonObject json)
+    {
+        ArrayBufferWriter<byte> bytes = new();
+        using (Utf8JsonWriter writer = new(bytes, Compact))
+        {
+            json.WriteTo(writer);
+        }
+
+        return Base64Url.EncodeToString(bytes.WrittenSpan);
     }
 
     private static JsonElement Parse(ReadOnlySpan<char> part) =>
