@@ -6,6 +6,46 @@ namespace Kapell.Tidy;
 /// <summary>The table of projects in docs/ARCHITECTURE.md must match the project files.</summary>
 public sealed class ProjectReferenceTests
 {
+    private const string KubernetesClient = "Kapell.Machinery Kapell.Core Kapell.Client";
+
+    /// <summary>What the projects of each folder of <c>src</c> may use beside each other: folders, or single projects.</summary>
+    private static readonly Dictionary<string, string> Arrows = new()
+    {
+        ["shared"] = "",
+        ["etcd"] = "shared",
+        ["kubernetes"] = "shared",
+        ["consul"] = $"shared etcd {KubernetesClient}",
+        ["hosting"] = $"shared {KubernetesClient} Kapell.Component Kapell.Network",
+        ["cluster"] = "shared etcd kubernetes consul hosting",
+        ["learn"] = "shared etcd kubernetes cluster",
+        ["sdk"] = "shared etcd kubernetes cluster",
+        ["Kapell"] = "shared etcd kubernetes consul hosting cluster learn",
+    };
+
+    private static readonly (string From, string To)[] SingleArrows =
+    [
+        ("Kapell.Etcd.Server", "Kapell.Machinery"), // the reader of settings
+        ("Kapell.ApiServer", "Kapell.Etcd.Client"),
+        ("Kapell.ApiServer", "Kapell.Etcd.Rpc"), // the client of Shortcut
+    ];
+
+    [Fact]
+    public void The_systems_use_each_other_only_along_the_arrows()
+    {
+        Dictionary<string, string> folders = Repository.Files("*.csproj", "src")
+            .ToDictionary(Repository.ProjectOf, static file => Repository.Relative(file).Split('/')[1]);
+        List<string> wrong = [];
+        foreach ((string project, string[] references) in References())
+        {
+            string[] allowed = [folders[project], .. Arrows[folders[project]].Split(' ')];
+            wrong.AddRange(references
+                .Where(used => !allowed.Contains(used) && !allowed.Contains(folders[used]) && !SingleArrows.Contains((project, used)))
+                .Select(used => $"{project} -> {used}"));
+        }
+
+        Assert.Empty(wrong);
+    }
+
     [Fact]
     public void Projects_match_the_zones_and_references_in_the_architecture_table()
     {
@@ -19,8 +59,7 @@ public sealed class ProjectReferenceTests
     [Fact]
     public void Project_references_have_no_cycle()
     {
-        Dictionary<string, string[]> arrows = Projects().ToDictionary(p => p.Key,
-            p => p.Value.Split(" -> ")[1].Split(", ", StringSplitOptions.RemoveEmptyEntries));
+        Dictionary<string, string[]> arrows = References();
         HashSet<string> settled = [];
         while (settled.Count < arrows.Count)
         {
@@ -29,6 +68,9 @@ public sealed class ProjectReferenceTests
             settled.UnionWith(free);
         }
     }
+
+    private static Dictionary<string, string[]> References() =>
+        Projects().ToDictionary(p => p.Key, p => p.Value.Split(" -> ")[1].Split(", ", StringSplitOptions.RemoveEmptyEntries));
 
     private static Dictionary<string, string> Table()
     {
