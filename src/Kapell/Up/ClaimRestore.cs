@@ -3,7 +3,6 @@ using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
-using Kapell.Component;
 using Kapell.Core.Volumes;
 using Kapell.Machinery;
 

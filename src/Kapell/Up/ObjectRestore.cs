@@ -2,7 +2,6 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
-using Kapell.Component;
 using Kapell.Machinery;
 
 namespace Kapell.Cli.Up;

@@ -4,7 +4,6 @@ using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
-using Kapell.Component;
 using Kapell.Machinery;
 using Kapell.Story.Answers;
 using Kapell.Story.Asking;

@@ -3,7 +3,6 @@ using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
-using Kapell.Component;
 using Kapell.Machinery;
 using Kapell.Story.Asking;
 

@@ -3,7 +3,6 @@ using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Manifests;
 using Kapell.Cluster.Objects;
-using Kapell.Cluster.Pki;
 using Kapell.Component.Pki;
 using Kapell.Hosting;
 

@@ -1,6 +1,5 @@
 using System.Security.Cryptography;
 using Kapell.Client;
-using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Keys;
 using Kapell.Cluster.Objects;

@@ -9,7 +9,6 @@ using Kapell.Cluster.Keys;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Cluster.Upgrades;
-using Kapell.Component;
 using Kapell.Core.Tokens;
 
 namespace Kapell.Cluster.Joining;

@@ -5,7 +5,6 @@ using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Pki;
 using Kapell.Component.Pki;
 using Kapell.Core.Certificates;
 using Kapell.Machinery;

@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using Kapell.Cluster.Pki;
 using Kapell.Component.Pki;
 
 namespace Kapell.Cluster.Objects;

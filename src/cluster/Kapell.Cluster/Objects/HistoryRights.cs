@@ -1,4 +1,3 @@
-using Kapell.Cluster.Pki;
 using Kapell.Component.Pki;
 
 namespace Kapell.Cluster.Objects;

@@ -5,6 +5,7 @@ using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Component;
 using Kapell.Hosting;
 using Kapell.Machinery;
 using Kapell.Testing;
