@@ -4,7 +4,6 @@ namespace Kapell.Control.Tests.Bench;
 /// Makes the thread pool take turns with the test's thread, so that continuations run in the same order in every run. The pool is limited
 /// to one worker, which is parked except during <see cref="RunPending"/>.
 /// </summary>
-/// <remarks>The test's thread must not belong to the pool: it would be that one worker.</remarks>
 internal sealed class PoolTurns : IThreadPoolWorkItem, IDisposable
 {
     private static readonly TimeSpan StartMax = TimeSpan.FromMinutes(1);
@@ -13,9 +12,8 @@ internal sealed class PoolTurns : IThreadPoolWorkItem, IDisposable
     private readonly (int Workers, int Ports) _min, _max;
     private bool _isDisposed;
 
-    public PoolTurns()
+    private PoolTurns()
     {
-        Assert.False(Thread.CurrentThread.IsThreadPoolThread);
         ThreadPool.GetMinThreads(out _min.Workers, out _min.Ports);
         ThreadPool.GetMaxThreads(out _max.Workers, out _max.Ports);
         Assert.True(ThreadPool.SetMinThreads(1, _min.Ports) && ThreadPool.SetMaxThreads(1, _max.Ports));
@@ -25,6 +23,19 @@ internal sealed class PoolTurns : IThreadPoolWorkItem, IDisposable
             Dispose();
             Assert.Fail("another test or the runner blocks a thread of the pool");
         }
+    }
+
+    /// <summary>Runs a test on a thread of its own: a thread of the pool would be the one worker.</summary>
+    public static Task<T> RunAsync<T>(Func<PoolTurns, T> test)
+    {
+        T Run()
+        {
+            using PoolTurns turns = new();
+            return test(turns);
+        }
+
+        const TaskCreationOptions OwnThread = TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously;
+        return Task.Factory.StartNew(Run, CancellationToken.None, OwnThread, TaskScheduler.Default);
     }
 
     /// <summary>Lets the pool work until its queue is empty. Returns false if it was empty already.</summary>

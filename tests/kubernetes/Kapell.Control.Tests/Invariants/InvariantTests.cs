@@ -51,19 +51,12 @@ public sealed class InvariantTests(ITestOutputHelper output)
     // Request bodies are left out, because they contain UIDs, which no seed decides.
     private static string Steps(SeededRun run) => string.Join('\n', run.Trace.Select(static line => line.Split('{')[0]));
 
-    private static Task<SeededRun> PlayAsync(string name, ulong seed)
+    private static Task<SeededRun> PlayAsync(string name, ulong seed) => PoolTurns.RunAsync(turns =>
     {
-        SeededRun Play()
-        {
-            using PoolTurns turns = new();
-            using SeededRun run = new(seed, Scenarios[name].Create, turns);
-            run.Play();
-            return run;
-        }
-
-        const TaskCreationOptions OwnThread = TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously;
-        return Task.Factory.StartNew(Play, CancellationToken.None, OwnThread, TaskScheduler.Default);
-    }
+        using SeededRun run = new(seed, Scenarios[name].Create, turns);
+        run.Play();
+        return run;
+    });
 
     private static ulong? Setting(string variable) =>
         Environment.GetEnvironmentVariable(variable) is { Length: > 0 } text ? ulong.Parse(text, CultureInfo.InvariantCulture) : null;

@@ -32,15 +32,16 @@ internal sealed class ScriptedServer : IDisposable
     private ServerInstance? _server;
     private Task _running = Task.CompletedTask;
 
-    public ScriptedServer()
+    public ScriptedServer(PoolTurns turns)
     {
+        Loop = new OneThread { Turns = turns };
         File.WriteAllText(Path.Combine(Folder, "tokens"), Tokens);
         Backends = new ScriptedBackends(Loop);
     }
 
     public string Folder { get; } = Directory.CreateTempSubdirectory("kapell-transcript").FullName;
 
-    public OneThread Loop { get; } = new();
+    public OneThread Loop { get; }
 
     public MemoryEtcd Store { get; } = new();
 

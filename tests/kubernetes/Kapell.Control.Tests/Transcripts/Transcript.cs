@@ -14,7 +14,7 @@ internal sealed partial class Transcript : IDisposable
     private const string Indent = "    ";
     private const string Then = " ;; ";
     private const int LabelMax = 48;
-    private readonly ScriptedServer _server = new();
+    private readonly ScriptedServer _server;
     private readonly Dictionary<string, string> _variables = new(StringComparer.Ordinal);
     private readonly List<(int Number, Exchange Exchange)> _waiting = [];
     private readonly Masks _masks = new();
@@ -22,8 +22,9 @@ internal sealed partial class Transcript : IDisposable
     private int _waited;
     private Exchange? _last;
 
-    public Transcript()
+    public Transcript(PoolTurns turns)
     {
+        _server = new ScriptedServer(turns);
         _variables["dir"] = _server.Folder;
         _variables["plain"] = "--disable-admission-plugins=ServiceAccount,DefaultTolerationSeconds,Priority";
         _variables["c"] = "containers: [{name: a, image: a}]";

@@ -13,12 +13,15 @@ public sealed class TranscriptTests
 
     [Theory]
     [MemberData(nameof(Names))]
-    public void The_server_answers_as_approved(string name)
+    public async Task The_server_answers_as_approved(string name) =>
+        Approved.Check("Api/" + name, await PoolTurns.RunAsync(turns => Replay(name, turns)));
+
+    private static string Replay(string name, PoolTurns turns)
     {
-        using Transcript transcript = new();
+        using Transcript transcript = new(turns);
         try
         {
-            Approved.Check("Api/" + name, transcript.Replay(Approved.Read("Api/" + name)));
+            return transcript.Replay(Approved.Read("Api/" + name));
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
