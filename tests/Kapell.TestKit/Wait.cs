@@ -17,34 +17,27 @@ public static class Wait
     /// <summary>Returns the first state that <paramref name="holds"/> accepts.</summary>
     /// <param name="describe">Formats the last state for the failure's message. The default is <c>ToString</c>.</param>
     /// <exception cref="TimeoutException">The deadline has passed.</exception>
-    public static async Task<T> ForAsync<T>(
+    public static Task<T> ForAsync<T>(
         Func<Task<T>> read,
         Func<T, bool> holds,
         Func<T, string?>? describe = null,
         TimeSpan? within = null,
-        [CallerArgumentExpression(nameof(holds))] string what = "")
-    {
-        TimeSpan deadline = within ?? Deadline;
-        Stopwatch watch = Stopwatch.StartNew();
-        while (true)
+        [CallerArgumentExpression(nameof(holds))] string what = "") =>
+        PollAsync(read, holds, describe, within ?? Deadline, what, BackOffAsync);
+
+    /// <summary>Advances a fake clock step by step until a condition holds, for code that sets its timers on other threads.</summary>
+    /// <param name="paceMilliseconds">The real time in which those threads can run after each step.</param>
+    public static Task AdvancingAsync(
+        Action step,
+        Func<Task<bool>> holds,
+        Func<string?>? state = null,
+        int paceMilliseconds = 1,
+        [CallerArgumentExpression(nameof(holds))] string what = "") =>
+        PollAsync(holds, static isSo => isSo, _ => state?.Invoke() ?? "false", Deadline, what, async _ =>
         {
-            // The last read begins after the deadline, so a stalled test process does not fail on an old state.
-            bool isLast = watch.Elapsed >= deadline;
-            T state = await read().WaitAsync(deadline + Deadline);
-            if (holds(state))
-            {
-                return state;
-            }
-
-            if (isLast)
-            {
-                string? last = describe is null ? state?.ToString() : describe(state);
-                throw new TimeoutException($"Timed out after {deadline.TotalSeconds} s waiting for: {what}\nLast state: {last ?? "null"}");
-            }
-
-            await Task.Delay((int)Math.Clamp(watch.ElapsedMilliseconds / 20, 5, PauseMaxMilliseconds));
-        }
-    }
+            step();
+            await Task.Delay(paceMilliseconds);
+        });
 
     /// <param name="state">Describes the state for the failure's message.</param>
     public static Task UntilAsync(
@@ -68,6 +61,33 @@ public static class Wait
         if (!SpinWait.SpinUntil(holds, Deadline) && !holds())
         {
             throw new TimeoutException($"Timed out after {Deadline.TotalSeconds} s waiting for: {what}\nLast state: {state?.Invoke()}");
+        }
+    }
+
+    private static Task BackOffAsync(long elapsedMilliseconds) =>
+        Task.Delay((int)Math.Clamp(elapsedMilliseconds / 20, 5, PauseMaxMilliseconds));
+
+    private static async Task<T> PollAsync<T>(
+        Func<Task<T>> read, Func<T, bool> holds, Func<T, string?>? describe, TimeSpan deadline, string what, Func<long, Task> pause)
+    {
+        Stopwatch watch = Stopwatch.StartNew();
+        while (true)
+        {
+            // The last read begins after the deadline, so a stalled test process does not fail on an old state.
+            bool isLast = watch.Elapsed >= deadline;
+            T state = await read().WaitAsync(deadline + Deadline);
+            if (holds(state))
+            {
+                return state;
+            }
+
+            if (isLast)
+            {
+                string? last = describe is null ? state?.ToString() : describe(state);
+                throw new TimeoutException($"Timed out after {deadline.TotalSeconds} s waiting for: {what}\nLast state: {last ?? "null"}");
+            }
+
+            await pause(watch.ElapsedMilliseconds);
         }
     }
 }

@@ -12,8 +12,15 @@ public sealed partial class TestKitTests
         .Where(static file => !file.Contains("/Kapell.Tidy/", StringComparison.Ordinal));
 
     [Fact]
-    public void No_new_test_pauses_in_real_time_instead_of_using_Wait() =>
-        Assert.Empty(Matching(RealPause()).Except(File.ReadLines(Path.Combine(Repository.Root, "tests/Kapell.Tidy/real-pauses.txt"))));
+    public void Only_the_listed_tests_pause_in_real_time_instead_of_using_Wait()
+    {
+        string[] listed = [.. File.ReadLines(Path.Combine(Repository.Root, "tests/Kapell.Tidy/real-pauses.txt"))
+            .Where(static line => !line.StartsWith('#'))
+            .Select(static line => line.Split(" | ")[0])];
+        string[] pausing = [.. Matching(RealPause())];
+        Assert.Empty(pausing.Except(listed));
+        Assert.Empty(listed.Except(pausing));
+    }
 
     [Fact]
     public void No_test_looks_for_a_free_port_instead_of_using_Ports() => Assert.Empty(Matching(PortSearch()));

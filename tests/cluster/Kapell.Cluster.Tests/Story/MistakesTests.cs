@@ -6,6 +6,7 @@ using Kapell.Cluster.Tests.Testing;
 using Kapell.Machinery;
 using Kapell.Story.Asking;
 using Kapell.Story.Diagnosis;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Story;
@@ -204,27 +205,25 @@ public sealed class MistakesTests(ClusterFixture cluster) : IClassFixture<Cluste
                 continue;
             }
 
-            string said = "";
-            for (long began = TimeProvider.System.GetTimestamp(); ; await Task.Delay(TimeSpan.FromMilliseconds(500), TimeProvider.System,
-                Cancel))
+            try
             {
-                Finding found = (await new WhyAnswerer(cluster.Client, new Wording(false), clock).AskAsync(kind, ns, name, false,
-                    Cancel)).Finding;
-                said = $"{found.Text} | {found.Detail} | {string.Join(' ', found.Log)} | {found.Next}";
-                if (step[0] == '=' ? found.Health == Health.Well : found.Health >= Health.Waiting && Regex.IsMatch(said, pattern[0]))
-                {
-                    break;
-                }
-
-                if (TimeProvider.System.GetElapsedTime(began) > TimeSpan.FromMinutes(2))
-                {
-                    return $"{ns}: {step}: {found.Health}: {said}";
-                }
+                await Wait.ForAsync(
+                    () => new WhyAnswerer(cluster.Client, new Wording(false), clock).AskAsync(kind, ns, name, false, Cancel),
+                    answer => step[0] == '=' ? answer.Finding.Health == Health.Well
+                        : answer.Finding.Health >= Health.Waiting && Regex.IsMatch(TextOf(answer.Finding), pattern[0]),
+                    static answer => $"{answer.Finding.Health}: {TextOf(answer.Finding)}",
+                    what: $"{ns}: {step}");
+            }
+            catch (TimeoutException e)
+            {
+                return e.Message;
             }
         }
 
         return null;
     }
+
+    private static string TextOf(Finding found) => $"{found.Text} | {found.Detail} | {string.Join(' ', found.Log)} | {found.Next}";
 
     private static string Make(string apiVersion, string kind, string fields) =>
         $"{{apiVersion: {apiVersion}, kind: {kind}, metadata: {{name: a}}, {fields.ReplaceLineEndings(" ")}}}";

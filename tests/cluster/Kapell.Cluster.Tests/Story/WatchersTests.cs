@@ -4,6 +4,7 @@ using Kapell.Story.Answers;
 using Kapell.Story.History;
 using Kapell.Story.Watching;
 using Kapell.Testing;
+using Kapell.TestKit;
 using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
 
@@ -36,16 +37,12 @@ public sealed class WatchersTests : IDisposable
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
     }
 
-    private async Task UntilAsync(HistoryFolder history, string names)
+    private Task UntilAsync(HistoryFolder history, string names)
     {
-        long began = TimeProvider.System.GetTimestamp();
-        while (history.Begin is null
-            || string.Join(' ', new Historian(history).At(Scope.All, _clock.GetUtcNow()).Select(static r => r.Place.Name).Order()) != names)
-        {
-            Assert.True(TimeProvider.System.GetElapsedTime(began) < TimeSpan.FromMinutes(1), names);
-            _clock.Jump(TimeSpan.FromSeconds(5));
-            await Task.Delay(20, TestContext.Current.CancellationToken);
-        }
+        string? Recorded() => history.Begin is null ? null
+            : string.Join(' ', new Historian(history).At(Scope.All, _clock.GetUtcNow()).Select(static r => r.Place.Name).Order());
+        return Wait.AdvancingAsync(
+            () => _clock.Jump(TimeSpan.FromSeconds(5)), () => Task.FromResult(Recorded() == names), Recorded, paceMilliseconds: 20, names);
     }
 
     /// <summary>

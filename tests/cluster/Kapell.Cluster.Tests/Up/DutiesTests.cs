@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using Kapell.Cluster.DataFolder;
+using Kapell.TestKit;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 
@@ -32,13 +33,6 @@ public sealed class DutiesTests : IDisposable
         Assert.Equal("backup: works again", said.Last());
     }
 
-    private async Task UntilAsync(Func<bool> holds)
-    {
-        for (int round = 0; !holds(); round++)
-        {
-            Assert.True(round < 3000, "the duty has stopped");
-            _time.Advance(TimeSpan.FromSeconds(10));
-            await Task.Delay(10, TestContext.Current.CancellationToken);
-        }
-    }
+    private Task UntilAsync(Func<bool> holds) =>
+        Wait.AdvancingAsync(() => _time.Advance(TimeSpan.FromSeconds(10)), () => Task.FromResult(holds()), paceMilliseconds: 10);
 }

@@ -61,12 +61,10 @@ public sealed class RunningClusterTests : IDisposable
     private async Task UntilAsync(ClusterLayout layout, ClusterOptions options, string path, Func<JsonNode, bool> holds)
     {
         using ClusterClient client = new(layout, "ca", "super-admin", options.SecurePort);
-        long began = TimeProvider.System.GetTimestamp();
-        while (await client.TryReadAsync(path, None) is not { } found || !holds(found))
-        {
-            Assert.True(TimeProvider.System.GetElapsedTime(began) < TimeSpan.FromMinutes(1), path);
-            _clock.Jump(TimeSpan.FromSeconds(4));
-            await Task.Delay(50, None);
-        }
+        await TestKit.Wait.AdvancingAsync(
+            () => _clock.Jump(TimeSpan.FromSeconds(4)),
+            async () => await client.TryReadAsync(path, None) is { } found && holds(found),
+            paceMilliseconds: 50,
+            what: path);
     }
 }

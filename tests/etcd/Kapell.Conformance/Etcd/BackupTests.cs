@@ -56,13 +56,11 @@ public sealed class BackupTests
         {
             using StoreClient store = new(await StoreProcess.StartAsync(
                 StoreKind.Kapell, Cancellation, null, "--backup-dir", backups, "--backup-interval", "1s", "--backup-retention", "1s"));
-            using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(Cancellation);
-            late.CancelAfter(TimeSpan.FromSeconds(60));
-            for (int i = 0; !store.Process.Said.Contains("is older than the retention", StringComparison.Ordinal); i++)
+            await Wait.UntilAsync(async () =>
             {
-                await store.PutAsync("k", $"{i}");
-                await Task.Delay(TimeSpan.FromMilliseconds(50), late.Token);
-            }
+                await store.PutAsync("k", "again");
+                return store.Process.Said.Contains("is older than the retention", StringComparison.Ordinal);
+            });
 
             Assert.InRange(Directory.GetDirectories(Assert.Single(Directory.GetDirectories(backups))).Length, 1, 6);
         }
@@ -87,12 +85,8 @@ public sealed class BackupTests
                 cancellationToken: Cancellation);
             written.Add((put.Header.Revision, value, time.GetUtcNow(), hash.Hash));
 
-            // The next write needs a later millisecond timestamp. Poll the clock: timers have a resolution of 4 ms, so a 3 ms delay may end
-            // at once.
-            while (time.GetUtcNow().ToUnixTimeMilliseconds() <= written[^1].At.ToUnixTimeMilliseconds() + 1)
-            {
-                await Task.Delay(TimeSpan.FromMilliseconds(1), Cancellation);
-            }
+            // The next write needs a later millisecond timestamp.
+            await Wait.UntilAsync(() => time.GetUtcNow().ToUnixTimeMilliseconds() > written[^1].At.ToUnixTimeMilliseconds() + 1);
         }
     }
 

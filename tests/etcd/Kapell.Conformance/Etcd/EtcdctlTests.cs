@@ -108,11 +108,7 @@ public sealed partial class EtcdctlTests
             await RunAsync(store, "put w/a 2");
             await RunAsync(store, "del w/a");
             await RunAsync(store, "put w/end <x|y");
-            using PeriodicTimer pace = new(TimeSpan.FromMilliseconds(10));
-            while (!watch.Said.Contains("w/end\nx\ny\n", StringComparison.Ordinal) && await pace.WaitForNextTickAsync(Cancellation))
-            {
-                Assert.False(watch.HasExited, watch.Said);
-            }
+            await watch.UntilSaidAsync("w/end\nx\ny\n");
 
             return watch.Said;
         });

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Text;
+using Kapell.TestKit;
 
 namespace Kapell.Conformance.Etcd;
 
@@ -80,16 +81,26 @@ internal sealed class ProgramRun : IDisposable
         return _process.ExitCode;
     }
 
-    /// <summary>Waits up to ten seconds for the text to appear in the output; returns whether it did.</summary>
-    public async Task<bool> SaysAsync(string text, CancellationToken cancellation)
-    {
-        using PeriodicTimer pace = new(TimeSpan.FromMilliseconds(50));
-        for (int tries = 200; tries > 0 && !Said.Contains(text, StringComparison.Ordinal); tries--)
-        {
-            await pace.WaitForNextTickAsync(cancellation);
-        }
+    /// <summary>Waits for the text to appear in the output.</summary>
+    public Task UntilSaidAsync(string text) => Wait.UntilAsync(() => Said.Contains(text, StringComparison.Ordinal), () => Said, what: text);
 
-        return Said.Contains(text, StringComparison.Ordinal);
+    /// <summary>Waits until the program's health endpoint reports health. Returns false if the program ends first.</summary>
+    public async Task<bool> BecomesHealthyAsync(Func<Task<string>> readHealth)
+    {
+        await Wait.UntilAsync(async () => HasExited || await IsHealthyAsync(), () => Said);
+        return !HasExited;
+
+        async Task<bool> IsHealthyAsync()
+        {
+            try
+            {
+                return (await readHealth()).Contains("\"health\":\"true\"", StringComparison.Ordinal);
+            }
+            catch (HttpRequestException)
+            {
+                return false; // the program is not listening yet
+            }
+        }
     }
 
     /// <summary>Sends SIGTERM.</summary>

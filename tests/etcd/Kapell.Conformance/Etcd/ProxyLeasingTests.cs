@@ -2,6 +2,7 @@ using System.Globalization;
 using Google.Protobuf;
 using Grpc.Core;
 using Kapell.Etcd.Protocol;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
@@ -210,12 +211,7 @@ public sealed class ProxyLeasingTests
         }
 
         await one.Direct.PutAsync("a", "2");
-        using CancellationTokenSource late = new(TimeSpan.FromSeconds(20));
-        while (await ReadAsync(one.Client, "a") == "1")
-        {
-            await Task.Delay(5, late.Token);
-        }
-
+        await Wait.ForAsync(() => ReadAsync(one.Client, "a"), static value => value != "1");
         Assert.Equal("2", await ReadAsync(one.Client, "a"));
         await one.Client.PutAsync("a", "3");
         Assert.Equal(("3", "3"), (await ReadAsync(one.Client, "a"), await ReadAsync(one.Direct, "a")));
@@ -264,34 +260,20 @@ public sealed class ProxyLeasingTests
         Assert.Equal("PermissionDenied: etcdserver: permission denied", await StoreClient.RefusalAsync(() => ReadAsAsync("nobody")));
 
         // Anonymous reads are refused as soon as the proxy has learned that auth is enabled.
-        using CancellationTokenSource late = new(TimeSpan.FromSeconds(25));
-        string refusal = "";
-        while (refusal.Length == 0)
-        {
-            try
-            {
-                await ReadAsync(one.Client, "secret");
-                await Task.Delay(200, late.Token);
-            }
-            catch (RpcException e)
-            {
-                refusal = e.Status.Detail;
-            }
-        }
-
-        Assert.Equal("etcdserver: user name is empty", refusal);
+        Exception? refusal = await Wait.ForAsync(
+            async () => await Record.ExceptionAsync(() => ReadAsync(one.Client, "secret")), static error => error is not null);
+        Assert.Equal("etcdserver: user name is empty", Assert.IsType<RpcException>(refusal).Status.Detail);
     }
 
     /// <summary>Waits until the proxy has its session lease and has cached a first key.</summary>
     private static async Task LeasesAsync(StoreClient client, StoreClient direct, string before)
     {
         RangeRequest leasing = new() { Key = StoreClient.Bytes(before + "first") };
-        do
+        await Wait.UntilAsync(async () =>
         {
-            await Task.Delay(20, Cancellation);
             await client.GetAsync("first");
-        }
-        while ((await direct.RangeAsync(leasing)).Count == 0);
+            return (await direct.RangeAsync(leasing)).Count > 0;
+        });
     }
 
     /// <summary>Generates read-only transactions with all kinds of comparisons, on one existing and one missing key.</summary>

@@ -57,26 +57,6 @@ internal sealed class ProxyProcess : IDisposable
         _http.Dispose();
     }
 
-    private async Task<bool> IsHealthyAsync(string path, CancellationToken cancellation)
-    {
-        using PeriodicTimer pace = new(TimeSpan.FromMilliseconds(20));
-        using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        late.CancelAfter(TimeSpan.FromSeconds(60));
-        while (!_run.HasExited && await pace.WaitForNextTickAsync(late.Token))
-        {
-            try
-            {
-                if ((await GetAsync(path, late.Token)).Contains("\"health\":\"true\"", StringComparison.Ordinal))
-                {
-                    return true;
-                }
-            }
-            catch (HttpRequestException)
-            {
-                // The proxy is not listening yet.
-            }
-        }
-
-        return false;
-    }
+    private Task<bool> IsHealthyAsync(string path, CancellationToken cancellation) =>
+        _run.BecomesHealthyAsync(() => GetAsync(path, cancellation));
 }

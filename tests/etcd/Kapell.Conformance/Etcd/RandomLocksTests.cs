@@ -4,6 +4,7 @@ using Kapell.Base;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Protocol.Elections;
 using Kapell.Etcd.Protocol.Locks;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
@@ -19,7 +20,6 @@ public sealed class RandomLocksTests
     // A call counts as blocked if it has not returned this long after its key was queued behind an older one.
     private static readonly TimeSpan Patience = TimeSpan.FromMilliseconds(150);
     private static readonly TimeSpan CallMax = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan CleanUpMax = TimeSpan.FromSeconds(10);
     private static readonly long[] LeaseIds = [0x11, 0x12, 0x13, 0x99];
     private static readonly string[] Names = ["lock", "vote", "lock/a"];
 
@@ -49,11 +49,7 @@ public sealed class RandomLocksTests
         using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         late.CancelAfter(CallMax);
         Task<(string Text, IMessage? Answer)> call = CallAsync(store, request, late);
-        while (!call.IsCompleted && !await IsQueuedAsync(store, request))
-        {
-            await Task.WhenAny(call, Task.Delay(5, cancellation));
-        }
-
+        await Wait.UntilAsync(async () => call.IsCompleted || await IsQueuedAsync(store, request));
         late.CancelAfter(Patience);
         return await call;
     }
@@ -108,20 +104,13 @@ public sealed class RandomLocksTests
     {
         ByteString all = StoreClient.Bytes("\0");
         RangeRequest everything = new() { Key = all, RangeEnd = all };
-        long begun = Environment.TickCount64;
-        while (true)
-        {
-            // The contents are also equal while both stores still have the waiter's key.
-            bool settled = !await IsQueuedAsync(theirs, request);
-            (string Theirs, string Ours) contents = ((await theirs.RangeAsync(everything)).ToString(),
-                (await ours.RangeAsync(everything)).ToString());
-            if ((settled && contents.Theirs == contents.Ours) || Environment.TickCount64 - begun > CleanUpMax.TotalMilliseconds)
-            {
-                return contents;
-            }
 
-            await Task.Delay(20, TestContext.Current.CancellationToken);
-        }
+        // The contents are also equal while both stores still have the waiter's key.
+        await Wait.UntilAsync(async () => !await IsQueuedAsync(theirs, request));
+        return await Wait.ForAsync(
+            async () => (Theirs: (await theirs.RangeAsync(everything)).ToString(), Ours: (await ours.RangeAsync(everything)).ToString()),
+            static contents => contents.Theirs == contents.Ours,
+            what: $"the same keys after {request}");
     }
 
     private sealed class Maker(Prng prng)

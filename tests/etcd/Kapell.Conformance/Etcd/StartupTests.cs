@@ -125,7 +125,11 @@ public sealed class StartupTests
     {
         using StoreClient store = new(await StoreProcess.StartAsync(StoreKind.Kapell, Cancellation, null, flag, time));
         await store.PutAsync("a", "not for the log");
-        _ = logged && await store.Process.SaysAsync("request stats", Cancellation);
+        if (logged)
+        {
+            await store.Process.UntilSaidAsync("request stats");
+        }
+
         string? line = store.Process.Said.Split('\n').FirstOrDefault(static l => l.Contains("request stats", StringComparison.Ordinal));
         Assert.Equal(logged, line?.Contains("\"response-type\":\"/etcdserverpb.KV/Put\"", StringComparison.Ordinal) ?? false);
         Assert.DoesNotContain("not for the log", store.Process.Said, StringComparison.Ordinal);
@@ -140,7 +144,7 @@ public sealed class StartupTests
         await store.PutAsync("a", "not for the log");
         if (logged)
         {
-            Assert.True(await store.Process.SaysAsync("apply request took too long", Cancellation));
+            await store.Process.UntilSaidAsync("apply request took too long");
         }
         else
         {
@@ -161,7 +165,7 @@ public sealed class StartupTests
         Assert.Equal(1, exit);
         Assert.Contains("address already in use", said, StringComparison.Ordinal);
         using ProgramRun two = ProgramRun.Start(Programs.Kapell, ["etcd", .. same, "--socket-reuse-port"]);
-        Assert.True(await two.SaysAsync("ready to serve client requests", Cancellation), two.Said);
+        await two.UntilSaidAsync("ready to serve client requests");
         two.Dispose();
         Directory.Delete(folder, recursive: true);
     }

@@ -30,7 +30,7 @@ internal sealed class StoreProcess : IDisposable
 
     public string Said => _run.Said;
 
-    public Task<bool> SaysAsync(string text, CancellationToken cancellation) => _run.SaysAsync(text, cancellation);
+    public Task UntilSaidAsync(string text) => _run.UntilSaidAsync(text);
 
     public Task<int> ExitAsync(CancellationToken cancellation) => _run.ExitAsync(cancellation);
 
@@ -105,27 +105,6 @@ internal sealed class StoreProcess : IDisposable
         return (ProgramRun.Start(kind == StoreKind.Kapell ? Programs.Kapell : Programs.Etcd!, args), port);
     }
 
-    private async Task<bool> IsHealthyAsync(CancellationToken cancellation)
-    {
-        using PeriodicTimer pace = new(TimeSpan.FromMilliseconds(20));
-        using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        late.CancelAfter(TimeSpan.FromSeconds(60));
-        while (!_run.HasExited && await pace.WaitForNextTickAsync(late.Token))
-        {
-            try
-            {
-                string health = await _http.GetStringAsync("/health", late.Token);
-                if (health.Contains("\"health\":\"true\"", StringComparison.Ordinal))
-                {
-                    return true;
-                }
-            }
-            catch (HttpRequestException)
-            {
-                // The store is not listening yet.
-            }
-        }
-
-        return false;
-    }
+    private Task<bool> IsHealthyAsync(CancellationToken cancellation) =>
+        _run.BecomesHealthyAsync(() => _http.GetStringAsync("/health", cancellation));
 }

@@ -1,4 +1,5 @@
 using Kapell.Etcd.Protocol;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
@@ -54,12 +55,8 @@ public sealed class TakeoverTests
             using (StoreClient client = new(etcd))
             {
                 Task[] writers = [.. Enumerable.Range(0, Writers).Select(w => WriteAsync(client, w, acknowledged))];
-                while (Count(acknowledged) < 1500)
-                {
-                    Assert.All(writers, static w => Assert.False(w.IsCompleted, "a write was refused while etcd ran"));
-                    await Task.Delay(10, Cancellation);
-                }
-
+                await Wait.UntilAsync(() => Count(acknowledged) >= 1500 || writers.Any(static w => w.IsCompleted));
+                Assert.All(writers, static w => Assert.False(w.IsCompleted, "a write was refused while etcd ran"));
                 etcd.Kill();
                 await Task.WhenAll(writers);
             }

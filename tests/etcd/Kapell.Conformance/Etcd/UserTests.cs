@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using Grpc.Core;
 using Kapell.Etcd.Protocol;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Conformance.Etcd;
@@ -181,13 +182,7 @@ public sealed class UserTests
         Metadata root = await RootAsync(store);
         long lease = (await store.Leases.LeaseGrantAsync(new LeaseGrantRequest { TTL = 1 }, root)).ID;
         await store.Kv.PutAsync(new PutRequest { Key = StoreClient.Bytes("other"), Lease = lease }, root);
-        using PeriodicTimer pace = new(TimeSpan.FromMilliseconds(100));
-        using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(Cancellation);
-        late.CancelAfter(TimeSpan.FromSeconds(20));
-        while ((await GetAsync(store, "other", root)).Kvs.Count > 0)
-        {
-            await pace.WaitForNextTickAsync(late.Token);
-        }
+        await Wait.UntilAsync(async () => (await GetAsync(store, "other", root)).Kvs.Count == 0);
     }
 
     [Theory]

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using Kapell.TestKit;
 using Kapell.Transport.Http2;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
@@ -66,13 +67,9 @@ public sealed class Http2StoppingTests
         await peer.SendAsync([.. Preface, .. Frame(4, 0, 0)]);
         await stopping.CancelAsync();
         await peer.UntilAsync(static f => f.Head.Type == FrameType.Ping);
-        while (!peer.Running.IsCompleted)
-        {
-            // The timer starts after the ping has gone out.
-            time.Advance(TimeSpan.FromSeconds(1));
-            await Task.Delay(1, Cancellation);
-        }
 
+        // The timer starts after the ping has gone out.
+        await Wait.AdvancingAsync(() => time.Advance(TimeSpan.FromSeconds(1)), () => Task.FromResult(peer.Running.IsCompleted));
         Assert.Equal(0, LastStream(await peer.UntilAsync(static f => f.Head.Type == FrameType.GoAway && LastStream([f]) == 0)));
         await peer.Running.WaitAsync(Soon, Cancellation);
     }

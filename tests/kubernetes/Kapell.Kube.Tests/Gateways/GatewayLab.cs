@@ -81,15 +81,15 @@ internal sealed class GatewayLab : IAsyncDisposable
     /// <summary>Polls until <paramref name="check"/> returns null. Returns its last complaint if that takes too long.</summary>
     public static async Task<string?> UntilAsync(Func<Task<string?>> check)
     {
-        long began = TimeProvider.System.GetTimestamp();
         TimeSpan patience = TimeSpan.FromSeconds(int.Parse(Setting("SECONDS") ?? "120", null));
-        string? complaint;
-        while ((complaint = await check()) is not null && TimeProvider.System.GetElapsedTime(began) < patience)
+        try
         {
-            await Task.Delay(TimeSpan.FromMilliseconds(50), TimeProvider.System, CancellationToken.None);
+            return await Wait.ForAsync(check, static complaint => complaint is null, within: patience);
         }
-
-        return complaint;
+        catch (TimeoutException e)
+        {
+            return e.Message;
+        }
     }
 
     public async Task StartAsync()

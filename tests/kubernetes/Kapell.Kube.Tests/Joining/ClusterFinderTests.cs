@@ -9,6 +9,7 @@ using Kapell.Cluster.Joining;
 using Kapell.Core.Tokens;
 using Kapell.Kube.Tests.Server;
 using Kapell.Machinery;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Joining;
@@ -143,20 +144,12 @@ public sealed class ClusterFinderTests : IAsyncLifetime
             {"metadata":{"name":"bootstrap-token-abcdef"},"type":"bootstrap.kubernetes.io/token",
              "stringData":{"token-id":"abcdef","token-secret":"0123456789abcdef","usage-bootstrap-authentication":"true","expiration":"{{expires}}"} }
             """), None);
-        while (true)
-        {
-            // Wait until the server's RBAC cache has the new role.
-            using KubeClient anybody = new(new RestConfig { Server = Port.Address, Authorities = [trusted] }, TimeProvider.System);
-            try
-            {
-                await anybody.GetAsync(Resources.ConfigMaps, ClusterInfo.Key, None);
-                return;
-            }
-            catch (StatusException e) when (e.Code == 403)
-            {
-                await Task.Delay(5, None);
-            }
-        }
+
+        // Wait until the server's RBAC cache has the new role.
+        using KubeClient anybody = new(new RestConfig { Server = Port.Address, Authorities = [trusted] }, TimeProvider.System);
+        Assert.Null(await Wait.ForAsync(
+            async () => await Record.ExceptionAsync(() => anybody.GetAsync(Resources.ConfigMaps, ClusterInfo.Key, None)),
+            static error => error is not StatusException { Code: 403 }));
     }
 
     private static JsonNode Json(string text) => JsonNode.Parse(text)!;

@@ -3,6 +3,7 @@ using Kapell.Kubelet.Csi;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Volumes;
 using Kapell.Machinery;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
@@ -95,12 +96,10 @@ public sealed class CsiTests
         CsiDrivers drivers = kubelet.Services.CsiDrivers;
         using CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
         Task looking = kubelet.Services.Plugins.RunAsync(stop.Token);
-        while (drivers.Find(TestDriver.Name) is null)
-        {
-            kubelet.Clock.Advance(TimeSpan.FromSeconds(1));
-            await Task.Delay(5, stop.Token);
-        }
-
+        await Wait.AdvancingAsync(
+            () => kubelet.Clock.Advance(TimeSpan.FromSeconds(1)),
+            () => Task.FromResult(drivers.Find(TestDriver.Name) is not null),
+            paceMilliseconds: 5);
         await stop.CancelAsync();
         await Task.WhenAny(looking); // the task may end with a cancellation
         return driver;

@@ -92,16 +92,10 @@ public sealed partial class KnownNamesTests : IDisposable
         StringWriter said = new();
         Task<int> running = DnsCommand.RunAsync([.. flags, "--state-file=" + StateFile, "--bind-address=127.0.0.1"], TimeProvider.System, 1,
             log, said, stopping);
-        while (true)
-        {
-            Assert.False(running.IsCompleted, said.ToString());
-            if (log.Lines.Select(static l => Serves().Match(l)).FirstOrDefault(static m => m.Success) is { } found)
-            {
-                return (running, IPEndPoint.Parse(found.Groups[1].Value));
-            }
-
-            await Task.Delay(10, None);
-        }
+        Match? Serving() => log.Lines.Select(static l => Serves().Match(l)).FirstOrDefault(static m => m.Success);
+        await Wait.UntilAsync(() => running.IsCompleted || Serving() is not null, said.ToString);
+        Assert.False(running.IsCompleted, said.ToString());
+        return (running, IPEndPoint.Parse(Serving()!.Groups[1].Value));
     }
 
     private static async Task<string> AskAsync(IPEndPoint server)

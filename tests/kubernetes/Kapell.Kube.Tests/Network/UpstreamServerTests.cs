@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using Kapell.Base;
 using Kapell.Network.Dns;
+using Kapell.TestKit;
 using Kapell.Transport.Names;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
@@ -44,7 +45,12 @@ public sealed class UpstreamServerTests
                     return;
                 }
 
-                await (second.Available > 0 ? AnswerAsync(second) : Task.Delay(1, Cancel));
+                if (second.Available > 0)
+                {
+                    await AnswerAsync(second);
+                }
+
+                await Wait.UntilAsync(() => asked.IsCompleted || first.Available > 0 || second.Available > 0);
             }
         }
     }

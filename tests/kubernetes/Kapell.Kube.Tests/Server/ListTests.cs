@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Etcd.Client;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
@@ -85,15 +86,17 @@ public class ListTests
             TestContext.Current.CancellationToken);
         DateTimeOffset began = server.Time.GetUtcNow();
         Task<TestAnswer> list = server.Get(Maps);
-        while (!list.IsCompleted)
-        {
-            // Yield the CPU to the server. It stops waiting for progress after 250 ms, which is 250 of these steps.
-            await Task.Delay(1, TestContext.Current.CancellationToken);
-            server.Time.Advance(TimeSpan.FromMilliseconds(1));
-        }
 
+        // The clock stops at 100 ms. Without a progress notification, the server would wait 250 ms and then read from the store.
+        await Wait.UntilAsync(() =>
+        {
+            if (server.Time.GetUtcNow() - began < TimeSpan.FromMilliseconds(100))
+            {
+                server.Time.Advance(TimeSpan.FromMilliseconds(1));
+            }
+
+            return list.IsCompleted;
+        });
         (await list).Is(200);
-        // The server would wait 250 ms and then read from the store if no progress notification came.
-        Assert.InRange((server.Time.GetUtcNow() - began).TotalMilliseconds, 0, 100);
     }
 }

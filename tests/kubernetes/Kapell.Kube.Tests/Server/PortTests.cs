@@ -128,19 +128,16 @@ public class PortTests
         }
 
         // Retry until the bootstrap roles exist: the request is forbidden before that.
-        while (true)
+        return await Wait.ForAsync(ReviewAsync, static answer => answer.Code != 403);
+
+        async Task<(int Code, string Name)> ReviewAsync()
         {
             using HttpResponseMessage response = await client.PostAsync(
                 "/apis/authentication.k8s.io/v1/selfsubjectreviews", new StringContent(Review, Encoding.UTF8, "application/json"));
-            if (response.StatusCode != HttpStatusCode.Forbidden)
-            {
-                string text = await response.Content.ReadAsStringAsync();
-                string name = response.IsSuccessStatusCode
-                    ? System.Text.Json.Nodes.JsonNode.Parse(text)!["status"]!["userInfo"]!["username"]!.GetValue<string>() : "";
-                return ((int)response.StatusCode, name);
-            }
-
-            await Task.Delay(5, TestContext.Current.CancellationToken);
+            string text = await response.Content.ReadAsStringAsync();
+            string name = response.IsSuccessStatusCode
+                ? System.Text.Json.Nodes.JsonNode.Parse(text)!["status"]!["userInfo"]!["username"]!.GetValue<string>() : "";
+            return ((int)response.StatusCode, name);
         }
     }
 }

@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Server;
+using Kapell.TestKit;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.Logging;
@@ -16,7 +17,6 @@ namespace Kapell.Kube.Tests.Server;
 /// </summary>
 internal sealed class TestServer : IAsyncDisposable
 {
-    private const int PassesMax = 10_000; // far more than a busy machine needs; a stuck test fails instead of hanging
     private const string Tokens = "admin,admin,1,\"system:masters\"\nalice,alice,2,\"staff\"\n";
     private readonly CancellationTokenSource _stopping = new();
     private readonly string _tokenFile = Path.GetTempFileName();
@@ -51,11 +51,7 @@ internal sealed class TestServer : IAsyncDisposable
         Func<ServerOptions, ServerOptions>? change = null, MemoryEtcd? store = null, MemoryEtcd? otherStore = null)
     {
         TestServer server = new(change, store, otherStore);
-        while ((await server.Get("/readyz")).Code != 200)
-        {
-            await server.PassAsync();
-        }
-
+        await server.Until(() => server.Get("/readyz"), static answer => Task.FromResult(answer.Code == 200));
         if (store is null)
         {
             (await server.Post("/api/v1/namespaces/default/serviceaccounts", """{"metadata":{"name":"default"}}""")).Is(201);
@@ -115,26 +111,13 @@ internal sealed class TestServer : IAsyncDisposable
     /// <summary>Repeats a request until the response meets the condition, because the server's caches lag behind its store.</summary>
     public async Task<TestAnswer> Until(Func<Task<TestAnswer>> ask, Func<TestAnswer, Task<bool>> holds)
     {
-        TestAnswer answer = await ask();
-        for (int passes = 0; !await holds(answer); passes++)
-        {
-            if (passes == PassesMax)
-            {
-                Assert.Fail($"{answer.Request}: still not what the test waits for after {passes} tries: {answer.Code} {answer.Text}");
-            }
-
-            await PassAsync();
-            answer = await ask();
-        }
-
-        return answer;
-    }
-
-    /// <summary>Yields the CPU to the server and advances its clock, so that retries after a back-off can run.</summary>
-    private async Task PassAsync()
-    {
-        await Task.Delay(1, TestContext.Current.CancellationToken);
-        Time.Advance(TimeSpan.FromMilliseconds(20));
+        // The clock advances so that retries after a back-off can run.
+        TestAnswer? answer = null;
+        await Wait.AdvancingAsync(
+            () => Time.Advance(TimeSpan.FromMilliseconds(20)),
+            async () => await holds(answer = await ask()),
+            () => $"{answer!.Request}: {answer.Code} {answer.Text}");
+        return answer!;
     }
 
     public async ValueTask DisposeAsync()
