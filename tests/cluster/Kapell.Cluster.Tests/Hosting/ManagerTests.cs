@@ -7,8 +7,10 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Component;
 using Kapell.Hosting;
+using Kapell.Cluster.Tenants;
 using Kapell.Machinery;
 using Kapell.Testing;
+using Kapell.TestKit;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
@@ -202,6 +204,79 @@ public sealed class ManagerTests : IAsyncLifetime
         Assert.Null(await _cluster.UntilAsync(() => Client.FindAsync(Resources.Pods, new ObjectKey("default", "node"), None),
             static pod => pod is null, None));
     }
+
+    [Fact]
+    public async Task The_status_names_why_a_pod_does_not_run_and_an_evicted_pod_is_replaced()
+    {
+        await CreateAsync("a");
+        KubeObject pod = await FirstPodAsync();
+        string name = pod.Spec.Items("containers").Single().Text("name");
+        await SetStatusAsync(pod, new { conditions = new[] { new { type = "PodScheduled", status = "False", message = "no room" } } });
+        await UntilAsync("a", Tenant.Starting, "waits for a node: no room");
+
+        object state = new { waiting = new { reason = "ErrImagePull" } };
+        await SetStatusAsync(pod, new { containerStatuses = new[] { new { name, state } } });
+        await UntilAsync("a", Tenant.Failed, "kapell images build --node makes the image");
+
+        state = new { waiting = new { reason = "CrashLoopBackOff" } };
+        object lastState = new { terminated = new { exitCode = 137, reason = "OOMKilled" } };
+        await SetStatusAsync(pod, new { containerStatuses = new[] { new { name, state, lastState } } });
+        await UntilAsync("a", Tenant.Failed, "ended (OOMKilled)");
+
+        await SetStatusAsync(pod, new { phase = "Failed" });
+        await Wait.ForAsync(() => Client.FindAsync(Resources.Pods, pod.Key, None), next => next is not null && next.Uid != pod.Uid);
+    }
+
+    [Fact]
+    public async Task Node_pods_and_health_follow_the_control_plane_within_what_the_namespace_and_the_spec_allow()
+    {
+        await CreateAsync("a", "{nodeGroups: [{name: small, kind: Pods, max: 2}]}");
+        KubeObject pod = await FirstPodAsync();
+        TenantState report = new("", "", "", "", ["small-a", "small-b", "small-c", "other-a"]);
+        await using (await TenantPort.StartAsync(
+            new IPEndPoint(IPAddress.Loopback, _tenants[0].OwnPorts.State),
+            TenantKeys.Read(await Client.GetAsync(Resources.Secrets, pod.Key, None)).Token,
+            (path, _, _) => Task.FromResult<JsonObject?>(
+                path == TenantState.InvitePath ? new JsonObject { ["token"] = "token", ["hash"] = "hash" } : report.ToJson())))
+        {
+            await SetStatusAsync(pod, new { podIP = "192.0.2.1" });
+            await UntilAsync("a", Tenant.Ready, "need the namespace's label");
+            Assert.Empty(await NodesAsync());
+
+            JsonObject allowed = new() { ["labels"] = new JsonObject { [NodePods.AllowLabel] = "allowed" } };
+            await Client.MergeAsync(Resources.Namespaces, new ObjectKey("", "default"), new() { ["metadata"] = allowed }, None);
+            await Wait.ForAsync(NodesAsync, static nodes => nodes == "small-a small-b");
+
+            report = report with { Nodes = ["small-b"], Faults = "backup: no room" };
+            await Wait.ForAsync(NodesAsync, static nodes => nodes == "small-b");
+            await UntilAsync("a", Tenant.Ready, "backup: no room");
+
+            report = report with { NotReady = "the store is full" };
+            await UntilAsync("a", Tenant.Failed, "the store is full");
+        }
+
+        // A silent control plane is not ready, and keeps its nodes.
+        await UntilAsync("a", Tenant.Starting);
+        Assert.Equal("small-b", await NodesAsync());
+    }
+
+    private async Task<string> NodesAsync()
+    {
+        KubeList pods = await Client.ListAsync(Resources.Pods, "default", None);
+        return string.Join(' ', pods.Items.Select(static p => p.Labels.GetValueOrDefault(TenantObjects.NodeLabel)).OfType<string>());
+    }
+
+    private async Task<KubeObject> FirstPodAsync() =>
+        (await Wait.ForAsync(() => Client.ListAsync(Resources.Pods, "default", None), static pods => pods.Items.Count > 0)).Items[0];
+
+    private async Task SetStatusAsync(KubeObject pod, object status) => await Client.PatchAsync(
+        Resources.Pods, pod.Key, PatchKind.Merge, JsonSerializer.SerializeToNode(new { status })!, RequestOptions.For("status"), None);
+
+    private Task<KubeObject> UntilAsync(string name, string phase, string message) => Wait.ForAsync(
+        () => Client.GetAsync(HostedCluster.Resource, new ObjectKey("default", name), None),
+        cluster => cluster.Status.Text("phase") == phase
+            && cluster.Status.Items("conditions").Any(c => c.Text("message").Contains(message, StringComparison.Ordinal)),
+        static cluster => $"{cluster.Status}");
 
     private static string MessageOf(KubeObject cluster) => cluster.Status.Items("conditions").First().Text("message");
 
