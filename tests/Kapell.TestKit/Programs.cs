@@ -29,6 +29,15 @@ public static class Programs
         return path;
     }
 
+    /// <summary>Skips the test unless all of these programs are in <c>PATH</c>.</summary>
+    public static void Require(params string[] names)
+    {
+        foreach (string name in names)
+        {
+            Assert.SkipWhen(OnPath(name) is null, $"needs {name}");
+        }
+    }
+
     /// <summary>Returns the path of a project's executable, in the configuration that the tests were built in.</summary>
     public static string Built(string project, string name)
     {

@@ -67,9 +67,13 @@ public sealed class TestProcess : IAsyncDisposable
     }
 
     /// <summary>Runs a program to its end, and returns its standard output. An exit code other than 0 fails the test.</summary>
-    public static async Task<string> RunAsync(string program, params IEnumerable<string> arguments)
+    public static Task<string> RunAsync(string program, params IEnumerable<string> arguments) =>
+        RunAsync(Wait.Deadline, program, arguments);
+
+    /// <summary>Runs a program that may need longer than <see cref="Wait.Deadline"/>.</summary>
+    public static async Task<string> RunAsync(TimeSpan within, string program, params IEnumerable<string> arguments)
     {
-        Outcome outcome = await CaptureAsync(program, arguments);
+        Outcome outcome = await CaptureAsync(program, arguments, within);
         Assert.True(outcome.ExitCode == 0, $"{program} {string.Join(' ', arguments)}: {outcome}");
         return outcome.Output;
     }
@@ -137,13 +141,13 @@ public sealed class TestProcess : IAsyncDisposable
         _process.Dispose();
     }
 
-    private static async Task<Outcome> CaptureAsync(string program, IEnumerable<string> arguments)
+    private static async Task<Outcome> CaptureAsync(string program, IEnumerable<string> arguments, TimeSpan? within = null)
     {
         using TestFolder folder = new();
         string output = folder.PathOf("output");
         await using TestProcess process =
             Start("/bin/sh", ["-c", "exec \"$@\" >\"$0\"", output, program, .. arguments], name: Path.GetFileName(program));
-        Outcome outcome = new(await process.ExitCodeAsync(), File.ReadAllText(output), process.Output);
+        Outcome outcome = new(await process.ExitCodeAsync(within), File.ReadAllText(output), process.Output);
         File.Delete(process.LogFile);
         return outcome;
     }

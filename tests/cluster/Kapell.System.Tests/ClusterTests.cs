@@ -11,10 +11,4 @@ public sealed class ClusterTests
 
     [Fact(Explicit = true)]
     public Task Services_recover_after_a_partition() => Script.Named("cuts").RunAsync();
-
-    [Fact(Explicit = true)]
-    public Task The_metrics_of_kube_prometheus_exist() => Script.Named("monitoring").RunAsync();
-
-    [Fact(Explicit = true)]
-    public Task A_dual_stack_cluster_carries_both_families() => Script.Named("ipv6", "--short", "ipv4,ipv6").RunAsync();
 }

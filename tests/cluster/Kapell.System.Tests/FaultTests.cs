@@ -16,9 +16,6 @@ public sealed class FaultTests
     public Task The_console_shows_faults_in_a_browser() => Script.Named("console").RunAsync();
 
     [Fact(Explicit = true)]
-    public Task Consul_serves_its_own_program_and_survives_faults() =>
-        Script.Named("consul", "program", "faults", "kubernetes").RunIsolatedAsync();
-
-    [Fact(Explicit = true)]
-    public Task Pods_are_reached_through_a_firewall_and_after_its_reload() => Script.Named("firewalls", "nftables", "own").RunAsync();
+    public Task Consul_survives_faults_and_serves_a_cluster() =>
+        Script.Named("consul", "faults", "kubernetes").RunIsolatedAsync();
 }

@@ -9,11 +9,11 @@ public sealed class NewcomerTests
     public Task Up_works_without_root_through_sudo_and_with_a_configuration_file() => Script.Named("settings").RunAsync();
 
     [Fact(Explicit = true)]
-    public Task The_tour_shows_what_it_claims() => Script.Named("tour", "en").RunAsync();
+    public Task The_tour_shows_what_it_claims() => TourRun.PassesAsync(Script.DefaultLimit, "en");
 
     [Fact(Explicit = true)]
-    public Task A_chapter_runs_in_Korean() => Script.Named("tour", "ko", "leader").RunAsync();
+    public Task A_chapter_runs_in_Korean() => TourRun.PassesAsync(Script.DefaultLimit, "ko", "leader");
 
     [Fact(Explicit = true)]
-    public Task An_exercise_is_solved() => Script.Named("tour", "ko", "--exercises", "port").RunAsync();
+    public Task An_exercise_is_solved() => TourRun.PassesAsync(Script.DefaultLimit, "ko", "--exercises", "port");
 }

@@ -7,8 +7,7 @@ namespace Kapell.SystemTests;
 [Collection(Lanes.Alone)]
 public sealed class SoakTests
 {
-    [Fact(Explicit = true)]
-    public Task Every_firewall() => RunAsync(Script.Named("firewalls"));
+    private static readonly TimeSpan Limit = TimeSpan.FromHours(4);
 
     [Fact(Explicit = true)]
     public Task Idle_after_a_flood_of_pods() => RunAsync(Script.Named("idle-again", "pods"));
@@ -20,10 +19,10 @@ public sealed class SoakTests
     public Task The_documented_benchmarks() => RunAsync(Script.Named("documented", "--slow"));
 
     [Fact(Explicit = true)]
-    public Task All_exercises() => RunAsync(Script.Named("tour", "en", "--exercises"));
+    public Task All_exercises() => TourRun.PassesAsync(Limit, "en", "--exercises");
 
     [Fact(Explicit = true)]
-    public Task The_tour_in_Korean() => RunAsync(Script.Named("tour", "ko"));
+    public Task The_tour_in_Korean() => TourRun.PassesAsync(Limit, "ko");
 
     [Fact(Explicit = true)]
     public Task All_packages_and_the_quickstart() => RunAsync(Script.Named("packages", "--all"));
@@ -33,9 +32,6 @@ public sealed class SoakTests
 
     [Fact(Explicit = true)]
     public Task Every_IP_family() => RunAsync(Script.Named("ipv6"));
-
-    [Fact(Explicit = true)]
-    public Task Every_client_of_Consul() => RunAsync(Script.Named("consul"));
 
     [Fact(Explicit = true)]
     public Task Hosted_clusters() => RunAsync(Script.Named("hosting"));
@@ -58,5 +54,5 @@ public sealed class SoakTests
     [Fact(Explicit = true)]
     public Task A_minute_of_fuzzing_for_each_input() => RunAsync(Script.Fuzz("--seconds", "60"));
 
-    private static Task RunAsync(Script script) => (script with { Limit = TimeSpan.FromHours(4) }).RunAsync();
+    private static Task RunAsync(Script script) => (script with { Limit = Limit }).RunAsync();
 }

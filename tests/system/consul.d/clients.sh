@@ -44,11 +44,12 @@ with_vault() {
       "api_addr = \"http://127.0.0.1:$port\" disable_mlock = true disable_clustering = true" >vault$port.hcl
     start vault$port vault server -config vault$port.hcl; first=${first:-${pids[-1]}}
   done
+  says "Vault listens" "Initialized +false" vault status || return
   says "Vault starts on Consul storage" "Root Token" vault operator init -key-shares 1 -key-threshold 1 || return
   key=$(awk '/Unseal Key/ { print $NF }' out) VAULT_TOKEN=$(awk '/Root Token/ { print $NF }' out)
   vault operator unseal "$key" >/dev/null
   says "Vault is active" "Success" vault secrets enable -path s kv
-  vault kv put s/db password=one >/dev/null
+  says "Vault stores a secret" "Success" vault kv put s/db password=one
   says "a second Vault stands by" "standby" vault operator unseal -address http://127.0.0.1:8210 "$key"
   says "Vault registers itself" '"Port": 8200' get "127.0.0.1:8500/v1/health/service/vault?passing&tag=active"
   kill -9 "$first"
@@ -63,7 +64,7 @@ with_patroni() {
   for i in 1 2; do
     cat >pg/$i.yml <<YAML
 {scope: db, name: db$i, consul: {host: "127.0.0.1:8500", register_service: true}, restapi: {listen: "127.0.0.2:800$i", connect_address: "127.0.0.2:800$i"},
- bootstrap: {dcs: {ttl: 20, loop_wait: 2, retry_timeout: 3, synchronous_mode: true}, pg_hba: [host all all 127.0.0.0/8 trust, host replication all 127.0.0.0/8 trust]},
+ bootstrap: {dcs: {ttl: 20, loop_wait: 2, retry_timeout: 8, synchronous_mode: true}, pg_hba: [host all all 127.0.0.0/8 trust, host replication all 127.0.0.0/8 trust]},
  postgresql: {listen: "127.0.0.2:544$i", connect_address: "127.0.0.2:544$i", data_dir: $work/pg/$i, bin_dir: $bin, parameters: {unix_socket_directories: $work/pg},
    authentication: {superuser: {username: postgres}, replication: {username: copy, password: copy}}}}
 YAML

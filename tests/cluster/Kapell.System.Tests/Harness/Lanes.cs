@@ -12,6 +12,9 @@ public static class Lanes
     /// <summary>Tests with whole clusters in a lab or as a process.</summary>
     public const string Clusters = "clusters";
 
+    /// <summary>A second lane of that kind, so that neither takes much longer than the others.</summary>
+    public const string MoreClusters = "more clusters";
+
     /// <summary>Tests that measure how long clients wait. This lane runs after all others.</summary>
     public const string Alone = "alone";
 

@@ -9,8 +9,10 @@ internal sealed record Script(string Ending, string Program, params string[] Arg
 {
     private const int LinesAfterFailure = 8;
 
+    public static TimeSpan DefaultLimit { get; } = TimeSpan.FromMinutes(20);
+
     /// <summary>The time after which the script gets SIGTERM. It then has 30 s to clean up.</summary>
-    public TimeSpan Limit { get; init; } = TimeSpan.FromMinutes(40);
+    public TimeSpan Limit { get; init; } = DefaultLimit;
 
     /// <summary>A script of <c>tests/system</c>. The one named <c>two-nodes</c> ends with "two nodes done".</summary>
     public static Script Named(string name, params string[] arguments) =>

@@ -9,4 +9,13 @@ internal static class Suite
     public const string Quick = "quick";
     public const string Slow = "slow";
     public const string Soak = "soak";
+
+    /// <summary>A second trait, for the slow tests that <c>./test</c> starts first.</summary>
+    public const string Stage = "Stage";
+
+    /// <summary>The stage that the other slow tests wait for, because their labs would starve a compiler.</summary>
+    public const string Builds = "builds";
+
+    /// <summary>The stage that runs beside the builds, and may outlast them.</summary>
+    public const string Background = "background";
 }

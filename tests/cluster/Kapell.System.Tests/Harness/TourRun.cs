@@ -1,0 +1,24 @@
+using Kapell.TestKit;
+
+namespace Kapell.SystemTests.Harness;
+
+internal static class TourRun
+{
+    /// <summary>Runs <c>kapell tour</c>, whose chapters check their own claims. Without root, only those about the store run.</summary>
+    public static async Task PassesAsync(TimeSpan limit, string language, params string[] arguments)
+    {
+        Programs.Require("kubectl", "etcdctl", "containerd");
+
+        // The SIGTERM of timeout lets a hung tour remove its lab.
+        await using TestProcess tour = TestProcess.Start(
+            "timeout",
+            [$"{limit.TotalSeconds}", Programs.Kapell, "tour", "--no-questions", "--lang", language, .. arguments],
+            new Dictionary<string, string?> { ["KAPELL_LAB"] = $"tour-{language}", ["SUDO_USER"] = null },
+            Checkout.Root,
+            "tour");
+        int code = await tour.ExitCodeAsync(limit + Wait.Deadline);
+        string[] failedChecks = [.. File.ReadLines(tour.LogFile).Where(static line => line.Contains('✗', StringComparison.Ordinal))];
+        Assert.True(code == 0 && failedChecks.Length == 0, $"the tour ended with {code}\n{string.Join('\n', failedChecks)}\n{tour.Tail}");
+        Assert.Matches(@"(?m)^\d+/\d+ ", tour.Output); // a chapter's heading
+    }
+}

@@ -1,0 +1,72 @@
+using Kapell.SystemTests.Harness;
+
+namespace Kapell.SystemTests;
+
+/// <summary>Hosted clusters in real containers. <c>tests/system/hosting</c> is the long form.</summary>
+[Trait(Suite.Name, Suite.Slow)]
+[Collection(Lanes.MoreClusters)]
+public sealed class HostingTests
+{
+    private const string InShop = "kubectl --kubeconfig /tmp/shop.yaml";
+    private const string InCopy = "kubectl --kubeconfig /tmp/copy.yaml";
+
+    [Fact(Explicit = true)]
+    public async Task A_hosted_cluster_sleeps_wakes_is_forked_is_restored_and_runs_a_pod()
+    {
+        await using MachineLab lab = new();
+        await lab.StartAsync(await NodeImage.FolderAsync(), $"--hosting --hosting-image {NodeImage.Name}");
+
+        // On a busy machine, the first pull of the image can outlast the two minutes for which kapell cluster create waits.
+        await lab.UntilAsync("serviceaccount/default", "kubectl get serviceaccount default -oname");
+        await lab.RunAsync($"kubectl run pull --image {NodeImage.Name} --restart Never -- version");
+        await lab.RunAsync("kubectl wait pod/pull --for=jsonpath={.status.phase}=Succeeded --timeout=5m");
+
+        await lab.RunAsync("kapell cluster create shop && kapell cluster kubeconfig shop >/tmp/shop.yaml");
+        await lab.RunAsync($"{InShop} create secret generic first");
+        await SleepsAndWakesAsync(lab);
+        await IsForkedAsync(lab);
+        await IsRestoredAsync(lab);
+        await RunsAPodOnANodePodAsync(lab);
+
+        await lab.RunAsync("kapell cluster delete shop --purge");
+        await lab.UntilAsync("No resources found", "kubectl get pods,pvc,secrets -l kapell.io/cluster");
+    }
+
+    private static async Task SleepsAndWakesAsync(MachineLab lab)
+    {
+        await lab.RunAsync("kapell cluster sleep shop");
+        await lab.UntilAsync("No resources found", "kubectl get pods -l kapell.io/cluster=shop");
+        Assert.Matches("shop +Sleeping", await lab.RunAsync("kapell cluster list"));
+        await lab.UntilAsync("secret/first", $"{InShop} get secrets -oname");
+    }
+
+    private static async Task IsForkedAsync(MachineLab lab)
+    {
+        const string Authority = "config view --raw -ojsonpath={..certificate-authority-data}";
+        await lab.RunAsync("kapell cluster fork shop copy && kapell cluster kubeconfig copy >/tmp/copy.yaml");
+        Assert.NotEqual(await lab.RunAsync($"{InShop} {Authority}"), await lab.RunAsync($"{InCopy} {Authority}"));
+        await lab.RunAsync($"{InCopy} delete secret first");
+        await lab.RunAsync("kapell cluster delete copy --purge");
+        Assert.Equal("secret/first\n", await lab.RunAsync($"{InShop} get secrets -oname"));
+    }
+
+    private static async Task IsRestoredAsync(MachineLab lab)
+    {
+        await lab.RunAsync($"{InShop} create secret generic last");
+        await lab.RunAsync("kapell cluster delete shop");
+        Assert.Matches("shop +Deleted", await lab.RunAsync("kapell cluster list"));
+        await lab.RunAsync("kapell cluster restore shop --nodes 1 --node-kind pods");
+        Assert.Equal("secret/first\nsecret/last\n", await lab.RunAsync($"{InShop} get secrets -oname"));
+    }
+
+    private static async Task RunsAPodOnANodePodAsync(MachineLab lab)
+    {
+        await lab.UntilAsync("need the namespace's label", "kapell cluster list");
+        Assert.Empty(await lab.RunAsync("kubectl get pods -l kapell.io/node-pod -oname"));
+        await lab.RunAsync("kubectl label namespace default kapell.io/node-pods=allowed");
+        await lab.RunAsync($"{InShop} run guest --image busybox --image-pull-policy IfNotPresent -- sh -c 'echo greeting; sleep 1d'");
+        await lab.RunAsync($"{InShop} wait pod/guest --for=condition=Ready --timeout=5m");
+        await lab.UntilAsync("greeting", $"{InShop} logs guest");
+        await lab.UntilAsync("HOSTNAME=guest", $"{InShop} exec guest -- env");
+    }
+}
