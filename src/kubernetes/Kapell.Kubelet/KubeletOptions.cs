@@ -85,6 +85,8 @@ internal sealed record KubeletOptions
     /// <summary>The folder of this node's local-path volumes; empty if the path in each volume counts.</summary>
     public string LocalPathDir { get; init; } = "";
 
+    public IReadOnlyList<HostPathMapping> HostPathMap { get; init; } = [];
+
     public EvictionSettings Eviction { get; init; } = new();
 
     public GarbageSettings Garbage { get; init; } = new();

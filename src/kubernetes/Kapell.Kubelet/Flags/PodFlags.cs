@@ -12,7 +12,7 @@ internal sealed class PodFlags
     private readonly FlagSet _flags;
     private readonly FlagValue<string> _manifests, _logs, _domain, _resolv, _logSize, _infra, _providers, _providerFolder, _auth,
         _localPath;
-    private readonly FlagValue<IReadOnlyList<string>> _dns, _sysctls, _byPriority;
+    private readonly FlagValue<IReadOnlyList<string>> _dns, _sysctls, _byPriority, _pathMap;
     private readonly FlagValue<int> _maxPods, _perCore, _logFiles, _parallel;
     private readonly FlagValue<long> _pids, _ids;
     private readonly FlagValue<bool> _seccomp, _serial;
@@ -49,6 +49,7 @@ internal sealed class PodFlags
             "How often the sizes of logs are checked.");
         _localPath = table.String("local-path-dir", "", "",
             "The folder of kapell local-path. A volume is found in it by its name, also after the folder has moved.");
+        _pathMap = table.List("host-path-map", "", [], "SOURCE:PATH[:ro]: hostPath and local volumes at or below PATH use SOURCE.");
 
         _flags.Group("Images");
         _infra = table.String("pod-infra-container-image", "", "", "The sandbox image: never collected.");
@@ -94,6 +95,7 @@ internal sealed class PodFlags
             RegistryPullMax = _serial.Value ? 1 : Math.Max(1, _parallel.Value), CredentialProviderConfig = _providers.Value,
             CredentialProviderDir = _providerFolder.Value, ShutdownStages = Stages(), IdsPerPod = _ids.Value,
             RegistryAuthFiles = _auth.Value.Length > 0 ? [_auth.Value] : [], LocalPathDir = _localPath.Value,
+            HostPathMap = [.. _pathMap.Value.Select(HostPathMapping.Parse)],
         };
     }
 

@@ -53,6 +53,7 @@ internal static class PodServicesFactory
         VolumeMounts mounts = new(new SubPaths(files, options), features, runtimeHandlers, log)
         {
             Labels = machine.HasSeLinux ? new SeLinuxLabels(objects) : null,
+            HostPathMap = options.HostPathMap,
         };
         CredentialProviders providers = new(
             CredentialProviderConfig.Read(options.CredentialProviderConfig, options.CredentialProviderDir),

@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using System.Text.Json;
+using Kapell.Kubelet.Model;
 using Kapell.Machinery;
 using Kapell.Storage;
 
@@ -19,9 +20,9 @@ internal static class HostPaths
     /// <summary>S_IFREG. <see cref="File.Exists"/> is also true for sockets and devices.</summary>
     private const int RegularFile = 0x8000;
 
-    public static string Check(JsonElement source)
+    public static string Check(JsonElement source, IReadOnlyList<HostPathMapping> mappings)
     {
-        string path = source.Text("path");
+        string path = HostPathMapping.Resolve(mappings, source.Text("path"));
         string type = source.Text("type");
         switch (type)
         {

@@ -16,11 +16,15 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
     private const int BlockDevice = 0x6000; // S_IFBLK
     private readonly VolumeTurns _turns = new();
 
+    /// <returns>The path on the host of a hostPath volume.</returns>
+    public string SetUpHostPath(JsonElement source) => HostPaths.Check(source, options.HostPathMap);
+
     /// <returns>The path of the folder or device on the host.</returns>
     public async Task<string> SetUpAsync(Pod pod, KubeObject volume, bool isReadOnly, CancellationToken cancellation)
     {
         JsonElement local = volume.Spec.Get("local");
-        string path = LocalPathName.FolderOf(volume, options.LocalPathDir) ?? local.Text("path");
+        string path = LocalPathName.FolderOf(volume, options.LocalPathDir)
+            ?? HostPathMapping.Resolve(options.HostPathMap, local.Text("path"));
         string? device = Native.FileType(path) == BlockDevice ? MountTable.RealPath(path) : null;
         if (volume.Spec.Text("volumeMode") == "Block")
         {
@@ -38,7 +42,7 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
             throw new VolumeException($"path \"{path}\" does not exist");
         }
 
-        if (!isReadOnly)
+        if (!isReadOnly && !HostPathMapping.Protects(options.HostPathMap, path))
         {
             ownership.Take(pod, volume.Name, path, volume);
         }

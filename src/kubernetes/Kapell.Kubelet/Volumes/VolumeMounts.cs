@@ -18,6 +18,8 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
     /// <summary>Null on a machine without SELinux.</summary>
     public SeLinuxLabels? Labels { get; init; }
 
+    public IReadOnlyList<HostPathMapping> HostPathMap { get; init; } = [];
+
     /// <param name="volumes">The host path of each volume, or the image ID of an image volume, by name.</param>
     /// <exception cref="StartException">A mount cannot be prepared. The message contains no host path.</exception>
     public async Task<IReadOnlyList<Mount>> ForAsync(
@@ -50,7 +52,7 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
             mounts.Add(new Mount
             {
                 ContainerPath = path,
-                Readonly = fromApi || mount.Bool("readOnly") || IsClaimedToRead(pod, name),
+                Readonly = fromApi || mount.Bool("readOnly") || IsClaimedToRead(pod, name) || HostPathMapping.Protects(HostPathMap, source),
                 RecursiveReadOnly = IsRecursive(mount, name, recursive),
                 SelinuxRelabel = Labels is not null && await Labels.AppliesAsync(pod, VolumeOf(pod, name), cancellation),
                 HostPath = Part(pod, spec, mount, mounts.Count, source, environment),
