@@ -3,6 +3,7 @@ using Kapell.Base;
 using Kapell.Bench.Api;
 using Kapell.Bench.Consul;
 using Kapell.Bench.Ingress;
+using Kapell.Bench.Kubernetes;
 using Kapell.Bench.Scale;
 using Kapell.Bench.Scheduling;
 using Kapell.Bench.Suite;
@@ -26,6 +27,7 @@ try
         ["cluster", .. string[] rest] => await ClusterCommand.RunAsync(rest, Console.Out, stopping.Token),
         ["scheduler", .. string[] rest] => await SchedulerCommand.RunAsync(rest, Console.Out, stopping.Token),
         ["ingress", .. string[] rest] => await IngressCommand.RunAsync(rest, Console.Out, stopping.Token),
+        ["push", .. string[] rest] => await PushCommand.RunAsync(rest, Console.Out, stopping.Token),
         ["suite", .. string[] rest] => await SuiteCommand.RunAsync(rest, Console.Out, stopping.Token),
         _ => await BenchCommand.RunAsync(args, Console.Out, stopping.Token),
     };

@@ -32,7 +32,13 @@ internal static class HelpText
           why [KIND/NAME]     list what does not work, or explain why an object does not
           changes             what has changed since a moment, and who changed it
           at TIME get ...     kubectl get, from the past: at "10 minutes ago" get pods
-          images              build, import or list the images that the local registry serves
+          images              build, import, list or remove the images that its nodes get without a registry
+
+        Clusters for development, each from up --name NAME:
+          list                all clusters and labs of this machine
+          save NAME           keep its objects and volumes
+          reset NAME          go back to them
+          delete NAME         remove it with all its data
 
         Clusters on request, as pods of one that runs up --hosting:
           cluster             create, list, fork, put to sleep, delete and restore them

@@ -50,7 +50,7 @@ internal static class Program
             Environment.SetEnvironmentVariable("DOTNET_SYSTEM_NET_SOCKETS_INLINE_COMPLETIONS", "1");
         }
 
-        if (command is "status" or "down" or "invite" or "remove" or "lab" or "tour")
+        if (command is "status" or "down" or "delete" or "save" or "reset" or "invite" or "remove" or "lab" or "tour")
         {
             SystemRoots.Skip(); // these commands verify servers only with the CAs of a data folder
         }
@@ -101,13 +101,22 @@ internal static class Program
         switch (command)
         {
             case "up":
-                return await UpCommand.RunAsync(args, new QuietClock(MachineClock.Current), output);
+                return await NamedUp.RunAsync(args, new QuietClock(MachineClock.Current), output);
             case "join":
                 return Platform.IsLinux ? await JoinCommand.RunAsync(args, new QuietClock(MachineClock.Current), output)
                     : throw new UpException("a node that joins a cluster runs containers, and those need Linux",
                         "kapell up, for a cluster with simulated nodes");
             case "down":
                 return await DownCommand.RunAsync(args, MachineClock.Current, output);
+            case "list":
+                return ListCommand.Run(args, output);
+            case "delete":
+                return await new ClusterCommands(MachineClock.Current, Console.In, output).DeleteAsync(args);
+            case "save":
+                return await new ClusterCommands(MachineClock.Current, Console.In, output).SaveAsync(args);
+            case "reset":
+                return Platform.IsLinux ? await new ClusterCommands(MachineClock.Current, Console.In, output).ResetAsync(args)
+                    : throw new UpException("saved states are restored on Linux", "kapell delete, and kapell up --name");
             case "backup":
                 return await BackupCommand.RunAsync(args, MachineClock.Current, output, CancellationToken.None);
             case "restore":
@@ -137,7 +146,7 @@ internal static class Program
                 return Platform.IsLinux ? await InviteCommand.RunAsync(args, MachineClock.Current, output, errors, CancellationToken.None)
                     : throw new UpException("only Linux has nodes that other machines can join", "run the cluster on Linux");
             case "images":
-                return Platform.IsLinux ? await ImagesCommand.RunAsync(args, output, CancellationToken.None)
+                return Platform.IsLinux ? await ImagesCommand.RunAsync(args, MachineClock.Current, output, CancellationToken.None)
                     : throw new UpException("images are for containers, and those need Linux", "kapell up, for simulated nodes");
             case "cluster":
                 return await ClusterCommand.RunAsync(args, new QuietClock(MachineClock.Current), output);

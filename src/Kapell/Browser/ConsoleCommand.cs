@@ -24,7 +24,7 @@ internal static class ConsoleCommand
         FlagSet flags = new("kapell console",
             "Serves a web page that shows why workloads do not run, what has changed, and the store's leader. The link works once, and " +
                 "on this machine only.");
-        FlagValue<string> kubeconfig = ClusterQuestion.KubeconfigFlag(flags);
+        ContextFlags kubeconfig = new(flags);
         FlagValue<string> labName = flags.String("lab", "",
             "The lab to show, with buttons that inject and heal faults. Without --kubeconfig, the one that kapell lab up made.");
         FlagValue<int> port = flags.Int("port", 0, "Port on 127.0.0.1; 0 takes a free one.");
@@ -42,9 +42,9 @@ internal static class ConsoleCommand
             throw new FlagException($"unknown argument \"{flags.Arguments[0]}\"");
         }
 
-        string file = ClusterQuestion.FileOf(kubeconfig.Value);
+        (string file, string context) = kubeconfig.Choose();
         KeeperClient? lab = labName.Value.Length > 0 ? new KeeperClient(labName.Value)
-            : !flags.WasSet("kubeconfig") && LabFolders.Names().Contains(KeeperClient.UsualName)
+            : !kubeconfig.IsGiven && LabFolders.Names().Contains(KeeperClient.UsualName)
             ? new KeeperClient(KeeperClient.UsualName) : null;
         if (lab is not null)
         {
@@ -64,7 +64,7 @@ internal static class ConsoleCommand
         }
 
         using KubeClient? client = !hasCluster ? null
-            : new KubeClient(ClusterQuestion.Load(file).WithUserAgent("kapell-console") with { Timeout = AnswersWithin }, time);
+            : new KubeClient(ClusterQuestion.Load(file, context).WithUserAgent("kapell-console") with { Timeout = AnswersWithin }, time);
         await Foreground.RunAsync(stopping => ServeAsync(client, lab, port.Value, time, output, stopping));
         return 0;
     }

@@ -48,7 +48,7 @@ internal static class ClusterCommand
                 + "  delete NAME        delete it; its volume, with data and backups, stays\n"
                 + "  restore NAME       bring a deleted one back, with its keys\n"
                 + "  manifest           print the objects that install hosting on any cluster");
-        FlagValue<string> kubeconfig = ClusterQuestion.KubeconfigFlag(flags);
+        ContextFlags kubeconfig = new(flags);
         FlagValue<string> space = flags.String("namespace", "", "The namespace; empty takes the kubeconfig's.");
         flags.Alias("n", "namespace");
         FlagValue<string> nodes = flags.String("nodes", "", "With create, fork and restore: a node group of this size, N or MIN:MAX.");
@@ -96,7 +96,7 @@ internal static class ClusterCommand
         }
 
         DateTimeOffset? past = at.Value.Length > 0 ? PastTime.Parse(at.Value, time.GetUtcNow(), time.LocalTimeZone) : null;
-        await ClusterQuestion.AskAsync(ClusterQuestion.FileOf(kubeconfig.Value), "kapell-cluster",
+        await ClusterQuestion.AskAsync(kubeconfig, "kapell-cluster",
             "kapell cluster list shows the clusters; kapell up --hosting installs their kind", time, client =>
         {
             ClusterActions actions = new(client, space.Value.Length > 0 ? space.Value : client.Config.Namespace, time, output);

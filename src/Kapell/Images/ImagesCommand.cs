@@ -1,30 +1,36 @@
 using System.Runtime.Versioning;
 using Kapell.Base;
 using Kapell.Cli.Settings;
+using Kapell.Cli.Up;
 using Kapell.Cluster.DataFolder;
 using Kapell.Node.Images;
+using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Images;
 
-/// <summary><c>kapell images build</c>, <c>import</c> and <c>list</c>: the folder of archives that the local registry serves.</summary>
+/// <summary><c>kapell images</c>: the images that nodes get without a remote registry.</summary>
 [SupportedOSPlatform("linux")]
 internal static class ImagesCommand
 {
-    public static IReadOnlyList<string> Verbs { get; } = ["build", "import", "list"];
+    public static IReadOnlyList<string> Verbs { get; } = ["build", "import", "list", "rm", "prune"];
 
-    public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, CancellationToken stopping)
+    public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new(
-            "kapell images (build [NAME]|import FILE|list)",
-            "Fills the folder of images that kapell up serves, or lists its images. Pods find an image there at once, also while the "
-                + "cluster runs.\n" +
+            "kapell images (build [NAME]|import FILE|list|rm IMAGE...|prune)",
+            "Fills the folder of images that kapell up serves, or lists its images. When an import returns, the running nodes of this "
+                + "machine have the new content.\n" +
             "build makes pause, busybox and nginx, which pods then get even if their registry answers; with a name, it makes an image from "
                 + "Debian packages and your files.\n" +
             "import takes what docker save, podman save and skopeo copy write, also compressed with gzip, zstd, xz or bzip2; - is the "
-                + "standard input.");
-        FlagValue<string> dir = flags.String("dir", ClusterLayout.DefaultImages, "The folder of image archives.");
+                + "standard input.\n" +
+            "rm removes a tag, also from the registry and the nodes. prune frees the content that has no tag and no container.");
+        flags.String("dir", ClusterLayout.DefaultImages, "The folder of image archives.");
+        FlagValue<string> name = flags.String("name", "",
+            "The one cluster to work on, instead of all that read the folder. For import, a name that no cluster has counts as --as.");
+        flags.String("data-dir", "", "The same for a cluster without a name.");
         flags.Group("build NAME");
         FlagValue<IReadOnlyList<string>> packages = flags.List("package", [], "Debian packages to install, with their dependencies.");
         FlagValue<IReadOnlyList<string>> copies = flags.List("copy", [], "DIR:/path puts the content of a folder into the image.",
@@ -43,7 +49,9 @@ internal static class ImagesCommand
         FlagValue<bool> node = flags.Bool("node", false,
             "Build an image that runs kapell up or join in a container, with the native kapell of --program.");
         flags.Group("import FILE");
-        FlagValue<string> name = flags.String("name", "", "The image's name, for an archive that has none.");
+        FlagValue<string> rename = flags.String("as", "", "The image's name, instead of the one in the archive.");
+        flags.Group("prune");
+        FlagValue<bool> all = flags.Bool("all", false, "Also remove the pushed tags that no pod has.");
         flags.Group("list");
         ReportFormat format = new(flags);
         flags.Examples.Add("kapell images build");
@@ -57,12 +65,13 @@ internal static class ImagesCommand
             return flags.HelpWanted ? 0 : 2;
         }
 
-        string folder = (flags.WasSet("dir") ? null : ConfigFile.PathIn(ConfigFile.Usual, "images")
-            ?? new KeptFlags(new ClusterLayout(DataDirFlag.Own)).ReadInForce()
-                .FirstOrDefault(static s => s is { Name: "images", Text.Length: > 0 })?.Text)
-            ?? Path.GetFullPath(dir.Value);
+        // The flag --name of import named the image before clusters had names.
+        bool namesImage = flags.Arguments[0] == "import" && !flags.WasSet("as")
+            && (flags.WasSet("dir") || !ClusterCatalog.IsName(name.Value) || ClusterCatalog.FindVisible(name.Value) is null);
+        ImageTarget target = TargetOf(flags, flags.WasSet("name") && !namesImage, time);
+        string folder = target.Folder;
         string? argument = flags.Arguments.ElementAtOrDefault(1);
-        if (flags.Arguments.Count > 2)
+        if (flags.Arguments.Count > 2 && flags.Arguments[0] != "rm")
         {
             throw new FlagException($"unexpected argument \"{flags.Arguments[2]}\"");
         }
@@ -88,6 +97,8 @@ internal static class ImagesCommand
                     environment.Value,
                     user.Value, entrypoint.Value),
                     output, stopping);
+                string built = ImageStore.Normalize(argument);
+                await (flags.WasSet("dir") ? target.RefreshAsync(built, stopping) : target.LoadAsync([built], output, stopping));
                 return 0;
             case "build" when packages.Value.Count + copies.Value.Count > 0:
                 throw new FlagException("an image needs a name: kapell images build NAME --package PACKAGE");
@@ -95,21 +106,72 @@ internal static class ImagesCommand
                 await ImageBuilder.BuildAllAsync(folder, output, stopping);
                 return 0;
             case "import":
-                await ImportAsync(argument ?? throw new FlagException("say which file: kapell images import FILE"), folder, name.Value,
-                    output, stopping);
+                string file = argument ?? throw new FlagException("say which file: kapell images import FILE");
+                IReadOnlyList<string> imported = await ImportAsync(file, folder, namesImage ? name.Value : rename.Value, output, stopping);
+                await target.LoadAsync(imported, output, stopping);
                 return 0;
             case "list":
                 Action<string> warn = format.IsJson ? Console.Error.WriteLine : output.WriteLine;
-                ImageStore images = new(folder, warn), standIns = new(FallbackImages.FolderIn(folder), warn);
-                format.Print(output, images.References.Union(standIns.References).Order(StringComparer.Ordinal), static image => image,
-                    static image => new() { ["image"] = image });
+                format.Print(output, target.List(warn), static image => image, static image => new() { ["image"] = image });
+                return 0;
+            case "rm" when argument is null:
+                throw new FlagException("say which image: kapell images rm IMAGE");
+            case "rm":
+                foreach (string image in flags.Arguments.Skip(1))
+                {
+                    await target.RemoveAsync(ImageStore.Normalize(image), output, stopping);
+                }
+
+                return 0;
+            case "prune" when argument is not null:
+                throw new FlagException($"unexpected argument \"{argument}\"");
+            case "prune":
+                await target.PruneAsync(all.Value, output, stopping);
                 return 0;
             default:
-                throw new FlagException($"unknown argument \"{flags.Arguments[0]}\": it is build, import or list")
+                throw new FlagException($"unknown argument \"{flags.Arguments[0]}\": it is build, import, list, rm or prune")
                 {
                     Meant = Closest.To(flags.Arguments[0], Verbs),
                 };
         }
+    }
+
+    private static ImageTarget TargetOf(FlagSet flags, bool namesCluster, TimeProvider time)
+    {
+        int choices = new[] { namesCluster, flags.WasSet("data-dir"), flags.WasSet("dir") }.Count(static isGiven => isGiven);
+        if (choices > 1)
+        {
+            throw new FlagException("--name, --data-dir and --dir each say where the images are: choose one");
+        }
+
+        LabMachines.OnLinux machines = new(time);
+        ClusterImages? cluster = null;
+        if (namesCluster || flags.WasSet("data-dir"))
+        {
+            ClusterLayout layout = namesCluster ? ClusterCatalog.Get(flags.ValueOf("name")).Layout
+                : new ClusterLayout(NodePath.For(flags.ValueOf("data-dir")));
+            if (!Directory.Exists(layout.Conf))
+            {
+                throw new UpException($"{layout.DataDir} holds no cluster", "kapell list");
+            }
+
+            cluster = new ClusterImages(layout, machines, time);
+        }
+
+        string shared = cluster?.SharedFolder ?? Path.GetFullPath(flags.ValueOf("dir"));
+        if (choices == 0)
+        {
+            ClusterLayout usual = new(flags.Arguments is ["list"] ? DataDirFlag.Usual : DataDirFlag.Own);
+            shared = ConfigFile.PathIn(ConfigFile.Usual, "images") ?? new ClusterImages(usual, machines, time).SharedFolder;
+        }
+
+        ImageTarget target = new(shared, cluster, machines, time);
+        if (flags.Arguments is ["import" or "rm" or "prune", ..] or ["build", _])
+        {
+            target.RefuseOutOfReach(meansUsual: choices == 0);
+        }
+
+        return target;
     }
 
     private static async Task BuildAsync(string folder, PackageImageOptions options, TextWriter output, CancellationToken stopping)
@@ -125,17 +187,21 @@ internal static class ImagesCommand
         output.WriteLine("built " + options.Reference);
     }
 
-    private static async Task ImportAsync(string file, string folder, string name, TextWriter output, CancellationToken stopping)
+    private static async Task<IReadOnlyList<string>> ImportAsync(string file, string folder, string name, TextWriter output,
+        CancellationToken stopping)
     {
         Directory.CreateDirectory(folder);
         DirectoryInfo work = Directory.CreateTempSubdirectory("kapell-import-");
         try
         {
             using SavedImages saved = await SavedImages.OpenAsync(file, work.FullName, stopping);
-            foreach (string reference in saved.WriteTo(folder, name))
+            IReadOnlyList<string> references = saved.WriteTo(folder, name);
+            foreach (string reference in references)
             {
                 output.WriteLine("imported " + reference);
             }
+
+            return references;
         }
         catch (Exception e) when (e is InvalidDataException or FileNotFoundException)
         {

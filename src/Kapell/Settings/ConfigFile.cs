@@ -12,7 +12,7 @@ namespace Kapell.Cli.Settings;
 internal static class ConfigFile
 {
     public const string OfMachine = "/etc/kapell/config.yaml";
-    private static readonly string[] OnlyFlags = ["config", "detach"];
+    private static readonly string[] OnlyFlags = ["config", "detach", "name", "ignore-unsupported"];
 
     /// <summary>The file that is read without <c>--config</c>, if it exists.</summary>
     public static string Usual => Environment.IsPrivilegedProcess && OperatingSystem.IsLinux() ? OfMachine : Path.Combine(

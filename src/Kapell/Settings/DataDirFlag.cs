@@ -1,14 +1,20 @@
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
+using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Settings;
 
-/// <summary>The flag <c>--data-dir</c> of the commands for a cluster that <c>up</c> or <c>join</c> has started.</summary>
-internal sealed class DataDirFlag(FlagSet flags, string help)
+/// <summary>The flags <c>--data-dir</c> and <c>--name</c> of the commands for a cluster that has been started.</summary>
+/// <param name="isOwnByDefault">True if the command never falls back to root's cluster.</param>
+internal sealed class DataDirFlag(FlagSet flags, string help, bool isOwnByDefault = false)
 {
-    private readonly FlagValue<string> _given = flags.String("data-dir", "",
-        $"{help} Default: that of kapell up. For a user without a cluster it is root's, {ClusterLayout.ClusterDataDir}.");
+    private readonly FlagValue<string> _given = flags.String("data-dir", "", $"{help} Default: that of kapell up."
+        + (isOwnByDefault ? "" : $" For a user without a cluster it is root's, {ClusterLayout.ClusterDataDir}."));
+
+    private readonly FlagValue<string> _name = flags.String("name", "", "The cluster of kapell up --name, instead of its folder.");
+
+    public bool IsGiven => flags.WasSet("data-dir") || flags.WasSet("name");
 
     /// <summary>The folder that <c>kapell up</c> takes for this user.</summary>
     public static string Own => ConfigFile.PathIn(ConfigFile.Usual, "data-dir") ?? ClusterLayout.DefaultDataDir;
@@ -34,9 +40,19 @@ internal sealed class DataDirFlag(FlagSet flags, string help)
     {
         get
         {
+            if (flags.WasSet("name") && flags.WasSet("data-dir"))
+            {
+                throw new FlagException("--name and --data-dir both name a cluster: choose one");
+            }
+
+            if (flags.WasSet("name"))
+            {
+                return ClusterCatalog.Get(_name.Value).Layout.DataDir;
+            }
+
             try
             {
-                return NodePath.For(!flags.WasSet("data-dir") ? Usual
+                return NodePath.For(!flags.WasSet("data-dir") ? Default
                     : _given.Value.Length > 0 ? _given.Value : throw new FlagException("--data-dir is empty"));
             }
             catch (UpException e)
@@ -45,6 +61,8 @@ internal sealed class DataDirFlag(FlagSet flags, string help)
             }
         }
     }
+
+    private string Default => isOwnByDefault ? Own : Usual;
 
     private static string RootsFolder()
     {

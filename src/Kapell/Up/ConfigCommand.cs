@@ -11,7 +11,8 @@ namespace Kapell.Cli.Up;
 internal static class ConfigCommand
 {
     /// <summary>Flags that say nothing about a machine once it runs.</summary>
-    private static readonly string[] OfOneStart = ["detach", "install", "ready-timeout", "token", "ca-hash", "control-plane"];
+    private static readonly string[] OfOneStart =
+        ["name", "ignore-unsupported", "detach", "install", "ready-timeout", "token", "ca-hash", "control-plane"];
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output)
     {
@@ -34,7 +35,7 @@ internal static class ConfigCommand
             throw new FlagException($"unknown argument \"{flags.Arguments[0]}\"");
         }
 
-        ClusterLayout layout = new((flags.WasSet("data-dir") ? null : ConfigFile.PathIn(file.Value, "data-dir")) ?? dataDir.Value);
+        ClusterLayout layout = new((dataDir.IsGiven ? null : ConfigFile.PathIn(file.Value, "data-dir")) ?? dataDir.Value);
         bool isWorker = File.Exists(layout.JoinedFile), runs = InstanceLock.Holder(layout) is not null && File.Exists(layout.ReadyFile);
         FlagSet known = (isWorker ? JoinOptions.Declare().All : new UpFlags().All).Set;
         SettingValue[] now = runs ? All(known, layout, new KeptFlags(layout).ReadInForce()) : [];

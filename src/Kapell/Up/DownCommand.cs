@@ -2,6 +2,7 @@ using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
 using Kapell.Lifecycle;
+using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;
@@ -47,7 +48,7 @@ internal static class DownCommand
 
         if (holder is > 0)
         {
-            await StopProcessAsync(holder.Value, layout, timeout.Value, time, output);
+            await ServerProcess.StopAsync(holder.Value, layout, timeout.Value, time, output);
         }
         else
         {
@@ -63,6 +64,12 @@ internal static class DownCommand
             {
                 await NodeCleaner.TerminatePodsAsync(layout, grace.Value > TimeSpan.Zero ? grace.Value : TimeSpan.MaxValue, time, output,
                     CancellationToken.None); // while DNS still answers
+            }
+
+            if (NamedCluster.In(layout) is { } named)
+            {
+                await new Teardown(named, LabMachines.Create(time), time, output)
+                    .StopWorkersAsync(now.Value ? null : grace.Value, CancellationToken.None);
             }
 
             new DnsStandby(layout).Stop();
@@ -86,29 +93,5 @@ internal static class DownCommand
         Facts facts = await RunningServer.Runner(layout, ready, time, TextWriter.Null).ObserveAsync(new ClusterStatus(withApi: false),
             default);
         return ServerReport.Of(facts).WhyNotStop(facts.Name);
-    }
-
-    public static async Task StopProcessAsync(int pid, ClusterLayout layout, TimeSpan timeout, TimeProvider time, TextWriter output)
-    {
-        long began = time.GetTimestamp();
-        if (!Signals.Send(pid, Signals.Terminate))
-        {
-            throw new UpException($"process {pid} cannot be signalled from here",
-                "run it as the user who started the cluster (sudo kapell down)");
-        }
-
-        while (InstanceLock.Holder(layout) == pid || Signals.IsAlive(pid))
-        {
-            if (time.GetElapsedTime(began) > timeout)
-            {
-                output.WriteLine($"process {pid} did not stop in {timeout.TotalSeconds:0} s and is killed");
-                Signals.Send(pid, Signals.Kill);
-                began = time.GetTimestamp();
-            }
-
-            await Task.Delay(TimeSpan.FromMilliseconds(30), time);
-        }
-
-        output.WriteLine($"stopped process {pid} in {time.GetElapsedTime(began).TotalSeconds:0.0} s");
     }
 }

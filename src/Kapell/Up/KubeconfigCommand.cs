@@ -6,6 +6,8 @@ using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Component.Pki;
 using Kapell.Lifecycle;
+using Kapell.Node.Contexts;
+using Kapell.Node.Named;
 
 namespace Kapell.Cli.Up;
 
@@ -31,6 +33,9 @@ internal static class KubeconfigCommand
                 "role bindings.");
         FlagValue<IReadOnlyList<string>> groups = flags.List("group", [], "The groups of this user, separated by commas.");
         FlagValue<TimeSpan> life = flags.Duration("ttl", LifeMax, "The lifetime of the certificate. It cannot be revoked.");
+        FlagValue<bool> merge = flags.Bool("merge", false,
+            "Print nothing: add the administrator's context kapell-NAME to the calling user's kubeconfig, and switch to it.");
+        flags.Examples.Add("sudo kapell kubeconfig --merge --name dev");
         flags.Examples.Add("kapell kubeconfig >config          # then, elsewhere: kubectl --kubeconfig config get nodes");
         flags.Examples.Add("kapell kubeconfig --user anna --group developers --ttl 720h");
         flags.Parse(args);
@@ -43,6 +48,15 @@ internal static class KubeconfigCommand
         Check(flags, user.Value, groups.Value, life.Value);
         ClusterLayout layout = new(dataDir.Value);
         JsonNode facts = await InviteCommand.RunningAsync(layout, stopping);
+        if (merge.Value)
+        {
+            UserFile file = await UserFile.OfCallerAsync(stopping);
+            string context = NamedCluster.ContextOf(layout);
+            await new MergedContexts(layout, context, time, remarks).MergeAsync(file, (int)facts["securePort"]!, stopping);
+            remarks.WriteLine($"the context of {file.FullName} is {context}");
+            return 0;
+        }
+
         IReadOnlyList<(string Name, string Url)> servers = await ServersAsync(layout, facts, stopping);
         string[] member = groups.Value.Count > 0 || user.Value != Administrator ? [.. groups.Value] : [ClusterUsers.Administrators];
         output.Write(new ClusterPki(layout, time).KubeconfigOf(user.Value, member, life.Value, servers));
@@ -67,6 +81,11 @@ internal static class KubeconfigCommand
         if (flags.Arguments.Count > 0)
         {
             throw new FlagException($"unknown argument \"{flags.Arguments[0]}\"");
+        }
+
+        if (!flags.HasDefault("merge") && ((string[])["user", "group", "ttl"]).FirstOrDefault(flags.WasSet) is { } other)
+        {
+            throw new FlagException($"--merge adds the administrator's own certificate; leave out --{other}");
         }
 
         foreach (string name in groups.Prepend(user))

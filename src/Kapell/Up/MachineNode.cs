@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
@@ -80,7 +81,8 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
 
         _mirrorLogs = new FileLogs(Path.Combine(_layout.Logs, "mirror.log"), options.LogLevel, time);
         ILogger log = _mirrorLogs.CreateLogger("images");
-        ImageStore images = new(options.Images, message => Log.ImageArchive(log, message));
+        ImageStore images = new(options.Images, message => Log.ImageArchive(log, message)) { OwnFolder = _layout.OwnImages };
+        PushedImages pushed = new(_layout, time);
         _registries = runtime.NoPullsBy is not null ? null
             : new RegistryProbe(new SocketsHttpHandler { UseProxy = true }, time) { IsConfigured = runtime.Configures };
         FallbackImages standIns = new(options.Images, _registries, message => Log.ImageArchive(log, message), SayStandIn)
@@ -92,7 +94,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             standIns.Building = _building = BuildImagesAsync(FallbackImages.FolderIn(options.Images), log, stopping);
         }
 
-        _mirror = new MirrorServer(images, standIns, options.MirrorPort, _mirrorLogs);
+        _mirror = new MirrorServer(images, standIns, options.MirrorPort, _mirrorLogs) { Pushed = pushed };
         await _mirror.StartAsync(stopping);
         PreparingImages = ImagesAsync();
         if (MemoryController.Fault() is { } memory)
@@ -122,6 +124,8 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             output.WriteLine("  " + unit);
         }
 
+        await NodeCatchUp.RunAsync(_layout, new NodeRuntime(options.NodeName, _layout.ContainerdSocket, time), images, pushed,
+            fault => output.WriteLine("  " + VisibleText.Line(fault)), stopping);
         _hostPorts = new HostPorts(_layout, _programs.CniFolder, DualStack.Items(podRange).Select(IpFamily.Of), time, log);
         _hostPorts.Start();
         return $"registry on 127.0.0.1:{_mirror.Port}";

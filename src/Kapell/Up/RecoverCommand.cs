@@ -56,7 +56,7 @@ internal static class RecoverCommand
 
             if (holder is > 0)
             {
-                await DownCommand.StopProcessAsync(holder.Value, layout, StopMax, time, output);
+                await ServerProcess.StopAsync(holder.Value, layout, StopMax, time, output);
             }
 
             locked = InstanceLock.Take(layout);

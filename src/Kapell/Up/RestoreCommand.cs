@@ -28,7 +28,7 @@ internal static class RestoreCommand
                 + "starts it.\n" +
             "With --at, FILE may be a folder of backups; without FILE it is this server's.\n" +
             $"Asks for the recovery phrase; scripts put it into the variable {PhraseVariable}.");
-        FlagValue<string> dataDir = flags.String("data-dir", "", "The folder to fill. Default: that of kapell up.");
+        DataDirFlag dataDir = new(flags, "The folder to fill.", isOwnByDefault: true);
         FlagValue<string> node = flags.String("node-name", NodeFlags.MachineName,
             "Name of this machine's node. The name of the former server keeps its pods and local volumes.");
         FlagValue<string> address = flags.String("node-ip", "",
@@ -54,7 +54,7 @@ internal static class RestoreCommand
             return 0;
         }
 
-        ClusterLayout layout = new(flags.WasSet("data-dir") ? dataDir.Value : DataDirFlag.Own);
+        ClusterLayout layout = new(dataDir.Value);
         DateTimeOffset? at = moment.Value.Length > 0 ? PastTime.Parse(moment.Value, time.GetUtcNow(), time.LocalTimeZone) : null;
         string source = flags.Arguments is [var given] ? given : flags.Arguments.Count == 0 && at is not null ? layout.Backups
             : throw new FlagException("name the one backup, or a moment with --at");

@@ -3,6 +3,9 @@ using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Node.Contexts;
+using Kapell.Node.Images;
+using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
 
@@ -36,6 +39,12 @@ internal static class UpCommand
         // Root's cluster is another one, in root's own folder, unless this folder has a real node already.
         string withSudo = CalledAs.Again("sudo", "up", options.Node == NodeChoice.Real || NodeChoice.HasRealNode(layout) ? args
             : options.Settings.File.Length > 0 ? ["--config", options.Settings.File] : []);
+        NamedCluster? named = NamedCluster.In(layout);
+        if (named is not null)
+        {
+            withSudo = $"create {named.Name} with sudo instead";
+        }
+
         if (options.Cluster.HasNoNode && Platform.IsLinux && NodeChoice.HasRealNode(layout))
         {
             throw new UpException($"{layout.DataDir} has a real node, whose pods --no-node would abandon",
@@ -44,6 +53,11 @@ internal static class UpCommand
 
         (string Why, string Next)? simulated = await NodeChoice.ChooseAsync(options.Cluster.HasNoNode ? NodeChoice.Simulated : options.Node,
             layout, options.Install, withSudo, output);
+        if (simulated is { } obstacle && options.Development.NeedsRealNode is { } flag)
+        {
+            throw new UpException($"--{flag} needs a real node, and this cluster would have none, because {obstacle.Why}", obstacle.Next);
+        }
+
         if (simulated is (string why, string next) && !options.Cluster.HasNoNode)
         {
             if (options.Cluster.HostingImage.Length > 0)
@@ -70,21 +84,50 @@ internal static class UpCommand
         string[] usual = ["--node-name=" + NodeFlags.MachineName, "--node-interface=" + ServiceRange.DefaultInterface(), "--node=real"];
         output.Write(options.Settings.File.Length > 0 ? $"settings from {options.Settings.File}\n"
             : ConfigFile.Exists(ConfigFile.Usual) ? $"{ConfigFile.Usual} is not read for this start; --config would name it\n" : "");
-        if (options.TakenOver.Except(usual).ToArray() is [_, ..] notable)
+        if (options.TakenOver.Except(usual).Where(flag => named is null || !flag.EndsWith('=')).ToArray() is [_, ..] notable)
         {
             output.WriteLine($"as at the last start: {VisibleText.Line(string.Join(' ', notable))}");
         }
 
         (string services, string fault) = ServiceRange.Choose(layout, options.Cluster.ServiceCidr, ServiceRange.Networks(), pods);
         output.Write(fault.Length > 0 ? fault + "\n" : "");
-        ClusterOptions cluster = options.Cluster with
+        ClusterOptions cluster = options.Cluster with { ServiceCidr = services, ShareKubeconfig = Sharing(options, named, time, output) };
+        List<IStartExtension> extensions = named is null ? [] : [new SavedStates(named, time)];
+        if (simulated is not null || !Platform.IsLinux)
         {
-            ServiceCidr = services, ShareKubeconfig = SudoKubeconfig.OfCaller(options.Cluster, output) is { } copy ? copy.ShareAsync : null,
+            SimulatedMachine machine = new(cluster, time);
+            ClusterHost host = new(machine.Options, machine, time, output) { Extensions = extensions };
+            return await RunAsync("up", host, layout, output);
+        }
+
+        LabMachines.OnLinux machines = new(time);
+        await using LocalRegistry registry = new(new ClusterImages(layout, machines, time).Nodes);
+        await using NamedStart? start = named is null ? null : new(named, options.Development.Topology, cluster, pods, machines, time);
+        extensions.AddRange(start is null ? [registry] : [registry, start]);
+        cluster = start?.Options ?? cluster;
+        MachineNode node = new(cluster, options.Runtime, options.Install, time, output) { WantsKubectl = true };
+        return await RunAsync("up", new ClusterHost(cluster, node, time, output) { Extensions = extensions }, layout, output);
+    }
+
+    /// <summary>Chooses <see cref="ClusterOptions.ShareKubeconfig"/>. Only a start with <c>--name</c> switches kubectl's context.</summary>
+    private static Func<CancellationToken, Task<string>>? Sharing(UpOptions options, NamedCluster? named, TimeProvider time,
+        TextWriter output)
+    {
+        ClusterLayout layout = new(options.Cluster.DataDir);
+        MergedContexts contexts = new(layout, NamedCluster.ContextOf(layout), time, output);
+        SudoKubeconfig? copy = named is null ? SudoKubeconfig.OfCaller(options.Cluster, output) : null;
+        if (named is null && copy is null && !contexts.Exist)
+        {
+            return null;
+        }
+
+        string? merged = options.Settings.Values.Any(static s => s.Name == "name") ? null : layout.Kubeconfig;
+        return async stopping =>
+        {
+            await contexts.RenewAsync(options.Cluster.SecurePort, stopping);
+            merged ??= await contexts.TryMergeAsync(options.Cluster.SecurePort, stopping);
+            return copy is null ? merged : await copy.ShareAsync(stopping);
         };
-        IClusterNodes nodes = simulated is null && Platform.IsLinux
-            ? new MachineNode(cluster, options.Runtime, options.Install, time, output) { WantsKubectl = true }
-            : new SimulatedMachine(cluster, time);
-        return await RunAsync("up", new ClusterHost((nodes as SimulatedMachine)?.Options ?? cluster, nodes, time, output), layout, output);
     }
 
     /// <summary>The checks before a start changes anything.</summary>

@@ -33,6 +33,7 @@ internal sealed class UpFlags
             "real, simulated, or auto: simulated where containers cannot run, unless the data folder has had a real node.");
         _noNode = flags.Bool("no-node", false, "Run only the control plane, which needs no root. Machines that join get a tunnel to it.");
         Node = new NodeFlags(All, "The cluster's data folder; the kubeconfig is DIR/kubeconfig, the process id DIR/kapell.pid.");
+        Development = new DevelopmentFlags(All);
         flags.Group("Cluster");
         _cluster = flags.String("cluster-cidr", "",
             "The CIDR for pods; empty takes 10.244.0.0/16, or the next that no other cluster of this machine has, and keeps it. An IPv6 "
@@ -78,6 +79,7 @@ internal sealed class UpFlags
         Node.AddPorts(flags);
         Node.AddLogs(flags);
         flags.Examples.Add("kapell up                         # then: export KUBECONFIG=/var/lib/kapell/kubeconfig; kubectl get nodes");
+        flags.Examples.Add("kapell up --name dev --registry --workers 2");
         flags.Examples.Add("kapell up --offline --detach --data-dir /tmp/one");
         flags.Examples.Add("kapell up --tls-san k8s.example.org --kubelet-arg maxPods=250");
     }
@@ -85,6 +87,8 @@ internal sealed class UpFlags
     public SettingFlags All { get; }
 
     public NodeFlags Node { get; }
+
+    public DevelopmentFlags Development { get; }
 
     /// <summary>The value of <c>--node</c>.</summary>
     public FlagValue<string> Kind { get; }
@@ -135,6 +139,7 @@ internal sealed class UpFlags
             VirtualIp = ip?.ToString() ?? "",
             BackupVolumes = _backupVolumes.Value,
             OpenBucket = BackupSource.OpenBucket,
+            RegistryPort = Development.RegistryPort,
             Voters = _voters.Value,
             EtcdPort = _etcd.Value,
             EtcdPeerPort = _peer.Value,

@@ -10,11 +10,13 @@ namespace Kapell.Cli.Up;
 internal sealed record UpOptions
 {
     /// <summary>Flags that are not saved for the next start. The cluster and service CIDRs are saved in their own files.</summary>
-    private static readonly string[] Passing = ["detach", "data-dir", "install", "ready-timeout", "cluster-cidr", "service-cidr", "v"];
+    private static readonly string[] Passing =
+        ["name", "ignore-unsupported", "detach", "data-dir", "install", "ready-timeout", "cluster-cidr", "service-cidr", "v"];
 
     public required ClusterOptions Cluster { get; init; }
     public required RuntimeSettings Runtime { get; init; }
     public required StartSettings Settings { get; init; }
+    public required DevelopmentFlags Development { get; init; }
     public required bool Detach { get; init; }
 
     /// <summary>The value of <c>--node</c>.</summary>
@@ -60,12 +62,14 @@ internal sealed record UpOptions
 
         StartSettings settings = StartSettings.Resolve(typed, typed, Passing, static layout =>
             new KeptFlags(layout) is var kept ? kept.Read().Select(f => new SettingValue(f.Key, f.Value, kept.Path)) : []);
+        settings = DevelopmentFlags.Complete(settings);
         UpFlags flags = new();
         settings.Fill(flags.All);
         try
         {
             NodeFlags.CheckInterface(settings);
             ClusterOptions cluster = flags.Read();
+            flags.Development.Check(new ClusterLayout(cluster.DataDir));
 
             // A folder that was saved or filed may be gone, and that must not keep the cluster down.
             NodeFlags.CheckEach("apply", typed.Set.WasSet("apply") ? [cluster.ApplyFolder] : [],
@@ -83,6 +87,7 @@ internal sealed record UpOptions
             {
                 Cluster = cluster with { KeptFlags = settings.ToSave, InForce = settings.Values }, Runtime = flags.Node.ReadRuntime(),
                 Settings = settings, Detach = flags.Node.Detach.Value, Install = flags.Node.Install.Value, Node = flags.Kind.Value,
+                Development = flags.Development,
             };
         }
         catch (FlagException e)

@@ -19,16 +19,16 @@ internal static partial class AtCommand
         int own = 0;
         while (own < args.Count && args[own].StartsWith('-'))
         {
-            own += args[own] is "--kubeconfig" or "-kubeconfig" ? 2 : 1;
+            own += ContextFlags.Names.Contains(args[own].TrimStart('-')) ? 2 : 1;
         }
 
         FlagSet flags = new("kapell at TIME get ...",
             $"Shows the cluster as it was at an earlier time of the last week: runs kubectl get or kubectl describe on the past. A time is "
                 + $"{PastTime.Examples}.");
-        FlagValue<string> kubeconfig = ClusterQuestion.KubeconfigFlag(flags);
+        ContextFlags kubeconfig = new(flags);
         flags.Examples.Add("kapell at \"10 minutes ago\" get pods -o wide");
         flags.Examples.Add("kapell at yesterday describe deployment web");
-        flags.Parse([.. args.Take(own)]);
+        flags.Parse([.. args.Take(own), .. ContextAmong([.. args.Skip(own)])]);
         if (flags.HelpWanted || args.Count < own + 2)
         {
             output.Write(flags.Help());
@@ -36,8 +36,8 @@ internal static partial class AtCommand
         }
 
         DateTimeOffset moment = PastTime.Parse(args[own], time.GetUtcNow(), time.LocalTimeZone);
-        string file = ClusterQuestion.FileOf(kubeconfig.Value);
-        RestConfig config = ClusterQuestion.Load(file);
+        (string file, string context) = kubeconfig.Choose();
+        RestConfig config = ClusterQuestion.Load(file, context);
         string server = string.Create(CultureInfo.InvariantCulture,
             $"{config.Server.ToString().TrimEnd('/')}/kapell/at/{moment.ToUnixTimeMilliseconds()}");
         DirectoryInfo cache = Directory.CreateTempSubdirectory("kapell-at"); // kubectl keeps a cache for each server address
@@ -45,7 +45,7 @@ internal static partial class AtCommand
         {
             ProcessStartInfo start = new("kubectl",
                 [.. File.Exists(file) ? (string[])["--kubeconfig", file] : [], "--server", server, "--cache-dir", cache.FullName,
-                    .. args.Skip(own + 1)])
+                    .. context.Length > 0 ? (string[])["--context", context] : [], .. args.Skip(own + 1)])
             {
                 // Data that is saved or piped must stay exact: an escaped value would be another value.
                 RedirectStandardOutput = !(Console.IsOutputRedirected && DataFormat().IsMatch(string.Join(' ', args.Skip(own + 1)))),
@@ -69,6 +69,10 @@ internal static partial class AtCommand
             FolderTree.Delete(cache.FullName);
         }
     }
+
+    /// <summary>Finds kubectl's own <c>--context</c>. If it were missed, that context's credentials would go to another server.</summary>
+    private static IEnumerable<string> ContextAmong(string[] args) =>
+        args.Where((arg, at) => arg.Split('=')[0] == "--context" || (at > 0 && args[at - 1] == "--context"));
 
     private static async Task CopyAsync(StreamReader from, TextWriter to) => await to.WriteAsync(await from.ReadToEndAsync());
 

@@ -20,7 +20,7 @@ internal static class ChangesCommand
             "Shows what has changed in the cluster, and who did it. Without --all, each object has one line with the difference between "
                 + "then and "
                 + "now, and objects with nothing but another status are only counted.");
-        FlagValue<string> kubeconfig = ClusterQuestion.KubeconfigFlag(flags);
+        ContextFlags kubeconfig = new(flags);
         FlagValue<string> since = flags.String("since", "10m",
             $"The start of the period: {PastTime.Examples}. The history is a week long.");
         FlagValue<string> space = flags.String("namespace", "", "Only this namespace; for KIND/NAME the default is \"default\".");
@@ -42,7 +42,7 @@ internal static class ChangesCommand
             WithoutEvents = !all.Value && flags.Arguments.Count == 0, Limit = 2000,
         };
         (string Kind, string Name)? named = flags.Arguments.Count == 1 ? ClusterQuestion.Split(flags.Arguments[0], null) : null;
-        await ClusterQuestion.AskAsync(ClusterQuestion.FileOf(kubeconfig.Value), "kapell-changes",
+        await ClusterQuestion.AskAsync(kubeconfig, "kapell-changes",
             "the cluster needs kapell up, of this version", time, async client =>
         {
             if (named is { } one)

@@ -13,9 +13,6 @@ internal static class ClusterQuestion
 {
     private static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(10);
 
-    public static FlagValue<string> KubeconfigFlag(FlagSet flags) =>
-        flags.String("kubeconfig", "", "Kubeconfig of the cluster; empty takes $KUBECONFIG, ~/.kube/config, then that of kapell up.");
-
     /// <summary>Chooses the kubeconfig as kubectl does. Where that would find none, it is that of <c>kapell up</c>.</summary>
     public static string FileOf(string named) => named.Length > 0 ? named
         : Environment.GetEnvironmentVariable("KUBECONFIG") is { Length: > 0 } wanted ? wanted
@@ -26,7 +23,7 @@ internal static class ClusterQuestion
     /// <summary>The files that a result of <see cref="FileOf"/> names.</summary>
     public static string[] Files(string file) => File.Exists(file) ? [file] : file.Split(Path.PathSeparator);
 
-    public static RestConfig Load(string file) => Kubeconfig.LoadAll(Files(file)).ToRestConfig();
+    public static RestConfig Load(string file, string context) => Kubeconfig.LoadAll(Files(file)).ToRestConfig(context);
 
     /// <summary>Splits KIND/NAME.</summary>
     /// <param name="usualKind">The default kind for a bare NAME; null to refuse a bare name.</param>
@@ -43,12 +40,13 @@ internal static class ClusterQuestion
 
     /// <param name="agent">The user agent of the requests.</param>
     /// <param name="notFound">The next step to suggest if the object does not exist.</param>
-    public static async Task AskAsync(string file, string agent, string notFound, TimeProvider time, Func<KubeClient, Task> ask)
+    public static async Task AskAsync(ContextFlags cluster, string agent, string notFound, TimeProvider time, Func<KubeClient, Task> ask)
     {
+        (string file, string context) = cluster.Choose();
         string server = "";
         try
         {
-            RestConfig config = Load(file).WithUserAgent(agent) with { Timeout = AnswersWithin };
+            RestConfig config = Load(file, context).WithUserAgent(agent) with { Timeout = AnswersWithin };
             server = config.Server.GetLeftPart(UriPartial.Authority);
             if (config is { Authorities.Count: > 0, Proxy: null })
             {
@@ -66,7 +64,7 @@ internal static class ClusterQuestion
         }
         catch (KubeconfigException e)
         {
-            throw new UpException(e.Message, "say --kubeconfig FILE");
+            throw new UpException(e.Message, "say --kubeconfig FILE, or one of kubectl config get-contexts with --context");
         }
         catch (UnauthorizedAccessException)
         {

@@ -21,7 +21,7 @@ internal sealed class WhyCommand(KubeClient client, Wording say, TimeProvider ti
         FlagSet flags = new("kapell why [KIND/NAME | KIND NAME]",
             "Explains why an object does not work: the first cause, its evidence, and the next step. Without an object it lists what does "
                 + "not work in the cluster, or in one namespace. To check a Service, it sends one HTTP request to a pod's port.");
-        FlagValue<string> kubeconfig = ClusterQuestion.KubeconfigFlag(flags);
+        ContextFlags kubeconfig = new(flags);
         FlagValue<string> space = flags.String("namespace", "", "The namespace; for an object by default the kubeconfig's.");
         FlagValue<bool> history = flags.Bool("history", false, "Also list the writes that led to this state, and the steps of a pod.");
         FlagValue<bool> check = flags.Bool("check", false, "Exit with 1 unless everything was checked and works.");
@@ -47,7 +47,7 @@ internal sealed class WhyCommand(KubeClient client, Wording say, TimeProvider ti
             : ClusterQuestion.Split(string.Join('/', flags.Arguments), "pod");
         string listing = $"kubectl get {ShellText.Quote(word)}{(space.Value.Length == 0 ? " -A" : " -n " + ShellText.Quote(space.Value))}";
         Report report = null!;
-        await ClusterQuestion.AskAsync(ClusterQuestion.FileOf(kubeconfig.Value), "kapell-why", listing, time, async client =>
+        await ClusterQuestion.AskAsync(kubeconfig, "kapell-why", listing, time, async client =>
         {
             WhyCommand why = new(client, new Wording(language.Value == "ko"), time, stopping);
             report = name.Length == 0 ? await why.SurveyAsync(everywhere.Value ? "" : space.Value)

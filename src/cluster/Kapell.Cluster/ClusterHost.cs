@@ -45,6 +45,9 @@ internal sealed class ClusterHost : IAsyncDisposable
     /// <summary>The program that replaces this process after the host is disposed; null unless an upgrade is under way.</summary>
     public TryProgram? NextProgram { get; private set; }
 
+    /// <summary>Work of the caller that belongs to a server's start.</summary>
+    public IReadOnlyList<IStartExtension> Extensions { get; init; } = [];
+
     private IClusterNodes Nodes => _role.Nodes!; // set by the role's start
 
     public async Task StartAsync(CancellationToken stopping)
@@ -57,6 +60,11 @@ internal sealed class ClusterHost : IAsyncDisposable
         MachineCheck.Prepare(_layout);
         MachineCheck.Ports(_role.Ports);
         output.WriteLine($"kapell {BuildFacts.Version} in {_layout.DataDir}");
+        foreach (IStartExtension extension in Extensions)
+        {
+            await extension.PrepareAsync(stopping);
+        }
+
         await NoteEndingAsync(_role.StartAsync(_duties, stopping));
         if (Nodes.PreparingImages is { } images)
         {
@@ -66,6 +74,11 @@ internal sealed class ClusterHost : IAsyncDisposable
         if (_role.Plan.Options.Runs("dns") && Nodes.Gateway(_role.Plan.PodRange) is not null)
         {
             Nodes.KeepNames(_role.Plan.StandbyDns());
+        }
+
+        foreach (IStartExtension extension in Extensions)
+        {
+            await extension.CompleteAsync((ServerRole)_role, stopping);
         }
 
         _role.SaveSettings();

@@ -84,6 +84,16 @@ internal sealed record ClusterOptions
     public int SecurePort { get; init; } = 6443;
     public int KubeletPort { get; init; } = 10250;
     public int MirrorPort { get; init; }
+
+    /// <summary>The loopback port of the registry that accepts pushes; 0 for none.</summary>
+    public int RegistryPort { get; init; }
+
+    /// <summary>True if only this cluster uses the node's address. Ingress and node ports then stay off the machine's others.</summary>
+    public bool HasOwnAddress { get; init; }
+
+    /// <summary>The ingress' ports at an own address.</summary>
+    public (int Http, int Https) IngressPorts { get; init; } = (80, 443);
+
     public int SimulatedNodes { get; init; }
 
     /// <summary>The number of simulated nodes up to which the autoscaler scales; 0 disables the autoscaler.</summary>
@@ -150,7 +160,8 @@ internal sealed record ClusterOptions
     /// <summary>The ports that a server needs, each with its flag, in the order in which they are checked.</summary>
     public IEnumerable<(string Flag, int Port)> Ports =>
         [("--etcd-port", EtcdPort), ("--etcd-peer-port", EtcdPeerPort), ("--secure-port", SecurePort),
-            ("--hosting-port", HostingImage.Length > 0 ? HostingPort : 0), .. HasNoNode ? [] : NodePorts];
+            ("--hosting-port", HostingImage.Length > 0 ? HostingPort : 0), ("--registry-port", RegistryPort),
+            .. HasNoNode ? [] : NodePorts];
 
     /// <summary>The ports that a worker node needs, each with its flag.</summary>
     public IEnumerable<(string Flag, int Port)> NodePorts => [("--kubelet-port", KubeletPort), ("--mirror-port", MirrorPort)];

@@ -182,6 +182,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--pod-interface-name-prefix={ClusterLayout.BridgePrefix}",
         $"--network-policies={(options.Runs("network-policies") ? "true" : "false")}",
         "--healthz-bind-address=", // several clusters may share this machine
+        .. options.HasOwnAddress ? (string[])[$"--nodeport-addresses={NodeAddressRanges}"] : [],
         $"--metrics-bind-address={(options.MetricsAddress.Length == 0 ? "" : DualStack.WithPort(options.MetricsAddress, 10249))}",
         .. BalancerPort > 0 ? (string[])[$"--node-apiserver-address={BalancerForPods}"] : [],
         .. options.Runs("dns") ? (string[])[$"--node-dns-address={Gateway}"] : [],
@@ -222,7 +223,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
             ? (string[])["consul=127.0.0.1:8600"] : []];
 
     public IReadOnlyList<string> Ingress() =>
-        [$"--kubeconfig={Kubeconfig("ingress")}", $"--node-ip={nodeAddress}", $"--bind-address={Bound}",
+        [$"--kubeconfig={Kubeconfig("ingress")}", $"--node-ip={nodeAddress}", .. IngressAddress,
             "--beside-other-servers", $"--beside-load-balancer={(options.Runs("loadbalancer") ? "true" : "false")}",
             $"--reserved-ports={string.Join(',', OwnPorts.Where(static p => p > 0))}"];
 
@@ -231,7 +232,14 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         .. options.Consul ? (int[])[8300, 8301, 8302, 8500, 8600] : []];
 
     public IReadOnlyList<string> LoadBalancer() =>
-        [$"--kubeconfig={Kubeconfig("loadbalancer")}", $"--node-ip={nodeAddress}", "--beside-other-servers"];
+        [$"--kubeconfig={Kubeconfig("loadbalancer")}", $"--node-ip={nodeAddress}", "--beside-other-servers",
+            .. options.HasOwnAddress ? (string[])[$"--reserved-ports={string.Join(',', OwnPorts.Where(static p => p > 0))}"] : []];
+
+    private string[] IngressAddress => !options.HasOwnAddress ? [$"--bind-address={Bound}"]
+        : [$"--bind-address={DualStack.Primary(nodeAddress)}", $"--http-port={options.IngressPorts.Http}",
+            $"--https-port={options.IngressPorts.Https}"];
+
+    private string NodeAddressRanges => DualStack.Map(nodeAddress, static a => a + (DualStack.HasIpv6(a) ? "/128" : "/32"));
 
     public IReadOnlyList<string> VirtualIp() =>
         [$"--kubeconfig={Kubeconfig("loadbalancer")}", $"--address={options.VirtualIp}", $"--identity={options.NodeName}"];

@@ -173,12 +173,27 @@ internal static class HostFacts
             {
                 if (Directory.GetFiles(process + "/fd").Any(f => File.ResolveLinkTarget(f, false) is { } t && inodes.Contains(t.Name)))
                 {
-                    return $"process {Path.GetFileName(process)} ({File.ReadAllText(process + "/comm").Trim()})";
+                    return $"process {Path.GetFileName(process)} ({File.ReadAllText(process + "/comm").Trim()}){ClusterOf(process)}";
                 }
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
                 // The process has exited, or belongs to another user.
+            }
+        }
+
+        return "";
+    }
+
+    /// <summary>Names the cluster whose data folder a process has locked; empty for any other process.</summary>
+    private static string ClusterOf(string process)
+    {
+        foreach (string descriptor in Directory.GetFiles(process + "/fd"))
+        {
+            string? file = new FileInfo(descriptor).LinkTarget;
+            if (Path.GetDirectoryName(file) is ['/', ..] folder && new ClusterLayout(folder) is var layout && layout.LockFile == file)
+            {
+                return File.Exists(layout.NameFile) ? $", the cluster {Path.GetFileName(folder)}" : $", the cluster in {folder}";
             }
         }
 

@@ -85,6 +85,12 @@ internal sealed class ClusterLayout(string dataDir)
 
     public string Containerd => Path.Combine(DataDir, "containerd");
 
+    /// <summary>The folder of the images that were imported into or pushed to this cluster alone.</summary>
+    public string OwnImages => Path.Combine(DataDir, "own-images");
+
+    /// <summary>A file that exists if <c>up --name</c> has created the folder, with what it chose.</summary>
+    public string NameFile => Path.Combine(DataDir, "named.json");
+
     public string Cni => Path.Combine(DataDir, "cni");
 
     public string NamesDir => Path.Combine(DataDir, "dns");

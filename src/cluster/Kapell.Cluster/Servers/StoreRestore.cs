@@ -9,19 +9,19 @@ namespace Kapell.Cluster.Servers;
 internal static class StoreRestore
 {
     /// <summary>Added to the restored revision, so that watchers of the old store get a compaction error and relist.</summary>
-    private const long RevisionBump = 1_000_000_000;
+    public const long RevisionBump = 1_000_000_000;
 
     /// <param name="target">The etcd data folder to create.</param>
     /// <param name="peerUrl">The peer URL of the new member.</param>
     /// <exception cref="UpException">The snapshot is damaged, or the disk is full.</exception>
-    public static async Task RunAsync(string snapshot, string target, string nodeName, string peerUrl)
+    public static async Task RunAsync(string snapshot, string target, string nodeName, string peerUrl, long bump = RevisionBump)
     {
         StringWriter said = new();
         int code = await new EtcdutlCommand(TextWriter.Null, said).RunAsync(
         [
             "snapshot", "restore", snapshot, "--data-dir", target, "--name", nodeName, "--initial-cluster", $"{nodeName}={peerUrl}",
             "--initial-advertise-peer-urls", peerUrl, "--initial-cluster-token", RandomNumberGenerator.GetHexString(16, lowercase: true),
-            "--bump-revision", RevisionBump.ToString(CultureInfo.InvariantCulture), "--mark-compacted",
+            "--bump-revision", bump.ToString(CultureInfo.InvariantCulture), "--mark-compacted",
         ]);
         if (code != 0)
         {

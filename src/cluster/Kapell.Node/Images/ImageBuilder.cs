@@ -48,6 +48,10 @@ internal static class ImageBuilder
     /// <summary>The references of the images that <see cref="BuildAllAsync"/> builds.</summary>
     public static IReadOnlyList<string> References { get; } = [PauseReference, BusyboxReference, NginxReference];
 
+    /// <summary>Adds the default PATH to an image's variables. Of two values for one name, the last counts.</summary>
+    public static IEnumerable<string> WithSearchPath(IEnumerable<string> variables) =>
+        variables.Prepend(SearchPath).GroupBy(static v => v.Split('=')[0]).Select(static same => same.Last());
+
     public static string PauseFile(string folder) => Path.Combine(folder, "pause.tar");
 
     /// <summary>Builds the pause image for x86-64. It needs no download, so that a sandbox can always start.</summary>

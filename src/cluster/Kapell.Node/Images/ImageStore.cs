@@ -16,12 +16,16 @@ internal sealed class ImageStore(string folder, Action<string> report)
 {
     private const long IndexBytesMax = 4 << 20;
     private static readonly string[] Endings = [".tar", ".tgz", ".tar.gz", ".tar.zst", ".tar.xz", ".tar.bz2"];
-    private readonly Lock _gate = new(); // guards the three fields below
+    private readonly Lock _gate = new(); // guards the four fields below
+    private readonly Dictionary<string, string[]> _namesByArchive = [];
     private Dictionary<string, string> _digestByReference = new(StringComparer.Ordinal);
     private Dictionary<string, BlobPlace> _blobs = new(StringComparer.Ordinal);
     private string _seen = "";
 
     public string Folder => folder;
+
+    /// <summary>A second folder of archives, or null.</summary>
+    public string? OwnFolder { get; init; }
 
     public IReadOnlyCollection<string> References
     {
@@ -86,12 +90,48 @@ internal sealed class ImageStore(string folder, Action<string> report)
         return name.LastIndexOf(':') > name.LastIndexOf('/') ? name : name + ":latest";
     }
 
+    /// <returns>The digest of the manifest with this full name, or null.</returns>
+    public string? DigestOf(string reference)
+    {
+        lock (_gate)
+        {
+            Refresh();
+            return _digestByReference.GetValueOrDefault(reference);
+        }
+    }
+
+    /// <summary>Takes a name out of every archive that has it.</summary>
+    /// <returns>False if none has it.</returns>
+    public bool Remove(string reference)
+    {
+        lock (_gate)
+        {
+            Refresh();
+            string[] holders = [.. _namesByArchive.Where(a => a.Value.Contains(reference)).Select(static a => a.Key)];
+            Array.ForEach(holders, archive => SavedImages.RemoveName(archive, reference));
+            return holders.Length > 0;
+        }
+    }
+
+    /// <summary>The full name of an entry of <c>index.json</c>, or null.</summary>
+    public static string? NameOf(JsonNode manifest)
+    {
+        JsonNode? notes = manifest["annotations"];
+        string? name = (string?)notes?["io.containerd.image.name"] ?? (string?)notes?["org.opencontainers.image.ref.name"];
+        return name is null ? null : Normalize(name);
+    }
+
+    /// <summary>Lists the archives, the oldest first: of two with one tag, the one written last counts.</summary>
+    private string[] Archives() =>
+    [
+        .. new[] { folder, OwnFolder }.OfType<string>().Where(Directory.Exists).SelectMany(Directory.GetFiles)
+            .Where(static f => Endings.Any(e => f.EndsWith(e, StringComparison.Ordinal)))
+            .OrderBy(File.GetLastWriteTimeUtc).ThenBy(static f => f, StringComparer.Ordinal),
+    ];
+
     private void Refresh()
     {
-        string[] archives = Directory.Exists(folder)
-            ? [.. Directory.GetFiles(folder).Where(static f => Endings.Any(e => f.EndsWith(e, StringComparison.Ordinal)))
-                .Order(StringComparer.Ordinal)]
-            : [];
+        string[] archives = Archives();
         string seen = string.Join('\n', archives.Select(a => $"{a} {File.GetLastWriteTimeUtc(a).Ticks} {new FileInfo(a).Length}"));
         if (seen == _seen)
         {
@@ -100,11 +140,18 @@ internal sealed class ImageStore(string folder, Action<string> report)
 
         Dictionary<string, string> references = new(StringComparer.Ordinal);
         Dictionary<string, BlobPlace> blobs = new(StringComparer.Ordinal);
+        _namesByArchive.Clear();
         foreach (string archive in archives)
         {
             try
             {
-                ReadArchive(archive, references, blobs);
+                Dictionary<string, string> named = [];
+                ReadArchive(archive, named, blobs);
+                _namesByArchive[archive] = [.. named.Keys];
+                foreach ((string name, string digest) in named)
+                {
+                    references[name] = digest;
+                }
             }
             catch (Exception e) when (e is IOException or InvalidDataException or JsonException or InvalidOperationException
                 or FormatException)
@@ -163,11 +210,9 @@ internal sealed class ImageStore(string folder, Action<string> report)
 
             found[digest] = place with { MediaType = (string?)item["mediaType"] ?? "application/vnd.oci.image.manifest.v1+json" };
             NameParts(file, found[digest], found);
-            string? name = (string?)item["annotations"]?["io.containerd.image.name"]
-                ?? (string?)item["annotations"]?["org.opencontainers.image.ref.name"];
-            if (name is not null)
+            if (NameOf(item) is { } name)
             {
-                references[Normalize(name)] = digest;
+                references[name] = digest;
             }
         }
 

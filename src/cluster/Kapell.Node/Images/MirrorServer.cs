@@ -24,6 +24,9 @@ internal sealed class MirrorServer(ImageStore images, FallbackImages standIns, i
 
     public int Port { get; private set; } = port;
 
+    /// <summary>The images that were pushed, which are served only for the name of their own registry.</summary>
+    public PushedImages? Pushed { get; init; }
+
     public async Task StartAsync(CancellationToken stopping)
     {
         // CreateSlimBuilder would watch every folder below the current one for changed settings.
@@ -72,8 +75,8 @@ internal sealed class MirrorServer(ImageStore images, FallbackImages standIns, i
         }
         else if (TrySplit(path, "/blobs/", out repository, out reference))
         {
-            await SendAsync(context, images.FindBlob(reference) ?? standIns.FindBlob(reference), reference, "BLOB_UNKNOWN",
-                $"blob {reference} is in no archive of {images.Folder}");
+            BlobPlace? blob = PushedFor(request)?.FindBlob(reference) ?? images.FindBlob(reference) ?? standIns.FindBlob(reference);
+            await SendAsync(context, blob, reference, "BLOB_UNKNOWN", $"blob {reference} is in no archive of {images.Folder}");
         }
         else
         {
@@ -81,10 +84,17 @@ internal sealed class MirrorServer(ImageStore images, FallbackImages standIns, i
         }
     }
 
+    private PushedImages? PushedFor(HttpRequest request) => Pushed?.Host is { } host && request.Query["ns"] == host ? Pushed : null;
+
     private async Task ManifestAsync(HttpContext context, string repository, string reference)
     {
         string host = context.Request.Query["ns"].ToString();
         BlobPlace? place = images.FindManifest(host, repository, reference, out string digest);
+        if (PushedFor(context.Request)?.FindManifest(repository, reference) is { } pushed)
+        {
+            (place, digest) = pushed;
+        }
+
         if (place is null && await standIns.FindManifestAsync(host, repository, reference, context.RequestAborted) is { } standIn)
         {
             (place, digest) = standIn;
@@ -103,7 +113,7 @@ internal sealed class MirrorServer(ImageStore images, FallbackImages standIns, i
             $"{repository}:{reference} is in no archive of {images.Folder}; put an OCI archive of it there");
     }
 
-    private static async Task SendAsync(HttpContext context, BlobPlace? place, string digest, string code, string message)
+    public static async Task SendAsync(HttpContext context, BlobPlace? place, string digest, string code, string message)
     {
         if (place is null)
         {
@@ -135,7 +145,7 @@ internal sealed class MirrorServer(ImageStore images, FallbackImages standIns, i
         }
     }
 
-    private static async Task FailAsync(HttpContext context, int status, string code, string message)
+    public static async Task FailAsync(HttpContext context, int status, string code, string message)
     {
         context.Response.StatusCode = status;
         context.Response.ContentType = "application/json";

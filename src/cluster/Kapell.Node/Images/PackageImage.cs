@@ -191,7 +191,7 @@ internal sealed class PackageImage(PackageImageOptions options, TextWriter outpu
 
     private JsonObject Config()
     {
-        JsonArray environment = new([.. options.Environment.Prepend(ImageBuilder.SearchPath).Select(static e => (JsonNode)e)]);
+        JsonArray environment = new([.. ImageBuilder.WithSearchPath(options.Environment).Select(static e => (JsonNode)e)]);
         JsonObject config = new() { ["Env"] = environment };
         ImageStart.Set(config, options.Entrypoint, options.Command, Program());
         if (options.User.Length > 0)

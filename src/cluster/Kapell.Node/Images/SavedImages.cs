@@ -1,5 +1,7 @@
 using System.Formats.Tar;
 using System.IO.Compression;
+using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
@@ -80,13 +82,42 @@ internal sealed class SavedImages : IDisposable
                     : Layout(layout, name, names));
             }
 
-            DurableFile.Rename(partial, Path.Combine(folder, FileName(names[0])));
+            // The newest archive has the tag, and one that was copied from another machine may be dated in the future.
+            File.SetLastWriteTimeUtc(partial, Directory.GetFiles(folder).Max(File.GetLastWriteTimeUtc).AddMilliseconds(1));
+
+            // Only an import of the same set of names may replace an archive, or the archive's other images would be lost.
+            string set = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join(' ', names))))[..12];
+            DurableFile.Rename(partial, Path.Combine(folder, FileName(names.Count == 1 ? names[0] : $"{names[0]}+{set}")));
             return names;
         }
         finally
         {
             File.Delete(partial);
         }
+    }
+
+    /// <summary>Rewrites a served archive without one of its names, or deletes it if it has no other image.</summary>
+    public static void RemoveName(string archive, string reference)
+    {
+        using SavedImages saved = new(File.OpenRead(archive));
+        saved.List();
+        JsonObject[] kept = [.. saved.Parse("index.json")["manifests"]!.AsArray().OfType<JsonObject>()
+            .Where(m => ImageStore.NameOf(m) != reference).Select(static m => m.DeepClone().AsObject())];
+        if (kept.Length == 0)
+        {
+            File.Delete(archive);
+            return;
+        }
+
+        DateTime written = File.GetLastWriteTimeUtc(archive);
+        using (LayoutWriter layout = new(archive))
+        {
+            saved.CopyBlobs(layout);
+            layout.Complete(kept);
+        }
+
+        // The time must change for running nodes to read the archive again, but its tags must not come to hide later imports.
+        File.SetLastWriteTimeUtc(archive, written.AddMilliseconds(-1));
     }
 
     public static string FileName(string reference) => reference.Replace('/', '_').Replace(':', '_').Replace('@', '_') + ".tar";
@@ -150,7 +181,7 @@ internal sealed class SavedImages : IDisposable
         return manifests.Count > 0 ? manifests : throw new InvalidDataException("the archive holds no image");
     }
 
-    private List<JsonObject> Layout(LayoutWriter layout, string given, List<string> names)
+    private void CopyBlobs(LayoutWriter layout)
     {
         foreach (string blob in _files.Keys.Where(static f => f.StartsWith("blobs/sha256/", StringComparison.Ordinal)).ToArray())
         {
@@ -158,7 +189,11 @@ internal sealed class SavedImages : IDisposable
             JsonObject written = layout.Blob(content, "");
             Checked(blob, written, null);
         }
+    }
 
+    private List<JsonObject> Layout(LayoutWriter layout, string given, List<string> names)
+    {
+        CopyBlobs(layout);
         List<JsonObject> manifests = [];
         foreach (JsonObject manifest in (Parse("index.json")["manifests"]?.AsArray() ?? []).OfType<JsonObject>())
         {

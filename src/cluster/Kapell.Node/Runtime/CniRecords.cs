@@ -26,6 +26,10 @@ internal static class CniRecords
         }
     }
 
+    /// <summary>Deletes the cached results that are left of a deleted cluster's pods.</summary>
+    public static void DeleteResults(ClusterLayout layout) =>
+        Array.ForEach(Files(Results, NetworkOf(layout) + "-*"), static file => file.Delete());
+
     private static FileInfo[] Files(string folder, string pattern) =>
         Directory.Exists(folder) ? new DirectoryInfo(folder).GetFiles(pattern) : [];
 }

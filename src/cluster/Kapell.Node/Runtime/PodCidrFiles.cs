@@ -35,17 +35,27 @@ internal sealed class PodCidrFiles(string folder)
         UnsyncedFile.WriteText(Path.Combine(folder, layout.Id), $"{range} {layout.DataDir}\n");
     }
 
+    /// <summary>Lists the registered clusters. Unlike <see cref="Others"/> it changes nothing, so any user may call it.</summary>
+    public IEnumerable<ClusterLayout> Clusters() =>
+        from file in Directory.Exists(folder) ? Directory.GetFiles(folder) : []
+        where Path.GetFileName(file) != "lock"
+        let words = Read(file).Split(' ', 2)
+        where words.Length == 2 && File.Exists(new ClusterLayout(words[1]).PodNetworkFile)
+        select new ClusterLayout(words[1]);
+
+    public void Forget(ClusterLayout layout) => FolderTree.Delete(Path.Combine(folder, layout.Id));
+
     public IReadOnlyList<(string Range, ClusterLayout Cluster)> Others(ClusterLayout layout)
     {
         List<(string, ClusterLayout)> others = [];
         foreach (string file in Directory.GetFiles(folder).Where(f => Path.GetFileName(f) != "lock" && Path.GetFileName(f) != layout.Id))
         {
-            string[] words = File.ReadAllText(file).Trim().Split(' ', 2);
+            string[] words = Read(file).Split(' ', 2);
             if (words.Length == 2 && Kept(new ClusterLayout(words[1])) == words[0])
             {
                 others.Add((words[0], new ClusterLayout(words[1])));
             }
-            else
+            else if (words.Length == 2) // an empty file is being written
             {
                 File.Delete(file); // stale: the cluster was deleted or has another CIDR
             }
@@ -58,6 +68,18 @@ internal sealed class PodCidrFiles(string folder)
     public static string Kept(ClusterLayout layout)
     {
         string file = layout.ConfFile("cluster-cidr");
-        return File.Exists(file) ? File.ReadAllText(file).Trim() : "";
+        return File.Exists(file) ? Read(file) : "";
+    }
+
+    private static string Read(string file)
+    {
+        try
+        {
+            return File.ReadAllText(file).Trim();
+        }
+        catch (IOException e) when (e is FileNotFoundException or DirectoryNotFoundException)
+        {
+            return ""; // another command has just deleted the cluster
+        }
     }
 }

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Net;
 using System.Net.NetworkInformation;
 using Kapell.Base;
@@ -22,6 +23,9 @@ public static class LoadBalancerCommand
         FlagValue<string> address = flags.String("node-ip", "", "The address that services get, or one of each IP family.");
         FlagValue<bool> shared = flags.Bool("beside-other-servers", false,
             "This command runs on every API server's machine, and services get the addresses of all live servers.");
+        FlagValue<IReadOnlyList<string>> reserved = flags.List("reserved-ports", [],
+            "For an address that only this cluster uses: a process that listens on all addresses keeps only these ports from services.",
+            static p => ushort.TryParse(p, CultureInfo.InvariantCulture, out _) ? null : $"{p} is not a port");
         flags.Examples.Add("kapell loadbalancer --kubeconfig=/etc/kubernetes/loadbalancer.conf --node-ip=192.0.2.10");
         return await ComponentCommand.RunAsync(flags, args, output, async () =>
         {
@@ -34,8 +38,9 @@ public static class LoadBalancerCommand
             InformerFactory informers = new(client, time, new Prng(seed), logs);
             ILogger log = logs.CreateLogger("Kapell.Network.LoadBalancer");
             EventRecorder events = new(client, "kapell-loadbalancer", Environment.MachineName, time, log);
-            NodeBalancer balancer = new(client, informers, events, string.Join<IPAddress>(',', node), shared.Value, () => Listening(node),
-                time, log);
+            int[] ports = [.. reserved.Value.Select(static p => int.Parse(p, CultureInfo.InvariantCulture))];
+            NodeBalancer balancer = new(client, informers, events, string.Join<IPAddress>(',', node), shared.Value,
+                () => Listening(node, ports), time, log);
             await ComponentCommand.RunPartsAsync(stopping, informers.RunAsync, events.RunAsync, balancer.RunAsync);
         });
     }
@@ -43,10 +48,11 @@ public static class LoadBalancerCommand
     /// <summary>
     /// The ports on which host processes listen at the node's address. A service on such a port would shadow the process.
     /// </summary>
-    private static HashSet<(string Protocol, int Port)> Listening(IPAddress[] node)
+    private static HashSet<(string Protocol, int Port)> Listening(IPAddress[] node, int[] reserved)
     {
         IPGlobalProperties machine = IPGlobalProperties.GetIPGlobalProperties();
-        bool IsHere(IPEndPoint p) => node.Contains(p.Address) || p.Address.Equals(IPAddress.Any) || p.Address.Equals(IPAddress.IPv6Any);
+        static bool IsWildcard(IPEndPoint p) => p.Address.Equals(IPAddress.Any) || p.Address.Equals(IPAddress.IPv6Any);
+        bool IsHere(IPEndPoint p) => node.Contains(p.Address) || (IsWildcard(p) && (reserved.Length == 0 || reserved.Contains(p.Port)));
         return
         [
             .. machine.GetActiveTcpListeners().Where(IsHere).Select(static p => ("TCP", p.Port)),

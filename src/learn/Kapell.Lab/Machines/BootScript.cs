@@ -17,7 +17,8 @@ internal static class BootScript
     public const string ClockFile = "/run/lab/clock";
 
     /// <summary>
-    /// The boot script. Its variables: NAME, ADDRESS, DISK, PROGRAM, IMAGES, LABS (the root of all labs), CGROUPS (cgroup folders).
+    /// The boot script. Its variables: NAME, ADDRESS, DISK, PROGRAM, IMAGES, LABS (the root of all labs), CGROUPS (cgroup folders),
+    /// and optionally OVERLAYS (more folders in the root that the machine may write to).
     /// </summary>
     public const string Boot = """
         set -e
@@ -48,7 +49,7 @@ internal static class BootScript
 
         # Remount the host's file systems read-only.
         while read -r _ place type _; do
-          case $place in /proc|/proc/*|/sys|/sys/*|/dev|/dev/*|/run|/run/*|"$DISK") continue;; esac
+          case $place in /proc|/proc/*|/sys|/sys/*|/dev|/dev/*|/run|/run/*|"$DISK"|"$DISK"/*) continue;; esac
           mount -o remount,bind,ro "$place" 2>/dev/null || [ ! -d "$place" ] || mount -t tmpfs -o ro,size=0 none "$place"
         done <<MOUNTS
         $(cat /proc/mounts)
@@ -57,17 +58,17 @@ internal static class BootScript
         # Mount the machine's writable folders.
         mount -t tmpfs -o mode=755 tmpfs /run
         mkdir -p /run/lab/disk /run/lab/program /run/lab/images /run/lab/.written /run/lab/.work /run/lock
-        mount --bind "$DISK" /run/lab/disk
+        mount --rbind "$DISK" /run/lab/disk
         # An overlay lets kapell upgrade replace the program on this machine's disk.
         mkdir -p /run/lab/disk/program /run/lab/disk/.program
         mount -t overlay -o "lowerdir=$PROGRAM,upperdir=/run/lab/disk/program,workdir=/run/lab/disk/.program" overlay /run/lab/program
         mount -t overlay -o "lowerdir=$IMAGES,upperdir=/run/lab/.written,workdir=/run/lab/.work" overlay /run/lab/images
         echo 0 >/run/lab/clock
-        for folder in etc var; do
+        for folder in etc var ${OVERLAYS:-}; do
           mkdir -p "/run/lab/disk/$folder" "/run/lab/disk/.$folder"
           mount -t overlay -o "lowerdir=/$folder,upperdir=/run/lab/disk/$folder,workdir=/run/lab/disk/.$folder" overlay "/$folder"
         done
-        mkdir -p /run/lab/disk/data /var/lib/kapell "$LABS"; mount --bind /run/lab/disk/data /var/lib/kapell
+        mkdir -p /run/lab/disk/data /var/lib/kapell "$LABS"; mount --rbind /run/lab/disk/data /var/lib/kapell
         mount -t tmpfs -o ro,size=0 none "$LABS"
         mount -t tmpfs -o mode=1777 tmpfs /tmp; mount -t tmpfs -o mode=1777 tmpfs /dev/shm
         echo "$NAME" >/etc/hostname

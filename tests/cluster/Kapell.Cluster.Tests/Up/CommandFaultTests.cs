@@ -22,6 +22,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
     /// <summary>Commands that only use local files, and servers, which wait for their peers instead of failing.</summary>
     private static readonly string[] AskNobody =
     [
+        "list", "delete", "reset", "save", // save reaches the store only through the code of backup save, which is tested here
         "version", "completion", "help", "consul",
         "up", "down", "images", "envtest-assets", "etcdutl", "etcd", "apiserver", "controller-manager", "scheduler", "kubelet", "proxy",
         "routes", "dns", "cluster-autoscaler", "lab", "logs", "apiserver-balancer", "story", "restore", "console", "virtual-ip", "tour",

@@ -1,0 +1,167 @@
+using System.Runtime.Versioning;
+using System.Text.Json.Nodes;
+using Kapell.Base;
+using Kapell.Cluster;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Lab.Keeper;
+using Kapell.Node.Named;
+using Kapell.Node.Runtime;
+
+namespace Kapell.Cli.Up;
+
+/// <summary><c>kapell delete</c>, <c>save</c> and <c>reset</c>, for the clusters of <c>up --name</c>.</summary>
+internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextWriter output)
+{
+    private readonly ClusterCatalog _catalog = ClusterCatalog.Own;
+
+    /// <exception cref="UpException">Only root has a cluster of this name, and the caller is another user.</exception>
+    public static void RefuseOfRoot(string name)
+    {
+        if (ClusterCatalog.Own.Find(name) is null && ClusterCatalog.FindVisible(name) is not null)
+        {
+            throw new UpException($"the cluster {name} belongs to root", "the same command with sudo");
+        }
+    }
+
+    public async Task<int> DeleteAsync(IReadOnlyList<string> args)
+    {
+        FlagSet flags = new("kapell delete NAME",
+            "Deletes a cluster of kapell up --name with its containers, volumes, images, saved states and context.");
+        FlagValue<bool> yes = flags.Bool("yes", false, "Do not ask.");
+        flags.Examples.Add("kapell delete --name dev");
+        if (Parse(flags, args, hasState: false) is not (string name, _))
+        {
+            return 0;
+        }
+
+        using IDisposable turn = await _catalog.LockAsync(name, time, CancellationToken.None);
+        if (_catalog.Find(name) is not { } cluster)
+        {
+            _catalog.Remove(name);
+            if (LabFolders.Names().Contains(name))
+            {
+                throw new UpException($"{name} is a lab", $"kapell lab down --name {name}");
+            }
+
+            output.WriteLine($"there is no cluster {name}");
+            return 0;
+        }
+
+        Teardown teardown = new(cluster, LabMachines.Create(time), time, output);
+        teardown.Check();
+        Confirm($"deleting {name} loses {teardown.DescribeLoss()}, in {cluster.Layout.DataDir}", yes.Value);
+        await teardown.DeleteAsync(_catalog, CancellationToken.None);
+        output.WriteLine($"deleted {name}");
+        return 0;
+    }
+
+    public async Task<int> SaveAsync(IReadOnlyList<string> args)
+    {
+        FlagSet flags = new("kapell save NAME [STATE]",
+            "Saves the objects and local volumes of a cluster of kapell up --name, for kapell reset. Pods go on meanwhile.");
+        FlagValue<bool> yes = flags.Bool("yes", false, "Replace a state of this name without asking.");
+        flags.Examples.Add("kapell save dev seeded");
+        if (Parse(flags, args, hasState: true) is not (string name, string state))
+        {
+            return 0;
+        }
+
+        using IDisposable turn = await _catalog.LockAsync(name, time, CancellationToken.None);
+        NamedCluster cluster = ClusterCatalog.Get(name);
+        JsonNode server = await InviteCommand.RunningAsync(cluster.Layout, CancellationToken.None);
+        SavedStates states = new(cluster, time);
+        if (states.Names.Contains(state))
+        {
+            Confirm($"saving replaces the earlier state \"{state}\" of {name}", yes.Value);
+        }
+
+        BackupFacts facts = await states.SaveAsync(state, (int)server["etcdPort"]!, CancellationToken.None); // always in a ready file
+        output.Write(facts.LeftOut.Length > 0 ? facts.LeftOut + "\n" : "");
+        output.WriteLine($"saved {name} as \"{state}\"; kapell reset {name} {state} goes back to it");
+        return 0;
+    }
+
+    [SupportedOSPlatform("linux")]
+    public async Task<int> ResetAsync(IReadOnlyList<string> args)
+    {
+        FlagSet flags = new("kapell reset NAME [STATE]",
+            "Puts a cluster's objects and local volumes back to a state of kapell save, and starts all its pods anew. Images stay.");
+        FlagValue<bool> yes = flags.Bool("yes", false, "Do not ask.");
+        flags.Examples.Add("kapell reset dev seeded --yes");
+        if (Parse(flags, args, hasState: true) is not (string name, string state))
+        {
+            return 0;
+        }
+
+        using IDisposable turn = await _catalog.LockAsync(name, time, CancellationToken.None);
+        NamedCluster cluster = ClusterCatalog.Get(name);
+        string[] start = [$"--data-dir={cluster.Layout.DataDir}", .. NamedUp.InBackground];
+        UpOptions next = UpOptions.Parse(start, output)!; // null only for --help
+        ClusterOptions options = next.Cluster;
+        await UpCommand.CheckStartAsync(options, next.Settings, time); // a wrong setting shows before anything is stopped
+        SavedStates states = new(cluster, time);
+        Teardown teardown = new(cluster, LabMachines.Create(time), time, output);
+        teardown.Check();
+        Confirm($"resetting {name} loses all changes to its objects and {teardown.DescribeVolumes()} since \"{state}\" was saved at "
+            + $"{states.Check(state).Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z", yes.Value);
+
+        long began = time.GetTimestamp();
+        string address = NodeChoice.HasRealNode(cluster.Layout) ? cluster.NodeAddresses(PodCidrFiles.Kept(cluster.Layout), 0)
+            : MachineNode.AddressOf(options, podRange: "");
+        await states.StageAsync(state, options.NodeName, "https://" + DualStack.WithPort(address, options.EtcdPeerPort));
+        using (await teardown.KillAsync(CancellationToken.None))
+        {
+            states.Commit();
+        }
+
+        using StringWriter said = new();
+        int code = await Detached.RunAsync("up", options, start, time, said);
+        output.WriteLine(code == 0 ? $"reset {name} to \"{state}\" in {time.GetElapsedTime(began).TotalSeconds:0.0} s"
+            : $"{said}{name} is reset, but did not start\n  next: kapell up --name {name}");
+        return code;
+    }
+
+    /// <returns>Null after printing the help.</returns>
+    private (string Name, string State)? Parse(FlagSet flags, IReadOnlyList<string> args, bool hasState)
+    {
+        FlagValue<string> name = flags.String("name", "", "The cluster, instead of the argument NAME.");
+        flags.Parse(args);
+        if (flags.HelpWanted)
+        {
+            output.Write(flags.Help());
+            return null;
+        }
+
+        List<string> words = flags.WasSet("name") ? [name.Value, .. flags.Arguments] : flags.Arguments;
+        if (words.Count == 0)
+        {
+            throw new FlagException("name the cluster; kapell list shows them");
+        }
+
+        if (words.Count > (hasState ? 2 : 1))
+        {
+            throw new FlagException($"unknown argument \"{words[^1]}\"");
+        }
+
+        RefuseOfRoot(words[0]);
+        return (words[0], words.ElementAtOrDefault(1) ?? SavedStates.DefaultName);
+    }
+
+    private void Confirm(string loss, bool isConfirmed)
+    {
+        output.WriteLine(VisibleText.Line(loss));
+        if (isConfirmed)
+        {
+            return;
+        }
+
+        output.Write("go on? [y/N] ");
+        output.Flush();
+        if (input.ReadLine()?.Trim().ToLowerInvariant() is not ("y" or "yes"))
+        {
+            throw new UpException("nothing was changed", "answer y, or add --yes");
+        }
+    }
+}

@@ -1,0 +1,142 @@
+using System.Runtime.Versioning;
+using Kapell.Base;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Machinery;
+using Kapell.Node.Images;
+using Kapell.Node.Runtime;
+using Kapell.Storage;
+
+namespace Kapell.Node.Named;
+
+/// <summary>The images of one cluster, with or without a name: its folders, its registry, and its nodes on this machine.</summary>
+internal sealed class ClusterImages(ClusterLayout layout, IMachines? machines, TimeProvider time)
+{
+    private readonly PushedImages _pushed = new(layout, time);
+
+    public ClusterLayout Layout => layout;
+
+    public bool Runs => InstanceLock.Holder(layout) is not null && NodeChoice.HasRealNode(layout);
+
+    /// <summary>The folder of <c>--images</c>, which other clusters may read too.</summary>
+    public string SharedFolder => Setting("images")
+        ?? (NodeChoice.HasRealNode(layout) ? Path.Combine(ClusterLayout.ClusterDataDir, "images") : ClusterLayout.DefaultImages);
+
+    /// <summary>The images that only this cluster has. The node's log reports unreadable archives.</summary>
+    public IEnumerable<string> OwnReferences => new ImageStore(layout.OwnImages, static _ => { }).References.Union(_pushed.References);
+
+    /// <summary>Finds the running clusters of this network namespace that serve a folder of archives.</summary>
+    public static IEnumerable<ClusterImages> Reading(string folder, IMachines? machines, TimeProvider time) =>
+        from layout in new PodCidrFiles(PodCidrFiles.DefaultFolder).Clusters().Append(new ClusterLayout(ClusterLayout.ClusterDataDir))
+            .DistinctBy(static l => l.DataDir)
+        where InstanceLock.Holder(layout) is { } holder && NodeIdentity.SharesNetwork(holder) && File.Exists(layout.ReadyFile)
+        let cluster = new ClusterImages(layout, machines, time)
+        where cluster.Runs && MountTable.RealPath(cluster.SharedFolder) == MountTable.RealPath(folder)
+        select cluster;
+
+    /// <summary>The running nodes on this machine.</summary>
+    [SupportedOSPlatform("linux")]
+    public IEnumerable<NodeRuntime> Nodes()
+    {
+        if (Runs)
+        {
+            yield return new NodeRuntime(Setting("node-name") ?? layout.DataDir, layout.ContainerdSocket, time);
+        }
+
+        string socket = new ClusterLayout(ClusterLayout.ClusterDataDir).ContainerdSocket;
+        foreach (Worker worker in NamedCluster.In(layout) is { } named ? Worker.Of(named) : [])
+        {
+            if (machines?.ProcessOf(worker) is { } process && InstanceLock.Holder(worker.Data) is not null)
+            {
+                yield return new NodeRuntime(worker.Name, $"/proc/{process}/root{socket}", time);
+            }
+        }
+    }
+
+    /// <summary>Gives every node the content that was just written under these names, and names the nodes out of reach.</summary>
+    [SupportedOSPlatform("linux")]
+    public async Task LoadAsync(IReadOnlyList<string> images, TextWriter output, CancellationToken stopping)
+    {
+        NodeRuntime[] nodes = [.. Nodes()];
+        foreach (string image in images)
+        {
+            _pushed.Remove(image); // a pushed tag would hide the archive
+            await Task.WhenAll(nodes.Select(node => node.PullAsync(image, stopping)));
+        }
+
+        string[] names = [.. nodes.Select(static n => n.Name)];
+        output.WriteLine(names.Length > 0 ? $"loaded on {string.Join(", ", names)}"
+            : $"not loaded: no real node runs on {layout.DataDir}; one that starts loads it");
+        if (!Runs || !File.Exists(layout.Kubeconfig))
+        {
+            return;
+        }
+
+        string[] others = [.. (await ListAsync(Resources.Nodes, stopping))
+            .Where(static n => n.Status.Get("nodeInfo").Text("containerRuntimeVersion").StartsWith("containerd", StringComparison.Ordinal))
+            .Select(static n => n.Name).Except(names)];
+        if (others.Length > 0)
+        {
+            output.WriteLine($"not loaded on {string.Join(", ", others)}, which do not run on this machine: import the image there too");
+        }
+    }
+
+    /// <summary>Removes a tag from the cluster's own folder, its registry and its nodes. Running containers go on.</summary>
+    /// <returns>False if none of them has it.</returns>
+    [SupportedOSPlatform("linux")]
+    public async Task<bool> RemoveAsync(string image, TextWriter output, CancellationToken stopping)
+    {
+        bool wasStored = new ImageStore(layout.OwnImages, output.WriteLine).Remove(image) | _pushed.Remove(image);
+        bool[] wasLoaded = await Task.WhenAll(Nodes().Select(node => node.UntagAsync(image, stopping)));
+        return wasStored || wasLoaded.Contains(true);
+    }
+
+    /// <summary>Deletes the content that has no tag, and that no container uses.</summary>
+    /// <param name="withPushedTags">True to first remove the pushed tags that no container uses.</param>
+    [SupportedOSPlatform("linux")]
+    public async Task PruneAsync(bool withPushedTags, TextWriter output, CancellationToken stopping)
+    {
+        NodeRuntime[] nodes = [.. Nodes()];
+        if (nodes.Length < 1 + (NamedCluster.In(layout) is { } named ? Worker.Of(named).Length : 0))
+        {
+            throw new UpException($"not all nodes of {layout.DataDir} run, so the images in use are unknown", "kapell up");
+        }
+
+        RuntimeImage[][] present = await Task.WhenAll(nodes.Select(node => node.ListAsync(stopping)));
+        RuntimeImage[] used = [.. present.SelectMany(static images => images).Where(static i => i.IsInUse)];
+
+        // A tag that was pushed again has left its running image, but the pod still names it.
+        string[] asked = [.. used.SelectMany(static i => i.Tags), .. withPushedTags ? await ImagesOfPodsAsync(stopping) : []];
+        string[] dropped = withPushedTags ? [.. _pushed.References.Except(asked)] : [];
+        foreach (string image in dropped)
+        {
+            _pushed.Remove(image);
+            output.WriteLine("removed " + image);
+        }
+
+        int removed = 0;
+        foreach ((NodeRuntime node, RuntimeImage[] images) in nodes.Zip(present))
+        {
+            foreach (RuntimeImage image in images.Where(i => !i.IsInUse && i.Tags.All(dropped.Contains)))
+            {
+                await node.RemoveAsync(image, stopping);
+                removed++;
+            }
+        }
+
+        long freed = await _pushed.PruneAsync(used.SelectMany(static i => i.Digests), stopping);
+        output.WriteLine($"pruned {CountedNoun.Of(removed, "image")} from the nodes, and {freed >> 10} KiB from the registry");
+    }
+
+    private async Task<IEnumerable<string>> ImagesOfPodsAsync(CancellationToken stopping) => (await ListAsync(Resources.Pods, stopping))
+        .SelectMany(static p => p.Spec.Items("containers").Concat(p.Spec.Items("initContainers")))
+        .Select(static c => ImageStore.Normalize(c.Text("image")));
+
+    private async Task<IEnumerable<KubeObject>> ListAsync(GroupVersionResource resource, CancellationToken stopping)
+    {
+        using KubeClient client = new(Kubeconfig.LoadRestConfig(layout.Kubeconfig) with { Timeout = TimeSpan.FromSeconds(30) }, time);
+        return (await client.ListAsync(resource, "", stopping)).Items;
+    }
+
+    private string? Setting(string name) => new KeptFlags(layout).ReadInForce().FirstOrDefault(s => s.Name == name && s.Text != "")?.Text;
+}

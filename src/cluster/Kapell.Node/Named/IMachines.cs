@@ -1,0 +1,22 @@
+namespace Kapell.Node.Named;
+
+/// <summary>Runs the machines of workers. The executable supplies the lab's, which this project may not reference.</summary>
+internal interface IMachines
+{
+    /// <summary>The path at which a machine sees its <see cref="Worker.Disk"/>.</summary>
+    string DiskInside { get; }
+
+    /// <returns>A process in the machine's mount and network namespaces; null if the machine is off.</returns>
+    int? ProcessOf(Worker worker);
+
+    /// <param name="shares">Paths of this machine, each with the path on the worker's disk where the worker gets it.</param>
+    /// <returns>See <see cref="ProcessOf"/>.</returns>
+    Task<int> BootAsync(Worker worker, string address, IEnumerable<(string Source, string Target, bool IsReadOnly)> shares,
+        CancellationToken stopping);
+
+    /// <summary>Runs a <c>kapell</c> command on the machine.</summary>
+    /// <param name="token">The bootstrap token for <c>join</c>, or null.</param>
+    Task<(int Code, string Said)> RunAsync(Worker worker, IReadOnlyList<string> arguments, string? token);
+
+    Task KillAsync(Worker worker, CancellationToken stopping);
+}

@@ -1,0 +1,106 @@
+using System.Runtime.Versioning;
+using Kapell.Cluster.DataFolder;
+using Kapell.Node.Images;
+using Kapell.Node.Runtime;
+
+namespace Kapell.Node.Named;
+
+/// <summary>The folder that a <c>kapell images</c> command changes, and the clusters that must follow.</summary>
+/// <param name="SharedFolder">The folder of archives that any cluster may read.</param>
+/// <param name="Cluster">The one cluster that the command names; null for all that read the shared folder.</param>
+[SupportedOSPlatform("linux")]
+internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, IMachines Machines, TimeProvider Time)
+{
+    /// <summary>The folder that gets new archives.</summary>
+    public string Folder => Cluster?.Layout.OwnImages ?? SharedFolder;
+
+    private ClusterImages[] Clusters => Cluster is null ? [.. ClusterImages.Reading(SharedFolder, Machines, Time)] : [Cluster];
+
+    /// <param name="meansUsual">True if the command names neither a cluster nor a folder.</param>
+    /// <exception cref="UpException">The user is not root, and the clusters that the command is meant for are.</exception>
+    public void RefuseOutOfReach(bool meansUsual)
+    {
+        if (Environment.IsPrivilegedProcess)
+        {
+            return;
+        }
+
+        IEnumerable<ClusterLayout> meant = meansUsual ? new PodCidrFiles(PodCidrFiles.DefaultFolder).Clusters()
+            : Clusters.Select(static c => c.Layout);
+        if (meant.FirstOrDefault(NodeChoice.HasRealNode) is { } roots)
+        {
+            throw new UpException($"only root reaches the nodes of the cluster in {roots.DataDir}, so nothing was changed",
+                "the same command with sudo; or push to the registry of kapell up --registry");
+        }
+    }
+
+    public IEnumerable<string> List(Action<string> warn) => new ImageStore(SharedFolder, warn).References
+        .Union(new ImageStore(FallbackImages.FolderIn(SharedFolder), warn).References)
+        .Union(Clusters.SelectMany(static c => c.OwnReferences)).Order(StringComparer.Ordinal);
+
+    public async Task LoadAsync(IReadOnlyList<string> images, TextWriter output, CancellationToken stopping)
+    {
+        ClusterImages[] clusters = Clusters;
+        if (clusters.Length == 0)
+        {
+            output.WriteLine($"not loaded: no running cluster reads {Folder}");
+        }
+
+        foreach (ClusterImages cluster in clusters)
+        {
+            await cluster.LoadAsync(images, output, stopping);
+        }
+    }
+
+    /// <summary>Updates only the nodes that have an older image with this tag.</summary>
+    public Task RefreshAsync(string image, CancellationToken stopping) =>
+        Task.WhenAll(Clusters.SelectMany(static c => c.Nodes()).Select(node => node.RefreshAsync(image, stopping)));
+
+    public async Task RemoveAsync(string image, TextWriter output, CancellationToken stopping)
+    {
+        if (image == ImageBuilder.PauseReference)
+        {
+            throw new UpException($"every pod needs {image}", "leave it");
+        }
+
+        if (Cluster is { Runs: false })
+        {
+            throw new UpException($"no real node runs on {Cluster.Layout.DataDir}, and a stopped one would keep the image", "kapell up");
+        }
+
+        if (Clusters.Count(c => c.OwnReferences.Contains(image)) > 1)
+        {
+            throw new UpException($"several clusters have their own {image}", "name one with --name or --data-dir");
+        }
+
+        ImageStore shared = new(SharedFolder, output.WriteLine);
+        bool wasFound = Cluster is null && shared.Remove(image);
+        foreach (ClusterImages cluster in Clusters)
+        {
+            wasFound |= await cluster.RemoveAsync(image, output, stopping);
+        }
+
+        if (shared.References.Contains(image))
+        {
+            output.WriteLine($"{image} stays in {SharedFolder}, which other clusters read too; remove it there with --dir");
+            return;
+        }
+
+        if (!wasFound)
+        {
+            throw new UpException($"no image {image} was imported, pushed or pulled", "kapell images list");
+        }
+
+        output.WriteLine("removed " + image);
+    }
+
+    public async Task PruneAsync(bool withPushedTags, TextWriter output, CancellationToken stopping)
+    {
+        if (Clusters is not [var cluster])
+        {
+            throw new UpException($"{Clusters.Length} running clusters read {Folder}", "name one with --name or --data-dir");
+        }
+
+        await cluster.PruneAsync(withPushedTags, output, stopping);
+    }
+}

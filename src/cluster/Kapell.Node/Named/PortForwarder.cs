@@ -1,0 +1,158 @@
+using System.Collections.Concurrent;
+using System.Net;
+using System.Net.Sockets;
+using Kapell.Client;
+using Kapell.Cluster;
+using Kapell.Cluster.DataFolder;
+
+namespace Kapell.Node.Named;
+
+/// <summary>Relays a TCP or UDP port of this machine to a node.</summary>
+internal sealed class PortForwarder : IAsyncDisposable
+{
+    private const int DatagramBytesMax = 65535, FlowsMax = 1024;
+    private static readonly TimeSpan ConnectMax = TimeSpan.FromSeconds(10), FlowIdleMax = TimeSpan.FromMinutes(2);
+    private readonly ConcurrentDictionary<EndPoint, Socket> _flows = new(); // by UDP client
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly IReadOnlyList<IPEndPoint> _targets;
+    private readonly TimeProvider _time;
+    private readonly Socket _listener;
+    private readonly Task _serving;
+
+    /// <param name="targets">A connection goes to the first that accepts it, and a datagram to the first.</param>
+    /// <exception cref="UpException">The port cannot be opened.</exception>
+    public PortForwarder(IPEndPoint listen, bool isUdp, IReadOnlyList<IPEndPoint> targets, TimeProvider time)
+    {
+        (_targets, _time) = (targets, time);
+        _listener = new Socket(listen.AddressFamily, isUdp ? SocketType.Dgram : SocketType.Stream,
+            isUdp ? ProtocolType.Udp : ProtocolType.Tcp);
+        try
+        {
+            _listener.Bind(listen);
+            if (!isUdp)
+            {
+                _listener.Listen();
+            }
+        }
+        catch (SocketException e)
+        {
+            _listener.Dispose();
+            string holder = isUdp ? "" : HostFacts.HolderOf(listen.Port);
+            throw new UpException(holder.Length > 0 ? $"port {listen.Port} is taken by {holder}" : $"cannot open {listen}: {e.Message}",
+                "free the port, or choose another with --port");
+        }
+
+        _serving = ServeAsync(isUdp, _stopping.Token);
+    }
+
+    public IPEndPoint Address => (IPEndPoint)_listener.LocalEndPoint!; // a bound socket has one
+
+    public async ValueTask DisposeAsync()
+    {
+        await _stopping.CancelAsync();
+        await _serving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // it ends by cancellation
+        _listener.Dispose();
+        _stopping.Dispose();
+    }
+
+    private static bool IsEnd(Exception e) => e is IOException or SocketException or OperationCanceledException or ObjectDisposedException;
+
+    /// <summary>Copies one direction. Its end is passed on as a half-close, and its failure ends the other direction too.</summary>
+    private static async Task CopyAsync(Socket from, Socket to, CancellationToken stopping)
+    {
+        try
+        {
+            to.NoDelay = true;
+            await using NetworkStream source = new(from), target = new(to);
+            await source.CopyToAsync(target, stopping);
+            to.Shutdown(SocketShutdown.Send);
+        }
+        catch (Exception e) when (IsEnd(e))
+        {
+            from.Dispose();
+            to.Dispose();
+        }
+    }
+
+    private async Task ServeAsync(bool isUdp, CancellationToken stopping)
+    {
+        byte[] buffer = new byte[isUdp ? DatagramBytesMax : 0];
+        while (true)
+        {
+            try
+            {
+                if (isUdp)
+                {
+                    await PassDatagramAsync(buffer, stopping);
+                }
+                else
+                {
+                    _ = RelayAsync(await _listener.AcceptAsync(stopping), stopping);
+                }
+            }
+            catch (Exception e) when (e is SocketException or ObjectDisposedException)
+            {
+                // One client is lost. The pause is for a process that has run out of descriptors.
+                await _time.DelayAsync(TimeSpan.FromMilliseconds(10), stopping);
+            }
+        }
+    }
+
+    private async Task RelayAsync(Socket accepted, CancellationToken stopping)
+    {
+        using Socket client = accepted;
+        foreach (IPEndPoint target in _targets)
+        {
+            using Socket node = new(target.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+            try
+            {
+                using CancellationTokenSource late = new(ConnectMax, _time);
+                await node.ConnectAsync(target, late.Token);
+            }
+            catch (Exception e) when (IsEnd(e))
+            {
+                continue;
+            }
+
+            await Task.WhenAll(CopyAsync(client, node, stopping), CopyAsync(node, client, stopping));
+            return;
+        }
+    }
+
+    private async Task PassDatagramAsync(byte[] buffer, CancellationToken stopping)
+    {
+        SocketReceiveFromResult received = await _listener.ReceiveFromAsync(buffer, Address, stopping);
+        if (!_flows.TryGetValue(received.RemoteEndPoint, out Socket? node))
+        {
+            if (_flows.Count >= FlowsMax)
+            {
+                _flows.Values.FirstOrDefault()?.Dispose();
+            }
+
+            node = new Socket(_targets[0].AddressFamily, SocketType.Dgram, ProtocolType.Udp);
+            await node.ConnectAsync(_targets[0], stopping);
+            _flows[received.RemoteEndPoint] = node;
+            _ = PassRepliesAsync(node, received.RemoteEndPoint, stopping);
+        }
+
+        await node.SendAsync(buffer.AsMemory(0, received.ReceivedBytes), stopping);
+    }
+
+    private async Task PassRepliesAsync(Socket node, EndPoint client, CancellationToken stopping)
+    {
+        byte[] buffer = new byte[DatagramBytesMax];
+        try
+        {
+            while (true)
+            {
+                int bytes = await node.ReceiveAsync(buffer, stopping).AsTask().WaitAsync(FlowIdleMax, _time, stopping);
+                await _listener.SendToAsync(buffer.AsMemory(0, bytes), client, stopping);
+            }
+        }
+        catch (Exception e) when (IsEnd(e) || e is TimeoutException)
+        {
+            _flows.TryRemove(client, out _);
+            node.Dispose();
+        }
+    }
+}

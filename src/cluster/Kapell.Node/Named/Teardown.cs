@@ -1,0 +1,130 @@
+using System.Runtime.Versioning;
+using Kapell.Base;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Node.Contexts;
+using Kapell.Node.Runtime;
+using Kapell.Storage;
+
+namespace Kapell.Node.Named;
+
+/// <summary>Stops and deletes a named cluster. Each step can be repeated, and the folder, which proves the rest, goes last.</summary>
+internal sealed class Teardown(NamedCluster cluster, IMachines? machines, TimeProvider time, TextWriter output)
+{
+    private static readonly TimeSpan StopMax = TimeSpan.FromSeconds(30);
+
+    private ClusterLayout Layout => cluster.Layout;
+
+    /// <summary>Names the volumes, which a reset replaces too.</summary>
+    public string DescribeVolumes() => CountedNoun.Of(Count(Layout.Volumes), "local volume");
+
+    /// <summary>Names what a deletion loses.</summary>
+    public string DescribeLoss()
+    {
+        int images = new ClusterImages(Layout, machines, time).OwnReferences.Count();
+        string[] states = [.. new SavedStates(cluster, time).Names];
+        return $"all objects, {CountedNoun.Of(Worker.Of(cluster).Length + 1, "node")}, {DescribeVolumes()}, "
+            + $"{CountedNoun.Of(images, "image")}, {CountedNoun.Of(ClusterBackup.List(Layout.Backups).Count, "backup")} and "
+            + $"{CountedNoun.Of(states.Length, "saved state")}{(states.Length > 0 ? $" ({string.Join(", ", states)})" : "")}";
+    }
+
+    /// <summary>The checks before anything is stopped.</summary>
+    /// <exception cref="UpException">The cluster cannot be removed from here, or its folder holds somebody else's mount.</exception>
+    public void Check()
+    {
+        if (InstanceLock.Holder(Layout) is { } holder && !NodeIdentity.SharesNetwork(holder))
+        {
+            throw new UpException($"{cluster.Name} runs in another network namespace", $"run the command with nsenter --net -t {holder}");
+        }
+
+        if (!Platform.IsLinux)
+        {
+            return;
+        }
+
+        IEnumerable<string> ofPods = MountTable.AtOrBelow(Layout.Kubelet).Concat(MountTable.AtOrBelow(Layout.Containerd));
+        RefuseMounts(MountTable.AtOrBelow(MountTable.RealPath(Layout.DataDir)).Except(ofPods));
+    }
+
+    /// <summary>Stops the cluster, and kills its containers and workers.</summary>
+    /// <returns>The lock of the data folder.</returns>
+    public async Task<InstanceLock> KillAsync(CancellationToken stopping)
+    {
+        if (Platform.IsLinux)
+        {
+            new DnsStandby(Layout).Stop(); // or it would start for the containers that are about to end
+        }
+
+        if (InstanceLock.Holder(Layout) is > 0 and int holder)
+        {
+            await ServerProcess.StopAsync(holder, Layout, StopMax, time, TextWriter.Null);
+        }
+
+        InstanceLock locked = InstanceLock.Take(Layout);
+        try
+        {
+            if (Platform.IsLinux && Environment.IsPrivilegedProcess)
+            {
+                new DnsStandby(Layout).Stop();
+                Task server = NodeChoice.HasRealNode(Layout) ? NodeCleaner.StopContainersAsync(Layout, time, output, stopping)
+                    : Task.CompletedTask;
+                await Task.WhenAll(server, StopWorkersAsync(graceMax: null, stopping));
+            }
+
+            return locked;
+        }
+        catch
+        {
+            locked.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>Ends the workers' machines, and removes the nodes' network.</summary>
+    /// <param name="graceMax">The value for <c>down --grace-max</c>; null kills the pods.</param>
+    [SupportedOSPlatform("linux")]
+    public async Task StopWorkersAsync(TimeSpan? graceMax, CancellationToken stopping)
+    {
+        ArgumentNullException.ThrowIfNull(machines);
+        NodeNetwork network = new(cluster);
+        await Task.WhenAll(Worker.Of(cluster).Select(async worker =>
+        {
+            if (graceMax is { } grace && machines.ProcessOf(worker) is not null
+                && await machines.RunAsync(worker, ["down", $"--grace-max={GoDuration.Format(grace)}"], null) is (not 0, var said))
+            {
+                output.WriteLine(VisibleText.Line($"the pods of {worker.Name} get no grace period: {said}"));
+            }
+
+            await machines.KillAsync(worker, stopping);
+            await network.DetachAsync(worker.Number, stopping);
+        }));
+        await network.RemoveAsync(stopping);
+    }
+
+    public async Task DeleteAsync(ClusterCatalog catalog, CancellationToken stopping)
+    {
+        using (await KillAsync(stopping))
+        {
+            if (Platform.IsLinux && NodeChoice.HasRealNode(Layout))
+            {
+                RefuseMounts(MountTable.AtOrBelow(MountTable.RealPath(Layout.DataDir)));
+                CniRecords.DeleteResults(Layout);
+                new PodCidrFiles(PodCidrFiles.DefaultFolder).Forget(Layout);
+            }
+
+            await new MergedContexts(Layout, NamedCluster.ContextOf(cluster.Name), time, output).RemoveAsync(stopping);
+        }
+
+        catalog.Remove(cluster.Name);
+    }
+
+    private static int Count(string folder) => Directory.Exists(folder) ? Directory.GetDirectories(folder).Length : 0;
+
+    private void RefuseMounts(IEnumerable<string> mounts)
+    {
+        if (mounts.FirstOrDefault() is { } mount)
+        {
+            throw new UpException($"{mount} is a mount that {cluster.Name} has not made, so no data was changed", "unmount it first");
+        }
+    }
+}

@@ -1,0 +1,147 @@
+using System.Runtime.Versioning;
+using System.Text.Json.Nodes;
+using Kapell.Client;
+using Kapell.Cluster;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Joining;
+using Kapell.Cluster.Objects;
+using Kapell.Component;
+using Kapell.Kubelet.Model;
+using Kapell.Machinery;
+using Kapell.Node.Runtime;
+using Kapell.Storage;
+
+namespace Kapell.Node.Named;
+
+/// <summary>Boots the workers of a named cluster, and joins them with the real <c>kapell join</c>.</summary>
+[SupportedOSPlatform("linux")]
+internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMachines machines, ServerRole server)
+{
+    /// <summary>The server's settings that its workers get too.</summary>
+    private static readonly string[] Inherited =
+    [
+        "offline", "pull-images", "registry-mirror", "registry-ca", "plain-http-registry", "registry-auth", "runtime", "default-runtime",
+        "containerd-setting", "dns-domain", "kubelet-arg", "proxy-arg", "ready-timeout",
+    ];
+
+    private ClusterOptions Options => server.Options;
+
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        Worker[] workers = [.. Enumerable.Range(1, topology.Workers).Select(n => new Worker(cluster, n))];
+        foreach (Worker worker in workers)
+        {
+            Directory.CreateDirectory(worker.Data.DataDir);
+        }
+
+        Lazy<Task<JoinCommandLine>> invitation = new(() => InviteAsync(stopping));
+        using KubeClient client = server.Connect();
+        await Task.WhenAll(workers.Select(worker => server.Parts.StepAsync($"node {worker.Name}", async () =>
+        {
+            // A reset to a state from before the worker has removed its Node.
+            ObjectKey node = new("", worker.Name);
+            bool isMember = File.Exists(worker.Data.JoinedFile) && await client.FindAsync(Resources.Nodes, node, stopping) is not null;
+            await StartAsync(worker, isMember ? null : await invitation.Value, stopping);
+
+            // The administrator sets the labels, because a kubelet may not give itself a role.
+            JsonObject labels = [];
+            foreach (string[] label in topology.LabelsOf(worker.Number).Select(static l => l.Split('=', 2)))
+            {
+                labels[label[0]] = label[1];
+            }
+
+            JsonObject patch = new() { ["metadata"] = new JsonObject { ["labels"] = labels } };
+            await client.MergeAsync(Resources.Nodes, node, patch, stopping);
+            return AddressesOf(worker);
+        })));
+    }
+
+    private string AddressesOf(Worker worker) => cluster.NodeAddresses(Options.NodeIp, worker.Number);
+
+    private Task<JoinCommandLine> InviteAsync(CancellationToken stopping)
+    {
+        NodeSettings settings = new()
+        {
+            ClusterCidr = PodCidrFiles.Kept(cluster.Layout),
+            ServiceCidr = Options.ServiceCidr,
+            Disabled = Options.Disabled,
+            SeccompDefault = Options.SeccompDefault,
+        };
+        Uri address = new("https://" + DualStack.WithPort(Options.NodeIp, Options.SecurePort));
+        return new Invitation(cluster.Layout, Options.SecurePort, settings, server.Time)
+            .MakeAsync(address, TimeSpan.FromMinutes(15), stopping);
+    }
+
+    private async Task StartAsync(Worker worker, JoinCommandLine? invitation, CancellationToken stopping)
+    {
+        string[] flags = FlagsOf(worker);
+        string planFile = Path.Combine(worker.Folder, "plan");
+        string plan = string.Join('\n', [BuildFacts.Version, Options.Images, .. flags, .. SharesOf(worker).Select(static s => s.Source)]);
+        bool runs = machines.ProcessOf(worker) is not null && InstanceLock.Holder(worker.Data) is not null;
+        if (runs && invitation is null && File.Exists(planFile) && await File.ReadAllTextAsync(planFile, stopping) == plan)
+        {
+            return; // like the server's containers, the worker has outlived the server's process
+        }
+
+        await RebootAsync(worker, stopping);
+        string[] invited = invitation is null ? [] : [invitation.Server, "--ca-hash=" + invitation.AuthorityHash];
+        (int code, string said) = await machines.RunAsync(worker, ["join", .. invited, .. flags], invitation?.Token);
+        if (code != 0)
+        {
+            throw new UpException($"{worker.Name} did not join: {said}", $"see {worker.Data.Logs}");
+        }
+
+        UnsyncedFile.WriteText(planFile, plan, DurableFile.Private);
+    }
+
+    private async Task RebootAsync(Worker worker, CancellationToken stopping)
+    {
+        NodeNetwork network = new(cluster);
+        await machines.KillAsync(worker, stopping);
+        await network.DetachAsync(worker.Number, stopping);
+        foreach ((string source, string target, _) in SharesOf(worker))
+        {
+            if (File.Exists(source))
+            {
+                UnsyncedFile.Write(target, []);
+            }
+            else
+            {
+                Directory.CreateDirectory(source);
+                Directory.CreateDirectory(target);
+            }
+        }
+
+        int process = await machines.BootAsync(worker, DualStack.Primary(AddressesOf(worker)), SharesOf(worker), stopping);
+        await network.AttachAsync(worker.Number, process, Options.NodeIp, stopping);
+        if (!Options.Offline && File.Exists(MachinePaths.ResolverFile()))
+        {
+            string resolvers = await File.ReadAllTextAsync(MachinePaths.ResolverFile(), stopping);
+            UnsyncedFile.WriteText($"/proc/{process}/root/etc/resolv.conf", resolvers);
+        }
+    }
+
+    /// <summary>The folders that a worker shares with the server. With one folder of volumes, a saved state covers all nodes.</summary>
+    private (string Source, string Target, bool IsReadOnly)[] SharesOf(Worker worker) =>
+    [
+        (Options.Images, Path.Combine(worker.Disk, "images"), true),
+        (cluster.Layout.OwnImages, worker.Data.OwnImages, true),
+        (cluster.Layout.Volumes, worker.Data.Volumes, false),
+        .. topology.MountsOf(worker.Number).Select((m, index) => (m.Source, MountPoint(worker.Disk, m, index), m.IsReadOnly)),
+    ];
+
+    private static string MountPoint(string disk, HostPathMapping mount, int index) =>
+        Path.Combine(disk, $"{(File.Exists(mount.Source) ? "file" : "folder")}{index}");
+
+    private string[] FlagsOf(Worker worker) =>
+    [
+        "--detach", "--install=false", $"--node-name={worker.Name}", $"--node-ip={AddressesOf(worker)}",
+        $"--images={machines.DiskInside}/images",
+        .. Topology.WorkerFlags.Select(static name => $"--{name}="), // drops the values that an earlier start saved
+        .. Options.InForce.Where(static s => Inherited.Contains(s.Name))
+            .SelectMany(static s => s.Text.Split('\n').Select(value => $"--{s.Name}={value}")),
+        .. topology.MountsOf(worker.Number).Select((m, index) => m with { Source = MountPoint(machines.DiskInside, m, index) })
+            .Select(static m => $"--kubelet-arg=host-path-map={m}"),
+        .. topology.ArgumentsOf(worker.Number),
+    ];
+}

@@ -1,0 +1,160 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using Kapell.Base;
+using Kapell.Cli.Up;
+using Kapell.Cluster.DataFolder;
+using Kapell.Machinery.Settings;
+using Kapell.Node.Contexts;
+using Kapell.Node.Named;
+using Kapell.TestKit;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Development;
+
+public sealed class NamedClusterTests : IDisposable
+{
+    private readonly TestFolder _folder = new();
+
+    private static CancellationToken Token => TestContext.Current.CancellationToken;
+
+    private ClusterCatalog Catalog => new(_folder.Path);
+
+    public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public async Task Clusters_created_at_once_share_no_port_and_no_range()
+    {
+        NamedCluster[] all = await Task.WhenAll(Enumerable.Range(0, 6).Select(n => Task.Run(() => CreateAsync($"c{n}"))));
+
+        Assert.Distinct(all.Select(static c => c.FirstPort));
+        Assert.Distinct(all.Select(static c => c.Block).Append("10.160"));
+        Assert.Equal(all[3].FirstPort + 3, Options(all[3]).Cluster.SecurePort);
+    }
+
+    [Fact]
+    public async Task Only_a_folder_that_its_record_names_is_deleted()
+    {
+        NamedCluster cluster = await CreateAsync("dev");
+        string[] foreign = [_folder.Write("plain/file", ""), _folder.Write("copy/named.json", File.ReadAllText(cluster.Layout.NameFile))];
+        Directory.CreateSymbolicLink(_folder.PathOf("link"), cluster.Layout.DataDir);
+        Array.ForEach(["plain", "copy", "link"], Catalog.Remove);
+
+        Assert.All(foreign.Append(cluster.Layout.NameFile), static file => Assert.True(File.Exists(file)));
+        Assert.Throws<FlagException>(() => Catalog.Remove("../dev"));
+        await Assert.ThrowsAsync<UpException>(() => CreateAsync("plain"));
+
+        _folder.Write("dev.kapell-deleted/rest", "of an interrupted deletion");
+        Array.ForEach(["dev", "dev"], Catalog.Remove);
+        Assert.Empty(Directory.GetFileSystemEntries(_folder.Path, "dev*"));
+    }
+
+    [Theory]
+    [InlineData("staged", "old")]
+    [InlineData("committed", "new")]
+    public async Task A_start_finishes_an_interrupted_reset_only_after_its_commit(string stage, string volume)
+    {
+        NamedCluster cluster = await CreateAsync("dev");
+        Directory.CreateDirectory(cluster.Layout.Conf);
+        string store = _folder.Write("dev/etcd/file", "");
+        _folder.Write("dev/volumes/old", "");
+        _folder.Write($"dev/states/{stage}/volumes/new", "");
+
+        await new SavedStates(cluster, TimeProvider.System).PrepareAsync(Token);
+
+        Assert.Equal([volume], Directory.GetFiles(cluster.Layout.Volumes).Select(Path.GetFileName));
+        Assert.True(File.Exists(store));
+    }
+
+    [Theory]
+    [InlineData("--workers=-1")]
+    [InlineData("--port=80")]
+    [InlineData("--port=1:2:3")]
+    [InlineData("--port=80:80@1")]
+    [InlineData("--mount=site:/site")]
+    [InlineData("--worker-label=a=b")]
+    [InlineData("--node-ip=192.0.2.1")]
+    [InlineData("--registry-port=0")]
+    public async Task A_wrong_flag_is_refused(string flag)
+    {
+        NamedCluster cluster = await CreateAsync("dev");
+        Assert.Throws<FlagException>(() => Options(cluster, flag));
+    }
+
+    [Fact]
+    public async Task A_kind_file_becomes_flags_and_names_the_rest()
+    {
+        KindFile kind = new(SettingsDocument.Parse("kind.yaml", """
+            kind: Cluster
+            apiVersion: kind.x-k8s.io/v1alpha4
+            featureGates: {ImageVolume: true}
+            networking: {ipFamily: dual, apiServerPort: 7443, kubeProxyMode: ipvs}
+            nodes:
+            - {role: worker, image: other, labels: {tier: web}, extraPortMappings: [{containerPort: 53, hostPort: 5353, protocol: udp}]}
+            - extraMounts: [{hostPath: ./site, containerPath: /site/, readOnly: true}]
+              kubeadmConfigPatches:
+              - |
+                kind: InitConfiguration
+                nodeRegistration: {name: other, kubeletExtraArgs: {node-labels: ingress-ready=true}}
+            """u8), "/home");
+        NamedCluster cluster = await CreateAsync(kind.Name);
+        UpOptions options = Options(cluster, [.. kind.FlagsFor(cluster)]);
+        Topology nodes = options.Development.Topology;
+
+        Assert.Equal((7443, 2), (options.Cluster.SecurePort, options.Cluster.ServiceCidr.Split(',').Length));
+        Assert.Contains("ingress-ready=true", options.Cluster.NodeLabels);
+        Assert.Equal(["node-role.kubernetes.io/control-plane:NoSchedule"], options.Cluster.NodeTaints);
+        Assert.Equal(5, options.Cluster.ComponentFlags.Count(static f => $"{f}" == "--feature-gates=ImageVolume=true"));
+        Assert.Equal(["tier=web"], nodes.LabelsOf(1));
+        Assert.Equal([new PortMapping(new IPEndPoint(IPAddress.Loopback, 5353), 53, IsUdp: true, Node: 1)], nodes.Ports);
+        Assert.Equal("/home/site:/site:ro", Assert.Single(nodes.ServerFlags).Value);
+        Assert.Matches(@"^.*nodeRegistration\.name\n.*nodes\[0\]\.image.*\n.*kubeProxyMode.*$", string.Join('\n', kind.Unsupported));
+    }
+
+    [Theory]
+    [InlineData("# mine\nclusters:\n- name: a # note\n  cluster: {server: x}\n\n# next\ncontexts: []\nusers: []\ncurrent-context: \"\"\n")]
+    [InlineData("current-context: \"\"\r\nusers:\r\n    - name: work\r\nclusters: []\r\ncontexts: []\r\n")]
+    [InlineData("{\n  \"clusters\": [],\n  \"contexts\": [],\n  \"users\": [],\n  \"current-context\": \"\"\n}\n")]
+    public async Task A_context_is_added_renewed_and_removed_without_a_trace(string text)
+    {
+        string target = _folder.Write("dotfiles/config", text);
+        UserFile file = new(File.CreateSymbolicLink(_folder.PathOf("config"), target).FullName, Account: null);
+        MergedContexts own = Contexts("one"), namesake = Contexts("two");
+
+        await own.MergeAsync(file, 1111, Token);
+        await own.RenewAsync(2222, Token);
+        await Assert.ThrowsAsync<UpException>(() => namesake.MergeAsync(file, 3333, Token));
+        await namesake.RemoveAsync(Token);
+        Assert.Contains("127.0.0.1:2222", File.ReadAllText(target));
+        Assert.Equal("kapell-dev", new KubeconfigEditor(target, File.ReadAllText(target)).CurrentContext);
+
+        await own.RemoveAsync(Token);
+        Assert.Equal(text, File.ReadAllText(target));
+    }
+
+    [Fact]
+    public async Task A_forwarded_UDP_port_carries_the_reply()
+    {
+        IPEndPoint any = new(IPAddress.Loopback, 0);
+        using UdpClient node = new(any), client = new(any);
+        await using PortForwarder forwarder = new(any, isUdp: true, [(IPEndPoint)node.Client.LocalEndPoint!], TimeProvider.System);
+
+        client.Send("ping"u8, forwarder.Address);
+        UdpReceiveResult question = await node.ReceiveAsync(Token).AsTask().WaitAsync(Wait.Deadline, Token);
+        node.Send(question.Buffer, question.RemoteEndPoint);
+
+        Assert.Equal("ping", Encoding.ASCII.GetString((await client.ReceiveAsync(Token).AsTask().WaitAsync(Wait.Deadline, Token)).Buffer));
+    }
+
+    private static UpOptions Options(NamedCluster cluster, params string[] flags) =>
+        UpOptions.Parse(["--data-dir", cluster.Layout.DataDir, .. flags], TextWriter.Null)!;
+
+    private Task<NamedCluster> CreateAsync(string name) =>
+        Catalog.CreateAsync(name, [IPNetwork.Parse("10.160.3.0/24")], TimeProvider.System, Token);
+
+    private MergedContexts Contexts(string folder)
+    {
+        Array.ForEach(["pki/ca.crt", "pki/admin.crt", "pki/admin.key", "conf/file"], file => _folder.Write($"{folder}/{file}", file));
+        return new MergedContexts(new ClusterLayout(_folder.PathOf(folder)), "kapell-dev", TimeProvider.System, TextWriter.Null);
+    }
+}

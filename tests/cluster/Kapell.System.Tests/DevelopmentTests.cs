@@ -1,0 +1,184 @@
+using System.Text.RegularExpressions;
+using Kapell.SystemTests.Harness;
+using Kapell.TestKit;
+
+namespace Kapell.SystemTests;
+
+/// <summary>Named clusters with real containers, as a developer uses them.</summary>
+[Collection(Lanes.Clusters)]
+public sealed class DevelopmentTests
+{
+    private const string OwnKubeconfig = """
+        mkdir .kube; cat >.kube/config <<END
+        # written by hand
+        current-context: ""
+        clusters:
+          - {name: work, cluster: {server: "https://127.0.0.1:1"}}
+        contexts: []
+        users: []
+        END
+        """;
+
+    [Fact(Explicit = true)]
+    [Trait(Suite.Name, Suite.Slow)]
+    public async Task The_page_works_as_written()
+    {
+        string page = File.ReadAllText(Checkout.PathOf("docs/developing.md"));
+        string Blocks(string type) =>
+            string.Concat(Regex.Matches(page, $"```{type}\n(.*?)```", RegexOptions.Singleline).Select(static m => m.Groups[1].Value));
+        await using Workstation station = await Workstation.StartAsync();
+
+        string said = await station.RunAsync($"cd '{Checkout.Root}'\n{Blocks("sh")}");
+
+        string[] shown = Blocks("text").Trim().Split('\n');
+        Assert.Equal(shown, said.Split('\n').Where(line => shown.Contains(line)));
+    }
+
+    [Fact(Explicit = true)]
+    [Trait(Suite.Name, Suite.Slow)]
+    public async Task A_cluster_from_a_kind_file_takes_images_is_reset_and_leaves_nothing()
+    {
+        await using Workstation station = await Workstation.StartAsync();
+        await station.RunAsync(OwnKubeconfig);
+        string before = await station.InventoryAsync();
+        await station.RunAsync("""
+            mkdir site; echo mounted >site/index.html
+            kapell up --registry --config - <<END
+            kind: Cluster
+            apiVersion: kind.x-k8s.io/v1alpha4
+            nodes:
+            - role: control-plane
+              extraPortMappings: [{containerPort: 30080, hostPort: 8080}]
+            - role: worker
+              labels: {node-role.kubernetes.io/web: "yes"}
+              extraMounts: [{hostPath: site, containerPath: /site, readOnly: true}]
+            END
+            kapell images import /var/lib/kapell/images/busybox.tar --as app:dev --name kind
+            kubectl create service nodeport web --tcp=80 --node-port=30080
+            kubectl create --validate=false -f - <<END
+            apiVersion: v1
+            kind: PersistentVolumeClaim
+            metadata: {name: data}
+            spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}
+            ---
+            apiVersion: v1
+            kind: Pod
+            metadata: {name: web, labels: {app: web}}
+            spec:
+              nodeSelector: {node-role.kubernetes.io/web: "yes"}
+              volumes: [{name: site, hostPath: {path: /site}}, {name: data, persistentVolumeClaim: {claimName: data}}]
+              containers:
+              - {name: web, image: "app:dev", imagePullPolicy: Never, command: [httpd, -f, -h, /www],
+                 volumeMounts: [{name: site, mountPath: /www/site}, {name: data, mountPath: /www/data}]}
+            END
+            """);
+        await station.UntilAsync("curl -sm 5 localhost:8080/site/", "mounted");
+        Assert.Contains("Read-only", await station.RunAsync("kubectl exec web -- touch /www/site/new", exitCode: 1));
+
+        await station.RunAsync("""
+            kubectl exec web -- sh -c 'echo saved >/www/data/index.html'
+            kapell save kind
+            kubectl exec web -- sh -c 'echo later >/www/data/index.html'
+            kubectl create configmap later
+            kapell reset kind --yes
+            """);
+        await station.UntilAsync("curl -sm 5 localhost:8080/data/", "saved");
+        Assert.Contains("NotFound", await station.RunAsync("kubectl get configmap later", exitCode: 1));
+
+        // The worker has both tags with busybox, before they get nginx.
+        await station.RunAsync("""
+            push() { skopeo copy -q --dest-tls-verify=false oci-archive:/var/lib/kapell/images/$1.tar docker://localhost:16002/$2; }
+            kapell images import /var/lib/kapell/images/busybox.tar --as localhost:16002/app:dev --name kind
+            kapell images import /var/lib/kapell/images/nginx.tar --as app:dev --name kind
+            push nginx app:dev; push pause unused:1
+            kubectl run imported --image=app:dev --restart=Never --command -- nginx -v
+            kubectl run pushed --image=localhost:16002/app:dev --restart=Never --command -- nginx -v
+            """);
+        await station.UntilAsync("kubectl get pod imported pushed -o jsonpath={..phase}", "Succeeded Succeeded");
+        await station.RunAsync("kapell images rm app:dev --name kind; kapell images prune --all --name kind");
+        Assert.Equal("localhost:16002/app:dev", await station.RunAsync("kapell images list --name kind | grep 'app\\|unused'"));
+        Assert.Contains("localhost:16002", await station.RunAsync("kubectl -n kube-public get cm local-registry-hosting -o yaml"));
+
+        const string Foreign = "$KAPELL_CLUSTERS/kind/volumes/foreign";
+        Assert.Contains("unmount it first",
+            await station.RunAsync($"mkdir {Foreign}; mount --bind site {Foreign}; kapell delete kind --yes", exitCode: 1));
+        await station.RunAsync($"umount {Foreign}; kill -9 $(cat $KAPELL_CLUSTERS/kind/kapell.pid); kapell delete kind --yes");
+        Assert.Equal("mounted", await station.RunAsync("cat site/index.html"));
+        await AssertAsBeforeAsync(station, before);
+    }
+
+    [Fact(Explicit = true)]
+    [Trait(Suite.Name, Suite.Slow)]
+    public async Task Three_clusters_start_at_once_and_each_has_port_80()
+    {
+        await using Workstation station = await Workstation.StartAsync();
+        await station.RunAsync(OwnKubeconfig);
+        string before = await station.InventoryAsync();
+        string[] names = ["a", "b", "c"];
+        await Task.WhenAll(names.Select((name, number) => station.RunAsync($"""
+            kapell up --name {name} --port {8080 + number}:80 --ready-timeout 5m
+            kubectl --context kapell-{name} run web --image=busybox -- sh -c 'echo {name} >index.html; exec httpd -f'
+            kubectl --context kapell-{name} expose pod web --port 80 --type LoadBalancer
+            """)));
+        await station.UntilAsync("curl -sm 5 localhost:8080 localhost:8081 localhost:8082", "a\nb\nc");
+        Assert.Contains("the cluster b", await station.RunAsync("kapell up --name d --port 8081:80", exitCode: 1));
+        Assert.Equal("a\nb\nc", await station.RunAsync("kapell list | awk '$2 == \"cluster\" { print $1 }'"));
+
+        // The first deletion is killed as soon as it has stopped the server.
+        await station.RunAsync("""
+            kapell delete a --yes & while [ -e $KAPELL_CLUSTERS/a/ready.json ]; do sleep 0.02; done; kill -9 $! || true
+            kapell delete a --yes
+            """);
+        await station.UntilAsync("curl -sm 5 localhost:8081 localhost:8082", "b\nc");
+        await Task.WhenAll(names.Select(name => station.RunAsync($"kapell delete {name} --yes")));
+        await AssertAsBeforeAsync(station, before);
+    }
+
+    [Fact(Explicit = true)]
+    [Trait(Suite.Name, Suite.Slow)]
+    public async Task Through_sudo_the_user_gets_the_context_and_Tilt_finds_the_registry()
+    {
+        string tilt = Programs.OnPath("tilt") ?? Checkout.PathOf("artifacts/clients/bin/tilt");
+        Assert.SkipUnless(File.Exists(tilt), "needs tilt: install micromamba, and run ./test slow");
+        const string AsUser = "setpriv --reuid nobody --regid nogroup --clear-groups env KUBECONFIG=$HOME/user/config HOME=$HOME/user";
+        await using Workstation station = await Workstation.StartAsync();
+        await station.RunAsync("install -d -o nobody user; SUDO_USER=nobody KUBECONFIG=user/config kapell up --name dev --registry");
+
+        Assert.Equal("nobody 600", await station.RunAsync("stat -c '%U %a' user/*"));
+        Assert.Equal("node/dev-control-plane", await station.RunAsync($"{AsUser} kubectl get nodes -o name"));
+        Assert.Contains("localhost:16002", await station.RunAsync($"KUBECONFIG=user/config '{tilt}' doctor | grep 'Local Registry'"));
+        await station.RunAsync("kapell changes --kubeconfig user/config --context kapell-dev; kapell delete dev --yes");
+        Assert.DoesNotContain("kapell", await station.RunAsync("cat user/config"));
+    }
+
+    [Fact(Explicit = true)]
+    [Trait(Suite.Name, Suite.Slow)]
+    public Task Two_rounds_of_create_and_delete_leave_nothing() => RoundsAsync(2);
+
+    [Fact(Explicit = true)]
+    [Trait(Suite.Name, Suite.Soak)]
+    public Task Twenty_rounds_of_create_and_delete_leave_nothing() => RoundsAsync(20);
+
+    private static async Task RoundsAsync(int rounds)
+    {
+        await using Workstation station = await Workstation.StartAsync();
+        await station.RunAsync(OwnKubeconfig);
+        string before = await station.InventoryAsync();
+        for (int round = 0; round < rounds; round++)
+        {
+            // Every second cluster is deleted while its pod starts.
+            await station.RunAsync($"""
+                kapell up --name round --registry --ready-timeout 5m
+                kubectl run web --image=busybox -- sleep 1000
+                [ {round % 2} = 1 ] || kubectl wait pod/web --for=condition=Ready --timeout=5m
+                kapell delete round --yes
+                """);
+        }
+
+        await AssertAsBeforeAsync(station, before);
+    }
+
+    // The kernel removes a namespace's devices, and init reaps processes, a moment after their end.
+    private static Task<string> AssertAsBeforeAsync(Workstation station, string before) =>
+        Wait.ForAsync(station.InventoryAsync, now => now == before, what: "the machine as it was:\n" + before);
+}
