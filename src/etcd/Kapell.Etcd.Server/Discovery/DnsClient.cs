@@ -1,8 +1,8 @@
-using System.Buffers.Binary;
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using Kapell.Base;
+using Kapell.Transport.Names;
 
 namespace Kapell.Etcd.Server.Discovery;
 
@@ -14,7 +14,7 @@ internal sealed class DnsClient(IReadOnlyList<IPEndPoint> servers, Prng prng, Ti
 {
     private const int Port = 53;
     private const int Attempts = 2;
-    private const int DatagramBytesMax = 65_535;
+    private const int NameCharsMax = 253, LabelCharsMax = 63;
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5); // resolv.conf(5): timeout
 
     public static DnsClient OfMachine(Prng prng, TimeProvider time)
@@ -45,67 +45,46 @@ internal sealed class DnsClient(IReadOnlyList<IPEndPoint> servers, Prng prng, Ti
 
     /// <summary>Looks up the SRV records of a name, in no particular order.</summary>
     /// <exception cref="IOException">No server answered, or the name does not exist.</exception>
-    public async Task<IReadOnlyList<SrvRecord>> SrvAsync(string name, CancellationToken cancellation)
+    /// <exception cref="FormatException">The name is not a valid domain name.</exception>
+    public async Task<IReadOnlyList<ServiceData>> SrvAsync(string name, CancellationToken cancellation)
     {
-        byte[] question = DnsMessage.Question((ushort)prng.NextBelow(ushort.MaxValue), name);
-        string trouble = "no name server is known";
-        for (int attempt = 0; attempt < Attempts; attempt++)
+        string relative = name.TrimEnd('.');
+        if (relative.Length > NameCharsMax || relative.Split('.').Any(static label => label.Length is 0 or > LabelCharsMax))
         {
-            foreach (IPEndPoint server in servers)
+            throw new FormatException($"\"{name}\" is not a valid domain name");
+        }
+
+        string trouble = "no name server is known";
+        foreach (IPEndPoint server in Enumerable.Repeat(servers, Attempts).SelectMany(static all => all))
+        {
+            using CancellationTokenSource late = new(Patience, time);
+            using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, late.Token);
+            try
             {
-                try
+                DnsAnswer answer = await DnsQuery.SendAsync(server, (ushort)prng.NextUInt64(), relative, DnsType.Srv, either.Token);
+                if (answer.Code == DnsCode.NoError)
                 {
-                    byte[] answer = await ByUdpAsync(server, question, cancellation);
-                    answer = DnsMessage.IsTruncated(answer) ? await ByTcpAsync(server, question, cancellation) : answer;
-                    return DnsMessage.ReadSrv(answer, name);
+                    return [.. answer.Answers.Select(static record => record.Data).OfType<ServiceData>()];
                 }
-                catch (Exception e) when (e is SocketException or FormatException or IOException and not NoSuchNameException
-                    or TimeoutException)
+
+                if (answer.Code == DnsCode.NoSuchName)
                 {
-                    trouble = $"{server}: {e.Message}";
+                    trouble = "no such host";
+                    break;
                 }
+
+                trouble = $"{server}: server answered with code {(int)answer.Code}";
+            }
+            catch (Exception e) when (e is SocketException or DnsFormatException or IOException)
+            {
+                trouble = $"{server}: {e.Message}";
+            }
+            catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+            {
+                trouble = $"{server}: i/o timeout";
             }
         }
 
         throw new IOException($"lookup {name}: {trouble}");
-    }
-
-    private async Task<byte[]> ByUdpAsync(IPEndPoint server, byte[] question, CancellationToken cancellation)
-    {
-        using Socket socket = new(server.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
-        using CancellationTokenSource late = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        late.CancelAfter(Patience);
-        await socket.ConnectAsync(server, cancellation);
-        await socket.SendAsync(question, cancellation);
-        byte[] buffer = new byte[DatagramBytesMax];
-        try
-        {
-            while (true)
-            {
-                int length = await socket.ReceiveAsync(buffer, late.Token);
-                if (DnsMessage.Answers(buffer.AsSpan(0, length), question))
-                {
-                    return buffer[..length];
-                }
-            }
-        }
-        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
-        {
-            throw new TimeoutException("i/o timeout");
-        }
-    }
-
-    private async Task<byte[]> ByTcpAsync(IPEndPoint server, byte[] question, CancellationToken cancellation)
-    {
-        using Socket socket = new(server.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
-        await socket.ConnectAsync(server, cancellation).AsTask().WaitAsync(Patience, time, cancellation);
-        await using NetworkStream stream = new(socket);
-        byte[] prefixed = [(byte)(question.Length >> 8), (byte)question.Length, .. question];
-        await stream.WriteAsync(prefixed, cancellation);
-        byte[] length = new byte[2];
-        await stream.ReadExactlyAsync(length, cancellation).AsTask().WaitAsync(Patience, time, cancellation);
-        byte[] answer = new byte[BinaryPrimitives.ReadUInt16BigEndian(length)];
-        await stream.ReadExactlyAsync(answer, cancellation).AsTask().WaitAsync(Patience, time, cancellation);
-        return DnsMessage.Answers(answer, question) ? answer : throw new FormatException("the answer is to another question");
     }
 }

@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using Kapell.Base;
 using Kapell.Etcd.Proxy.Forwarding;
 using Kapell.Etcd.Server.Flags;
+using Kapell.Transport.Names;
 
 namespace Kapell.Etcd.Server.Discovery;
 
@@ -36,7 +37,7 @@ internal sealed class SrvDiscovery(DnsClient dns, TimeProvider time)
         List<string> troubles = [];
         foreach ((string scheme, string prefix) in new[] { ("https", "etcd-server-ssl"), ("http", "etcd-server") })
         {
-            foreach (SrvRecord record in await LookUpAsync(prefix, service, domain, troubles, cancellation))
+            foreach (ServiceData record in await LookUpAsync(prefix, service, domain, troubles, cancellation))
             {
                 string? mine = await OwnUrlAsync(record, own, cancellation);
                 if (mine is not null && !mine.StartsWith(scheme + "://", StringComparison.Ordinal))
@@ -68,7 +69,7 @@ internal sealed class SrvDiscovery(DnsClient dns, TimeProvider time)
         List<string> troubles = [];
         foreach ((string scheme, string prefix) in new[] { ("https", "etcd-client-ssl"), ("http", "etcd-client") })
         {
-            foreach (SrvRecord record in await LookUpAsync(prefix, service, domain, troubles, cancellation))
+            foreach (ServiceData record in await LookUpAsync(prefix, service, domain, troubles, cancellation))
             {
                 found.Add(new ServiceAddress(scheme, new Remote(record.Target, record.Port, record.Priority, record.Weight)));
             }
@@ -97,7 +98,7 @@ internal sealed class SrvDiscovery(DnsClient dns, TimeProvider time)
                 $"no endpoint of {domain} is secure (--insecure-discovery takes them as they are): {string.Join("; ", troubles)}");
     }
 
-    private async Task<IReadOnlyList<SrvRecord>> LookUpAsync(
+    private async Task<IReadOnlyList<ServiceData>> LookUpAsync(
         string prefix, string service, string domain, List<string> troubles, CancellationToken cancellation)
     {
         string name = $"_{prefix}{(service.Length > 0 ? "-" + service : "")}._tcp.{domain}";
@@ -112,7 +113,7 @@ internal sealed class SrvDiscovery(DnsClient dns, TimeProvider time)
         }
     }
 
-    private static async Task<string?> OwnUrlAsync(SrvRecord record, Dictionary<string, string> own, CancellationToken cancellation)
+    private static async Task<string?> OwnUrlAsync(ServiceData record, Dictionary<string, string> own, CancellationToken cancellation)
     {
         try
         {

@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
 using Kapell.Base;
@@ -11,7 +10,6 @@ namespace Kapell.Transport.Names;
 /// </summary>
 internal sealed class Forwarder(IReadOnlyList<IPEndPoint> servers, TimeProvider time, Prng random) : IForwarder
 {
-    private const int AnswerBytesMax = 65535;
     private const int UnderWayMax = 1000;
     private const int FailuresMax = 2;
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(2);
@@ -82,28 +80,7 @@ internal sealed class Forwarder(IReadOnlyList<IPEndPoint> servers, TimeProvider 
             id = (ushort)random.NextUInt64();
         }
 
-        byte[] question = DnsWriter.Question(id, name, type);
-        using Socket socket = new(server.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
-        await socket.ConnectAsync(server, cancellation);
-        await socket.SendAsync(question, cancellation);
-        byte[] buffer = new byte[AnswerBytesMax];
-        int length = await socket.ReceiveAsync(buffer, cancellation);
-        (DnsAnswer answer, bool truncated) = DnsReader.Answer(buffer.AsSpan(0, length), id);
-        return truncated ? await AskWholeAsync(server, question, id, cancellation) : answer;
-    }
-
-    private static async Task<DnsAnswer> AskWholeAsync(IPEndPoint server, byte[] question, ushort id, CancellationToken cancellation)
-    {
-        using Socket socket = new(server.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
-        await socket.ConnectAsync(server, cancellation);
-        await using NetworkStream stream = new(socket);
-        byte[] length = new byte[2];
-        BinaryPrimitives.WriteUInt16BigEndian(length, (ushort)question.Length);
-        await stream.WriteAsync((byte[])[.. length, .. question], cancellation);
-        await stream.ReadExactlyAsync(length, cancellation);
-        byte[] message = new byte[BinaryPrimitives.ReadUInt16BigEndian(length)];
-        await stream.ReadExactlyAsync(message, cancellation);
-        return DnsReader.Answer(message, id).Answer;
+        return await DnsQuery.SendAsync(server, id, name, type, cancellation);
     }
 
     /// <summary>A server's health. Concurrent queries may lose a count or send a probe twice, which does no harm.</summary>
