@@ -57,6 +57,30 @@ internal static class FrameReader
         return true;
     }
 
+    /// <exception cref="Http2Exception">The frame has a stream or a length that its type forbids (RFC 9113 §6).</exception>
+    public static void CheckShape(FrameHead head)
+    {
+        (bool hasValidStream, bool hasValidLength) = head.Type switch
+        {
+            FrameType.Priority => (head.Stream != 0, head.Length == 5),
+            FrameType.ResetStream => (head.Stream != 0, head.Length == 4),
+            FrameType.Settings => (head.Stream == 0, head.Has(FrameHead.Ack) ? head.Length == 0 : head.Length % 6 == 0),
+            FrameType.Ping => (head.Stream == 0, head.Length == 8),
+            FrameType.GoAway => (head.Stream == 0, head.Length >= 8),
+            FrameType.WindowUpdate => (true, head.Length == 4),
+            _ => (true, true),
+        };
+        if (!hasValidStream)
+        {
+            throw new Http2Exception(Http2ErrorCode.ProtocolError, $"a {head.Type} frame on stream {head.Stream}");
+        }
+
+        if (!hasValidLength)
+        {
+            throw new Http2Exception(Http2ErrorCode.FrameSizeError, $"a {head.Type} frame of {head.Length} bytes");
+        }
+    }
+
     /// <summary>Returns a frame's payload without its padding.</summary>
     public static ReadOnlySequence<byte> Unpad(FrameHead head, ReadOnlySequence<byte> payload)
     {

@@ -208,6 +208,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
             throw new Http2Exception(Http2ErrorCode.ProtocolError, "the first frame must be settings");
         }
 
+        FrameReader.CheckShape(head);
         switch (head.Type)
         {
             case FrameType.Data: TakeData(head, payload); break;
@@ -228,12 +229,19 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
         _windows.Take(head.Length);
         if (!_streams.TryGetValue(head.Stream, out Http2Stream? stream) || stream.IsReceiveClosed)
         {
-            if (head.Stream == 0 || head.Stream > _lastStream)
+            if (IsIdle(head.Stream))
             {
                 throw new Http2Exception(Http2ErrorCode.ProtocolError, "data on a stream that is not open");
             }
 
             _windows.Release(null, head.Length); // late data for a closed stream
+            if (stream is not null && _streams.TryRemove(head.Stream, out _))
+            {
+                Nuisance();
+                Over(stream);
+                _output.Reset(head.Stream, Http2ErrorCode.StreamClosed);
+            }
+
             return;
         }
 
@@ -303,9 +311,9 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
         if (_streams.TryGetValue(id, out Http2Stream? open))
         {
             // gRPC requests have no trailers, but HTTP/2 allows them, and they end the request.
-            if (!ends || open.IsReceiveClosed)
+            if (!ends || open.IsReceiveClosed || headers.Exists(static field => field.Kind != FieldKind.Regular))
             {
-                throw new Http2Exception(Http2ErrorCode.ProtocolError, "headers in the middle of a stream");
+                throw new Http2Exception(Http2ErrorCode.ProtocolError, "headers in the middle of a stream, or malformed trailers");
             }
 
             open.IsReceiveClosed = true;
@@ -349,12 +357,7 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
 
     private void TakeReset(FrameHead head)
     {
-        if (head.Length != 4)
-        {
-            throw new Http2Exception(Http2ErrorCode.FrameSizeError, "RST_STREAM with an invalid length");
-        }
-
-        if (head.Stream == 0 || head.Stream > _lastStream)
+        if (IsIdle(head.Stream))
         {
             throw new Http2Exception(Http2ErrorCode.ProtocolError, "RST_STREAM on an idle stream");
         }
@@ -374,11 +377,6 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
             return;
         }
 
-        if (head.Stream != 0 || head.Length % 6 != 0)
-        {
-            throw new Http2Exception(head.Stream != 0 ? Http2ErrorCode.ProtocolError : Http2ErrorCode.FrameSizeError, "malformed settings");
-        }
-
         Nuisance();
         (int? window, int? frame) = Http2Settings.Read(payload.ToArray());
         _output.Configure(window, frame, _streams.Values);
@@ -387,11 +385,6 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
 
     private void TakePing(FrameHead head, ReadOnlySequence<byte> payload)
     {
-        if (head.Length != 8 || head.Stream != 0)
-        {
-            throw new Http2Exception(head.Stream != 0 ? Http2ErrorCode.ProtocolError : Http2ErrorCode.FrameSizeError, "a malformed ping");
-        }
-
         if (head.Has(FrameHead.Ack))
         {
             _farewell.Answered(payload);
@@ -406,11 +399,6 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
 
     private void TakeWindowUpdate(FrameHead head, ReadOnlySequence<byte> payload)
     {
-        if (head.Length != 4)
-        {
-            throw new Http2Exception(Http2ErrorCode.FrameSizeError, "a window update of a wrong size");
-        }
-
         Span<byte> bytes = stackalloc byte[4];
         payload.CopyTo(bytes);
         int more = BinaryPrimitives.ReadInt32BigEndian(bytes) & int.MaxValue;
@@ -423,6 +411,10 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
         {
             _output.Allow(null, more);
         }
+        else if (IsIdle(head.Stream))
+        {
+            throw new Http2Exception(Http2ErrorCode.ProtocolError, "WINDOW_UPDATE on an idle stream");
+        }
         else if (_streams.TryGetValue(head.Stream, out Http2Stream? stream) && !_output.Allow(stream, more)
             && _streams.TryRemove(head.Stream, out _))
         {
@@ -430,6 +422,9 @@ internal sealed class Http2Connection : IHttp2Responder, IByteConsumer
             Over(stream);
         }
     }
+
+    // Even numbers belong to the server, which opens no stream (RFC 9113 §5.1.1).
+    private bool IsIdle(int stream) => stream > _lastStream || (stream & 1) == 0;
 
     // Charges one frame to the flood budget. Each completed request refunds one.
     private void Nuisance()

@@ -9,6 +9,7 @@ internal static class Http2Settings
     public const int Bytes = 4 * SettingBytes;
 
     private const int SettingBytes = 6;
+    private const ushort PushId = 2;
     private const ushort StreamsMaxId = 3;
     private const ushort WindowId = 4;
     private const ushort FrameBytesId = 5;
@@ -37,6 +38,10 @@ internal static class Http2Settings
             {
                 window = value <= int.MaxValue ? (int)value
                     : throw new Http2Exception(Http2ErrorCode.FlowControlError, "a window larger than 2^31-1");
+            }
+            else if (id == PushId && value > 1)
+            {
+                throw new Http2Exception(Http2ErrorCode.ProtocolError, "SETTINGS_ENABLE_PUSH is neither 0 nor 1");
             }
             else if (id == FrameBytesId)
             {

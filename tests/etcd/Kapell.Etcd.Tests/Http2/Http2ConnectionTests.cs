@@ -38,6 +38,27 @@ public sealed class Http2ConnectionTests
     }
 
     [Theory]
+    [InlineData(4, 1, 0, "000300000001", 6)] // §6.5: an acknowledgement with settings
+    [InlineData(4, 1, 1, "", 1)] // §6.5: an acknowledgement on a stream
+    [InlineData(4, 0, 0, "000200000002", 1)] // §6.5.2: ENABLE_PUSH is 0 or 1
+    [InlineData(7, 0, 1, "0000000000000000", 1)] // §6.8: GOAWAY on a stream
+    [InlineData(7, 0, 0, "00", 6)] // §4.2: GOAWAY too short
+    [InlineData(2, 0, 0, "0000000100", 1)] // §6.3: PRIORITY without a stream
+    [InlineData(2, 0, 1, "00", 6)] // §6.3: PRIORITY of a wrong size
+    [InlineData(8, 0, 5, "00000001", 1)] // §5.1: WINDOW_UPDATE on an idle stream
+    [InlineData(0, 0, 2, "00", 1)] // §5.1: DATA on a stream of the server, which opens none
+    [InlineData(1, 5, 1, "82", 1)] // §8.1: a pseudo-header in trailers
+    [InlineData(0, 0, 3, "00", 5)] // §5.1: DATA after END_STREAM
+    public async Task A_frame_that_RFC_9113_forbids_gets_its_error_code(byte type, byte flags, int stream, string payload, int code)
+    {
+        Http2Peer peer = new(answer: null);
+        await peer.SendAsync([.. Preface, .. Frame(4, 0, 0), .. Frame(1, 4, 1, Get), .. Frame(1, 5, 3, Get)]);
+        await peer.SendAsync(Frame(type, flags, stream, Convert.FromHexString(payload)));
+        await peer.EndAsync();
+        Assert.Equal(code, (await peer.UntilAsync(static f => f.Head.Type is FrameType.GoAway or FrameType.ResetStream))[^1].Payload[^1]);
+    }
+
+    [Theory]
     [InlineData("settings-missing", 1)]
     [InlineData("data-on-nothing", 1)]
     [InlineData("even-stream", 1)]
