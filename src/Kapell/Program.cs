@@ -37,6 +37,7 @@ internal static class Program
         NativeHeap.ShareArenas();
         TerminalWriter.Install();
         EndWithParent.Watch();
+        MemoryExhaustion.Watch();
         string calledAs = CalledAs.Name();
         bool byLink = calledAs is "etcdutl" or "consul" || Components.Find(calledAs) is not null;
         string command = byLink ? calledAs : args.FirstOrDefault() ?? "help";

@@ -15,7 +15,7 @@ public sealed class ProjectReferenceTests
         ["etcd"] = "shared",
         ["kubernetes"] = "shared",
         ["consul"] = $"shared etcd {KubernetesClient}",
-        ["hosting"] = $"shared {KubernetesClient} Kapell.Component Kapell.Network",
+        ["hosting"] = $"shared {KubernetesClient} Kapell.Component",
         ["cluster"] = "shared etcd kubernetes consul hosting",
         ["learn"] = "shared etcd kubernetes cluster",
         ["sdk"] = "shared etcd kubernetes cluster",

@@ -246,12 +246,13 @@ public static class EtcdCommand
             options.ComparisonInterval, logger);
         AutoCompactor compactor = new(host.Client, host.Shared, options, logger);
         using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        Task attributes = AnnounceAsync(host, options, opened, logger, ending.Token);
-        Task compacting = Task.WhenAll(
-            compactor.RunAsync(ending.Token), comparing.RunAsync(ending.Token),
-            reserve?.RunAsync(() => host.Shared.Store.LiveBytes, ending.Token) ?? Task.CompletedTask);
-        Task asked = Task.Delay(Timeout.InfiniteTimeSpan, time, ending.Token);
-        await Task.WhenAny(asked, host.Ended);
+        Task loops = Supervisor.RunAllAsync(
+        [
+            running => AnnounceAsync(host, options, opened, logger, running), compactor.RunAsync, comparing.RunAsync,
+            running => reserve?.RunAsync(() => host.Shared.Store.LiveBytes, running) ?? Task.CompletedTask,
+            running => Task.Delay(Timeout.InfiniteTimeSpan, time, running),
+        ], ending.Token);
+        await Task.WhenAny(Task.Delay(Timeout.InfiniteTimeSpan, time, ending.Token), loops, host.Ended);
         ServerLog.Closing(logger, options.Name, options.DataDirectory);
         if (!host.Ended.IsCompleted)
         {
@@ -259,7 +260,7 @@ public static class EtcdCommand
         }
 
         await ending.CancelAsync();
-        await Task.WhenAll(attributes, compacting);
+        await loops;
         if (stopping.IsCancellationRequested || await host.Ended is not { } cause)
         {
             return 0;

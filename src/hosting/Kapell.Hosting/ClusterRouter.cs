@@ -3,7 +3,9 @@ using System.Net;
 using System.Net.Sockets;
 using Kapell.Client;
 using Kapell.Component.Ports;
-using Kapell.Network.Ingress;
+using Kapell.Transport.Relays;
+using Kapell.Transport.Sockets;
+using Kapell.Transport.Tls;
 
 namespace Kapell.Hosting;
 
@@ -27,14 +29,7 @@ internal sealed class ClusterRouter(Func<string, Door?> find, HostingSettings se
     {
         while (true)
         {
-            try
-            {
-                _ = ServeAsync(await listener.AcceptAsync(stopping), stopping); // handles its own errors
-            }
-            catch (SocketException)
-            {
-                await time.DelayAsync(RetryAfter, stopping); // no file descriptor is free, or the client has reset already
-            }
+            _ = ServeAsync(await Acceptor.NextAsync(listener, time, stopping), stopping); // handles its own errors
         }
     }
 
@@ -59,35 +54,11 @@ internal sealed class ClusterRouter(Func<string, Door?> find, HostingSettings se
         return ("", []);
     }
 
-    /// <summary>Copies one direction. An idle connection holds no buffer.</summary>
-    private static async Task CarryAsync(NetworkStream from, NetworkStream to, CancellationToken ending)
-    {
-        for (int count = 1; count > 0;)
-        {
-            _ = await from.ReadAsync(Memory<byte>.Empty, ending);
-            byte[] buffer = ArrayPool<byte>.Shared.Rent(64 << 10);
-            try
-            {
-                count = await from.ReadAsync(buffer, ending);
-                await to.WriteAsync(buffer.AsMemory(0, count), ending);
-            }
-            finally
-            {
-                ArrayPool<byte>.Shared.Return(buffer);
-            }
-        }
-
-        to.Socket.Shutdown(SocketShutdown.Send);
-    }
-
     /// <summary>A peer that has vanished must not keep its cluster awake.</summary>
     public static NetworkStream Open(Socket socket)
     {
         socket.NoDelay = true;
-        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, 60);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, 10);
-        return new NetworkStream(socket, ownsSocket: true);
+        return new NetworkStream(TcpKeepAlive.Enable(socket), ownsSocket: true);
     }
 
     private async Task ServeAsync(Socket client, CancellationToken stopping)
@@ -130,10 +101,10 @@ internal sealed class ClusterRouter(Func<string, Door?> find, HostingSettings se
         await using NetworkStream back = Open(pod);
         late.CancelAfter(Timeout.InfiniteTimeSpan);
         await back.WriteAsync(hello, ending);
-        Task[] both = [CarryAsync(front, back, ending), CarryAsync(back, front, ending)];
-        Task first = await Task.WhenAny([replaced, .. both]);
-        late.CancelAfter(first != replaced && first.IsCompletedSuccessfully ? HalfClosedMax : TimeSpan.Zero);
-        await Task.WhenAll(both);
+        Task relay = ByteRelay.RunAsync(front, back, HalfClosedMax, time, ending);
+        await Task.WhenAny(replaced, relay);
+        await late.CancelAsync();
+        await relay;
     }
 
     private async Task<(Socket Pod, Task Replaced)> ConnectAsync(Door door, CancellationToken ending)

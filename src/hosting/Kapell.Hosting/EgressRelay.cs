@@ -5,6 +5,7 @@ using Kapell.Client;
 using Kapell.Component.Ports;
 using Kapell.Core.Nodes;
 using Kapell.Machinery;
+using Kapell.Transport.Relays;
 
 namespace Kapell.Hosting;
 
@@ -60,7 +61,7 @@ internal sealed class EgressRelay(Func<string, CancellationToken, Task<string>> 
             if (answer == TunnelProtocol.Connected)
             {
                 await using NetworkStream server = ClusterRouter.Open(outer);
-                await await Task.WhenAny(pod.CopyToAsync(server, stopping), server.CopyToAsync(pod, stopping));
+                await ByteRelay.RunAsync(pod, server, TimeSpan.Zero, time, stopping);
             }
         }
         catch (Exception e) when (e is SocketException or IOException or TimeoutException)

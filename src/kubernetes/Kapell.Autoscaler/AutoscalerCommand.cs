@@ -64,20 +64,19 @@ public static class AutoscalerCommand
     {
         ILogger log = logs.CreateLogger("Kapell.Autoscaler");
         EventRecorder events = new(client, "cluster-autoscaler", Environment.MachineName, time, log);
-        using CancellationTokenSource recording = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        Task recorder = events.RunAsync(recording.Token);
         async Task Lead(CancellationToken leading)
         {
             InformerFactory informers = new(client, time, random.Split(), logs);
             ClusterView view = new(informers);
             PlacementTrial trial = await PlacementTrial.CreateAsync(client, informers, time, leading);
-            Task feeding = informers.RunAsync(leading);
-            await informers.WaitForSyncAsync(leading);
             ScaleUpPlanner up = new(trial, new Expander(flags.Expander.Value, random.Split()), flags.NodesMax.Value);
             ScaleDownPlanner down = new(trial, settings.Rules, flags.BusyMax.Value);
-            await new ScalingLoop(settings.Options, provider, view, trial, up, down, settings.Watch, client, events, time, log).RunAsync(
-                leading);
-            await feeding;
+            await Supervisor.RunAsync([events.RunAsync, informers.RunAsync, async running =>
+            {
+                await informers.WaitForSyncAsync(running);
+                await new ScalingLoop(settings.Options, provider, view, trial, up, down, settings.Watch, client, events, time, log)
+                    .RunAsync(running);
+            }], leading);
         }
 
         bool kept = true;
@@ -92,8 +91,6 @@ public static class AutoscalerCommand
             await Lead(stopping);
         }
 
-        await recording.CancelAsync();
-        await recorder;
         if (!kept)
         {
             await output.WriteLineAsync(

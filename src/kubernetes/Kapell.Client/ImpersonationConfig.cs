@@ -1,4 +1,5 @@
 using System.Text;
+using Kapell.Base;
 
 namespace Kapell.Client;
 
@@ -7,9 +8,6 @@ namespace Kapell.Client;
 public sealed record ImpersonationConfig(string User)
 {
     private const string Prefix = "Impersonate-";
-
-    // A Unicode noncharacter. It separates the values of one header until HeaderLines writes them.
-    private const char Separator = '\uFFFF';
 
     /// <summary>The user's UID (<c>as-uid</c>); may be empty.</summary>
     public string Uid { get; init; } = "";
@@ -54,7 +52,7 @@ public sealed record ImpersonationConfig(string User)
         foreach (IGrouping<string, string> header in Headers().ToLookup(static h => h.Name, static h => h.Value,
             StringComparer.OrdinalIgnoreCase))
         {
-            request.Headers.Add(Prefix + header.Key, string.Join(Separator, header));
+            request.Headers.Add(Prefix + header.Key, string.Join(HeaderLines.Separator, header));
             if (header.Count() > 1)
             {
                 (request.Version, request.VersionPolicy) = (System.Net.HttpVersion.Version11, HttpVersionPolicy.RequestVersionExact);
@@ -64,33 +62,12 @@ public sealed record ImpersonationConfig(string User)
 
     /// <summary>The reason why this identity cannot be sent, or null. A server ignores an empty user name.</summary>
     internal string? Fault() => string.IsNullOrWhiteSpace(User) ? "uid, groups or user-extra are requested without impersonating a user"
-        : Headers().Any(static h => h.Value.Any(static c => char.IsControl(c) || c == Separator)) ? "a value has a control character"
-        : null;
+        : Headers().Any(static h => h.Value.Any(static c => char.IsControl(c) || c == HeaderLines.Separator))
+        ? "a value has a control character" : null;
 
     private IEnumerable<(string Name, string Value)> Headers() =>
     [
         ("User", User), .. Uid.Length > 0 ? new[] { ("Uid", Uid) } : [], .. Groups.Select(static g => ("Group", g)),
         .. Extra.SelectMany(static e => e.Value.Select(v => ("Extra-" + Uri.EscapeDataString(e.Key), v))),
     ];
-
-    /// <summary>Encodes a header's value as UTF-8, and begins a new line of the same header at each separator.</summary>
-    private sealed class HeaderLines(string header) : Encoding
-    {
-        public override int GetByteCount(char[] chars, int index, int count) => UTF8.GetByteCount(Lines(chars, index, count));
-
-        public override int GetBytes(char[] chars, int charIndex, int charCount, byte[] bytes, int byteIndex) =>
-            UTF8.GetBytes(Lines(chars, charIndex, charCount), bytes.AsSpan(byteIndex));
-
-        public override int GetMaxByteCount(int charCount) => UTF8.GetMaxByteCount(charCount) + (charCount * (header.Length + 1));
-
-        public override int GetCharCount(byte[] bytes, int index, int count) => UTF8.GetCharCount(bytes, index, count);
-
-        public override int GetChars(byte[] bytes, int byteIndex, int byteCount, char[] chars, int charIndex) =>
-            UTF8.GetChars(bytes, byteIndex, byteCount, chars, charIndex);
-
-        public override int GetMaxCharCount(int byteCount) => UTF8.GetMaxCharCount(byteCount);
-
-        private string Lines(char[] chars, int index, int count) =>
-            string.Join($"\r\n{header}: ", new string(chars, index, count).Split(Separator));
-    }
 }

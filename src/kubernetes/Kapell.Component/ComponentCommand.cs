@@ -28,22 +28,13 @@ public static class ComponentCommand
     /// </summary>
     public static async Task RunPartsAsync(CancellationToken stopping, params IReadOnlyList<Func<CancellationToken, Task>> parts)
     {
-        using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        List<Task> running = [];
         try
         {
-            running.AddRange(parts.Select(p => p(ending.Token)));
-            await await Task.WhenAny(running);
+            await Supervisor.RunAsync(parts, stopping);
         }
-        catch (OperationCanceledException) when (stopping.IsCancellationRequested)
+        catch (Exception) when (stopping.IsCancellationRequested)
         {
-            // Normal shutdown.
-        }
-        finally
-        {
-            // The caller disposes what the parts use. Their errors from now on only follow from the stop.
-            await ending.CancelAsync();
-            await Task.WhenAll(running).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            // These components save nothing when they stop, so an error now only follows from the stop.
         }
     }
 }

@@ -71,8 +71,6 @@ public static class SchedulerCommand
             : settings.Election with { Identity = $"{host}_{random.NextUInt64():x16}" };
         Dictionary<string, EventRecorder> events = settings.Profiles.ToDictionary(static p => p.SchedulerName,
             p => new EventRecorder(client, p.SchedulerName, host, time, log));
-        using CancellationTokenSource recording = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        Task recorders = Task.WhenAll(events.Values.Select(e => e.RunAsync(recording.Token)));
         Prng lots = random.Split();
         Prng jitter = random.Split();
         async Task Lead(CancellationToken leading)
@@ -92,7 +90,9 @@ public static class SchedulerCommand
                 why => Log.ExtenderIgnored(log, why));
             SchedulingQueue queue = new(settings.BackoffInitial, settings.BackoffMax) { UnschedulableMax = settings.UnschedulableMax };
             using SchedulerLoop loop = new(sources, profiles, promises, queue, extenders, log);
-            await loop.RunAsync(leading);
+            IEnumerable<Func<CancellationToken, Task>> recorders =
+                events.Values.Select(static e => new Func<CancellationToken, Task>(e.RunAsync));
+            await Supervisor.RunAsync([.. recorders, loop.RunAsync], leading);
         }
 
         bool kept = true;
@@ -106,8 +106,6 @@ public static class SchedulerCommand
             await Lead(stopping);
         }
 
-        await recording.CancelAsync();
-        await recorders;
         if (!kept)
         {
             await output.WriteLineAsync(

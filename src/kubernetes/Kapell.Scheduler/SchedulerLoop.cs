@@ -1,3 +1,4 @@
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Client.Informers;
 using Kapell.Scheduler.Extenders;
@@ -39,28 +40,27 @@ internal sealed class SchedulerLoop : IDisposable
     {
         using CancellationTokenSource own = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         _events.Register(own.Token);
-        InformerFactory informers = _sources.Informers;
-        Task feeding = informers.RunAsync(own.Token);
         try
         {
-            await informers.WaitForSyncAsync(own.Token);
-            while (!own.IsCancellationRequested)
-            {
-                await StepAsync(own.Token);
-            }
-        }
-        catch (OperationCanceledException) when (stopping.IsCancellationRequested)
-        {
-            // Normal shutdown.
+            await Supervisor.RunAsync([_sources.Informers.RunAsync, ScheduleAsync], own.Token);
         }
         finally
         {
             await own.CancelAsync();
-            await Task.WhenAll([feeding, .. _inbox.UnderWay]);
+            await Task.WhenAll(_inbox.UnderWay);
         }
     }
 
     public void Dispose() => _bindings.Dispose();
+
+    private async Task ScheduleAsync(CancellationToken stopping)
+    {
+        await _sources.Informers.WaitForSyncAsync(stopping);
+        while (!stopping.IsCancellationRequested)
+        {
+            await StepAsync(stopping);
+        }
+    }
 
     private async Task StepAsync(CancellationToken stopping)
     {

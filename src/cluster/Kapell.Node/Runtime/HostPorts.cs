@@ -83,8 +83,7 @@ internal sealed class HostPorts(ClusterLayout layout, string plugins, IEnumerabl
             {
                 await RestoreAsync(stopping);
             }
-            catch (Exception e) when (e is IOException or UnauthorizedAccessException or JsonException or FormatException
-                or RulesetException)
+            catch (Exception e) when (!stopping.IsCancellationRequested)
             {
                 Log.HostPortsFailed(log, e.Message);
             }

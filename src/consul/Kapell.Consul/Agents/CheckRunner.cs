@@ -33,6 +33,8 @@ internal sealed class CheckRunner(LocalState local, Probes probes, AgentSettings
                     running.Add(check.Definition, (stop, RepeatAsync(check, stop.Token)));
                 }
 
+                // A check whose loop has died would keep its last result, so its error ends the agent.
+                await Task.WhenAll(running.Values.Select(static run => run.Done).Where(static done => done.IsFaulted));
                 local.ExpireTtls();
                 Array.ForEach(local.Overdue(), Deregister);
                 await changed.WaitAsync(checks.Length > 0 ? Tick : Timeout.InfiniteTimeSpan, time, stopping)
@@ -42,6 +44,7 @@ internal sealed class CheckRunner(LocalState local, Probes probes, AgentSettings
         }
         finally
         {
+            await Task.WhenAll(running.Values.Select(static run => run.Stop.CancelAsync()));
             await Task.WhenAll(running.Values.Select(static run => run.Done));
         }
     }

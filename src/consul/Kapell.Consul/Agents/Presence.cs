@@ -1,3 +1,4 @@
+using Kapell.Base;
 using Kapell.Consul.Cluster;
 using Kapell.Consul.Http;
 using Kapell.Consul.Settings;
@@ -24,7 +25,7 @@ internal sealed class Presence(
     /// <summary>Completes once the catalog has had the agent's node and registrations.</summary>
     public Task Registered => _registered.Task;
 
-    public Task RunAsync(CancellationToken stopping) => Parts.RunAsync([BeatAsync, FollowChangesAsync], stopping);
+    public Task RunAsync(CancellationToken stopping) => Supervisor.RunAsync([BeatAsync, FollowChangesAsync], stopping);
 
     /// <summary>Gives the catalog a moment to take a change, so that its caller reads it back. The change is kept if that fails.</summary>
     public async Task<Reply> SettleAsync()

@@ -97,12 +97,12 @@ internal sealed class Agent : IAsyncDisposable
             _tls.ForAgents, stopping);
 
         // The server outlives the other parts: leaving needs it.
-        await Parts.RunAsync(
+        await Supervisor.RunAsync(
         [
             _server is null ? cancellation => Task.Delay(Timeout.InfiniteTimeSpan, _world.Time, cancellation) : _server.RunAsync,
             async cancellation =>
             {
-                await Parts.RunAsync([_leaving.Task.WaitAsync, _presence.RunAsync, ending => ServeAsync(ready, ending),
+                await Supervisor.RunAsync([_leaving.Task.WaitAsync, _presence.RunAsync, ending => ServeAsync(ready, ending),
                     new CheckRunner(_local, _probes, _settings, () => _rights.DefaultToken, _world.Time, _world.Log).RunAsync],
                     cancellation);
                 _local.Save();
@@ -165,7 +165,8 @@ internal sealed class Agent : IAsyncDisposable
         }
 
         ready();
-        await Parts.RunAsync([WatchAsync, .. _dns.Select(static server => (Func<CancellationToken, Task>)server.RunAsync)], stopping);
+        await Supervisor.RunAsync([WatchAsync, .. _dns.Select(static server => (Func<CancellationToken, Task>)server.RunAsync)],
+            stopping);
     }
 
     private async Task WatchAsync(CancellationToken stopping)
@@ -173,7 +174,7 @@ internal sealed class Agent : IAsyncDisposable
         for (WatchDefinition[] watches = _settings.Watches; ;)
         {
             Task<WatchDefinition[]> next = _reloaded.Reader.ReadAsync(stopping).AsTask();
-            await Parts.RunAsync([next.WaitAsync, .. watches.Select(watch =>
+            await Supervisor.RunAsync([next.WaitAsync, .. watches.Select(watch =>
                 (Func<CancellationToken, Task>)new WatchRunner(watch, _dispatcher.HandleAsync, _probes, _world.Time, _world.Log).RunAsync)],
                 stopping);
             watches = await next.WaitAsync(stopping);

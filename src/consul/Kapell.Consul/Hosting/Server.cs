@@ -65,7 +65,7 @@ internal sealed class Server : IDisposable
         call["dc"] is { Length: > 0 } other && !other.Equals(_settings.Datacenter, StringComparison.OrdinalIgnoreCase)
             ? Federation.ForwardAsync(call, other.ToLowerInvariant(), cancellation) : Api.Routes.HandleAsync(call, cancellation);
 
-    public Task RunAsync(CancellationToken stopping) => Parts.RunAsync([KeepStoreAsync, Federation.RunAsync,
+    public Task RunAsync(CancellationToken stopping) => Supervisor.RunAsync([KeepStoreAsync, Federation.RunAsync,
         _informers is null ? cancellation => Task.Delay(Timeout.InfiniteTimeSpan, _world.Time, cancellation) : _informers.RunAsync],
         stopping);
 
@@ -104,7 +104,7 @@ internal sealed class Server : IDisposable
             Api.Replica = replica;
             try
             {
-                await Parts.RunAsync([replica.RunAsync, cancellation => RecordStoreAsync(replica, cancellation),
+                await Supervisor.RunAsync([replica.RunAsync, cancellation => RecordStoreAsync(replica, cancellation),
                     cancellation => store.RunAsync(_world.Time, random.NextUInt64(), new LevelledLogs(_world.Logs, LogLevel.Warning),
                         cancellation)], stopping);
             }

@@ -105,7 +105,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
             {
                 break;
             }
-            catch (Exception e) when (e is IOException or InvalidDataException or UnauthorizedAccessException or TimeoutException)
+            catch (Exception e)
             {
                 await GiveUpAsync(e);
             }

@@ -1,6 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
+using Kapell.Base;
 using Kapell.Etcd.Proxy.Forwarding;
+using Kapell.Transport.Relays;
+using Kapell.Transport.Sockets;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Proxy.Serving;
@@ -11,13 +14,14 @@ namespace Kapell.Etcd.Proxy.Serving;
 /// <remarks>etcd: server/proxy/tcpproxy/userspace.go</remarks>
 internal sealed class TcpRelay(RemoteSet remotes, TimeSpan retryDelay, TimeProvider time, ILogger logger)
 {
-    private const int BufferBytes = 64 * 1024;
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>Relays connections until cancelled, then aborts the open ones.</summary>
     public async Task RunAsync(IReadOnlyList<Socket> listeners, CancellationToken stopping)
     {
-        await Task.WhenAll([.. listeners.Select(l => AcceptAsync(l, stopping)), ReviveAsync(stopping)]);
+        IEnumerable<Func<CancellationToken, Task>> accepting =
+            listeners.Select(listener => new Func<CancellationToken, Task>(running => AcceptAsync(listener, running)));
+        await Supervisor.RunAsync([.. accepting, ReviveAsync], stopping);
     }
 
     /// <exception cref="IOException">The address cannot be listened on.</exception>
@@ -46,17 +50,11 @@ internal sealed class TcpRelay(RemoteSet remotes, TimeSpan retryDelay, TimeProvi
                 Socket client;
                 try
                 {
-                    client = await listener.AcceptAsync(stopping);
+                    client = await Acceptor.NextAsync(listener, time, stopping);
                 }
                 catch (OperationCanceledException)
                 {
                     return;
-                }
-                catch (SocketException e) when (e.SocketErrorCode is SocketError.TooManyOpenSockets or SocketError.ConnectionReset)
-                {
-                    // Retry after a pause: descriptors are freed as connections close, and a reset affects only one client.
-                    await Task.Delay(TimeSpan.FromMilliseconds(100), time, CancellationToken.None);
-                    continue;
                 }
 
                 _ = ServeAsync(client, stopping);
@@ -68,15 +66,14 @@ internal sealed class TcpRelay(RemoteSet remotes, TimeSpan retryDelay, TimeProvi
     {
         using (client)
         {
-            client.NoDelay = true;
             using Socket? server = await ConnectAsync(stopping);
             if (server is null)
             {
                 return;
             }
 
-            using CancellationTokenSource ended = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-            await Task.WhenAll(CopyAsync(client, server, ended), CopyAsync(server, client, ended));
+            await using NetworkStream front = new(client), back = new(TcpKeepAlive.Enable(server));
+            await ByteRelay.RunAsync(front, back, Timeout.InfiniteTimeSpan, time, stopping);
         }
     }
 
@@ -114,30 +111,6 @@ internal sealed class TcpRelay(RemoteSet remotes, TimeSpan retryDelay, TimeProvi
         {
             socket.Dispose();
             throw;
-        }
-    }
-
-    // A half-close is passed on and leaves the other direction open; an error closes both.
-    private static async Task CopyAsync(Socket from, Socket to, CancellationTokenSource ended)
-    {
-        byte[] buffer = new byte[BufferBytes];
-        try
-        {
-            int read;
-            while ((read = await from.ReceiveAsync(buffer, ended.Token)) > 0)
-            {
-                int sent = 0;
-                while (sent < read)
-                {
-                    sent += await to.SendAsync(buffer.AsMemory(sent, read - sent), ended.Token);
-                }
-            }
-
-            to.Shutdown(SocketShutdown.Send);
-        }
-        catch (Exception e) when (e is SocketException or OperationCanceledException or ObjectDisposedException)
-        {
-            await ended.CancelAsync();
         }
     }
 

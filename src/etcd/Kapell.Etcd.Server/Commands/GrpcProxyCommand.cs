@@ -102,10 +102,11 @@ internal static class GrpcProxyCommand
         await using WebApplication app = await StartAsync(options, tls, binder, pages, time, logs, stopping);
         ServerLog.ProxyStarted(logger, options.ListenAddress, string.Join(", ", upstreams.Endpoints));
         ServerLog.NotifyReady(logger);
-        Task held = leasing?.RunAsync(stopping) ?? Task.CompletedTask;
-        await Task.WhenAll(members.RegisterAsync(stopping), upstreams.FollowAsync(stopping), held,
-            Task.Delay(Timeout.InfiniteTimeSpan, time, stopping))
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Supervisor.RunAllAsync(
+        [
+            running => leasing?.RunAsync(running) ?? Task.CompletedTask, members.RegisterAsync, upstreams.FollowAsync,
+            running => Task.Delay(Timeout.InfiniteTimeSpan, time, running),
+        ], stopping);
         return 0;
     }
 
@@ -137,6 +138,7 @@ internal static class GrpcProxyCommand
         builder.Services.AddSingleton(typeof(ILogger<>), typeof(Logger<>));
         builder.Services.AddRouting();
         builder.WebHost.UseKestrelCore();
+        TcpKeepAlive.AddTo(builder.Services);
         PortSet ports = new("client", tls, logs.CreateLogger("grpc-proxy"));
         ports.Add([(tls is null ? "http://" : "https://") + options.ListenAddress], PortDuty.All);
         ports.Add(options.MetricsUrl.Length > 0 ? [options.MetricsUrl] : [], PortDuty.Web);

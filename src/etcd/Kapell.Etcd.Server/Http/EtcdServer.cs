@@ -98,6 +98,7 @@ internal sealed class EtcdServer : IAsyncDisposable
         }
 
         builder.WebHost.UseKestrelCore();
+        TcpKeepAlive.AddTo(builder.Services);
 
         // Inline scheduling reads, handles and answers on one thread, because a thread switch costs more than the work. Not waiting for
         // data before allocating saves a system call per request; each connection holds a block instead, of which only the touched pages

@@ -62,6 +62,7 @@ internal sealed class PeerServer : IAsyncDisposable
         builder.Services.AddSingleton(typeof(ILogger<>), typeof(Logger<>));
         builder.Services.AddRouting();
         builder.WebHost.UseKestrelCore();
+        TcpKeepAlive.AddTo(builder.Services);
 
         // Inline scheduling reads, handles and answers on one thread, because a thread switch costs more than the work. Not waiting for
         // data before allocating saves a system call per read, at the cost of one block for each of the few connections.

@@ -176,7 +176,7 @@ internal sealed class PeerLane : IAsyncDisposable
             {
                 return;
             }
-            catch (Exception e) when (e is IOException or HttpRequestException or OperationCanceledException or ObjectDisposedException)
+            catch (Exception e)
             {
                 Say(TlsFailure.Describe(e));
             }

@@ -1,12 +1,9 @@
-using System.Net.Sockets;
-using System.Security.Authentication;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Subresources;
 using Kapell.Machinery;
 using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Http.Features;
 
 namespace Kapell.ApiServer.Aggregation;
 
@@ -14,12 +11,7 @@ namespace Kapell.ApiServer.Aggregation;
 /// <remarks>Kubernetes: kube-aggregator handler_proxy.go</remarks>
 internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKey, KubeObject?> services, TimeProvider time)
 {
-    // Hop-by-hop headers (RFC 9110 §7.6.1). The caller's credentials were removed earlier.
-    private static readonly HashSet<string> NotForwarded = new(StringComparer.OrdinalIgnoreCase)
-    {
-        "Connection", "Content-Length", "Host", "Keep-Alive", "Proxy-Authorization", "Proxy-Connection", "TE", "Trailer",
-        "Transfer-Encoding", "Upgrade",
-    };
+    private const int DocumentBytesMax = 64 << 20;
 
     /// <summary>True if redirects from an aggregated API server are refused: the client would follow them with its credentials.</summary>
     public bool RejectsRedirects { get; init; }
@@ -38,29 +30,16 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
 
         ServiceTarget target = TargetOf(api);
         string path = RequestTarget.Escape(context.RequestInfo().Path) + context.Request.QueryString.ToUriComponent();
-        List<(string, string)> headers = [("Host", target.Authority), .. Identity(user)];
-        headers.AddRange(context.Request.Headers.Where(static h => !NotForwarded.Contains(h.Key) && !h.Key.StartsWith(':'))
-            .SelectMany(static h => h.Value.Select(v => (h.Key, v ?? ""))));
-        bool hasBody = RequestBodies.IsSent(context.Request);
-        IHttpUpgradeFeature? upgrade = context.Features.Get<IHttpUpgradeFeature>() is { IsUpgradableRequest: true } feature ? feature
-            : null;
-        if (upgrade is not null)
-        {
-            headers.AddRange([("Upgrade", context.Request.Headers.Upgrade.ToString()), ("Connection", "Upgrade")]);
-        }
-
+        using HttpRequestMessage request = ForwardedMessages.RequestOf(context, target, path);
+        Identify(request, user);
+        ForwardedMessages.SetHeader(request, "Audit-Id", context.Response.Headers["Audit-Id"]);
         try
         {
-            Stream connection = await transport.ConnectAsync(target, cancellation);
-            (ResponseHead head, Stream body) = await PlainExchange.SendAsync(
-                connection, context.Request.Method, path, headers, hasBody ? context.Request.Body : null, context.Request.ContentLength,
-                cancellation);
-            await using (body)
-            {
-                await AnswerAsync(context, upgrade, connection, head, body, cancellation);
-            }
+            using HttpResponseMessage response = await transport.SendAsync(request, target, cancellation);
+            await AnswerAsync(context, response, cancellation);
         }
-        catch (Exception e) when (IsUnreachable(e) && !context.Response.HasStarted && !cancellation.IsCancellationRequested)
+        catch (Exception e) when (ForwardedMessages.IsUnreachable(e) && !context.Response.HasStarted
+            && !cancellation.IsCancellationRequested)
         {
             throw new StatusException(Status.ServiceUnavailable($"error trying to reach service: {(e.InnerException ?? e).Message}"));
         }
@@ -71,35 +50,31 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
     public async Task<JsonObject> GetAsync(AggregatedApi api, string path, CancellationToken cancellation)
     {
         ServiceTarget target = TargetOf(api);
+        using HttpRequestMessage request = new(HttpMethod.Get, ForwardedMessages.UrlOf(target, path));
+        ForwardedMessages.SetHeader(request, "Accept", "application/json");
+        Identify(request, UserInfo.Loopback);
         try
         {
-            Stream connection = await transport.ConnectAsync(target, cancellation);
-            (ResponseHead head, Stream body) = await PlainExchange.SendAsync(
-                connection, "GET", path, [("Host", target.Authority), ("Accept", "application/json"), .. Identity(UserInfo.Loopback)], null,
-                null, cancellation);
-            using MemoryStream whole = new();
-            await using (body)
+            using HttpResponseMessage response = await transport.SendAsync(request, target, cancellation);
+            await response.Content.LoadIntoBufferAsync(DocumentBytesMax, cancellation);
+            int code = (int)response.StatusCode;
+            if (code != StatusCodes.Status200OK)
             {
-                await body.CopyToAsync(whole, cancellation);
+                throw new StatusException(Status.ServiceUnavailable($"bad status from https://{target.Authority}{path}: {code}"));
             }
 
-            return head.Code == 200 ? RequestBodies.ParseForeign(whole.ToArray())
-                : throw new StatusException(Status.ServiceUnavailable($"bad status from https://{target.Authority}{path}: {head.Code}"));
+            return RequestBodies.ParseForeign(await response.Content.ReadAsByteArrayAsync(cancellation));
         }
-        catch (Exception e) when (IsUnreachable(e) || e is JsonException)
+        catch (Exception e) when (ForwardedMessages.IsUnreachable(e) || e is JsonException)
         {
             throw new StatusException(
                 Status.ServiceUnavailable($"Get \"https://{target.Authority}{path}\": {(e.InnerException ?? e).Message}"));
         }
     }
 
-    private static bool IsUnreachable(Exception e) => e is SocketException or IOException or AuthenticationException;
-
-    private async Task AnswerAsync(HttpContext context, IHttpUpgradeFeature? upgrade, Stream connection, ResponseHead head, Stream body,
-        CancellationToken cancellation)
+    private async Task AnswerAsync(HttpContext context, HttpResponseMessage response, CancellationToken cancellation)
     {
-        if (RejectsRedirects && head.Code is >= 300 and < 400
-            && head.Headers.Any(static h => h.Name.Equals("Location", StringComparison.OrdinalIgnoreCase)))
+        if (RejectsRedirects && (int)response.StatusCode is >= 300 and < 400 && response.Headers.NonValidated.Contains("Location"))
         {
             await Responses.WriteTextAsync(context, StatusCodes.Status502BadGateway,
                 "the aggregated API server answered with a redirect, which --aggregator-reject-forwarding-redirect forbids\n",
@@ -107,30 +82,8 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
             return;
         }
 
-        context.Response.StatusCode = head.Code;
-        bool isUpgraded = head.Code == StatusCodes.Status101SwitchingProtocols && upgrade is not null;
-        foreach ((string name, string value) in head.Headers.Where(
-            h => !NotForwarded.Contains(h.Name) || (isUpgraded && h.Name.Equals("Upgrade", StringComparison.OrdinalIgnoreCase))))
-        {
-            context.Response.Headers.Append(name, value);
-        }
-
-        if (isUpgraded)
-        {
-            await using Stream front = await upgrade!.UpgradeAsync();
-            await front.WriteAsync(head.Rest, cancellation);
-            await ByteTunnel.RelayAsync(front, connection, time, cancellation);
-            return;
-        }
-
-        await context.Response.StartAsync(cancellation);
-        byte[] buffer = new byte[32 * 1024];
-        while (await body.ReadAsync(buffer, cancellation) is int count and > 0)
-        {
-            // Flush each chunk, so that watch events are not delayed.
-            await context.Response.Body.WriteAsync(buffer.AsMemory(0, count), cancellation);
-            await context.Response.Body.FlushAsync(cancellation);
-        }
+        ForwardedMessages.CopyHead(response, context);
+        await ForwardedMessages.CopyBodyAsync(response, context, time, cancellation);
     }
 
     private ServiceTarget TargetOf(AggregatedApi api)
@@ -143,6 +96,15 @@ internal sealed class AggregationProxy(KubeletTransport transport, Func<ObjectKe
             ? throw new StatusException(
                 Status.ServiceUnavailable($"service/{api.Service.Name} in \"{api.Service.Namespace}\" has no cluster address"))
             : new ServiceTarget(address, port, api.ServerName, api.Bundle, api.SkipVerify);
+    }
+
+    private static void Identify(HttpRequestMessage request, UserInfo user)
+    {
+        foreach (IGrouping<string, string> header in Identity(user)
+            .GroupBy(static h => h.Name, static h => h.Value, StringComparer.OrdinalIgnoreCase))
+        {
+            ForwardedMessages.SetHeader(request, header.Key, header.ToArray());
+        }
     }
 
     private static IEnumerable<(string Name, string Value)> Identity(UserInfo user) =>

@@ -21,11 +21,19 @@ internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore sto
     private readonly ConcurrentDictionary<ObjectKey, KubeObject> _objects = new();
     private readonly TaskCompletionSource _synced = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly List<(Action<KubeObject> Set, Action<ObjectKey> Remove)> _listeners = [];
+    private volatile bool _isBehind;
+    private volatile int _steps;
 
     public ResourceDefinition Resource => resource;
 
     /// <summary>Completes when the initial list has been loaded.</summary>
     public Task Synced => _synced.Task;
+
+    /// <summary>True while a change is being applied, and from a broken watch until the next list is applied.</summary>
+    public bool IsBehind => _isBehind;
+
+    /// <summary>Changes with each applied list or event.</summary>
+    public int Steps => _steps;
 
     public IEnumerable<KubeObject> All => _objects.Values;
 
@@ -58,14 +66,21 @@ internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore sto
                 ObjectList list = await store.ListAsync(resource, only?.Namespace ?? "", cancellation);
                 Replace([.. list.Items.Where(IsWanted)]);
                 _synced.TrySetResult();
+                (_isBehind, _steps) = (false, _steps + 1);
                 await foreach (ObjectEvent change in store.WatchAsync(resource, only?.Namespace ?? "", list.ResourceVersion, cancellation))
                 {
+                    _isBehind = true;
                     Apply(change);
+                    (_isBehind, _steps) = (false, _steps + 1);
                 }
             }
             catch (StatusException)
             {
                 // The revision was compacted (410) or the store is unavailable: relist after a pause. The cached objects stay usable.
+            }
+            finally
+            {
+                _isBehind = Synced.IsCompleted;
             }
 
             await time.DelayAsync(RetryPause, cancellation);

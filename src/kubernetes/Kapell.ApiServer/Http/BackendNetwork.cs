@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using Kapell.ApiServer.Subresources;
+using Kapell.Transport.Sockets;
 
 namespace Kapell.ApiServer.Http;
 
@@ -16,7 +17,7 @@ internal sealed class BackendNetwork : IBackendNetwork
         try
         {
             await socket.ConnectAsync(address, port, cancellation);
-            return new NetworkStream(socket, ownsSocket: true);
+            return new NetworkStream(TcpKeepAlive.Enable(socket), ownsSocket: true);
         }
         catch
         {

@@ -98,8 +98,13 @@ internal static class Responses
 
         if (zip)
         {
-            await using GZipStream gzip = new(response.Body, CompressionLevel.Fastest, leaveOpen: true);
-            await gzip.WriteAsync(body, cancellation);
+            using MemoryStream packed = new(); // not the response's stream, to which the disposal would write without a deadline
+            using (GZipStream gzip = new(packed, CompressionLevel.Fastest, leaveOpen: true))
+            {
+                gzip.Write(body.Span);
+            }
+
+            await response.Body.WriteAsync(packed.GetBuffer().AsMemory(0, (int)packed.Length), cancellation);
             return;
         }
 

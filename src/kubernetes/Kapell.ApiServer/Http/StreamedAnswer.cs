@@ -41,6 +41,7 @@ internal sealed class StreamedAnswer(HttpContext context, int code, string conte
         await SendAsync(cancellation);
         if (_zip is not null)
         {
+            using CancellationTokenRegistration late = cancellation.Register(context.Abort); // the disposal writes without a token
             await _zip.DisposeAsync();
         }
     }

@@ -26,6 +26,7 @@ internal sealed class ApiPipeline(
     InflightLimits limits, RequestMetrics metrics, WriterLog writers, PastHandler past, ServerOptions options, TimeProvider time,
     Func<double> random, ILogger log)
 {
+    private static readonly TimeSpan UnreadStatusMax = TimeSpan.FromSeconds(30);
     private readonly Router _router = new(parts.Subresources, source, aggregation);
     private readonly IPathEndpoint[] _paths = [.. parts.Paths.OrderByDescending(p => p.Path.Length)];
     private readonly BrowserHeaders? _browsers = BrowserHeaders.Of(options);
@@ -42,7 +43,7 @@ internal sealed class ApiPipeline(
             context.Features.Get<IConnectionLifetimeNotificationFeature>()?.RequestClose();
         }
 
-        context.Response.Headers["Audit-Id"] = Uuids.Next();
+        context.Response.Headers["Audit-Id"] = AuditIdOf(context.Request);
         context.Response.Headers.CacheControl = "no-cache, private";
         if (_browsers is not null && _browsers.AddTo(context))
         {
@@ -66,7 +67,7 @@ internal sealed class ApiPipeline(
         }
         catch (StatusException e)
         {
-            await Responses.WriteStatusAsync(context, e.Status, context.RequestAborted);
+            await FailAsync(context, e.Status);
         }
         catch (OperationCanceledException) when (context.RequestAborted.IsCancellationRequested)
         {
@@ -81,18 +82,17 @@ internal sealed class ApiPipeline(
         catch (OperationCanceledException) when (both.IsCancellationRequested)
         {
             measured.IsTerminated = true;
-            await Responses.WriteStatusAsync(
-                context, Status.Timeout("request did not complete within requested timeout - context deadline exceeded", 0),
-                context.RequestAborted);
+            await FailAsync(
+                context, Status.Timeout("request did not complete within requested timeout - context deadline exceeded", 0));
         }
         catch (BadHttpRequestException e)
         {
-            await Responses.WriteStatusAsync(context, Status.BadRequest(e.Message), context.RequestAborted);
+            await FailAsync(context, Status.BadRequest(e.Message));
         }
         catch (Exception e)
         {
             HttpLog.Failed(log, info.Verb, info.Path, e);
-            await Responses.WriteStatusAsync(context, Status.InternalError(e.Message), context.RequestAborted);
+            await FailAsync(context, Status.InternalError(e.Message));
         }
         finally
         {
@@ -102,6 +102,25 @@ internal sealed class ApiPipeline(
             {
                 RequestTraces.End(context, time.GetUtcNow());
             }
+        }
+    }
+
+    /// <summary>The client's Audit-ID, or a new one if it has sent none that a response can carry.</summary>
+    private static string AuditIdOf(HttpRequest request) =>
+        request.Headers["Audit-Id"] is [{ Length: > 0 } given, ..] && !given.Any(char.IsControl) ? given : Uuids.Next();
+
+    /// <summary>Sends an error. It has a deadline of its own, because the request's may have passed.</summary>
+    private async Task FailAsync(HttpContext context, Status status)
+    {
+        Task writing = Responses.WriteStatusAsync(context, status, context.RequestAborted);
+        try
+        {
+            await writing.WaitAsync(UnreadStatusMax, time);
+        }
+        catch (TimeoutException)
+        {
+            context.Abort();
+            await writing;
         }
     }
 

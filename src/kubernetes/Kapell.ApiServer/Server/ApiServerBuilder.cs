@@ -88,7 +88,8 @@ internal static class ApiServerBuilder
         parts.OtherStores.AddRange(OtherStores.Add(parts, context, storage, mirror,
             servers => Open(connect?.Invoke(servers) ?? Connect(options, servers, time))));
         ObjectCounts.Publish(meter, mirror, context.Served);
-        IAuthorizer authorizer = AddSecurity(parts, context);
+        Mirrors mirrors = new(context, parts);
+        IAuthorizer authorizer = AddSecurity(parts, context, mirrors);
         AddAudit(parts, context);
         parts.Subresources.Add(new ComponentStatusEndpoint(
             cancellation => readiness.StoreHealthAsync(etcd, options.EtcdCheckTimeouts.Live, cancellation), context.Store, network, time));
@@ -153,8 +154,9 @@ internal static class ApiServerBuilder
                 Task.FromResult(plugins.Find(static p => p.Fault is not null) is { } ill ? $"{ill.Name}: {ill.Fault}" : null))];
         parts.Background.AddRange(plugins.Select(static p => ($"kms-provider-{p.Name}", (Func<CancellationToken, Task>)p.RunAsync)));
         HealthCheck logged = ping with { Name = "log" }; // upstream checks that its log buffer is flushed; here there is no such buffer
-        HealthEndpoints health = new([ping, logged, .. Stores(options.EtcdCheckTimeouts.Live), .. keys],
-            [ping, logged, .. Stores(options.EtcdCheckTimeouts.Ready), .. keys, sync, hooks, shutdown], meter,
+        HealthCheck caches = new("watch-cache", new CacheHealth(mirror, mirrors.All, time).CheckAsync);
+        HealthEndpoints health = new([ping, logged, .. Stores(options.EtcdCheckTimeouts.Live), .. keys, caches],
+            [ping, logged, .. Stores(options.EtcdCheckTimeouts.Ready), .. keys, caches, sync, hooks, shutdown], meter,
             new BuildInfo(options.Version));
         ApiPipeline pipeline = new(
             parts, authorizer, catalogue, aggregation, proxy, handler, health, new InflightLimits(options),
@@ -259,12 +261,11 @@ internal static class ApiServerBuilder
         new(ClientOptions(options, servers) with { Shortcut = (member, tls) => new GrpcShortcut(member, tls, NetworkTime.Real) }, time);
 
     /// <returns>The server's authorizer.</returns>
-    internal static AuthorizerChain AddSecurity(ServerParts parts, ServerContext context)
+    internal static AuthorizerChain AddSecurity(ServerParts parts, ServerContext context, Mirrors mirrors)
     {
         Prng random = new(context.Seed);
         RbacIndex index = new();
         NodeGraph graph = new();
-        Mirrors mirrors = new(context, parts);
         mirrors.Feed("rbac.authorization.k8s.io", ["roles", "rolebindings", "clusterroles", "clusterrolebindings"], index.Set,
             index.Remove);
         mirrors.Feed("", ["pods"], (_, pod) => graph.Set(pod), (_, key) => graph.Remove(key));

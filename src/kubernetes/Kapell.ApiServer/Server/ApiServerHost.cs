@@ -3,6 +3,7 @@ using System.Text;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Server;
 using Kapell.ApiServer.Transport;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Component;
 using Kapell.Component.Ports;
@@ -27,7 +28,7 @@ public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeP
     /// <summary>The listening port, set once the server has started: the configured port, or an ephemeral one if that was 0.</summary>
     public int Port { get; private set; }
 
-    /// <summary>Serves until stopped. <paramref name="ready"/> is called once the port is bound.</summary>
+    /// <summary>Serves until stopped or broken. <paramref name="ready"/> is called once the port is bound.</summary>
     /// <exception cref="IOException">The address is already in use.</exception>
     public async Task RunAsync(Action ready, CancellationToken stopping)
     {
@@ -35,13 +36,17 @@ public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeP
         await using WebApplication app = BuildWeb(background.Token);
         await app.StartAsync(CancellationToken.None);
         Port = new Uri(app.Urls.First()).Port;
-        Task running = Task.WhenAll(_server.RunAsync(background.Token),
-            new MemoryRelease(time, _server.ForgetOldChanges).RunAsync(background.Token));
+        Task running = Supervisor.RunAsync([_server.RunAsync, new MemoryRelease(time, _server.ForgetOldChanges).RunAsync],
+            background.Token);
         HttpLog.Serving(logs.CreateLogger("Kapell.ApiServer"), $"https://{options.BindAddress}:{options.SecurePort}");
         ready();
-        await WaitForAsync(stopping);
+        await running.WaitAsync(stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
         _server.BeginShutdown();
-        await time.DelayAsync(options.ShutdownDelay, CancellationToken.None); // lets load balancers see /readyz fail
+        if (!running.IsCompleted)
+        {
+            await time.DelayAsync(options.ShutdownDelay, CancellationToken.None); // lets load balancers see /readyz fail
+        }
+
         // Cancelling the background token ends watches; other requests get DrainMax to finish.
         await background.CancelAsync();
         using (CancellationTokenSource drain = new(DrainMax, time))
@@ -86,12 +91,5 @@ public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeP
         WebApplication app = builder.Build();
         app.Run(handle);
         return app;
-    }
-
-    private static async Task WaitForAsync(CancellationToken stopping)
-    {
-        TaskCompletionSource stopped = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using CancellationTokenRegistration registration = stopping.Register(stopped.SetResult);
-        await stopped.Task;
     }
 }

@@ -22,7 +22,12 @@ internal abstract record Route(RequestInfo Info)
     }
 
     /// <summary>A path of an aggregated API server.</summary>
-    public sealed record Aggregated(RequestInfo Info, AggregatedApi Api) : Route(Info);
+    public sealed record Aggregated(RequestInfo Info, AggregatedApi Api) : Route(Info)
+    {
+        // Kubernetes: pkg/controlplane/apiserver/config.go LongRunningFunc
+        public override bool IsLongRunning =>
+            Info.Verb is "watch" or "proxy" || Info.Subresource is "attach" or "exec" or "proxy" or "log" or "portforward";
+    }
 
     /// <summary>Serves a non-resource URL: health, discovery, OpenAPI or an <see cref="IPathEndpoint"/>.</summary>
     public sealed record Page(RequestInfo Info) : Route(Info)

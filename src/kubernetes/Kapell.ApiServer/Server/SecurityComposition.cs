@@ -9,5 +9,5 @@ public static class SecurityComposition
 {
     /// <summary>Adds the authenticators, authorizer, admission plugins and subresources to <paramref name="parts"/>.</summary>
     public static void AddTo(ServerParts parts, ServerContext context) =>
-        parts.Authorizers.Add(ApiServerBuilder.AddSecurity(parts, context));
+        parts.Authorizers.Add(ApiServerBuilder.AddSecurity(parts, context, new Mirrors(context, parts)));
 }

@@ -58,17 +58,20 @@ internal sealed class ServerInstance(
     public void BeginShutdown() => readiness.BeginShutdown();
 
     /// <summary>Runs the background work: watch caches, post-start hooks and compaction.</summary>
+    /// <exception cref="Exception">A loop cannot be restarted. The server must not serve any more.</exception>
     public async Task RunAsync(CancellationToken stopping)
     {
-        List<Task> tasks = [KeepRunningAsync("store-mirror", mirror.RunAsync, stopping), StartHooksAsync(stopping)];
+        List<Func<CancellationToken, Task>> loops = [Restarting("store-mirror", mirror.RunAsync), StartHooksAsync];
         if (options.EtcdCompactionInterval > TimeSpan.Zero)
         {
-            tasks.Add(KeepRunningAsync("compactor", compactor.RunAsync, stopping));
+            loops.Add(Restarting("compactor", compactor.RunAsync));
         }
 
-        tasks.AddRange(parts.Background.Select(b => KeepRunningAsync(b.Name, b.Run, stopping)));
-        await Task.WhenAll(tasks);
-        meter.Dispose();
+        loops.AddRange(parts.Background.Select(b => Restarting(b.Name, b.Run)));
+        using (meter)
+        {
+            await Supervisor.RunAllAsync(loops, stopping);
+        }
     }
 
     /// <summary>Sends the remaining spans and closes the clients that the server opened itself. Call it after the last request.</summary>
@@ -94,7 +97,8 @@ internal sealed class ServerInstance(
             }
 
             _started.TrySetResult();
-            await bootstrap.KeepAsync(stopping);
+            await Restarting("bootstrap-controller", bootstrap.KeepAsync)(stopping);
+            stopping.ThrowIfCancellationRequested();
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
@@ -121,28 +125,16 @@ internal sealed class ServerInstance(
         readiness.Finished(name);
     }
 
-    private async Task KeepRunningAsync(string name, Func<CancellationToken, Task> run, CancellationToken stopping)
-    {
-        while (!stopping.IsCancellationRequested)
-        {
-            try
-            {
-                await run(stopping);
-                return;
-            }
-            catch (OperationCanceledException) when (stopping.IsCancellationRequested)
-            {
-                return;
-            }
-            catch (Exception e)
-            {
-                if (e is not StatusException { IsGone: true }) // 410 is expected after a reload of the caches
-                {
-                    HttpLog.BackgroundFailed(log, name, e);
-                }
+    private Func<CancellationToken, Task> Restarting(string name, Func<CancellationToken, Task> loop) =>
+        stopping => Supervisor.RestartAsync(loop, failure => BackOffAsync(name, failure, stopping), stopping);
 
-                await time.DelayAsync(HookPause, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            }
+    private Task BackOffAsync(string name, Exception failure, CancellationToken stopping)
+    {
+        if (failure is not StatusException { IsGone: true }) // 410 is expected after a reload of the caches
+        {
+            HttpLog.BackgroundFailed(log, name, failure);
         }
+
+        return time.DelayAsync(HookPause, stopping);
     }
 }

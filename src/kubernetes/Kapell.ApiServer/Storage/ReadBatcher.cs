@@ -16,6 +16,7 @@ internal sealed class ReadBatcher(IEtcdClient etcd, TimeProvider time)
     private readonly Lock _gate = new(); // guards the fields below
     private Batch? _next;
     private int _calls;
+    private int _batchMax = BatchMax;
     private long _sentAt;
 
     /// <exception cref="EtcdException">The store did not answer.</exception>
@@ -26,17 +27,17 @@ internal sealed class ReadBatcher(IEtcdClient etcd, TimeProvider time)
         bool sends;
         lock (_gate)
         {
-            if (_calls > 0)
+            if (_calls > 0 && _batchMax > 1)
             {
                 batch = _next ??= new Batch();
                 batch.Reads.Add(new EtcdGet(range));
                 batch.Answers.Add(answer);
             }
 
-            sends = batch is null || batch.Reads.Count == BatchMax || time.GetElapsedTime(_sentAt) > Stalled;
+            sends = batch is null || batch.Reads.Count >= _batchMax || time.GetElapsedTime(_sentAt) > Stalled;
             if (sends)
             {
-                (_next, _calls, _sentAt) = (null, _calls + 1, time.GetTimestamp());
+                (_next, _calls, _sentAt) = (batch is null ? _next : null, _calls + 1, time.GetTimestamp());
             }
         }
 
@@ -51,6 +52,15 @@ internal sealed class ReadBatcher(IEtcdClient etcd, TimeProvider time)
             catch (EtcdException e) when (e.Kind == EtcdErrorKind.NoSpace)
             {
                 return await etcd.RangeAsync(range, cancellation); // older releases of etcd refuse any transaction beyond their quota
+            }
+            catch (EtcdException e) when (e.Message.Contains("too many operations", StringComparison.Ordinal))
+            {
+                lock (_gate)
+                {
+                    _batchMax = Math.Min(_batchMax, batch.Reads.Count / 2); // the store has a lower --max-txn-ops
+                }
+
+                return await etcd.RangeAsync(range, cancellation);
             }
         }
 

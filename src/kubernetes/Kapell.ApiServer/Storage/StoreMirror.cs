@@ -111,6 +111,25 @@ internal sealed class StoreMirror
         return await WaitForAsync(current, isConsistent: true, atMost, cancellation);
     }
 
+    /// <summary>True if the filled caches lack a revision that the store has. A working watch then advances soon.</summary>
+    /// <exception cref="Machinery.StatusException">The store did not answer.</exception>
+    public async Task<bool> IsBehindAsync(CancellationToken cancellation)
+    {
+        if (!IsReady || await _storage.CurrentRevisionAsync(cancellation) <= Revision)
+        {
+            return false;
+        }
+
+        if (_watch is { } watch)
+        {
+            await watch.RequestProgressAsync(cancellation);
+            return true;
+        }
+
+        // Without progress notifications, a write outside the prefix never arrives. This server's own writes must.
+        return !_isFollowing || _storage.LastWrite > Revision;
+    }
+
     private async Task<bool> WaitForAsync(long revision, bool isConsistent, TimeSpan atMost, CancellationToken cancellation)
     {
         bool IsReached() => (_isFollowing || !isConsistent) && Revision >= Math.Max(1, revision);

@@ -41,7 +41,7 @@ internal sealed class KubeletTransport : IDisposable
     private readonly Lazy<X509Certificate2Collection?> _authorities;
 
     // One connection pool per TLS mode.
-    private readonly ConcurrentDictionary<(bool Secure, bool Kubelet, bool SkipVerify), HttpMessageInvoker> _invokers = new();
+    private readonly ConcurrentDictionary<TlsMode, HttpMessageInvoker> _invokers = new();
 
     public KubeletTransport(ServerOptions options, IBackendNetwork network)
     {
@@ -60,9 +60,12 @@ internal sealed class KubeletTransport : IDisposable
     /// Sends a request and streams its response. TLS is set up in the connect callback, because a kubelet's certificate is verified and a
     /// pod's is not.
     /// </summary>
-    public Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, ProxyTarget target, CancellationToken cancellation) =>
-        _invokers.GetOrAdd((target.Scheme == "https", target.IsKubelet, target.SkipVerify), _ => Invoker(target)).SendAsync(request,
-            cancellation);
+    public Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, ProxyTarget target, CancellationToken cancellation)
+    {
+        ServiceTarget? service = target as ServiceTarget;
+        TlsMode mode = new(target.Scheme, target.IsKubelet, target.SkipVerify, service?.ServerName, service?.Bundle);
+        return _invokers.GetOrAdd(mode, _ => Invoker(target)).SendAsync(request, cancellation);
+    }
 
     /// <summary>The address of the node's kubelet, chosen from the node's status by --kubelet-preferred-address-types.</summary>
     public ProxyTarget TargetOf(KubeObject node)
@@ -98,7 +101,7 @@ internal sealed class KubeletTransport : IDisposable
             : throw new StatusException(Status.BadRequest("address not allowed"));
     }
 
-    public async Task<Stream> ConnectAsync(ProxyTarget target, CancellationToken cancellation)
+    private async Task<Stream> ConnectAsync(ProxyTarget target, CancellationToken cancellation)
     {
         Stream plain = await DialAsync(target, cancellation);
         if (target.Scheme != "https")
@@ -162,7 +165,8 @@ internal sealed class KubeletTransport : IDisposable
         AutomaticDecompression = DecompressionMethods.None,
         UseProxy = false,
         UseCookies = false,
-        RequestHeaderEncodingSelector = static (_, _) => Encoding.UTF8,
+        ResponseDrainTimeout = TimeSpan.Zero, // the backend learns at once that the caller has left
+        RequestHeaderEncodingSelector = static (name, _) => new HeaderLines(name),
         ResponseHeaderEncodingSelector = static (_, _) => Encoding.UTF8,
         ConnectTimeout = kind.IsKubelet ? _options.KubeletTimeout : ConnectTimeout,
         PooledConnectionIdleTimeout = TimeSpan.FromSeconds(60),
@@ -233,4 +237,7 @@ internal sealed class KubeletTransport : IDisposable
         all.ImportFromPemFile(_options.KubeletCertificateAuthority);
         return all;
     }
+
+    /// <summary>All that a handshake depends on. A pod must never get a connection that has the front proxy's certificate.</summary>
+    private sealed record TlsMode(string Scheme, bool IsKubelet, bool SkipVerify, string? ServerName, string? Bundle);
 }

@@ -1,10 +1,7 @@
-using System.Buffers;
-using System.Net.Sockets;
 using System.Text;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
 using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Http.Features;
 
 namespace Kapell.ApiServer.Subresources;
 
@@ -12,13 +9,6 @@ namespace Kapell.ApiServer.Subresources;
 internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time)
 {
     private const int ErrorBytesMax = 50_000;
-
-    // Hop-by-hop headers (RFC 9110 §7.6.1). The caller's credentials were removed earlier.
-    private static readonly HashSet<string> NotForwarded = new(StringComparer.OrdinalIgnoreCase)
-    {
-        "Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization", "Proxy-Connection", "TE", "Trailer", "Transfer-Encoding",
-        "Upgrade", "Host", "Content-Length",
-    };
 
     // A backend's CORS headers are removed, because they would grant access to the API server's origin.
     // Kubernetes: apimachinery/pkg/util/proxy corsRemovingTransport
@@ -38,15 +28,10 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
     {
         try
         {
-            if (context.Features.Get<IHttpUpgradeFeature>() is { IsUpgradableRequest: true } upgrade)
-            {
-                await TunnelAsync(context, upgrade, target, pathAndQuery, cancellation);
-                return;
-            }
-
             await StreamAsync(context, target, pathAndQuery, resource, name, links, cancellation);
         }
-        catch (Exception e) when (!context.Response.HasStarted && IsUnreachable(e) && !cancellation.IsCancellationRequested)
+        catch (Exception e) when (!context.Response.HasStarted && ForwardedMessages.IsUnreachable(e)
+            && !cancellation.IsCancellationRequested)
         {
             throw new StatusException(
                 links is null ? Status.InternalError(Unreachable(target, e)) : Status.ServiceUnavailable(Unreachable(target, e)));
@@ -63,7 +48,7 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
         {
             response = await transport.SendAsync(request, target, cancellation);
         }
-        catch (Exception e) when (IsUnreachable(e) && !cancellation.IsCancellationRequested)
+        catch (Exception e) when (ForwardedMessages.IsUnreachable(e) && !cancellation.IsCancellationRequested)
         {
             throw new StatusException(Status.InternalError(Unreachable(target, e)));
         }
@@ -89,29 +74,15 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
         }
     }
 
-    private static bool IsUnreachable(Exception e) =>
-        e is HttpRequestException or SocketException or IOException or System.Security.Authentication.AuthenticationException;
-
     private async Task StreamAsync(
         HttpContext context, ProxyTarget target, string pathAndQuery, GroupResource resource, string name, ProxiedLinks? links,
         CancellationToken cancellation)
     {
-        using HttpRequestMessage request = new(new HttpMethod(context.Request.Method), $"http://{target.Authority}{pathAndQuery}");
-        request.Version = System.Net.HttpVersion.Version11;
-        bool hasBody = RequestBodies.IsSent(context.Request);
-        if (hasBody)
+        using HttpRequestMessage request = ForwardedMessages.RequestOf(context, target, pathAndQuery);
+        if (ForwardedMessages.AsksForUpgrade(context))
         {
-            request.Content = new StreamContent(context.Request.Body);
-            request.Content.Headers.ContentLength = context.Request.ContentLength;
-        }
-
-        foreach ((string header, Microsoft.Extensions.Primitives.StringValues values) in context.Request.Headers)
-        {
-            if (!NotForwarded.Contains(header) && !header.StartsWith(':')
-                && !request.Headers.TryAddWithoutValidation(header, values.ToArray()))
-            {
-                request.Content?.Headers.TryAddWithoutValidation(header, values.ToArray());
-            }
+            await TunnelAsync(context, request, target, cancellation);
+            return;
         }
 
         if (links is not null)
@@ -129,15 +100,7 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
             await DemandSuccessAsync(response, resource, name, cancellation);
         }
 
-        context.Response.StatusCode = (int)response.StatusCode;
-        foreach ((string header, IEnumerable<string> values) in response.Headers.Concat(response.Content.Headers))
-        {
-            if (!NotForwarded.Contains(header) && (links is null || !OfOtherOrigins.Contains(header)))
-            {
-                context.Response.Headers[header] = values.ToArray();
-            }
-        }
-
+        CopyHead(response, context);
         if (links is not null && response.Headers.Location is { } redirect)
         {
             context.Response.Headers.Location = links.Rewrite(redirect.OriginalString);
@@ -147,68 +110,36 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
             return;
         }
 
-        context.Response.ContentLength = response.Content.Headers.ContentLength;
-        await context.Response.StartAsync(cancellation);
-        await using Stream body = await response.Content.ReadAsStreamAsync(cancellation);
-        await CopyAsync(body, context.Response.Body, cancellation);
+        await ForwardedMessages.CopyBodyAsync(response, context, time, cancellation);
     }
 
-    private async Task TunnelAsync(
-        HttpContext context, IHttpUpgradeFeature upgrade, ProxyTarget target, string pathAndQuery, CancellationToken cancellation)
+    private async Task TunnelAsync(HttpContext context, HttpRequestMessage request, ProxyTarget target, CancellationToken cancellation)
     {
-        await using Stream back = await transport.ConnectAsync(target, cancellation);
-        await back.WriteAsync(HeadOf(context, target, pathAndQuery), cancellation);
-        await back.FlushAsync(cancellation);
-        ResponseHead head = await ResponseHead.ReadAsync(back, cancellation);
-        if (head.Code != StatusCodes.Status101SwitchingProtocols)
+        using HttpResponseMessage response = await transport.SendAsync(request, target, cancellation);
+        int code = (int)response.StatusCode;
+        if (code == StatusCodes.Status101SwitchingProtocols)
         {
-            // Pass a refused upgrade's response through unchanged, because clients print its text.
-            // Kubernetes: apimachinery/pkg/util/proxy UpgradeAwareHandler
-            string text = await head.ReadBodyAsync(back, ErrorBytesMax, cancellation);
-            context.Response.StatusCode = head.Code;
-            context.Response.ContentType =
-                head.Headers.FirstOrDefault(static h => h.Name.Equals("Content-Type", StringComparison.OrdinalIgnoreCase)).Value
-                ?? "text/plain; charset=utf-8";
-            await context.Response.WriteAsync(text.Length > 0 ? text : NoReason(head.Code, head.Reason), cancellation);
+            CopyHead(response, context);
+            await ForwardedMessages.CopyBodyAsync(response, context, time, cancellation);
             return;
         }
 
-        foreach ((string header, string value) in head.Headers)
-        {
-            if (!NotForwarded.Contains(header) || header.Equals("Upgrade", StringComparison.OrdinalIgnoreCase))
-            {
-                context.Response.Headers.Append(header, value);
-            }
-        }
-
-        await using Stream front = await upgrade.UpgradeAsync();
-        if (head.Rest.Length > 0)
-        {
-            await front.WriteAsync(head.Rest, cancellation);
-            await front.FlushAsync(cancellation);
-        }
-
-        await ByteTunnel.RelayAsync(front, back, time, cancellation);
+        // A refused upgrade's text passes through, because clients print it. Its headers do not, so that it cannot redirect them.
+        // Kubernetes: apimachinery/pkg/util/proxy UpgradeAwareHandler
+        string text = await ReadErrorAsync(response, cancellation);
+        context.Response.StatusCode = code;
+        context.Response.ContentType = response.Content.Headers.ContentType?.ToString() ?? "text/plain; charset=utf-8";
+        await context.Response.WriteAsync(text.Length > 0 ? text : NoReason(code, response.ReasonPhrase ?? ""), cancellation);
     }
 
-    private static byte[] HeadOf(HttpContext context, ProxyTarget target, string pathAndQuery)
+    private static void CopyHead(HttpResponseMessage response, HttpContext context)
     {
-        RequestHead head = new RequestHead(context.Request.Method, pathAndQuery)
-            .Add("Host", target.Authority).Add("Connection", "Upgrade").Add("Upgrade", context.Request.Headers.Upgrade.ToString());
-        foreach ((string header, Microsoft.Extensions.Primitives.StringValues values) in context.Request.Headers)
+        foreach (string header in OfOtherOrigins)
         {
-            if (NotForwarded.Contains(header) || header.StartsWith(':'))
-            {
-                continue;
-            }
-
-            foreach (string? value in values)
-            {
-                head.Add(header, value ?? "");
-            }
+            response.Headers.Remove(header);
         }
 
-        return (context.Request.Method is "POST" or "PUT" ? head.Add("Content-Length", "0") : head).ToBytes();
+        ForwardedMessages.CopyHead(response, context);
     }
 
     /// <summary>Translates a backend's error response into a Status.</summary>
@@ -237,29 +168,5 @@ internal sealed class ProxyRequest(KubeletTransport transport, TimeProvider time
         byte[] buffer = new byte[ErrorBytesMax];
         int length = await body.ReadAtLeastAsync(buffer, buffer.Length, throwOnEndOfStream: false, cancellation);
         return Encoding.UTF8.GetString(buffer, 0, length);
-    }
-
-    private static async Task CopyAsync(Stream from, Stream to, CancellationToken cancellation)
-    {
-        byte[] buffer = ArrayPool<byte>.Shared.Rent(32 * 1024);
-        try
-        {
-            while (true)
-            {
-                int length = await from.ReadAsync(buffer, cancellation);
-                if (length == 0)
-                {
-                    return;
-                }
-
-                // Flush each chunk, so that a followed log is not delayed.
-                await to.WriteAsync(buffer.AsMemory(0, length), cancellation);
-                await to.FlushAsync(cancellation);
-            }
-        }
-        finally
-        {
-            ArrayPool<byte>.Shared.Return(buffer);
-        }
     }
 }

@@ -12,6 +12,7 @@ namespace Kapell.ApiServer.Transport;
 internal sealed class Http2Exchange
     : IHttp2Request, IThreadPoolWorkItem, IHttpRequestFeature, IHttpRequestLifetimeFeature, IHttpRequestBodyDetectionFeature
 {
+    private static readonly TimeSpan LastBytesMax = TimeSpan.FromSeconds(30);
     private readonly Http2Server _server;
     private readonly Http2Connection _connection;
     private readonly Http2Stream _stream;
@@ -64,7 +65,8 @@ internal sealed class Http2Exchange
         }
 
         _response.HasNoBody = HttpMethods.IsHead(Method);
-        _request.Expect(Headers.ContentLength, Headers.Expect == "100-continue" ? _response.Continue : null);
+        bool waits = Headers.Expect.ToString().Equals("100-continue", StringComparison.OrdinalIgnoreCase); // RFC 9110 §10.1.1
+        _request.Expect(Headers.ContentLength, waits ? _response.Continue : null);
         return new DefaultHttpContext(new ExchangeFeatures(this, _server.Connection.Features));
     }
 
@@ -94,8 +96,24 @@ internal sealed class Http2Exchange
             : null;
     }
 
-    /// <summary>Sends the rest of the response.</summary>
-    public void Finish() => _response.End();
+    /// <summary>Sends the rest of the response, or resets the stream if the client leaves no room for it in time.</summary>
+    public async ValueTask FinishAsync()
+    {
+        _response.End();
+        if (_stream.IsSendClosed)
+        {
+            return;
+        }
+
+        try
+        {
+            await _connection.RoomAsync(_stream).WaitAsync(LastBytesMax, _server.Time);
+        }
+        catch (TimeoutException)
+        {
+            Abort();
+        }
+    }
 
     /// <summary>Ends the response after its handler has failed.</summary>
     public void Fail()

@@ -7,13 +7,13 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Kapell.ApiServer.Transport;
 
 /// <summary>
-/// The response on one HTTP/2 stream, for one writer. A flush waits while the client does not read. The bytes that complete a
-/// Content-Length go with the end of the stream, when the handler has returned, so a small response is one piece.
+/// The response on one HTTP/2 stream, for one writer. A flush waits while the client does not read. Up to one frame that completes a
+/// Content-Length goes with the end of the stream, when the handler has returned, so a small response is one piece.
 /// </summary>
 internal sealed class Http2Response(Http2Connection connection, Http2Stream stream, TimeProvider time)
     : PipeWriter, IHttpResponseFeature, IHttpResponseBodyFeature
 {
-    private const int BufferBytesMin = 4096;
+    private const int BufferBytesMin = 4096, HeldBytesMax = 16 << 10;
     private readonly HeaderDictionary _headers = new(8);
     private byte[] _buffer = []; // rented
     private int _written;
@@ -76,8 +76,13 @@ internal sealed class Http2Response(Http2Connection connection, Http2Stream stre
         }
 
         Start();
-        return _sent + _written == _length || Send(ends: false) ? new(new FlushResult(isCanceled: false, stream.IsOver))
-            : WaitForRoomAsync(cancellationToken);
+        bool goesWithEnd = _sent + _written == _length && _written <= HeldBytesMax;
+        if (goesWithEnd || Send(ends: false))
+        {
+            return new(new FlushResult(isCanceled: false, stream.IsOver));
+        }
+
+        return WaitForRoomAsync(cancellationToken);
     }
 
     public Task StartAsync(CancellationToken cancellationToken = default) => FlushAsync(cancellationToken).AsTask();

@@ -19,7 +19,8 @@ internal sealed class Http2Server(ConnectionContext connection, RequestDelegate 
     /// <summary>The limit of a request's headers, which is Go's http.DefaultMaxHeaderBytes. Twice as many end the connection.</summary>
     public const int HeaderBytesMax = 1 << 20;
     public const int HeadersMax = 10_000;
-    private const int StreamWindow = 256 << 10, ConnectionWindow = 2 << 20;
+    public const int StreamWindow = 256 << 10;
+    private const int ConnectionWindowMax = 1 << 30;
 
     /// <summary>A connection without requests is closed after so many of Kestrel's heartbeats, which are a second apart.</summary>
     private const int IdleSecondsMax = 130;
@@ -47,7 +48,9 @@ internal sealed class Http2Server(ConnectionContext connection, RequestDelegate 
             StreamsMax = streamsMax,
             HeaderBytesMax = 2 * HeaderBytesMax,
             StreamWindow = StreamWindow,
-            ConnectionWindow = ConnectionWindow,
+
+            // As upstream, the connection has room for all streams, so that requests that wait for a seat never block a running one.
+            ConnectionWindow = (int)Math.Min((streamsMax + 1L) * StreamWindow, ConnectionWindowMax),
             HasBackpressure = true,
             Stopping = lifetime?.ConnectionClosedRequested ?? default,
         };
@@ -70,7 +73,7 @@ internal sealed class Http2Server(ConnectionContext connection, RequestDelegate 
                 await handle(context);
             }
 
-            exchange.Finish();
+            await exchange.FinishAsync();
         }
         catch (Exception e)
         {

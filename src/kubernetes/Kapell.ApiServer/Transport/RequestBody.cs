@@ -6,8 +6,8 @@ using Kapell.Transport.Http2;
 namespace Kapell.ApiServer.Transport;
 
 /// <summary>
-/// The body of an HTTP/2 request, for one reader. It holds what has arrived until that is read, so the connection's window bounds the
-/// memory of all bodies. A body that is cut off, or that contradicts its Content-Length, fails instead of ending.
+/// The body of an HTTP/2 request, for one reader. It holds what has arrived until that is read, so the stream's window bounds its
+/// memory. A body that is cut off, or that contradicts its Content-Length, fails instead of ending.
 /// </summary>
 internal sealed class RequestBody(Http2Connection connection, Http2Stream stream) : FlowingStream
 {
@@ -36,6 +36,11 @@ internal sealed class RequestBody(Http2Connection connection, Http2Stream stream
             if (_fault is not null)
             {
                 return false;
+            }
+
+            if (_end - _start + count > Http2Server.StreamWindow)
+            {
+                throw new Http2Exception(Http2ErrorCode.FlowControlError, "more data than the stream's window allows");
             }
 
             if (_bytes.Length - _end < count)

@@ -29,6 +29,7 @@ internal static class RequestHeaders
 
         IHeaderDictionary headers = request.Headers;
         (int bytes, int regular, string? authority) = (0, 0, null);
+        bool hasScheme = false;
         for (int i = 0; i < fields.Count; i++)
         {
             HpackHeader field = fields[i];
@@ -45,6 +46,7 @@ internal static class RequestHeaders
             switch (field.Kind)
             {
                 case FieldKind.Method: request.Method = text; break;
+                case FieldKind.Scheme: hasScheme = text is "https" or "http"; break;
                 case FieldKind.Path: request.RawTarget = text; break;
                 case FieldKind.Authority: authority = text; break;
                 case FieldKind.Regular: (headers[field.NameText], regular) = (text, regular + 1); break;
@@ -65,6 +67,7 @@ internal static class RequestHeaders
         (request.Path, request.QueryString) = query < 0 ? (request.RawTarget, "")
             : (request.RawTarget[..query], request.RawTarget[query..]);
         bool isWellFormed = request.Method.Length > 0 && !request.Method.AsSpan().ContainsAnyExcept(Token)
+            && hasScheme && headers.TE.ToString().ToLowerInvariant() is "" or "trailers"
             && request.Path.StartsWith('/') && !request.RawTarget.AsSpan().ContainsAny(' ', '\t')
             && !request.Path.Contains("%00", StringComparison.Ordinal)
             && !headers.Host.ToString().AsSpan().ContainsAnyExceptInRange('!', '~')

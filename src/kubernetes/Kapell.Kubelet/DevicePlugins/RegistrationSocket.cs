@@ -1,17 +1,20 @@
 using System.Buffers.Binary;
 using System.Net.Sockets;
-using Google.Protobuf;
-using Grpc.Core;
 using Kapell.Kubelet.DevicePlugins.V1Beta1;
 using Kapell.Kubelet.Plugins;
+using Kapell.Transport.Http2;
+using Kapell.Transport.Sockets;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Kapell.Kubelet.DevicePlugins;
 
 /// <summary>Serves <c>kubelet.sock</c>, whose only gRPC method registers a device plugin.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
-internal sealed class RegistrationSocket(DevicePluginSet plugins, Action<string, Exception> failed) : IAsyncDisposable
+internal sealed class RegistrationSocket(DevicePluginSet plugins, TimeProvider time, Action<string, Exception> failed) : IAsyncDisposable
 {
-    private const int HeadBytes = UnaryConnection.PrefixBytes;
+    private const int HeadBytes = UnaryCall.PrefixBytes, StreamsMax = 100;
     private const string What = "registering a device plugin";
     private readonly CancellationTokenSource _stopping = new();
     private readonly Socket _listener = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
@@ -51,33 +54,37 @@ internal sealed class RegistrationSocket(DevicePluginSet plugins, Action<string,
 
     private async Task AcceptAsync(CancellationToken stopping)
     {
+        using SocketConnectionContextFactory transport = new(new SocketConnectionFactoryOptions(), NullLogger.Instance);
         List<Task> connections = [];
         try
         {
             while (true)
             {
-                connections.Add(ServeAsync(await _listener.AcceptAsync(stopping), stopping));
+                connections.Add(ServeAsync(transport, await Acceptor.NextAsync(_listener, time, stopping), stopping));
                 connections.RemoveAll(static c => c.IsCompleted);
             }
         }
-        catch (Exception e) when (e is OperationCanceledException or SocketException)
+        catch (OperationCanceledException)
         {
-            Report(e, stopping);
+            await Task.WhenAll(connections);
         }
-
-        await Task.WhenAll(connections);
     }
 
-    private async Task ServeAsync(Socket client, CancellationToken stopping)
+    private async Task ServeAsync(SocketConnectionContextFactory transport, Socket client, CancellationToken stopping)
     {
+        List<UnaryCall> calls = [];
+        IHttp2Request Begin(IHttp2Responder responder, Http2Stream stream)
+        {
+            calls.Add(new UnaryCall(responder, stream, body => RegisterAsync(body, stopping)));
+            return calls[^1];
+        }
+
         try
         {
-            await using NetworkStream stream = new(client, ownsSocket: true);
-            await new UnaryConnection(stream, RegisterAsync).RunAsync(stopping);
-        }
-        catch (IOException e) when (e.InnerException is SocketException)
-        {
-            // A client may close its connection at any time, and does so without reading the last frames.
+            await using ConnectionContext connection = transport.Create(client);
+            await using CancellationTokenRegistration stopped = stopping.Register(connection.Abort);
+            await new Http2Connection(connection, new Http2Options { Begin = Begin, StreamsMax = StreamsMax }, time).RunAsync();
+            await Task.WhenAll(calls.Select(static call => call.Answering));
         }
         catch (Exception e)
         {
@@ -107,7 +114,7 @@ internal sealed class RegistrationSocket(DevicePluginSet plugins, Action<string,
                 Path.Combine(plugins.Folder, Path.GetFileName(request.Endpoint)), cancellation);
             return null;
         }
-        catch (Exception e) when (e is PluginRefusedException or RpcException or InvalidProtocolBufferException or IOException)
+        catch (Exception e)
         {
             Report(e, cancellation);
             return e.Message;

@@ -1,4 +1,5 @@
 using System.Runtime.Versioning;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Kubelet.Cri;
 using Microsoft.Extensions.Logging;
@@ -11,13 +12,15 @@ internal sealed class Housekeeping(CriClient cri, KubeletOptions options, TimePr
 {
     private static readonly TimeSpan LinksEvery = TimeSpan.FromMinutes(1);
 
-    public Task RunAsync(CancellationToken cancellation) => Task.WhenAll(
-        EveryAsync(options.ContainerLogsEvery, "rotating logs", new LogRotation(cri, options, time, log).RotateAsync, cancellation),
-        EveryAsync(LinksEvery, "removing links to old logs", _ =>
+    public Task RunAsync(CancellationToken cancellation) => Supervisor.RunAsync(
+    [
+        running => EveryAsync(options.ContainerLogsEvery, "rotating logs", new LogRotation(cri, options, time, log).RotateAsync, running),
+        running => EveryAsync(LinksEvery, "removing links to old logs", _ =>
         {
             LogLinks.RemoveDead(options);
             return Task.CompletedTask;
-        }, cancellation));
+        }, running),
+    ], cancellation);
 
     private async Task EveryAsync(TimeSpan interval, string what, Func<CancellationToken, Task> action, CancellationToken cancellation)
     {

@@ -99,8 +99,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
             parts.Add(c => serving.RunAsync(asked => requests.RequestAsync(client!, asked), static _ => { }, once: false, c));
         }
 
-        using CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        await UntilStoppedAsync([.. parts.Select(part => part(stop.Token))], stop, shared.Probes, stopping);
+        await UntilStoppedAsync(parts, shared.Probes, stopping);
     }
 
     private static void CheckReserved(KubeletOptions options, MachineInfo machine)
@@ -173,7 +172,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
 
     private RegistrationSocket ListenForPlugins(DevicePluginSet plugins)
     {
-        RegistrationSocket socket = new(plugins, (what, why) => Log.TaskFailed(_log, what, why.Message));
+        RegistrationSocket socket = new(plugins, time, (what, why) => Log.TaskFailed(_log, what, why.Message));
         try
         {
             if (host.HasDevicePlugins)
@@ -213,14 +212,12 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
     }
 
     // When one task ends, all others are cancelled. Errors propagate, except for the cancellation of a requested stop.
-    private static async Task UntilStoppedAsync(List<Task> tasks, CancellationTokenSource stop, ProbeManager probes,
+    private static async Task UntilStoppedAsync(List<Func<CancellationToken, Task>> parts, ProbeManager probes,
         CancellationToken stopping)
     {
-        await Task.WhenAny(tasks);
-        await stop.CancelAsync();
         try
         {
-            await Task.WhenAll(tasks);
+            await Supervisor.RunAsync(parts, stopping);
         }
         catch (Exception e) when (stopping.IsCancellationRequested
             && e is OperationCanceledException or RpcException { StatusCode: StatusCode.Cancelled })

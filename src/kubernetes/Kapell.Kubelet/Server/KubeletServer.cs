@@ -12,6 +12,7 @@ using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Node;
 using Kapell.Kubelet.Pods;
 using Kapell.Machinery;
+using Kapell.Transport.Sockets;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
@@ -67,6 +68,7 @@ internal sealed class KubeletServer : IAsyncDisposable
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.Services.AddSingleton(logs);
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().ConfigureKestrel(Configure);
+        TcpKeepAlive.AddTo(builder.Services);
         _app = builder.Build();
         _app.Run(HandleAsync);
     }

@@ -1,6 +1,5 @@
-using System.Buffers;
 using System.Runtime.Versioning;
-using System.Text;
+using Kapell.Transport.Relays;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 
@@ -13,7 +12,6 @@ namespace Kapell.Kubelet.Server;
 [SupportedOSPlatform("linux")]
 internal static class StreamRelay
 {
-    private const int BufferBytes = 32 * 1024;
     private static readonly string[] Asked = ["X-Stream-Protocol-Version", "Sec-WebSocket-Key", "Sec-WebSocket-Version",
         "Sec-WebSocket-Protocol"];
     private static readonly string[] Answered = ["X-Stream-Protocol-Version", "Sec-WebSocket-Accept", "Sec-WebSocket-Protocol"];
@@ -37,38 +35,6 @@ internal static class StreamRelay
 
     public static bool IsWebSocket(HttpContext context) =>
         context.Request.Headers.Upgrade.ToString().Equals("websocket", StringComparison.OrdinalIgnoreCase);
-
-    /// <summary>Copies in both directions until one side closes.</summary>
-    public static async Task CopyBothAsync(Stream a, Stream b, CancellationToken cancellation)
-    {
-        using CancellationTokenSource over = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        Task there = CopyAsync(a, b, over.Token);
-        Task back = CopyAsync(b, a, over.Token);
-        await Task.WhenAny(there, back);
-        await over.CancelAsync();
-        await Task.WhenAll(there, back);
-    }
-
-    private static async Task CopyAsync(Stream from, Stream to, CancellationToken cancellation)
-    {
-        byte[] buffer = ArrayPool<byte>.Shared.Rent(BufferBytes);
-        try
-        {
-            while (await from.ReadAsync(buffer, cancellation) is var read and > 0)
-            {
-                await to.WriteAsync(buffer.AsMemory(0, read), cancellation);
-                await to.FlushAsync(cancellation);
-            }
-        }
-        catch (Exception e) when (e is IOException or OperationCanceledException or ObjectDisposedException)
-        {
-            // A closed or reset connection is the normal end of a relayed stream.
-        }
-        finally
-        {
-            ArrayPool<byte>.Shared.Return(buffer);
-        }
-    }
 
     private static async Task TunnelAsync(HttpContext context, StreamingServer runtime, CancellationToken cancellation)
     {
@@ -94,53 +60,9 @@ internal static class StreamRelay
             }
 
             await using Stream client = await context.Features.GetRequiredFeature<IHttpUpgradeFeature>().UpgradeAsync();
-            await CopyBothAsync(client, stream, cancellation);
+            await ByteRelay.RunAsync(client, stream, TimeSpan.Zero, runtime.Time, cancellation);
         }
     }
 
     private static string Clean(string? value) => new((value ?? "").Where(c => c is >= ' ' and < (char)127).ToArray());
-}
-
-/// <summary>The status and headers of an HTTP/1.1 upgrade response, and its body if the upgrade was refused.</summary>
-internal sealed record UpgradeAnswer(int Code, IReadOnlyDictionary<string, string> Headers, string Body)
-{
-    private const int HeadBytesMax = 16 * 1024;
-
-    public string Header(string name) => Headers.GetValueOrDefault(name, "");
-
-    /// <summary>Reads the response head byte by byte, because anything after the empty line belongs to the upgraded protocol.</summary>
-    public static async Task<UpgradeAnswer> ReadAsync(Stream stream, CancellationToken cancellation)
-    {
-        byte[] head = new byte[HeadBytesMax];
-        int length = 0;
-        while (length < 4 || !head.AsSpan(length - 4, 4).SequenceEqual("\r\n\r\n"u8))
-        {
-            if (length == head.Length || await stream.ReadAsync(head.AsMemory(length, 1), cancellation) == 0)
-            {
-                throw new IOException("the container runtime's streaming server sent an incomplete upgrade response");
-            }
-
-            length++;
-        }
-
-        string[] lines = Encoding.ASCII.GetString(head, 0, length).Split("\r\n");
-        Dictionary<string, string> headers = new(StringComparer.OrdinalIgnoreCase);
-        foreach (string line in lines.Skip(1).Where(l => l.Contains(':', StringComparison.Ordinal)))
-        {
-            string[] parts = line.Split(':', 2);
-            headers[parts[0].Trim()] = parts[1].Trim();
-        }
-
-        string[] status = lines[0].Split(' ', 3);
-        int code = status.Length > 1 && int.TryParse(status[1], out int n) ? n : 502;
-        string body = "";
-        if (code != 101 && int.TryParse(headers.GetValueOrDefault("Content-Length"), out int size) && size is > 0 and < HeadBytesMax)
-        {
-            byte[] bytes = new byte[size];
-            await stream.ReadExactlyAsync(bytes, cancellation);
-            body = Encoding.UTF8.GetString(bytes).TrimEnd();
-        }
-
-        return new UpgradeAnswer(code, headers, body);
-    }
 }

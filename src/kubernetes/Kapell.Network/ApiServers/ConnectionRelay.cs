@@ -1,8 +1,9 @@
-using System.Buffers;
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using Kapell.Transport.Relays;
+using Kapell.Transport.Sockets;
 
 namespace Kapell.Network.ApiServers;
 
@@ -12,7 +13,6 @@ namespace Kapell.Network.ApiServers;
 /// </summary>
 internal sealed class ConnectionRelay
 {
-    private const int BufferBytes = 64 << 10;
     private static readonly TimeSpan ConnectMax = TimeSpan.FromSeconds(1);
     private readonly ConcurrentDictionary<CancellationTokenSource, IPEndPoint> _open = new();
     private readonly ApiServerSelector _choice;
@@ -46,7 +46,7 @@ internal sealed class ConnectionRelay
     {
         while (true)
         {
-            Socket client = await listener.AcceptAsync(stopping);
+            Socket client = await Acceptor.NextAsync(listener, _time, stopping);
             _ = ServeAsync(client, stopping); // ServeAsync handles its own connection errors
         }
     }
@@ -66,19 +66,13 @@ internal sealed class ConnectionRelay
         {
             try
             {
-                client.NoDelay = true;
                 using Socket? server = await ConnectAsync(ending);
-                if (server is null)
+                if (server is null || !await RelayAsync(client, server, ending.Token))
                 {
                     client.LingerState = new LingerOption(true, 0); // close with RST, like a server that is down
-                    return;
                 }
-
-                Task there = CarryAsync(client, server, ending.Token), back = CarryAsync(server, client, ending.Token);
-                await await Task.WhenAny(there, back);
-                await Task.WhenAll(there, back);
             }
-            catch (Exception e) when (e is SocketException or OperationCanceledException or ObjectDisposedException)
+            catch (Exception e) when (e is SocketException or IOException or OperationCanceledException or ObjectDisposedException)
             {
                 // One side disconnected, or the balancer failed over. Send RST: the client reconnects and reaches another server.
                 client.LingerState = new LingerOption(true, 0);
@@ -118,26 +112,9 @@ internal sealed class ConnectionRelay
         return null;
     }
 
-    /// <summary>Copies one direction until the sender closes it, then half-closes the receiver. The other direction stays open.</summary>
-    private static async Task CarryAsync(Socket from, Socket to, CancellationToken ending)
+    private async Task<bool> RelayAsync(Socket client, Socket server, CancellationToken ending)
     {
-        byte[] buffer = ArrayPool<byte>.Shared.Rent(BufferBytes);
-        try
-        {
-            int count;
-            while ((count = await from.ReceiveAsync(buffer, ending)) > 0)
-            {
-                for (int sent = 0; sent < count;)
-                {
-                    sent += await to.SendAsync(buffer.AsMemory(sent, count - sent), ending);
-                }
-            }
-
-            to.Shutdown(SocketShutdown.Send);
-        }
-        finally
-        {
-            ArrayPool<byte>.Shared.Return(buffer);
-        }
+        await using NetworkStream front = new(client), back = new(TcpKeepAlive.Enable(server));
+        return await ByteRelay.RunAsync(front, back, Timeout.InfiniteTimeSpan, _time, ending);
     }
 }

@@ -6,6 +6,7 @@ using Kapell.Component;
 using Kapell.Component.Ports;
 using Kapell.Core.Nodes;
 using Kapell.Machinery;
+using Kapell.Transport.Relays;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.ApiServers;
@@ -75,7 +76,7 @@ public static class TunnelCommand
                     await stream.WriteAsync(TunnelProtocol.Line(answer), both.Token);
                 }
 
-                _ = RelayAsync(stream, target, stopping); // handles its own errors
+                _ = RelayAsync(stream, target, time, stopping); // handles its own errors
                 stream = target = null;
             }
             catch (Exception e) when (e is IOException or HttpRequestException or StatusException or OperationCanceledException)
@@ -136,14 +137,12 @@ public static class TunnelCommand
     }
 
     /// <summary>Copies both directions until one ends; the tunnel has no half-close.</summary>
-    private static async Task RelayAsync(Stream tunnel, Stream target, CancellationToken stopping)
+    private static async Task RelayAsync(Stream tunnel, Stream target, TimeProvider time, CancellationToken stopping)
     {
-        Task[] both = [tunnel.CopyToAsync(target, stopping), target.CopyToAsync(tunnel, stopping)];
-        await Task.WhenAny(both);
-        await tunnel.DisposeAsync();
-        await target.DisposeAsync();
-
-        // Both peers see the end of their connection, which is all that an error could tell them.
-        await Task.WhenAll(both).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await using (tunnel)
+        await using (target)
+        {
+            await ByteRelay.RunAsync(tunnel, target, TimeSpan.Zero, time, stopping);
+        }
     }
 }

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
@@ -76,8 +77,8 @@ internal sealed class IngressController : IReconciler<string>
     /// <summary>Creates a port from its number, and true for TLS.</summary>
     public required Func<int, bool, IngressPort> NewPort { get; init; }
 
-    public Task RunAsync(CancellationToken stopping) => Task.WhenAll(ServeAsync(stopping), _gateways.RunAsync(stopping),
-        _statuses.RunAsync(_log, stopping));
+    public Task RunAsync(CancellationToken stopping) =>
+        Supervisor.RunAllAsync([ServeAsync, _gateways.RunAsync, running => _statuses.RunAsync(_log, running)], stopping);
 
     private async Task ServeAsync(CancellationToken stopping)
     {

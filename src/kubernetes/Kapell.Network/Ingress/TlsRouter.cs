@@ -4,8 +4,10 @@ using System.Net.Security;
 using System.Net.Sockets;
 using Kapell.Client.Certificates;
 using Kapell.Network.Gateways;
+using Kapell.Transport.Relays;
+using Kapell.Transport.Sockets;
+using Kapell.Transport.Tls;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.AspNetCore.Connections.Features;
 
 namespace Kapell.Network.Ingress;
 
@@ -81,22 +83,8 @@ internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates ce
     private async Task CopyAsync(ConnectionContext connection, Socket socket)
     {
         // The relay has no idle timeout, so keep-alive probes find a peer that has vanished.
-        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-        connection.Features.Get<IConnectionSocketFeature>()?.Socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive,
-            true);
-        await using NetworkStream backend = new(socket);
-        using CancellationTokenSource ended = new(Timeout.InfiniteTimeSpan, time);
-        Task[] both = [connection.Transport.Input.CopyToAsync(backend, ended.Token),
-            backend.CopyToAsync(connection.Transport.Output, ended.Token)];
-
-        // A client that has finished sending may still wait for the rest of an answer.
-        bool isHalfClosed = await Task.WhenAny(both) == both[0] && both[0].IsCompletedSuccessfully;
-        ended.CancelAfter(isHalfClosed ? HalfClosedTimeout : TimeSpan.Zero);
-        if (isHalfClosed)
-        {
-            socket.Shutdown(SocketShutdown.Send);
-        }
-
-        await Task.WhenAll(both);
+        await using NetworkStream backend = new(TcpKeepAlive.Enable(socket));
+        RelayEnd client = new(connection.Transport.Input.AsStream(leaveOpen: true), connection.Transport.Output.AsStream(leaveOpen: true));
+        await ByteRelay.RunAsync(client, backend, HalfClosedTimeout, time, CancellationToken.None);
     }
 }

@@ -120,26 +120,20 @@ public static class ProxyCommand
                 "/healthz" => HealthOf(proxy),
                 _ => null,
             }, pages, flags.DemandsPorts, log, stopping);
-            using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
             PolicyController? policies = options.PolicyTable.Length > 0
                 ? new PolicyController(informers, nft, options.PolicyTable, time, log) { Bridge = options.PodInterface } : null;
-            Task reading = informers.RunAsync(ending.Token);
-            Task watching = new RulesetWatch(log).RunAsync(change =>
+            Task WatchAsync(CancellationToken running) => new RulesetWatch(log).RunAsync(change =>
             {
                 proxy.Heard(change);
                 policies?.Heard(change);
-            }, ending.Token);
-            try
+            }, running);
+            List<Func<CancellationToken, Task>> loops = [informers.RunAsync, WatchAsync, proxy.RunAsync];
+            if (policies is not null)
             {
-                await await Task.WhenAny(
-                    [proxy.RunAsync(ending.Token), reading, watching,
-                        .. policies is null ? Array.Empty<Task>() : [policies.RunAsync(ending.Token)]]);
-            }
-            catch (OperationCanceledException) when (stopping.IsCancellationRequested)
-            {
+                loops.Add(policies.RunAsync);
             }
 
-            await ending.CancelAsync();
+            await Supervisor.RunAsync(loops, stopping);
             return 0;
         }
         catch (Exception e) when (e is FlagException or KubeconfigException or RulesetException)

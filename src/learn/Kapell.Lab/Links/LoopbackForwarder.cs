@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
+using Kapell.Transport.Relays;
 
 namespace Kapell.Lab.Links;
 
@@ -60,11 +61,7 @@ internal sealed class LoopbackForwarder(NetworkSpace space) : IAsyncDisposable
             await using NetworkStream near = new(client, ownsSocket: true);
             await server.ConnectAsync(Target, _stopping.Token);
             await using NetworkStream far = new(server);
-            using CancellationTokenSource ended = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token);
-            Task there = near.CopyToAsync(far, ended.Token), back = far.CopyToAsync(near, ended.Token);
-            await Task.WhenAny(there, back);
-            await ended.CancelAsync();
-            await Task.WhenAll(there, back);
+            await ByteRelay.RunAsync(near, far, TimeSpan.Zero, TimeProvider.System, _stopping.Token);
         }
         catch (Exception e) when (e is IOException or SocketException or OperationCanceledException or LabException)
         {

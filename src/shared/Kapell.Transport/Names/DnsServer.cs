@@ -1,6 +1,8 @@
 using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
+using Kapell.Base;
+using Kapell.Transport.Sockets;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Transport.Names;
@@ -43,7 +45,7 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, IResolver r
 
     public IPEndPoint Address => (IPEndPoint)_udp.LocalEndPoint!;
 
-    public Task RunAsync(CancellationToken stopping) => Task.WhenAll(DatagramsAsync(stopping), ConnectionsAsync(stopping));
+    public Task RunAsync(CancellationToken stopping) => Supervisor.RunAsync([DatagramsAsync, ConnectionsAsync], stopping);
 
     public void Dispose()
     {
@@ -88,7 +90,7 @@ internal sealed class DnsServer(IPEndPoint address, bool sharesPort, IResolver r
     {
         while (!stopping.IsCancellationRequested)
         {
-            Socket client = await _tcp.AcceptAsync(stopping);
+            Socket client = await Acceptor.NextAsync(_tcp, time, stopping);
             _connections.Add(client);
             _ = ServeAsync(client, stopping);
         }

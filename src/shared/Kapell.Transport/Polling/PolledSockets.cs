@@ -22,7 +22,6 @@ namespace Kapell.Transport.Polling;
 internal sealed class PolledSockets(TimeProvider time, bool isShared = false) : IDisposable
 {
     private const int LoopsMax = 16, Backlog = 4096;
-    private static readonly TimeSpan TooManyWait = TimeSpan.FromMilliseconds(100);
     private readonly Lock _lock = new(); // guards the following fields
     private readonly List<SocketLoop> _loops = [];
     private int _turn;
@@ -35,6 +34,7 @@ internal sealed class PolledSockets(TimeProvider time, bool isShared = false) : 
     /// <summary>Makes Kestrel use these sockets. Call after adding Kestrel's services, because the last transport wins.</summary>
     public void AddTo(IServiceCollection services)
     {
+        TcpKeepAlive.AddTo(services);
         if (Platform.IsLinux)
         {
             services.Configure<SocketTransportOptions>(static options => options.Backlog = Backlog);
@@ -135,24 +135,17 @@ internal sealed class PolledSockets(TimeProvider time, bool isShared = false) : 
                 Socket? socket = null;
                 try
                 {
-                    socket = await listening.AcceptAsync(cancellationToken);
-                    socket.NoDelay = true;
+                    socket = await Acceptor.NextAsync(listening, time, cancellationToken);
                     return new PolledConnection(socket, sockets.NextLoop(), time);
                 }
-                catch (Exception e) when (e is SocketException or IOException or ObjectDisposedException)
+                catch (Exception e) when (e is SocketException or IOException)
+                {
+                    socket?.Dispose(); // the client has already left, or no descriptor is free for a new loop
+                }
+                catch (ObjectDisposedException)
                 {
                     socket?.Dispose();
-                    SocketError? error = (e as SocketException)?.SocketErrorCode;
-                    if (e is ObjectDisposedException || error == SocketError.OperationAborted)
-                    {
-                        return null;
-                    }
-
-                    // Out of descriptors or buffers: new connections stay in the kernel's backlog until others close.
-                    if (error is null or SocketError.TooManyOpenSockets or SocketError.NoBufferSpaceAvailable)
-                    {
-                        await Task.Delay(TooManyWait, time, cancellationToken);
-                    }
+                    return null;
                 }
             }
         }

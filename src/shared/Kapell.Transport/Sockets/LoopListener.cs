@@ -67,11 +67,9 @@ internal sealed class LoopTransport(IOptions<SocketTransportOptions> options, IL
 internal sealed class LoopListener : IConnectionListener
 {
     private static readonly TimeSpan Look = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan TooManyWait = TimeSpan.FromMilliseconds(100);
 
     private readonly Socket _socket;
     private readonly SocketLoop[] _loops;
-    private readonly bool _noDelay;
     private readonly TimeProvider _time;
     private readonly SocketConnectionContextFactory _others;
     private readonly Channel<ConnectionContext> _decided = Channel.CreateUnbounded<ConnectionContext>();
@@ -83,7 +81,7 @@ internal sealed class LoopListener : IConnectionListener
 
     public LoopListener(Socket socket, SocketLoop[] loops, SocketTransportOptions options, ILoggerFactory logs, TimeProvider time)
     {
-        (_socket, _loops, _noDelay, _time) = (socket, loops, options.NoDelay, time);
+        (_socket, _loops, _time) = (socket, loops, time);
         EndPoint = socket.LocalEndPoint!;
         SocketConnectionFactoryOptions others = new()
         {
@@ -132,16 +130,11 @@ internal sealed class LoopListener : IConnectionListener
         {
             try
             {
-                Begin(await _socket.AcceptAsync(_stopping.Token));
+                Begin(await Acceptor.NextAsync(_socket, _time, _stopping.Token));
             }
             catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException)
             {
                 return;
-            }
-            catch (SocketException e) when (e.SocketErrorCode is SocketError.TooManyOpenSockets or SocketError.NoBufferSpaceAvailable)
-            {
-                // Out of descriptors or buffers: new connections stay in the kernel's backlog until others close.
-                await Task.Delay(TooManyWait, _time, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
             catch (SocketException)
             {
@@ -154,11 +147,6 @@ internal sealed class LoopListener : IConnectionListener
     {
         try
         {
-            if (_noDelay && socket.LocalEndPoint is IPEndPoint)
-            {
-                socket.NoDelay = true;
-            }
-
             LoopConnection connection = new(socket, _loops[_accepted++ % _loops.Length], Decided);
             _undecided[connection] = _time.GetTimestamp();
             connection.Begin();

@@ -1,6 +1,6 @@
 using System.Buffers;
 using System.Net.Security;
-using Kapell.Network.Ingress;
+using Kapell.Transport.Tls;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Gateways;

@@ -40,7 +40,7 @@ public sealed class DevicePluginTests : IAsyncDisposable
     public DevicePluginTests()
     {
         _plugins = NewSet();
-        _socket = new RegistrationSocket(_plugins, static (_, _) => { });
+        _socket = new RegistrationSocket(_plugins, _clock, static (_, _) => { });
     }
 
     public async ValueTask DisposeAsync()

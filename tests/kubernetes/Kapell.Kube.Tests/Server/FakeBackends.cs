@@ -38,6 +38,12 @@ internal sealed class FakeBackends : IBackendNetwork
 
     public static string Authority => Certificate.ExportCertificatePem();
 
+    /// <summary>True if connections serve requests without a body until the client closes them.</summary>
+    public bool KeepsConnections { get; set; }
+
+    /// <summary>One task for each connection, which completes when that is closed.</summary>
+    public ConcurrentQueue<Task> Connections { get; } = new();
+
     public Dictionary<string, IPAddress[]> Names { get; } = [];
 
     public Task<IPAddress[]> ResolveAsync(string host, CancellationToken cancel) =>
@@ -46,7 +52,7 @@ internal sealed class FakeBackends : IBackendNetwork
     public Task<Stream> ConnectAsync(IPAddress address, int port, CancellationToken cancel)
     {
         (DuplexStream here, DuplexStream there) = DuplexStream.Pair();
-        _ = ServeAsync(there, address, port);
+        Connections.Enqueue(ServeAsync(there, address, port));
         return Task.FromResult<Stream>(here);
     }
 
@@ -58,6 +64,15 @@ internal sealed class FakeBackends : IBackendNetwork
             await tls.AuthenticateAsServerAsync(Certificate);
         }
 
+        bool goesOn = true;
+        while (goesOn)
+        {
+            goesOn = await TryAnswerAsync(connection, address, port) && KeepsConnections;
+        }
+    }
+
+    private async Task<bool> TryAnswerAsync(Stream connection, IPAddress address, int port)
+    {
         byte[] buffer = new byte[64 * 1024];
         int length = 0;
         while (buffer.AsSpan(0, length).IndexOf("\r\n\r\n"u8) < 0)
@@ -65,7 +80,7 @@ internal sealed class FakeBackends : IBackendNetwork
             int read = await connection.ReadAsync(buffer.AsMemory(length));
             if (read == 0)
             {
-                return;
+                return false;
             }
 
             length += read;
@@ -82,6 +97,8 @@ internal sealed class FakeBackends : IBackendNetwork
         {
             await connection.ReadAtLeastAsync(buffer, 1, throwOnEndOfStream: false);
         }
+
+        return true;
     }
 
     private static async Task<JsonObject> BodyAsync(Stream connection, byte[] buffer, int length, string[] lines)

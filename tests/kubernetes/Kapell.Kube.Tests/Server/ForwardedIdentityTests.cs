@@ -60,7 +60,7 @@ public sealed class ForwardedIdentityTests
     private static string Latin1(string text) => Encoding.Latin1.GetString(Encoding.UTF8.GetBytes(text));
 
     /// <summary>Starts a server with an aggregated API group.</summary>
-    private static async Task<TestServer> StartAsync()
+    internal static async Task<TestServer> StartAsync()
     {
         TestServer server = await TestServer.StartAsync();
         const string Resources =

@@ -48,6 +48,9 @@ internal sealed class MemoryEtcd : IEtcdClient
     /// </summary>
     public Action<string>? Before { get; set; }
 
+    /// <summary>The limit of etcd's --max-txn-ops.</summary>
+    public int OperationsMax { get; init; } = int.MaxValue;
+
     public Task<EtcdRangeResult> RangeAsync(EtcdRange range, CancellationToken cancel)
     {
         Before?.Invoke("read:" + Text(range.Key));
@@ -60,6 +63,11 @@ internal sealed class MemoryEtcd : IEtcdClient
 
     public Task<EtcdTxnResult> TxnAsync(EtcdTxn txn, CancellationToken cancel)
     {
+        if (txn.Success.Count > OperationsMax)
+        {
+            throw new EtcdException(EtcdErrorKind.Other, "etcdserver: too many operations in txn request");
+        }
+
         foreach (string call in txn is { Compare: [], Success: [EtcdGet, ..] }
             ? txn.Success.OfType<EtcdGet>().Select(static get => "read:" + Text(get.Range.Key))
             : ["write:" + (txn.Compare.Count > 0 ? Text(txn.Compare[0].Key) : "")])

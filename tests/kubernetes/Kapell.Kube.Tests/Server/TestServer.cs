@@ -39,6 +39,9 @@ internal sealed class TestServer : IAsyncDisposable
 
     public MemoryEtcd Store { get; }
 
+    /// <summary>The background work, which fails if the server must end. Disposal throws that error too.</summary>
+    public Task Running => _running;
+
     public LogLines Log { get; } = new();
 
     public FakeBackends Backends { get; } = new();
@@ -123,9 +126,9 @@ internal sealed class TestServer : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync();
+        File.Delete(_tokenFile);
         await _running;
         _stopping.Dispose();
-        File.Delete(_tokenFile);
     }
 
     private static DefaultHttpContext NewRequest(string method, string path, (string Name, string Value)[] headers)

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Net;
 using System.Security.Cryptography;
+using Kapell.TestKit;
 using Kapell.Transport.Http2;
 using Microsoft.AspNetCore.Http;
 using Xunit;
@@ -175,6 +176,8 @@ public sealed class Http2ServerTests
     [InlineData(":authority", "a b")]
     [InlineData("content-length", "-1")]
     [InlineData("transfer-encoding", "chunked")]
+    [InlineData("te", "gzip")]
+    [InlineData(":scheme", "")]
     [InlineData("x", "a\r\nb: c")]
     public async Task A_malformed_request_reaches_no_handler(string name, string value)
     {
@@ -216,6 +219,29 @@ public sealed class Http2ServerTests
 
         release.SetResult();
         Assert.InRange(handlers, Http2Port.StreamsMax, 4 * Http2Port.StreamsMax);
+    }
+
+    [Fact]
+    public async Task Expect_is_case_insensitive()
+    {
+        await using Http2Port port = await Http2Port.StartAsync(static context => context.Request.Body.CopyToAsync(Stream.Null));
+        await using Stream client = await port.ConnectAsync();
+        SendHeaders(client, 1, 0, [.. Post, ("expect", "100-Continue")]);
+        await ReadUntilAsync(client, static head => head is { Stream: 1, Type: FrameType.Headers }).WaitAsync(Wait.Deadline);
+    }
+
+    [Fact]
+    public async Task A_client_that_ignores_the_window_of_its_stream_loses_the_connection()
+    {
+        await using Http2Port port = await Http2Port.StartAsync(static c => new TaskCompletionSource().Task.WaitAsync(c.RequestAborted));
+        await using Stream client = await port.ConnectAsync();
+        SendHeaders(client, 1, 0, Post);
+        for (int sent = 0; sent <= 256 << 10; sent += 8192)
+        {
+            Send(client, FrameType.Data, 0, 1, new byte[8192]);
+        }
+
+        await ReadUntilAsync(client, static head => head.Type == FrameType.GoAway).WaitAsync(Wait.Deadline);
     }
 
     private static void SendHeaders(Stream client, int stream, byte flags, (string Name, string Value)[] fields)

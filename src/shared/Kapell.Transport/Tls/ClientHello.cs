@@ -1,11 +1,10 @@
 using System.Buffers;
 using System.Text;
 
-namespace Kapell.Network.Ingress;
+namespace Kapell.Transport.Tls;
 
 /// <summary>Reads the server name (SNI) from the first bytes of a TLS connection. RFC 8446, 4.1.2, and RFC 6066, 3.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ClientHello
+internal static class ClientHello
 {
     private const int BytesMax = 32 << 10;
     private const byte Handshake = 22;

@@ -1,0 +1,23 @@
+namespace Kapell.Cli;
+
+/// <summary>
+/// Ends the process when its heap is exhausted, as Go's runtime does. A failed allocation can interrupt any update, error handler or
+/// continuation, so a process that went on could serve from frozen caches.
+/// </summary>
+internal static class MemoryExhaustion
+{
+    public static void Watch()
+    {
+        long limit = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+        string message = $"kapell: out of memory: the heap has reached its limit of {limit >> 20} MiB\n"
+            + "  next: raise the memory limit, or lower --max-requests-inflight of the API server";
+        AppDomain.CurrentDomain.FirstChanceException += (_, thrown) =>
+        {
+            // One oversized allocation throws the same exception on a heap with much room, and fails only its request.
+            if (thrown.Exception is OutOfMemoryException && GC.GetTotalMemory(forceFullCollection: false) > limit / 2)
+            {
+                Environment.FailFast(message);
+            }
+        };
+    }
+}
