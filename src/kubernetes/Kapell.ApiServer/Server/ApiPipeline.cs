@@ -26,6 +26,7 @@ internal sealed class ApiPipeline(
     InflightLimits limits, RequestMetrics metrics, WriterLog writers, PastHandler past, ServerOptions options, TimeProvider time,
     Func<double> random, ILogger log)
 {
+    private const int AuditIdCharsMax = 256; // each audit event has a copy
     private static readonly TimeSpan UnreadStatusMax = TimeSpan.FromSeconds(30);
     private readonly Router _router = new(parts.Subresources, source, aggregation);
     private readonly IPathEndpoint[] _paths = [.. parts.Paths.OrderByDescending(p => p.Path.Length)];
@@ -107,7 +108,8 @@ internal sealed class ApiPipeline(
 
     /// <summary>The client's Audit-ID, or a new one if it has sent none that a response can carry.</summary>
     private static string AuditIdOf(HttpRequest request) =>
-        request.Headers["Audit-Id"] is [{ Length: > 0 } given, ..] && !given.Any(char.IsControl) ? given : Uuids.Next();
+        request.Headers["Audit-Id"] is [{ Length: > 0 and <= AuditIdCharsMax } given, ..] && !given.Any(char.IsControl)
+            ? given : Uuids.Next();
 
     /// <summary>Sends an error. It has a deadline of its own, because the request's may have passed.</summary>
     private async Task FailAsync(HttpContext context, Status status)

@@ -35,8 +35,7 @@ internal sealed class CacheHealth(StoreMirror mirror, IReadOnlyList<ObjectMirror
         }
         catch (Exception e) when (e is StatusException or OperationCanceledException && !cancellation.IsCancellationRequested)
         {
-            _behind.Clear(); // The check "etcd" reports a store that does not answer.
-            return null;
+            return null; // The check "etcd" reports a store that does not answer.
         }
 
         ObjectMirror? frozen = copies.FirstOrDefault(copy => StandsStill(copy, mirror.IsReady && copy.IsBehind, copy.Steps));

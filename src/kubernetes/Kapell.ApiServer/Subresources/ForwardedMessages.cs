@@ -94,6 +94,7 @@ internal static class ForwardedMessages
     {
         response.Headers.NonValidated.TryGetValues("Connection", out HeaderStringValues options);
         HashSet<string> dropped = HopByHop(options.ToString());
+        dropped.Add("Audit-Id"); // a backend must not choose the ID of the audit event
         if (response.StatusCode == HttpStatusCode.SwitchingProtocols)
         {
             if (!AsksForUpgrade(context))

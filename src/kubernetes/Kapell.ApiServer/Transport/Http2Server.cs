@@ -19,8 +19,9 @@ internal sealed class Http2Server(ConnectionContext connection, RequestDelegate 
     /// <summary>The limit of a request's headers, which is Go's http.DefaultMaxHeaderBytes. Twice as many end the connection.</summary>
     public const int HeaderBytesMax = 1 << 20;
     public const int HeadersMax = 10_000;
-    public const int StreamWindow = 256 << 10;
-    private const int ConnectionWindowMax = 1 << 30;
+    public const int StreamWindowMax = 256 << 10;
+    private const int StreamWindowMin = 64 << 10, ConnectionWindowMax = 1 << 30;
+    private const int BodyBytesWanted = 100 * StreamWindowMax; // upstream's window for its default of 100 streams
 
     /// <summary>A connection without requests is closed after so many of Kestrel's heartbeats, which are a second apart.</summary>
     private const int IdleSecondsMax = 130;
@@ -42,15 +43,16 @@ internal sealed class Http2Server(ConnectionContext connection, RequestDelegate 
     {
         IConnectionLifetimeNotificationFeature? lifetime = connection.Features.Get<IConnectionLifetimeNotificationFeature>();
         connection.Features.Get<IConnectionHeartbeatFeature>()?.OnHeartbeat(_ => CloseIfIdle(lifetime), this);
+        int streamWindow = Math.Clamp(BodyBytesWanted / streamsMax, StreamWindowMin, StreamWindowMax);
         Http2Options options = new()
         {
             Begin = Begin,
             StreamsMax = streamsMax,
             HeaderBytesMax = 2 * HeaderBytesMax,
-            StreamWindow = StreamWindow,
+            StreamWindow = streamWindow,
 
             // As upstream, the connection has room for all streams, so that requests that wait for a seat never block a running one.
-            ConnectionWindow = (int)Math.Min((streamsMax + 1L) * StreamWindow, ConnectionWindowMax),
+            ConnectionWindow = (int)Math.Min((streamsMax + 1L) * streamWindow, ConnectionWindowMax),
             HasBackpressure = true,
             Stopping = lifetime?.ConnectionClosedRequested ?? default,
         };

@@ -38,7 +38,7 @@ internal sealed class RequestBody(Http2Connection connection, Http2Stream stream
                 return false;
             }
 
-            if (_end - _start + count > Http2Server.StreamWindow)
+            if (_end - _start + count > Http2Server.StreamWindowMax)
             {
                 throw new Http2Exception(Http2ErrorCode.FlowControlError, "more data than the stream's window allows");
             }

@@ -6,7 +6,6 @@ using Kapell.Client.Certificates;
 using Kapell.Network.Gateways;
 using Kapell.Transport.Relays;
 using Kapell.Transport.Sockets;
-using Kapell.Transport.Tls;
 using Microsoft.AspNetCore.Connections;
 
 namespace Kapell.Network.Ingress;
