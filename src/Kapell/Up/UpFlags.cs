@@ -6,6 +6,8 @@ using Kapell.Cluster;
 using Kapell.Cluster.Settings;
 using Kapell.Hosting;
 using Kapell.Machinery;
+using Kapell.Network.Annotations;
+using Kapell.Network.Ingress;
 using Kapell.Node.Images;
 using Kapell.Node.Runtime;
 
@@ -19,7 +21,7 @@ internal sealed class UpFlags
     private readonly FlagValue<string> _cluster, _service, _disable, _virtualIp, _simulated, _apply, _hostingImage;
     private readonly FlagValue<int> _voters, _etcd, _peer, _secure, _hostingPort;
     private readonly FlagValue<bool> _backupVolumes, _seccomp;
-    private readonly FlagValue<IReadOnlyList<string>> _plugins, _runtime, _names;
+    private readonly FlagValue<IReadOnlyList<string>> _plugins, _runtime, _names, _classes, _proxies;
 
     public UpFlags()
     {
@@ -62,6 +64,9 @@ internal sealed class UpFlags
         _simulated = flags.String("simulated-nodes", "0",
             "The number of simulated nodes to add. The pods of namespace \"simulated\" are scheduled to them, and run no containers. " +
                 "MIN:MAX starts an autoscaler that scales the nodes with the pods.");
+        flags.Group("Ingress");
+        _classes = flags.List("ingress-class", [], IngressClasses.Help, IngressClasses.FaultOf);
+        _proxies = flags.List("ingress-trusted-proxies", [], TrustedProxies.Help, TrustedProxies.FaultOf);
         flags.Group("Guards");
         _plugins = flags.List("enable-admission-plugins", [],
             "Admission plugins to enable in addition to the default ones: AlwaysPullImages, DenyServiceExternalIPs, EventRateLimit, " +
@@ -147,6 +152,8 @@ internal sealed class UpFlags
             ClusterCidr = IpFamilies.Canonical(_cluster.Value),
             ServiceCidr = IpFamilies.Canonical(_service.Value),
             TlsNames = names,
+            IngressClasses = _classes.Value,
+            TrustedProxies = _proxies.Value,
             ApplyFolder = _apply.Value,
             Consul = _consul.Value && disabled.Contains("dns")
                 ? throw new FlagException("--consul needs the DNS server, which --disable names") : _consul.Value,

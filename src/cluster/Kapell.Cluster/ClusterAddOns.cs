@@ -45,7 +45,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
 
         if (options.Runs("ingress"))
         {
-            await server.UntilAsync(c => ClusterIngress.EnsureAsync(c, stopping), stopping);
+            await server.UntilAsync(c => ClusterIngress.EnsureAsync(c, options.IngressClasses, stopping), stopping);
             parts.Start("ingress", Components.Ingress, () => plan().Ingress(), startsAgain: true);
         }
 

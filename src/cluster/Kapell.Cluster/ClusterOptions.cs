@@ -29,6 +29,12 @@ internal sealed record ClusterOptions
     /// <summary>More DNS names and addresses for the API server's certificate.</summary>
     public IReadOnlyList<string> TlsNames { get; init; } = [];
 
+    /// <summary>The classes of other controllers that the ingress serves, each as <c>CONTROLLER</c> or <c>NAME=CONTROLLER</c>.</summary>
+    public IReadOnlyList<string> IngressClasses { get; init; } = [];
+
+    /// <summary>The CIDRs of the proxies in front of the ingress.</summary>
+    public IReadOnlyList<string> TrustedProxies { get; init; } = [];
+
     /// <summary>The user's own flags for components.</summary>
     public IReadOnlyList<ComponentFlag> ComponentFlags { get; init; } = [];
 

@@ -181,6 +181,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--service-cluster-ip-range={options.ServiceCidr}", $"--nft-table={layout.NftTable}", $"--pod-bridge-interface={layout.Bridge}",
         $"--pod-interface-name-prefix={ClusterLayout.BridgePrefix}",
         $"--network-policies={(options.Runs("network-policies") ? "true" : "false")}",
+        .. options.Runs("ingress") && options.Runs("routes") ? (string[])["--ingress-on-servers"] : [],
         "--healthz-bind-address=", // several clusters may share this machine
         .. options.HasOwnAddress ? (string[])[$"--nodeport-addresses={NodeAddressRanges}"] : [],
         $"--metrics-bind-address={(options.MetricsAddress.Length == 0 ? "" : DualStack.WithPort(options.MetricsAddress, 10249))}",
@@ -225,6 +226,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     public IReadOnlyList<string> Ingress() =>
         [$"--kubeconfig={Kubeconfig("ingress")}", $"--node-ip={nodeAddress}", .. IngressAddress,
             "--beside-other-servers", $"--beside-load-balancer={(options.Runs("loadbalancer") ? "true" : "false")}",
+            $"--ingress-class={string.Join(',', options.IngressClasses)}", $"--trusted-proxies={string.Join(',', options.TrustedProxies)}",
             $"--reserved-ports={string.Join(',', OwnPorts.Where(static p => p > 0))}"];
 
     /// <summary>This server's configured ports. A balancer that starts later prefers the port after the API server's.</summary>

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Component.Pki;
+using Kapell.Network.Annotations;
 
 namespace Kapell.Cluster.Objects;
 
@@ -7,20 +8,21 @@ namespace Kapell.Cluster.Objects;
 internal static class ClusterIngress
 {
     private const string Classes = "/apis/networking.k8s.io/v1/ingressclasses";
+    private const string Definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
     private static readonly string[] Rules =
     [
         "read networking.k8s.io ingresses,ingressclasses", "update networking.k8s.io ingresses/status", "read core services,secrets",
         "read discovery.k8s.io endpointslices",
         "create,patch,update core,events.k8s.io events",
-        "read apiextensions.k8s.io customresourcedefinitions", "read core namespaces,configmaps",
+        "read apiextensions.k8s.io customresourcedefinitions", "read core namespaces,configmaps", "read traefik.io middlewares",
         "read gateway.networking.k8s.io gatewayclasses,gateways,httproutes,grpcroutes,tlsroutes,referencegrants,backendtlspolicies",
         "update gateway.networking.k8s.io gatewayclasses/status,gateways/status,httproutes/status,grpcroutes/status,tlsroutes/status,"
             + "backendtlspolicies/status",
     ];
 
     /// <returns>The error text, or null on success.</returns>
-    public static async Task<string?> EnsureAsync(ClusterClient client, CancellationToken stopping)
+    public static async Task<string?> EnsureAsync(ClusterClient client, IReadOnlyList<string> moreClasses, CancellationToken stopping)
     {
         if (await ComponentRights.EnsureAsync(client, ClusterUsers.Ingress, Rules, stopping) is { } refusal)
         {
@@ -34,6 +36,32 @@ internal static class ClusterIngress
                 ["annotations"] = new JsonObject { ["ingressclass.kubernetes.io/is-default-class"] = "true" } },
             ["spec"] = new JsonObject { ["controller"] = "kapell.io/ingress" },
         }, stopping);
+        if (made && new IngressClasses(moreClasses).HasTraefik)
+        {
+            (made, text) = await client.TryCreateAsync(Definitions, MiddlewareDefinition(), stopping);
+        }
+
         return made ? null : text;
+    }
+
+    /// <summary>Defines Traefik's Middlewares without a schema. A definition that the cluster already has stays as it is.</summary>
+    private static JsonObject MiddlewareDefinition()
+    {
+        JsonObject anything = new() { ["type"] = "object", ["x-kubernetes-preserve-unknown-fields"] = true };
+        JsonObject version = new() { ["name"] = TraefikMiddlewares.Version, ["served"] = true, ["storage"] = true };
+        version["schema"] = new JsonObject { ["openAPIV3Schema"] = anything };
+        return new JsonObject
+        {
+            ["apiVersion"] = "apiextensions.k8s.io/v1",
+            ["kind"] = "CustomResourceDefinition",
+            ["metadata"] = new JsonObject { ["name"] = "middlewares." + TraefikMiddlewares.Group },
+            ["spec"] = new JsonObject
+            {
+                ["group"] = TraefikMiddlewares.Group,
+                ["scope"] = "Namespaced",
+                ["names"] = new JsonObject { ["kind"] = "Middleware", ["plural"] = "middlewares" },
+                ["versions"] = new JsonArray(version),
+            },
+        };
     }
 }

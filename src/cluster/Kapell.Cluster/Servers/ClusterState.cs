@@ -30,7 +30,8 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
     /// <summary>Flags that must be the same on all servers. All other flags are per machine.</summary>
     private static readonly string[] SharedFlags =
         ["disable", "enable-admission-plugins", "runtime-config", "seccomp-default", "secure-port", "etcd-port", "etcd-peer-port",
-            "voters", "virtual-ip", "backup-volumes", "tls-san", "etcd-arg", "apiserver-arg", "controller-manager-arg", "scheduler-arg"];
+            "voters", "virtual-ip", "backup-volumes", "tls-san", "etcd-arg", "apiserver-arg", "controller-manager-arg", "scheduler-arg",
+            "ingress-class", "ingress-trusted-proxies"];
 
     public ClusterEpoch Epoch => ClusterEpoch.Parse(Files.GetValueOrDefault(EpochPath));
 

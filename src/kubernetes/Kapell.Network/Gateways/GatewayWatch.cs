@@ -7,12 +7,15 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Gateways;
 
-/// <summary>Caches each kind of the Gateway API while its CustomResourceDefinition exists. Without them it costs one idle watch.</summary>
+/// <summary>
+/// Caches each kind of the Gateway API, and Traefik's Middlewares, while its CustomResourceDefinition exists. Without them it costs one
+/// idle watch.
+/// </summary>
 internal sealed class GatewayWatch : IReconciler<string>
 {
-    private const string Policies = "backendtlspolicies";
+    private const string Policies = "backendtlspolicies", Middlewares = "middlewares";
     private static readonly GroupVersionResource Definitions = new("apiextensions.k8s.io", "v1", "customresourcedefinitions");
-    private static readonly string[] Versions = ["v1", "v1beta1", "v1alpha3", "v1alpha2"];
+    private static readonly string[] Versions = ["v1", "v1beta1", "v1alpha3", "v1alpha2", "v1alpha1"];
     private static readonly string[] Plurals =
         ["gatewayclasses", "gateways", "httproutes", "grpcroutes", "tlsroutes", "referencegrants", Policies];
 
@@ -64,9 +67,9 @@ internal sealed class GatewayWatch : IReconciler<string>
 
     public async Task<ReconcileResult> ReconcileAsync(string key, CancellationToken cancellation)
     {
-        foreach (string plural in Plurals)
+        foreach (string plural in Plurals.Append(Middlewares))
         {
-            ObjectKey name = new("", $"{plural}.{GatewayInput.Group}");
+            ObjectKey name = new("", $"{plural}.{GroupOf(plural)}");
             string edition = _definitions.Get(name)?.ResourceVersion ?? "";
             if (_versions.GetValueOrDefault(plural).Edition != edition)
             {
@@ -78,12 +81,14 @@ internal sealed class GatewayWatch : IReconciler<string>
         _isComplete = false;
         foreach ((string plural, (_, string? version)) in _versions)
         {
-            Follow(new(GatewayInput.Group, version ?? "", plural), version is not null);
+            Follow(new(GroupOf(plural), version ?? "", plural), version is not null);
         }
 
         Follow(Resources.Namespaces, _running.ContainsKey("gateways"));
         Follow(Resources.ConfigMaps, _running.GetValueOrDefault(Policies)?.Store.Count > 0);
-        if (_running.Values.Any(static i => !i.HasSynced))
+
+        // Gateways do not wait for Middlewares, which this ingress may have no right to read.
+        if (_running.Any(static i => i.Key != Middlewares && !i.Value.HasSynced))
         {
             return ReconcileResult.After(TimeSpan.FromMilliseconds(50));
         }
@@ -98,6 +103,8 @@ internal sealed class GatewayWatch : IReconciler<string>
         Changed?.Invoke();
         return ReconcileResult.Done;
     }
+
+    private static string GroupOf(string plural) => plural == Middlewares ? "traefik.io" : GatewayInput.Group;
 
     private static string? VersionOf(KubeObject definition) =>
         !definition.Status.Items("conditions").Any(static c => (c.Text("type"), c.Text("status")) == ("Established", "True")) ? null
@@ -128,11 +135,12 @@ internal sealed class GatewayWatch : IReconciler<string>
             Changed?.Invoke();
         }
 
+        bool hasStatus = resource.Group == GatewayInput.Group;
         (_running[resource.Resource] = _informers.For(resource)).AddHandler(new InformerHandler
         {
             OnAdded = Change,
             OnDeleted = Change,
-            OnUpdated = (before, now) => (now.Generation > 0 && now.Generation == before.Generation ? Touched : Change)?.Invoke(now),
+            OnUpdated = (before, now) => (hasStatus && now.Generation == before.Generation ? Touched : Change)?.Invoke(now),
         });
         Log.GatewayKindWatched(_log, resource.Resource);
     }

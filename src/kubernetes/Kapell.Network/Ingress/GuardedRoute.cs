@@ -1,4 +1,5 @@
 using System.Buffers;
+using Kapell.Network.Steps;
 
 namespace Kapell.Network.Ingress;
 
@@ -16,7 +17,7 @@ internal sealed class GuardedRoute
     public GuardedRoute(string host, string path, string pathType, IReadOnlyList<IngressGuard> guards)
     {
         // For other controllers such a path is a regular expression or a plain prefix: cover all that begins with its literal part.
-        bool isPattern = guards.Count > 0 && pathType != "Exact" && path.AsSpan().ContainsAny(Operators);
+        bool isPattern = guards.Any(static g => g.Restricts) && pathType != "Exact" && path.AsSpan().ContainsAny(Operators);
         int special = path.AsSpan().IndexOfAny(OperatorsAndDot);
         string literal = !isPattern ? path : HasAlternatives(path) ? ""
             : path[..(path[special] is '*' or '?' or '{' ? Math.Max(0, special - 1) : special)];
@@ -25,6 +26,11 @@ internal sealed class GuardedRoute
     }
 
     public string Host { get; }
+
+    public bool IsRoot => _path.Length == 0;
+
+    /// <summary>True if the rule serves nothing but ACME's HTTP-01 challenges.</summary>
+    public bool IsForChallenges => (_path + "/").StartsWith(IngressGate.ChallengePrefix, StringComparison.Ordinal);
 
     public IReadOnlyList<IngressGuard> Guards { get; }
 

@@ -4,7 +4,9 @@ using System.Text.Json;
 using System.Text.RegularExpressions;
 using Kapell.Core.Services;
 using Kapell.Machinery;
+using Kapell.Network.Annotations;
 using Kapell.Network.Gateways;
+using Kapell.Network.Steps;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Network.Ingress;
@@ -24,7 +26,12 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
     /// <summary>The rule's path, if it is a regular expression.</summary>
     public Regex? Pattern { get; init; }
 
+    public CanarySplit? Canary { get; init; }
+
     public string AppProtocol { get; init; } = "";
+
+    /// <summary>True if the Service's port is 443, or its name begins with https. Traefik speaks TLS to such a port.</summary>
+    public bool LooksLikeHttps { get; init; }
 
     /// <summary>The status that is sent if the endpoint list is empty.</summary>
     public int Code { get; init; } = StatusCodes.Status503ServiceUnavailable;
@@ -47,7 +54,7 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
 
     public IReadOnlyList<(IngressBackend Backend, double Share)> Mirrors { get; init; } = [];
 
-    public (bool IsTls, bool IsHttp2) Transport => (Tuning.Protocol ?? AppProtocol).ToLowerInvariant() switch
+    public (bool IsTls, bool IsHttp2) Transport => (Tuning.Protocol ?? UsualProtocol).ToLowerInvariant() switch
     {
         "https" or "kubernetes.io/wss" => (true, false),
         "grpc" or "h2c" or "http2" or "kubernetes.io/h2c" => (false, true),
@@ -55,11 +62,18 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
         _ => (false, false),
     };
 
+    private string UsualProtocol => Tuning.Dialect switch
+    {
+        Dialect.Traefik when LooksLikeHttps => "https",
+        Dialect.Traefik or Dialect.Nginx => "http", // Neither reads appProtocol for an Ingress.
+        _ => AppProtocol,
+    };
+
     /// <summary>Returns the index of the next endpoint, round-robin. The backend must have endpoints.</summary>
     /// <param name="edition">Varies with each table, so that frequent rebuilds do not favor the first endpoints.</param>
     public int NextEndpoint(ulong edition)
     {
-        ulong start = unchecked(edition * PathRule.GoldenRatio) >> 32;
+        ulong start = (ulong)PathRule.Spread(edition, (ulong)Endpoints.Count);
         return (int)((start + Interlocked.Increment(ref _turn.Value)) % (ulong)Endpoints.Count);
     }
 
@@ -92,13 +106,21 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
             wanted.Text("name").Length > 0 ? p.Text("name") == wanted.Text("name") : p.Long("port") == wanted.Long("number"));
         string name = $"{space}/{reference.Text("name")}:{(wanted.Text("name").Length > 0 ? wanted.Text("name") : wanted.Long("number"))}";
 
+        bool looksLikeHttps = port.Long("port", wanted.Long("number")) == HttpsRedirect.UsualPort
+            || port.Text("name").StartsWith("https", StringComparison.Ordinal);
+        IngressBackend Reaching(IReadOnlyList<EndPoint> endpoints) => new($"the service {name} has no pod that is ready", endpoints)
+        {
+            AppProtocol = port.Text("appProtocol"),
+            LooksLikeHttps = looksLikeHttps,
+        };
+
         // An ExternalName needs no ports of its own.
         long number = port.Get("targetPort").ValueKind == JsonValueKind.Number ? port.Long("targetPort")
             : port.Long("port", wanted.Long("number"));
         if (service?.Spec.Text("externalName").TrimEnd('.') is { Length: > 0 } host && service.Spec.Text("type") == "ExternalName"
             && number > 0)
         {
-            return new IngressBackend("", [new DnsEndPoint(host, (int)number)]) { AppProtocol = port.Text("appProtocol") };
+            return Reaching([new DnsEndPoint(host, (int)number)]);
         }
 
         if (port.ValueKind != JsonValueKind.Object)
@@ -116,6 +138,6 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
             }
         }
 
-        return new IngressBackend($"the service {name} has no pod that is ready", found) { AppProtocol = port.Text("appProtocol") };
+        return Reaching(found);
     }
 }

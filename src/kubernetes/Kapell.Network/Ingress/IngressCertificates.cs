@@ -16,7 +16,7 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
 {
     private readonly ConcurrentDictionary<string, SslStreamCertificateContext?> _read = []; // key: Secret uid and version
     private readonly Lazy<SslStreamCertificateContext> _other = new(() => Make(time.GetUtcNow()));
-    private volatile Dictionary<string, (SslStreamCertificateContext Certificate, KubeObject Ingress)> _hosts = [];
+    private volatile Dictionary<string, (SslStreamCertificateContext Certificate, KubeObject Ingress)> _hosts = [], _subjects = [];
 
     /// <param name="ingresses">The Ingresses, oldest first. If several name a host, the oldest one's certificate is served.</param>
     /// <param name="plan">Says which hosts of the Ingresses are refused.</param>
@@ -25,6 +25,7 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         IEnumerable<KubeObject> ingresses, Func<ObjectKey, KubeObject?> secrets, GatewayPlan? plan = null)
     {
         Dictionary<string, (SslStreamCertificateContext Certificate, KubeObject Ingress)> hosts = new(StringComparer.OrdinalIgnoreCase);
+        List<(SslStreamCertificateContext Certificate, KubeObject Ingress)> all = [];
         List<(KubeObject, string)> refused = [];
         HashSet<string> named = new(StringComparer.Ordinal);
         foreach (KubeObject ingress in ingresses)
@@ -34,6 +35,7 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
                 if (secrets(new ObjectKey(ingress.Namespace, tls.Text("secretName"))) is { } secret
                     && Read(secret, named) is { } certificate)
                 {
+                    all.Add((certificate, ingress));
                     foreach (string host in tls.Items("hosts").Select(static h => h.ToString())
                         .Where(h => plan?.RefusedHosts.ContainsKey((ingress, h)) != true))
                     {
@@ -46,7 +48,7 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
             }
         }
 
-        _hosts = hosts;
+        (_hosts, _subjects) = (hosts, BySubject(all));
         foreach (string unused in _read.Keys.Except(named))
         {
             // A handshake may still use the certificate, so the garbage collector releases it.
@@ -60,10 +62,16 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
     /// <param name="plan">Keeps a wildcard's certificate from the hosts of other tenants' Gateways.</param>
     public SslStreamCertificateContext For(string host, SslStreamCertificateContext? otherwise = null, GatewayPlan? plan = null)
     {
-        var hosts = _hosts;
-        int dot = host.IndexOf('.', StringComparison.Ordinal);
-        return hosts.TryGetValue(host, out var found) || (dot > 0 && hosts.TryGetValue("*" + host[dot..], out found)
-            && plan?.Admits(found.Ingress.Namespace, Hostnames.Covering(host)) != false) ? found.Certificate : otherwise ?? _other.Value;
+        List<string> names = Hostnames.Covering(host);
+        var (hosts, subjects) = (_hosts, _subjects);
+        bool Admits(KubeObject ingress) => plan?.Admits(ingress.Namespace, names) != false;
+        if (hosts.TryGetValue(host, out var found) || (hosts.TryGetValue(names[1], out found) && Admits(found.Ingress)))
+        {
+            return found.Certificate;
+        }
+
+        bool isSubject = subjects.TryGetValue(host, out found) || subjects.TryGetValue(names[1], out found);
+        return otherwise ?? (isSubject && Admits(found.Ingress) ? found.Certificate : _other.Value);
     }
 
     public void Dispose()
@@ -76,6 +84,44 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         if (_other.IsValueCreated)
         {
             _other.Value.TargetCertificate.Dispose();
+        }
+    }
+
+    /// <summary>Indexes certificates by the names in them, for hosts that no <c>tls.hosts</c> lists. A host's own Ingress wins.</summary>
+    private static Dictionary<string, (SslStreamCertificateContext, KubeObject)> BySubject(
+        List<(SslStreamCertificateContext Certificate, KubeObject Ingress)> all)
+    {
+        Dictionary<string, (SslStreamCertificateContext, KubeObject)> subjects = new(StringComparer.OrdinalIgnoreCase);
+        foreach ((SslStreamCertificateContext certificate, KubeObject ingress) in all)
+        {
+            string[] names = NamesIn(certificate.TargetCertificate);
+            foreach (string host in ingress.Spec.Items("rules").Select(static rule => rule.Text("host")))
+            {
+                if (Hostnames.Covering(host).Take(2).Intersect(names, StringComparer.OrdinalIgnoreCase).Any())
+                {
+                    subjects.TryAdd(host, (certificate, ingress));
+                }
+            }
+        }
+
+        foreach ((SslStreamCertificateContext certificate, KubeObject ingress) in all)
+        {
+            Array.ForEach(NamesIn(certificate.TargetCertificate), name => subjects.TryAdd(name, (certificate, ingress)));
+        }
+
+        return subjects;
+    }
+
+    private static string[] NamesIn(X509Certificate2 certificate)
+    {
+        try
+        {
+            return [.. certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>().SelectMany(static e => e.EnumerateDnsNames())
+                .Where(static name => name.Length > 0)];
+        }
+        catch (CryptographicException)
+        {
+            return []; // A certificate with a malformed extension serves only the hosts that its Ingress lists.
         }
     }
 

@@ -6,6 +6,7 @@ using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Component;
 using Kapell.Network.Addresses;
+using Kapell.Network.Annotations;
 using Kapell.Network.ApiServers;
 using Kapell.Network.Gateways;
 using Microsoft.Extensions.Logging;
@@ -33,6 +34,8 @@ public static class IngressCommand
             static p => ushort.TryParse(p, CultureInfo.InvariantCulture, out _) ? null : $"{p} is not a port");
         FlagValue<bool> balancer = flags.Bool("beside-load-balancer", true,
             "Services of type LoadBalancer get the same address, so a Gateway cannot use the port of an older one.");
+        FlagValue<IReadOnlyList<string>> classes = flags.List("ingress-class", [], IngressClasses.Help, IngressClasses.FaultOf);
+        FlagValue<IReadOnlyList<string>> proxies = flags.List("trusted-proxies", [], TrustedProxies.Help, TrustedProxies.FaultOf);
         flags.Examples.Add("kapell ingress --kubeconfig=/etc/kubernetes/ingress.conf --node-ip=192.0.2.10");
         return await ComponentCommand.RunAsync(flags, args, output, async () =>
         {
@@ -59,12 +62,14 @@ public static class IngressCommand
                 {
                     Reserved = [.. reserved.Value.Select(static p => int.Parse(p, CultureInfo.InvariantCulture))],
                 },
+                MoreClasses = new IngressClasses(classes.Value),
                 HasLoadBalancer = balancer.Value,
                 NewPort = (number, isTls) =>
                     new(new IPEndPoint(address, number), isTls ? certificates : null, PlainClient.Before(forwarder.HandleAsync), time)
                     {
                         Router = router,
                         Clients = clients,
+                        Proxies = new TrustedProxies(proxies.Value),
                     },
             };
             await ComponentCommand.RunPartsAsync(stopping, informers.RunAsync, events.RunAsync, controller.RunAsync);

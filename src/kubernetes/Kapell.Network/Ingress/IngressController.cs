@@ -6,6 +6,7 @@ using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
 using Kapell.Machinery;
+using Kapell.Network.Annotations;
 using Kapell.Network.ApiServers;
 using Kapell.Network.Gateways;
 using Kapell.Network.LoadBalancer;
@@ -16,9 +17,6 @@ namespace Kapell.Network.Ingress;
 /// <summary>Keeps the routing table, certificates and ports in sync with the Ingresses and Gateways, and writes their status.</summary>
 internal sealed class IngressController : IReconciler<string>
 {
-    public const string Class = "kapell";
-    private const string Controller = "kapell.io/ingress";
-    private const string OldClass = "kubernetes.io/ingress.class";
     private const string ServiceIndex = "service";
     private static readonly GroupVersionResource Ingresses = new("networking.k8s.io", "v1", "ingresses");
     private static readonly GroupVersionResource Classes = new("networking.k8s.io", "v1", "ingressclasses");
@@ -38,7 +36,7 @@ internal sealed class IngressController : IReconciler<string>
     private IReadOnlyList<KubeObject> _gatewayObjects = []; // used only by the single worker
     private TimeSpan _rebuildTime; // used only by the single worker
     private Dictionary<(string Ingress, string Message), long> _told = []; // with its timestamp; used only by the single worker
-    private volatile IngressTable _table = new([], static (_, _) => new IngressBackend("", []), static _ => null, static _ => null);
+    private volatile IngressTable _table = new([], static (_, _) => new("", []), new(static _ => null, static _ => null));
 
     /// <param name="address">The address to publish in the Ingresses' status.</param>
     /// <param name="isShared">True if the cluster's other servers also serve the Ingresses.</param>
@@ -77,6 +75,10 @@ internal sealed class IngressController : IReconciler<string>
     /// <summary>Creates a port from its number, and true for TLS.</summary>
     public required Func<int, bool, IngressPort> NewPort { get; init; }
 
+    public required IngressClasses MoreClasses { get; init; }
+
+    private Informer? Middlewares => _gateways.Of("Middleware");
+
     public Task RunAsync(CancellationToken stopping) =>
         Supervisor.RunAllAsync([ServeAsync, _gateways.RunAsync, running => _statuses.RunAsync(_log, running)], stopping);
 
@@ -86,6 +88,10 @@ internal sealed class IngressController : IReconciler<string>
         try
         {
             await _gateways.Started.WaitAsync(GatewayWait, _time, stopping);
+            if (Middlewares is { } middlewares)
+            {
+                await middlewares.WaitForSyncAsync(stopping).WaitAsync(GatewayWait, _time, stopping);
+            }
         }
         catch (TimeoutException)
         {
@@ -108,17 +114,13 @@ internal sealed class IngressController : IReconciler<string>
         // Changes gather for as long as the last rebuild took, so that a burst of them leaves half of the time to requests.
         await _time.DelayAsync(_rebuildTime < RebuildPauseMax ? _rebuildTime : RebuildPauseMax, cancellation);
         long began = _time.GetTimestamp();
-        HashSet<string> classes =
-            [.. _classes.List().Where(static c => c.Spec.Text("controller") == Controller).Select(static c => c.Name)];
-        KubeObject[] ours = GatewayInput.OldestFirst(
-            _ingresses.List().Where(
-                i => classes.Contains(i.Spec.Text("ingressClassName") is { Length: > 0 } name ? name
-                    : i.Annotations.GetValueOrDefault(OldClass, ""))));
+        KubeObject[] ours = GatewayInput.OldestFirst(_ingresses.List().Where(IsOurs));
+        AnnotationSources sources = new(_services.Get, _secrets.Get) { Classes = MoreClasses, Middlewares = Middlewares?.List() ?? [] };
         _gatewayObjects = _gateways.List() ?? _gatewayObjects;
         GatewayPlan plan = new(new GatewayInput(_gatewayObjects, Find), ours, PortsNow(ours.Length > 0),
-            new RouteGuards(ours, _secrets.Get).Unenforced);
+            new RouteGuards(ours, sources).Unenforced);
         IReadOnlyList<(KubeObject, string)> refused = _certificates.Take(ours, _secrets.Get, plan);
-        _table = new IngressTable(ours, BackendOf, _services.Get, _secrets.Get, plan) { Edition = (ulong)_time.GetTimestamp() };
+        _table = new IngressTable(ours, BackendOf, sources, plan) { Edition = (ulong)_time.GetTimestamp() };
         _rebuildTime = _time.GetElapsedTime(began);
         (int Number, bool IsTls)[] shared = ours.Length == 0 ? []
             : [.. new[] { (Ports.Http, false), (Ports.Https, true) }.Where(static p => p.Item1 > 0)];
@@ -129,9 +131,8 @@ internal sealed class IngressController : IReconciler<string>
         Tell([.. ours.SelectMany(i => ofIngresses.Select(message => (i, "PortNotServed", message))),
             .. plan.Listeners.Where(l => taken.ContainsKey(l.Port)).Select(l => (l.Gateway, "PortNotServed", taken[l.Port])),
             .. plan.RefusedHosts.Select(static r => (r.Key.Ingress, "HostNotServed", r.Value)),
-            .. _table.Ignored.Select(static i => (i.Ingress, "AnnotationIgnored", i.Message)),
-            .. _table.Unserved.Select(static u => (u.Ingress, "BackendNotServed", u.Message)),
-            .. _table.Closed.Select(static c => (c.Ingress, "RouteNotServed", "requests get 503: " + c.Message)),
+            .. _table.Events,
+            .. WithoutController(),
             .. refused.Select(static r => (r.Item1, "CertificateNotServed", r.Item2))]);
         foreach (KubeObject ingress in ours)
         {
@@ -149,6 +150,23 @@ internal sealed class IngressController : IReconciler<string>
 
         return taken.Count > 0 ? ReconcileResult.After(PortPause) : _told.Count > 0 ? ReconcileResult.After(Reminder)
             : ReconcileResult.Done;
+    }
+
+    private bool IsOurs(KubeObject ingress) => IngressClasses.NameOf(ingress) is { } name
+        && (MoreClasses.Find(name) is not null || _classes.Get(new("", name))?.Spec.Text("controller") == IngressClasses.Controller);
+
+    private IEnumerable<(KubeObject, string, string)> WithoutController()
+    {
+        foreach (KubeObject ingress in _ingresses.List())
+        {
+            // A controller needs no IngressClass for an Ingress that has only the older annotation. The address shows that one serves it.
+            bool isServedByAnnotation = !ingress.Spec.Has("ingressClassName") && SharedAddresses.ShownBy(ingress).Length > 0;
+            if (IngressClasses.NameOf(ingress) is { } name && !IsOurs(ingress) && _classes.Get(new("", name)) is null
+                && !isServedByAnnotation)
+            {
+                yield return (ingress, "ClassNotServed", $"no controller serves the class {name}: {IngressClasses.Advice(name)}");
+            }
+        }
     }
 
     /// <summary>Opens the wanted ports, and leaves all others to other programs.</summary>

@@ -1,5 +1,8 @@
 using System.Net;
+using System.Net.Http.Headers;
+using Kapell.Network.Annotations;
 using Kapell.Network.Gateways;
+using Kapell.Network.Steps;
 using Kapell.Transport.Polling;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
@@ -16,6 +19,9 @@ internal sealed class IngressForwarder : IDisposable
     public const int TriesMax = 3;
     private static readonly TimeSpan RequestIdleTimeout = TimeSpan.FromMinutes(5), StreamIdleTimeout = TimeSpan.FromDays(1);
     private static readonly UriCreationOptions Verbatim = new() { DangerousDisablePathAndQueryCanonicalization = true };
+    private static readonly Answer Ambiguous =
+        new(StatusCodes.Status400BadRequest, "this path has a #, a blank, or a .. that cannot be passed on");
+
     private readonly ServiceProvider _yarp = new ServiceCollection().AddLogging().AddHttpForwarder().BuildServiceProvider();
     private readonly IHttpForwarder _forwarder;
     private readonly BackendClients _clients;
@@ -40,31 +46,53 @@ internal sealed class IngressForwarder : IDisposable
         }
 
         SentTarget sent = SentTarget.Of(context);
-        IngressBackend? backend = table.Find(context, sent);
-        SentTarget target = backend?.TargetOf(context.Request, sent) ?? sent;
-
-        // Backends end a path at # or skip blanks in it, and .. would leave the prefix of a rewrite: each could pass another rule's guard.
-        bool isAmbiguous = sent.Path.Contains('#') || sent.Path.AsSpan().ContainsAnyInRange('\0', ' ')
-            || ((backend?.Tuning.RewriteTarget is not null || backend?.Filters?.ChangesPath == true)
-                && GuardedRoute.Normal(target.Path, resolvesDots: false).Split('/').Contains(".."));
-        if ((isAmbiguous ? (StatusCodes.Status400BadRequest, "this path has a #, a blank, or a .. that cannot be passed on")
-            : await AnswerAsync(context, backend, target)) is not (int code, string text))
+        if (table.Find(context, sent) is not { } backend)
         {
-            await (backend!.Mirrors.Count == 0 || IsUpgrade(context) ? ForwardAsync(context, backend, target)
-                : _mirror.AroundAsync(context, backend, new Transformer(target, backend, null),
-                    () => ForwardAsync(context, backend, target)));
+            await WriteAsync(context, new Answer(StatusCodes.Status404NotFound, "no ingress has a rule for this host and path"));
             return;
         }
 
-        context.Response.StatusCode = code;
-        if (text.Length > 0)
+        SentTarget target = backend.TargetOf(context.Request, sent);
+        Visit? visit = backend.Guards.Count > 0 ? new Visit(context, target, _gate) : null;
+        bool isRewritten = backend.Tuning.RewriteTarget is not null || backend.Filters?.ChangesPath == true;
+
+        // Backends end a path at # or skip blanks in it, and .. would leave the prefix of a rewrite: each could pass another rule's guard.
+        bool isAmbiguous = sent.Path.Contains('#') || sent.Path.AsSpan().ContainsAnyInRange('\0', ' ') || (isRewritten && Climbs(target));
+        if ((isAmbiguous ? Ambiguous : await AnswerAsync(context, backend, target, visit)) is { } answer)
         {
-            context.Response.ContentType = "text/plain; charset=utf-8";
-            await context.Response.WriteAsync(text + "\n", context.RequestAborted);
+            await WriteAsync(context, answer);
+            return;
         }
+
+        target = visit?.Target ?? target;
+        if (backend.Mirrors.Count == 0 || IsUpgrade(context))
+        {
+            await ForwardAsync(context, backend, target, visit);
+            return;
+        }
+
+        await _mirror.AroundAsync(context, backend, new Transformer(target, backend, visit, null),
+            () => ForwardAsync(context, backend, target, visit));
     }
 
     public void Dispose() => _yarp.Dispose();
+
+    private static bool Climbs(SentTarget target) => GuardedRoute.Normal(target.Path, resolvesDots: false).Split('/').Contains("..");
+
+    private static async Task WriteAsync(HttpContext context, Answer answer)
+    {
+        if (context.Response.HasStarted)
+        {
+            return; // A step has relayed another server's response.
+        }
+
+        context.Response.StatusCode = answer.Code;
+        if (answer.Text.Length > 0)
+        {
+            context.Response.ContentType = "text/plain; charset=utf-8";
+            await context.Response.WriteAsync(answer.Text + "\n", context.RequestAborted);
+        }
+    }
 
     private static bool IsUpgrade(HttpContext context) => context.Features.Get<IHttpUpgradeFeature>()?.IsUpgradableRequest == true
         || context.Features.Get<IHttpExtendedConnectFeature>()?.IsExtendedConnect == true;
@@ -82,13 +110,8 @@ internal sealed class IngressForwarder : IDisposable
     });
 
     /// <returns>The status and text with which the ingress itself answers; null if the request goes to the backend.</returns>
-    private async ValueTask<(int Code, string Text)?> AnswerAsync(HttpContext context, IngressBackend? backend, SentTarget target)
+    private async ValueTask<Answer?> AnswerAsync(HttpContext context, IngressBackend backend, SentTarget target, Visit? visit)
     {
-        if (backend is null)
-        {
-            return (StatusCodes.Status404NotFound, "no ingress has a rule for this host and path");
-        }
-
         IngressTuning tuning = backend.Tuning;
         bool hasCors = tuning.Cors is not null || backend.Filters?.Cors is not null;
         if (hasCors || backend.Filters?.ResponseHeaders.Count > 0)
@@ -98,24 +121,35 @@ internal sealed class IngressForwarder : IDisposable
 
         if (hasCors && CorsRules.IsPreflight(context.Request))
         {
-            return (StatusCodes.Status204NoContent, ""); // before the guards, because a browser sends no login with it
+            return new Answer(StatusCodes.Status204NoContent, ""); // before the guards, because a browser sends no login with it
         }
 
-        if (backend.Guards.Count > 0 && await _gate.RefusalAsync(context, backend.Guards) is { } refusal)
+        if (visit is not null && await _gate.RefusalAsync(visit, backend) is { } refusal)
         {
             return refusal;
+        }
+
+        if (visit is not null && visit.Target != target && Climbs(visit.Target))
+        {
+            return Ambiguous;
+        }
+
+        if (tuning.RewriteTarget is { } rewrite && IngressTuning.IsUrl(rewrite))
+        {
+            context.Response.Headers.Location = target.ToString();
+            return new Answer(StatusCodes.Status302Found, "");
         }
 
         if (backend.Filters is { RedirectCode: > 0 } redirect)
         {
             context.Response.Headers.Location = redirect.Location(context, target.ToString());
-            return (redirect.RedirectCode, "");
+            return new Answer(redirect.RedirectCode, "");
         }
 
         if (tuning.AppRoot is { } root && context.Request.Path == "/")
         {
             context.Response.Headers.Location = root;
-            return (StatusCodes.Status302Found, "");
+            return new Answer(StatusCodes.Status302Found, "");
         }
 
         if (tuning.BodyBytesMax is { } max && context.Features.Get<IHttpMaxRequestBodySizeFeature>() is { IsReadOnly: false } limit)
@@ -123,12 +157,15 @@ internal sealed class IngressForwarder : IDisposable
             limit.MaxRequestBodySize = max;
         }
 
-        return context.Request.ContentLength > tuning.BodyBytesMax
-            ? (StatusCodes.Status413PayloadTooLarge, $"this route takes at most {tuning.BodyBytesMax} bytes")
-            : backend.Endpoints.Count == 0 ? (backend.Code, backend.WhyNone) : null;
+        if (context.Request.ContentLength > tuning.BodyBytesMax)
+        {
+            return new Answer(StatusCodes.Status413PayloadTooLarge, $"this route takes at most {tuning.BodyBytesMax} bytes");
+        }
+
+        return backend.Endpoints.Count == 0 ? new Answer(backend.Code, backend.WhyNone) : null;
     }
 
-    private async Task ForwardAsync(HttpContext context, IngressBackend backend, SentTarget target)
+    private async Task ForwardAsync(HttpContext context, IngressBackend backend, SentTarget target, Visit? visit)
     {
         (bool isHttp2, bool isUpgrade) = (backend.Transport.IsHttp2, IsUpgrade(context));
 
@@ -156,7 +193,7 @@ internal sealed class IngressForwarder : IDisposable
             string? cookie = stuck < 0 || i > 0 ? backend.Tuning.Sticky?.SetCookie(endpoint, context.Request.IsHttps) : null;
             context.Response.StatusCode = StatusCodes.Status200OK; // the forwarder refuses a response that an earlier try has set
             ForwarderError error = await _forwarder.SendAsync(context, backend.ServerOf(endpoint), _clients.For(backend, endpoint), config,
-                new Transformer(target, backend, cookie), late?.Token ?? CancellationToken.None);
+                new Transformer(target, backend, visit, cookie), late?.Token ?? CancellationToken.None);
             if (error != ForwarderError.None && late?.IsCancellationRequested == true && !context.Response.HasStarted)
             {
                 context.Response.StatusCode = StatusCodes.Status504GatewayTimeout;
@@ -170,7 +207,7 @@ internal sealed class IngressForwarder : IDisposable
         }
     }
 
-    private sealed class Transformer(SentTarget target, IngressBackend backend, string? cookie) : HttpTransformer
+    private sealed class Transformer(SentTarget target, IngressBackend backend, Visit? visit, string? cookie) : HttpTransformer
     {
         public override async ValueTask TransformRequestAsync(HttpContext context, HttpRequestMessage request, string destinationPrefix,
             CancellationToken cancellation)
@@ -183,6 +220,11 @@ internal sealed class IngressForwarder : IDisposable
             if (tuning.ForwardedPrefix is { } prefix)
             {
                 ForwardedHeaders.Set(request, "X-Forwarded-Prefix", prefix);
+            }
+
+            foreach (HeaderChange change in visit?.Overrides ?? Enumerable.Empty<HeaderChange>())
+            {
+                change.Apply(request);
             }
 
             foreach (HeaderChange change in backend.Filters?.RequestHeaders ?? [])
@@ -227,7 +269,7 @@ internal sealed class IngressForwarder : IDisposable
         private static bool HasTooManyHeaders(HttpResponseMessage response)
         {
             int count = 0;
-            foreach ((_, System.Net.Http.Headers.HeaderStringValues values) in response.Headers.NonValidated)
+            foreach ((_, HeaderStringValues values) in response.Headers.NonValidated)
             {
                 count += values.Count;
             }

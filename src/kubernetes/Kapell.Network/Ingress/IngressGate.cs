@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using System.Text;
+using Kapell.Network.Annotations;
+using Kapell.Network.Steps;
 using Kapell.Transport.Polling;
 using Microsoft.AspNetCore.Http;
 
@@ -8,11 +10,11 @@ namespace Kapell.Network.Ingress;
 
 /// <summary>Decides whether a request passes the guards of its route.</summary>
 /// <param name="securePort">The port for HTTPS; 0 if there is none.</param>
-internal sealed class IngressGate(int securePort, BackendClients clients, TimeProvider time) : IDisposable
+internal sealed class IngressGate(int securePort, BackendClients clients, TimeProvider time) : IStepServices, IDisposable
 {
+    public const string ChallengePrefix = "/.well-known/acme-challenge/";
     private const int LoginBytesMax = 512;
     private const int VerifiedMax = 4096;
-    private const int HttpsPort = 443;
 
     // Maps a password hash to the SHA-256 of the login that matched it, so that only the first request pays for bcrypt.
     private readonly ConcurrentDictionary<string, byte[]> _verified = new(StringComparer.Ordinal);
@@ -20,56 +22,52 @@ internal sealed class IngressGate(int securePort, BackendClients clients, TimePr
     // One hash at a time: a brute-force attack must not occupy all processors.
     private readonly SemaphoreSlim _hashing = new(1);
 
-    /// <summary>Returns null if the request may pass. Else returns the response's status and text, and has set its headers.</summary>
-    public async ValueTask<(int Code, string Text)?> RefusalAsync(HttpContext context, IReadOnlyList<IngressGuard> guards)
+    public TimeProvider Time => time;
+
+    public HttpMessageInvoker Client => clients.Authentication;
+
+    public ClientLimits Limits { get; } = new(time);
+
+    /// <summary>Runs the steps of a backend's guards. Returns null if the request may pass.</summary>
+    public async ValueTask<Answer?> RefusalAsync(Visit visit, IngressBackend backend)
     {
-        HttpRequest request = context.Request;
+        IReadOnlyList<IngressGuard> guards = backend.Guards;
         if (guards.Any(static g => g.Faults.Count > 0))
         {
-            return (StatusCodes.Status503ServiceUnavailable, "this route is not served: the events of its ingress say why");
+            return new Answer(StatusCodes.Status503ServiceUnavailable, "this route is not served: the events of its ingress say why");
         }
 
-        if (!guards.All(g => g.Admits(context.Connection.RemoteIpAddress)))
+        // A CA asks over plain HTTP and has no login. Only a rule for challenges drops the login, never the application's own rule.
+        SentTarget sent = SentTarget.Of(visit.Context);
+        bool isChallenge = IsChallenge(visit.Request, sent)
+            && (backend.Scope?.IsForChallenges == true || !guards.Any(static g => g.HasLogin));
+        if (!visit.ClaimsHttps && !isChallenge && guards.Any(static g => g.NeedsHttps))
         {
-            return (StatusCodes.Status403Forbidden, "your address may not use this route");
-        }
-
-        // Behind a proxy that ends TLS, a redirect would loop. A client that forges the header exposes only its own request.
-        if (guards.Any(static g => g.NeedsHttps) && !request.IsHttps && request.Headers["X-Forwarded-Proto"] != "https")
-        {
-            if (securePort == 0)
+            const string Text = "this route needs HTTPS";
+            if (backend.Tuning.Dialect == Dialect.Traefik && !guards.Any(static g => g.HasLogin))
             {
-                return (StatusCodes.Status403Forbidden, "this route needs HTTPS");
+                return new Answer(StatusCodes.Status404NotFound, Text); // Traefik has no router for such an Ingress on its plain port.
             }
 
-            HostString host = securePort == HttpsPort ? new(request.Host.Host) : new(request.Host.Host, securePort);
-            context.Response.Headers.Location = $"https://{host}{SentTarget.Of(context)}";
-            return (StatusCodes.Status308PermanentRedirect, "this route needs HTTPS");
+            return securePort == 0 ? new Answer(StatusCodes.Status403Forbidden, Text)
+                : visit.Redirect(StatusCodes.Status308PermanentRedirect, HttpsRedirect.UrlOf(visit.Request, securePort, sent), Text);
         }
 
-        if (guards.Select(static g => g.Redirect).FirstOrDefault(static r => r is not null) is (int code, string url))
+        foreach (RequestStep step in guards.SelectMany(static g => g.Steps))
         {
-            context.Response.Headers.Location = ForwardAuthentication.Expand(url, context, request.Host.ToUriComponent());
-            return (code, "");
-        }
-
-        string authorization = request.Headers.Authorization.ToString();
-        foreach (PasswordFile passwords in guards.Select(static g => g.Passwords).OfType<PasswordFile>())
-        {
-            if (!await IsKnownAsync(passwords, authorization, context.RequestAborted))
+            if (isChallenge && (step.IsLogin || step is HttpsRedirect))
             {
-                context.Response.Headers.WWWAuthenticate = $"Basic realm=\"{passwords.Realm}\"";
-                return (StatusCodes.Status401Unauthorized, "this route needs a user name and password");
+                continue;
             }
 
-            request.Headers.Remove("Authorization"); // The backend does not get the password, as with ingress-nginx.
-        }
-
-        foreach (ForwardAuthentication forward in guards.Select(static g => g.Forward).OfType<ForwardAuthentication>())
-        {
-            if (await forward.RefusalAsync(context, clients.Authentication, time) is { } refusal)
+            if (step.MayBlock)
             {
-                return refusal;
+                await PolledSockets.LeaveLoop();
+            }
+
+            if (await step.RunAsync(visit) is { } answer)
+            {
+                return answer;
             }
         }
 
@@ -78,7 +76,7 @@ internal sealed class IngressGate(int securePort, BackendClients clients, TimePr
 
     public void Dispose() => _hashing.Dispose();
 
-    private async ValueTask<bool> IsKnownAsync(PasswordFile passwords, string authorization, CancellationToken cancellation)
+    public async ValueTask<string?> AuthenticateAsync(PasswordFile passwords, string authorization, CancellationToken cancellation)
     {
         const string Scheme = "Basic ";
         byte[] login = new byte[LoginBytesMax];
@@ -87,13 +85,13 @@ internal sealed class IngressGate(int securePort, BackendClients clients, TimePr
             || Encoding.UTF8.GetString(login, 0, length).Split(':', 2) is not [var user, var password]
             || passwords.HashOf(user) is not { } hash)
         {
-            return false;
+            return null;
         }
 
         byte[] digest = SHA256.HashData(login.AsSpan(0, length));
         if (_verified.TryGetValue(hash, out byte[]? known) && CryptographicOperations.FixedTimeEquals(known, digest))
         {
-            return true;
+            return user;
         }
 
         await PolledSockets.LeaveLoop();
@@ -102,7 +100,7 @@ internal sealed class IngressGate(int securePort, BackendClients clients, TimePr
         {
             if (!PasswordFile.Matches(hash, password))
             {
-                return false;
+                return null;
             }
 
             if (_verified.Count >= VerifiedMax)
@@ -111,11 +109,15 @@ internal sealed class IngressGate(int securePort, BackendClients clients, TimePr
             }
 
             _verified[hash] = digest;
-            return true;
+            return user;
         }
         finally
         {
             _hashing.Release();
         }
     }
+
+    private static bool IsChallenge(HttpRequest request, SentTarget sent) => HttpMethods.IsGet(request.Method) && sent.Query.Length == 0
+        && sent.Path.StartsWith(ChallengePrefix, StringComparison.Ordinal)
+        && sent.Path[ChallengePrefix.Length..].All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_');
 }

@@ -36,6 +36,8 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
     /// <summary>The clients whose threads also serve this port.</summary>
     public BackendClients? Clients { get; init; }
 
+    public TrustedProxies Proxies { get; init; } = new([]);
+
     public bool IsTls => certificates is not null;
 
     public bool IsOpen => _open is not null;
@@ -87,6 +89,7 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
             k.Listen(address, l =>
             {
                 l.Protocols = HttpProtocols.Http1AndHttp2;
+                l.Use(next => Proxies.IsEmpty ? next : connection => AcceptProxyAsync(connection, next));
                 _ = certificates is null ? (IConnectionBuilder)l.Use(next => connection => DetectHttp2Async(connection, next))
                     : Routed(l).UseHttps(
                         new TlsHandshakeCallbackOptions { HandshakeTimeout = ServerTlsRules.HandshakeMax, OnConnection = Greet });
@@ -97,9 +100,23 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
         application.Run(context =>
         {
             context.Request.Scheme = certificates is null ? "http" : "https"; // in HTTP/2 the client would choose it
+            if (!Proxies.IsEmpty)
+            {
+                Proxies.Apply(context);
+            }
+
             return handle(context);
         });
         return application;
+    }
+
+    private async Task AcceptProxyAsync(ConnectionContext connection, ConnectionDelegate next)
+    {
+        bool isTrusted = Proxies.Contains((connection.RemoteEndPoint as IPEndPoint)?.Address);
+        if (!isTrusted || await ProxyProtocol.AcceptAsync(connection, FirstBytesTimeout, time))
+        {
+            await next(connection);
+        }
     }
 
     private ValueTask<SslServerAuthenticationOptions> Greet(TlsHandshakeCallbackContext hello)

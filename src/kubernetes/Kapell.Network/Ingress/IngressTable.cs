@@ -1,7 +1,8 @@
 using System.Text.Json;
-using System.Text.RegularExpressions;
 using Kapell.Machinery;
+using Kapell.Network.Annotations;
 using Kapell.Network.Gateways;
+using Kapell.Network.Steps;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http;
 
@@ -13,95 +14,31 @@ namespace Kapell.Network.Ingress;
 /// </summary>
 internal sealed class IngressTable
 {
-    private static readonly TimeSpan MatchTimeout = TimeSpan.FromMilliseconds(250);
     private static readonly IngressBackend Misdirected =
         new("this host needs a connection of its own", []) { Code = StatusCodes.Status421MisdirectedRequest };
 
     private readonly Dictionary<string, PathIndex> _hosts;
-    private readonly List<(KubeObject Ingress, string Message)> _unserved = [];
-    private readonly HashSet<(KubeObject Ingress, string Message)> _closed = [];
-    private readonly HashSet<(KubeObject Ingress, string Message)> _ignored = [];
-    private readonly Dictionary<ObjectKey, List<GuardedRoute>> _guarded = []; // by backend service
-    private readonly List<PathRule> _defaults = [];
+    private readonly IngressRules _rules;
     private readonly HashSet<string> _hostsWithPatterns;
 
     /// <param name="ingresses">The Ingresses, oldest first. The oldest wins a conflict.</param>
     /// <param name="backend">Resolves a namespace and a service reference (port by number or name) to its endpoints.</param>
-    /// <param name="service">Finds a Service, for its annotations.</param>
-    /// <param name="secret">Finds a Secret, for basic authentication.</param>
+    /// <param name="sources">Finds what annotations refer to.</param>
     /// <param name="plan">The Gateways and their routes.</param>
-    public IngressTable(
-        IReadOnlyList<KubeObject> ingresses, Func<string, JsonElement, IngressBackend> backend, Func<ObjectKey, KubeObject?> service,
-        Func<ObjectKey, KubeObject?> secret, GatewayPlan? plan = null)
+    public IngressTable(IReadOnlyList<KubeObject> ingresses, Func<string, JsonElement, IngressBackend> backend, AnnotationSources sources,
+        GatewayPlan? plan = null)
     {
-        List<(string Host, PathRule Rule)> rules = [];
-        (KubeObject Ingress, IngressGuard? Guard)[] all = [.. ingresses.Select(i => (i, IngressGuard.Of(i, secret)))];
-
-        // All rules share a Service's guard: a second check of its password would find the header removed by the first.
-        Dictionary<KubeObject, IngressGuard?> ofServices = [];
-        IngressGuard? OfService(KubeObject o) =>
-            ofServices.TryGetValue(o, out IngressGuard? known) ? known : ofServices[o] = IngressGuard.Of(o, secret);
-
-        // An Ingress closes a host only for its own namespace: it must not be able to close the routes of other tenants.
-        var closers = all.Where(static i => i.Guard is { ClosesHost: true })
-            .SelectMany(static i => i.Ingress.Spec.Items("rules").Select(r => (Host: r.Text("host"), Closer: i)))
-            .ToLookup(static c => (c.Closer.Ingress.Namespace, c.Host), static c => c.Closer);
-        foreach ((KubeObject ingress, IngressGuard? own) in all)
+        _rules = new IngressRules(ingresses, backend, sources, plan);
+        ILookup<string, PathRule> byHost = _rules.Rules.ToLookup(static r => r.Host.ToLowerInvariant(), static r => r.Rule);
+        _hosts = byHost.ToDictionary(static g => g.Key, static g => new PathIndex(g), StringComparer.Ordinal);
+        static bool HasPattern(PathRule rule) => rule.Backends[0] is { Pattern: not null } or { Canary.HasPattern: true };
+        _hostsWithPatterns = [.. byHost.Where(static g => g.Any(HasPattern)).Select(static g => g.Key)];
+        if (_rules.Defaults.Exists(HasPattern))
         {
-            PathRule RuleOf(string host, string path, string pathType, JsonElement reference)
-            {
-                ObjectKey target = new(ingress.Namespace, reference.Get("service").Text("name"));
-                IngressGuard? ofService = service(target) is { } found ? OfService(found) : null;
-                List<IngressGuard> guards = [.. new[] { own, ofService }.OfType<IngressGuard>()];
-                _closed.UnionWith(guards.SelectMany(static g => g.Faults).Select(fault => (ingress, fault)));
-                foreach ((KubeObject other, IngressGuard? guard) in closers[(ingress.Namespace, host)].Where(c => c.Guard != own))
-                {
-                    guards.Add(guard!);
-                    _closed.Add((ingress, $"ingress {other.Name} restricts all of the host \"{host}\" in a way that is not enforced"));
-                }
-
-                GuardedRoute route = new(host, path, pathType, guards);
-                if (guards.Count > 0)
-                {
-                    (_guarded.GetValueOrDefault(target) ?? (_guarded[target] = [])).Add(route);
-                }
-
-                IngressTuning tuning = new(ingress, service(target));
-                _ignored.UnionWith(tuning.Ignored.Select(message => (ingress, message)));
-                bool isExact = pathType == "Exact";
-                Regex? pattern = tuning.HasPatterns && !isExact ? Compile(ingress, path) : null;
-                return new PathRule(pattern is null ? path.TrimEnd('/') : null, (path.Length, isExact ? 1 : 0),
-                    GatewayInput.Created(ingress),
-                    (asked, _) => pattern?.IsMatch(asked) ?? Matches(path, isExact, asked),
-                    [Backend(ingress, reference, backend) with { Tuning = tuning, Pattern = pattern, Service = target, Scope = route }])
-                { Namespace = ingress.Namespace };
-            }
-
-            // The rules of a refused host are built too, because their guards also apply to routes.
-            IEnumerable<PathRule> Served(string host, PathRule rule) =>
-                plan?.RefusedHosts.ContainsKey((ingress, host)) == true ? [] : [rule];
-            if (ingress.Spec.Get("defaultBackend") is { ValueKind: JsonValueKind.Object } rest)
-            {
-                _defaults.AddRange(Served("", RuleOf("", "/", "Prefix", rest)));
-            }
-
-            foreach (JsonElement rule in ingress.Spec.Items("rules"))
-            {
-                string host = rule.Text("host");
-                foreach (JsonElement path in rule.Get("http").Items("paths"))
-                {
-                    string text = path.Text("path") is { Length: > 0 } given ? given : "/";
-                    rules.AddRange(Served(host, RuleOf(host, text, path.Text("pathType"), path.Get("backend"))).Select(r => (host, r)));
-                }
-            }
+            _hostsWithPatterns.Add("");
         }
 
-        _hosts = rules.GroupBy(static r => r.Host.ToLowerInvariant(), static r => r.Rule)
-            .ToDictionary(static g => g.Key, static g => new PathIndex(g), StringComparer.Ordinal);
-        _hostsWithPatterns = [.. _hosts.Where(static h => h.Value.HasPatterns).Select(static h => h.Key)];
-        IReadOnlyList<IngressGuard> GuardsOf(string host, KubeObject target) =>
-            [.. closers[(target.Namespace, host)].Select(static c => c.Guard).Append(OfService(target)).OfType<IngressGuard>()];
-        Routes = plan is null ? null : new RouteTable(plan, backend, GuardsOf);
+        Routes = plan is null ? null : new RouteTable(plan, backend, _rules.GuardsOf);
     }
 
     /// <summary>The rules of the Gateway API's routes.</summary>
@@ -111,13 +48,21 @@ internal sealed class IngressTable
     public ulong Edition { get; init; }
 
     /// <summary>The Ingresses with annotations that have no effect, each with a message.</summary>
-    public IReadOnlyCollection<(KubeObject Ingress, string Message)> Ignored => _ignored;
+    public IReadOnlyCollection<(KubeObject Ingress, string Message)> Ignored => _rules.Ignored;
 
-    /// <summary>The Ingresses with a resource backend or an invalid pattern, each with an error message.</summary>
-    public IReadOnlyList<(KubeObject Ingress, string Message)> Unserved => _unserved;
+    /// <summary>The Ingresses with a resource backend, an invalid pattern or an idle canary, each with an error message.</summary>
+    public IReadOnlyCollection<(KubeObject Ingress, string Message)> Unserved => _rules.Unserved;
 
     /// <summary>The Ingresses with routes that are closed because a restriction cannot be enforced, each with the reason.</summary>
-    public IReadOnlyCollection<(KubeObject Ingress, string Message)> Closed => _closed;
+    public IReadOnlyCollection<(KubeObject Ingress, string Message)> Closed => _rules.Closed;
+
+    /// <summary>The warnings for the authors of the Ingresses, which <c>kapell check</c> prints too.</summary>
+    public IReadOnlyList<(KubeObject Ingress, string Reason, string Message)> Events =>
+    [
+        .. Ignored.Select(static i => (i.Ingress, "AnnotationIgnored", i.Message)),
+        .. Unserved.Select(static u => (u.Ingress, "BackendNotServed", u.Message)),
+        .. Closed.Select(static c => (c.Ingress, "RouteNotServed", "requests get 503: " + c.Message)),
+    ];
 
     /// <summary>True if finding the request's backend may take long, because an Ingress's regular expressions can backtrack.</summary>
     public bool HasPatterns(HttpRequest request) =>
@@ -148,11 +93,27 @@ internal sealed class IngressTable
         }
 
         string path = request.Path.Value ?? "/";
-        bool hasIngresses = Routes?.Plan.Ports.IsOfIngresses(port) != false;
-        IngressBackend? backend = Match(names, path, hasIngresses, listeners, request);
-        return backend is null ? null
-            : Guarded(backend, names, path, sent.Path, backend.Filters?.ChangesPath == true ? backend.TargetOf(request, sent).Path : null);
+        IngressBackend? backend = Match(names, path, IsOfIngresses(port), listeners, request);
+        if (backend is null)
+        {
+            return null;
+        }
+
+        string? rewritten = backend.Filters?.ChangesPath == true ? backend.TargetOf(request, sent).Path : null;
+        IngressBackend main = Guarded(backend, names, path, sent.Path, rewritten);
+        if (main.Canary?.Takes(request, main, Edition) != true)
+        {
+            return main;
+        }
+
+        IngressBackend canary = main.Canary.Backend;
+        IReadOnlyList<IngressGuard> more =
+            canary.Service == main.Service ? canary.Scope!.Guards : Guarded(canary, names, path, sent.Path).Guards;
+        return canary with { Guards = [.. main.Guards.Union(more)] };
     }
+
+    /// <summary>True if some TLS connections to a port go to a backend unread.</summary>
+    public bool PassesThrough(int port) => Routes?.PassesThrough(port) == true || (_rules.Passthrough.Count > 0 && IsOfIngresses(port));
 
     /// <returns>A TLSRoute's backend, without endpoints if no route matches. Null if the ingress terminates TLS.</returns>
     public IngressBackend? FindPassthrough(int port, string host)
@@ -160,17 +121,14 @@ internal sealed class IngressTable
         List<string> names = Hostnames.Covering(host);
         if (Routes?.Plan.ListenersFor(port, names) is not [{ IsPassthrough: true }, ..] listeners)
         {
-            return null;
+            return IsOfIngresses(port) ? _rules.Passthrough.GetValueOrDefault(names[0]) : null;
         }
 
         IngressBackend? backend = Match(names, "/", hasIngresses: false, listeners, null);
         return backend is null && port == Routes.Plan.Ports.Https && names.Any(_hosts.ContainsKey) ? null : backend ?? new("", []);
     }
 
-    /// <summary>Matches prefixes by whole path segments: <c>/foo</c> does not match <c>/foobar</c>.</summary>
-    private static bool Matches(string rule, bool isExact, string path) => isExact || path.Length < rule.Length
-        ? path == rule || (!isExact && path + "/" == rule)
-        : path.StartsWith(rule, StringComparison.Ordinal) && (path.Length == rule.Length || rule.EndsWith('/') || path[rule.Length] == '/');
+    private bool IsOfIngresses(int port) => Routes?.Plan.Ports.IsOfIngresses(port) != false;
 
     private IngressBackend? Match(List<string> names, string path, bool hasIngresses, List<Listener>? listeners, HttpRequest? request)
     {
@@ -189,7 +147,7 @@ internal sealed class IngressTable
             }
         }
 
-        return hasIngresses ? _defaults.Find(d => Admits(d.Namespace))?.Backends[0] : null;
+        return hasIngresses ? _rules.Defaults.Find(d => Admits(d.Namespace))?.Backends[0] : null;
     }
 
     /// <summary>Adds the guards of the rule, and of the same Service's other rules that cover the request.</summary>
@@ -197,7 +155,7 @@ internal sealed class IngressTable
     private IngressBackend Guarded(IngressBackend backend, List<string> names, string path, string sent, string? rewritten = null)
     {
         GuardedRoute own = backend.Scope!;
-        if (!_guarded.TryGetValue(backend.Service, out List<GuardedRoute>? routes))
+        if (!_rules.Guarded.TryGetValue(backend.Service, out List<GuardedRoute>? routes))
         {
             return own.Guards.Count == 0 ? backend : backend with { Guards = own.Guards };
         }
@@ -205,40 +163,18 @@ internal sealed class IngressTable
         string[] readings = [GuardedRoute.Normal(path), GuardedRoute.Normal(sent), GuardedRoute.Normal(sent, resolvesDots: false),
             GuardedRoute.Normal(rewritten ?? path)];
         int Rank(GuardedRoute route) => names.FindIndex(n => n.Equals(route.Host, StringComparison.OrdinalIgnoreCase));
-        bool Overrides(GuardedRoute other, string normal) => own.Covers(normal)
+        bool OwnCovers(string normal) => backend is { Tuning.Dialect: Dialect.Nginx, Pattern: { } pattern }
+            ? pattern.IsMatch(normal) || pattern.IsMatch(normal + "/") : own.Covers(normal);
+        bool Overrides(GuardedRoute other, string normal) => OwnCovers(normal)
             && (Rank(own) < Rank(other) || (Rank(own) == Rank(other) && own.Precedence > other.Precedence));
 
         // A route has no annotations of its own, so being more specific does not lift an Ingress's guard.
         IEnumerable<GuardedRoute> others = routes.Where(r => (Rank(r) is 0 or 1 || r.Host.Length == 0)
             && readings.Any(n => r.Covers(n) && (backend.Rule is not null || !Overrides(r, n))));
-        return backend with { Guards = [.. others.Prepend(own).SelectMany(static r => r.Guards).Distinct()] };
-    }
 
-    // As in ingress-nginx, a pattern matches the start of the path and ignores letter case. A match that times out fails the request.
-    private Regex? Compile(KubeObject ingress, string path)
-    {
-        try
-        {
-            return new Regex($"^(?:{path})", RegexOptions.IgnoreCase | RegexOptions.CultureInvariant, MatchTimeout);
-        }
-        catch (ArgumentException e)
-        {
-            _unserved.Add((ingress, $"the path {path} matches only itself, because it is no regular expression: {e.Message}"));
-            return null;
-        }
-    }
-
-    private IngressBackend Backend(KubeObject ingress, JsonElement reference, Func<string, JsonElement, IngressBackend> ofService)
-    {
-        if (reference.Has("service"))
-        {
-            return ofService(ingress.Namespace, reference.Get("service"));
-        }
-
-        JsonElement resource = reference.Get("resource");
-        string message = $"the backend {resource.Text("kind")} {resource.Text("name")} is not served: this controller forwards to services "
-            + $"only";
-        _unserved.Add((ingress, message));
-        return new IngressBackend($"ingress {ingress.Key}: {message}", []);
+        // A site may have one Ingress for each of Traefik's entry points. The one for HTTPS does not make the other redirect.
+        IEnumerable<IngressGuard> inherited = others.SelectMany(static r => r.Guards).Except(own.Guards)
+            .Where(g => g.KeepsOut || !backend.Tuning.IsPlainOnly).Select(static g => g.Restrictions);
+        return backend with { Guards = [.. own.Guards, .. inherited] };
     }
 }

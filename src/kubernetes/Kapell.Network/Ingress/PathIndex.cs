@@ -3,7 +3,7 @@ using Microsoft.AspNetCore.Http;
 namespace Kapell.Network.Ingress;
 
 /// <summary>A rule of an Ingress, or a match of a route.</summary>
-/// <param name="Prefix">The path, without its final slash, with which all matching paths begin. Null for a regular expression.</param>
+/// <param name="Prefix">The path, without its final slash, with which all matching paths begin. Null to test every path.</param>
 /// <param name="Rank">Higher for the rule that wins.</param>
 /// <param name="Created">The object's creation time, which decides between equal ranks.</param>
 /// <param name="Matches">Tests the decoded path; the request is null if only the rules of Ingresses are asked.</param>
@@ -11,7 +11,7 @@ namespace Kapell.Network.Ingress;
 internal sealed record PathRule(
     string? Prefix, (int, int) Rank, string Created, Func<string, HttpRequest?, bool> Matches, IngressBackend[] Backends)
 {
-    public const ulong GoldenRatio = 0x9E3779B97F4A7C15;
+    private const ulong GoldenRatio = 0x9E3779B97F4A7C15;
     private readonly ulong _weights = (ulong)Backends.Sum(static b => (long)b.Weight);
     private ulong _turn;
 
@@ -21,12 +21,14 @@ internal sealed record PathRule(
     public static PathRule? Better(PathRule? a, PathRule? b) => a is null || b is null ? a ?? b
         : (a.Rank.CompareTo(b.Rank) is not 0 and var order ? order > 0 : string.CompareOrdinal(a.Created, b.Created) <= 0) ? a : b;
 
-    /// <summary>Chooses a backend. Multiples of the golden ratio spread even a short run of requests by the weights.</summary>
+    /// <summary>Maps a turn to a number below the total. Multiples of the golden ratio spread even a short run of turns evenly.</summary>
+    public static long Spread(ulong turn, ulong total) => (long)Math.BigMul(unchecked(turn * GoldenRatio), total, out _);
+
+    /// <summary>Chooses a backend by the weights.</summary>
     /// <param name="start">Varies with each table, so that frequent rebuilds do not favor the first choices.</param>
     public IngressBackend Next(ulong start)
     {
-        long point = Backends.Length == 1 ? 0
-            : (long)Math.BigMul(unchecked((start + Interlocked.Increment(ref _turn)) * GoldenRatio), _weights, out _);
+        long point = Backends.Length == 1 ? 0 : Spread(start + Interlocked.Increment(ref _turn), _weights);
         int index = 0;
         while ((point -= Backends[index].Weight) >= 0)
         {
@@ -53,8 +55,6 @@ internal sealed class PathIndex
             .ToDictionary(static g => g.Key, static g => g.ToArray(), StringComparer.Ordinal).GetAlternateLookup<ReadOnlySpan<char>>();
         _longest = sorted.Max(static r => r.Prefix?.Length) ?? 0;
     }
-
-    public bool HasPatterns => _patterns.Length > 0;
 
     /// <param name="admits">Tests a rule's namespace; null admits all.</param>
     public PathRule? Find(string path, HttpRequest? request, Predicate<string>? admits)

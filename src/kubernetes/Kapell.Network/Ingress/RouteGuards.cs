@@ -1,18 +1,20 @@
 using System.Text.Json;
 using Kapell.Machinery;
+using Kapell.Network.Annotations;
 using Kapell.Network.Gateways;
+using Kapell.Network.Steps;
 
 namespace Kapell.Network.Ingress;
 
 /// <summary>Finds the restrictions on a route's backend that the ingress cannot enforce, so that the route's status can say so.</summary>
-internal sealed class RouteGuards(IReadOnlyList<KubeObject> ingresses, Func<ObjectKey, KubeObject?> secret)
+internal sealed class RouteGuards(IReadOnlyList<KubeObject> ingresses, AnnotationSources sources)
 {
     private readonly ILookup<string, KubeObject> _byNamespace = ingresses.ToLookup(static i => i.Namespace);
 
     /// <inheritdoc cref="Route.GuardCheck"/>
     public string? Unenforced(KubeObject route, KubeObject service, bool seesRequests)
     {
-        IngressGuard? own = IngressGuard.Of(service, secret);
+        IngressGuard? own = IngressAnnotations.OfService(service, sources).Guard is { Restricts: true } guard ? guard : null;
         if (seesRequests || own?.Faults.Count > 0)
         {
             return own?.Faults is [var fault, ..] ? fault : null;
@@ -28,7 +30,8 @@ internal sealed class RouteGuards(IReadOnlyList<KubeObject> ingresses, Func<Obje
         bool IsService(JsonElement backend) => backend.Get("service").Text("name") == service.Name;
         bool SharesHost(JsonElement rule) => route.Spec.Items("hostnames").Select(static h => h.ToString()).DefaultIfEmpty("")
             .Any(h => Hostnames.Intersect(h, rule.Text("host")) is not null);
-        return IngressGuard.Of(ingress, secret) is { } guard && (IsService(ingress.Spec.Get("defaultBackend"))
+        IngressGuard guard = IngressAnnotations.OfIngress(ingress, sources).Guard;
+        return guard.Restricts && (IsService(ingress.Spec.Get("defaultBackend"))
             || ingress.Spec.Items("rules").Where(SharesHost)
                 .Any(r => guard.ClosesHost || r.Get("http").Items("paths").Any(p => IsService(p.Get("backend")))));
     }

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Kapell.Machinery;
 using Kapell.Network.Gateways;
+using Kapell.Network.Steps;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Network.Ingress;

@@ -28,7 +28,7 @@ internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates ce
     /// <summary>Relays the connection, or passes it to <paramref name="terminate"/> with all its bytes.</summary>
     public async Task RouteAsync(ConnectionContext connection, int port, ConnectionDelegate terminate)
     {
-        if (table().Routes?.PassesThrough(port) != true)
+        if (!table().PassesThrough(port))
         {
             await terminate(connection);
         }

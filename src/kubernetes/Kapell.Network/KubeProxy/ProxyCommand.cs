@@ -121,7 +121,11 @@ public static class ProxyCommand
                 _ => null,
             }, pages, flags.DemandsPorts, log, stopping);
             PolicyController? policies = options.PolicyTable.Length > 0
-                ? new PolicyController(informers, nft, options.PolicyTable, time, log) { Bridge = options.PodInterface } : null;
+                ? new PolicyController(informers, nft, options.PolicyTable, options.HasIngress, time, log)
+                {
+                    Bridge = options.PodInterface,
+                    DnsAddress = options.NodeDnsAddress,
+                } : null;
             Task WatchAsync(CancellationToken running) => new RulesetWatch(log).RunAsync(change =>
             {
                 proxy.Heard(change);

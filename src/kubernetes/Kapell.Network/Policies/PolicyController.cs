@@ -16,6 +16,7 @@ internal sealed class PolicyController : IReconciler<string>
     private readonly IRuleset _ruleset;
     private readonly string _table;
     private readonly Informer _policies, _pods, _namespaces;
+    private readonly Informer? _nodes, _slices; // null without the built-in ingress
     private readonly WorkQueue<string> _queue;
     private readonly ILogger _log;
     private readonly TableCheck _check;
@@ -23,7 +24,7 @@ internal sealed class PolicyController : IReconciler<string>
     private bool _lacksIpv6;
     private IReadOnlyList<IpFamily>? _families; // null until the kernel has been probed
 
-    public PolicyController(InformerFactory informers, IRuleset ruleset, string table, TimeProvider time, ILogger log)
+    public PolicyController(InformerFactory informers, IRuleset ruleset, string table, bool hasIngress, TimeProvider time, ILogger log)
     {
         (_ruleset, _table, _log) = (ruleset, table, log);
         _queue = new WorkQueue<string>(time);
@@ -35,16 +36,41 @@ internal sealed class PolicyController : IReconciler<string>
         {
             informer.AddHandler(InformerHandler.ForAll(_ => _queue.AddAfter("", Gather)));
         }
+
+        if (hasIngress)
+        {
+            static string Place(KubeObject o) => $"{o.Spec.Get("podCIDRs")} {o.Status.Get("addresses")}";
+            void Rebuild(bool isNeeded)
+            {
+                if (isNeeded)
+                {
+                    _queue.AddAfter("", Gather);
+                }
+            }
+
+            (_nodes, _slices) = (informers.For(Resources.Nodes), informers.For(Resources.EndpointSlices));
+            _slices.AddHandler(InformerHandler.ForAll(slice => Rebuild(slice.Key == BuiltInPeers.Servers)));
+            _nodes.AddHandler(new InformerHandler
+            {
+                OnAdded = _ => Rebuild(true),
+                OnDeleted = _ => Rebuild(true),
+                OnUpdated = (before, now) => Rebuild(Place(before) != Place(now)),
+            });
+        }
     }
 
     /// <summary>The bridge of this node's pods; empty if it is unknown.</summary>
     public string Bridge { get; init; } = "";
 
+    /// <summary>The address of this node's own DNS server; empty if it has none.</summary>
+    public string DnsAddress { get; init; } = "";
+
     public string Name => "network-policy";
 
     public async Task RunAsync(CancellationToken stopping)
     {
-        await Task.WhenAll(new[] { _policies, _pods, _namespaces }.Select(i => i.WaitForSyncAsync(stopping)));
+        Informer?[] informers = [_policies, _pods, _namespaces, _nodes, _slices];
+        await Task.WhenAll(informers.OfType<Informer>().Select(i => i.WaitForSyncAsync(stopping)));
         _queue.Add("");
         await new ReconcilerHost<string>(this, _queue, _log).RunAsync(1, stopping);
     }
@@ -68,7 +94,15 @@ internal sealed class PolicyController : IReconciler<string>
         IReadOnlyDictionary<string, string>? Labels(string space) => _namespaces.Get(new ObjectKey("", space))?.Labels;
         _families ??= await IpFamily.UsableAsync(_ruleset, Socket.OSSupportsIPv6, "type filter hook forward priority filter; drop;",
             cancellation);
-        string Script(IpFamily family) => new PolicyRules(family == IpFamily.V6, pods, Labels) { Bridge = Bridge }.Write(_table, policies);
+        KubeObject[] ingress = _nodes is null || policies.Count == 0 ? []
+            : BuiltInPeers.Ingress(_slices?.Get(BuiltInPeers.Servers), _nodes.List(), _namespaces.List());
+        bool isDnsStrict = Labels(BuiltInPeers.Home)?.GetValueOrDefault(BuiltInPeers.StrictDnsLabel) is not (null or "false");
+        string Script(IpFamily family) => new PolicyRules(family == IpFamily.V6, pods, Labels)
+        {
+            Bridge = Bridge,
+            Ingress = ingress,
+            StrictDns = isDnsStrict ? [BuiltInPeers.Dns(DnsAddress)] : [],
+        }.Write(_table, policies);
         bool lacksIpv6 = !_families.Contains(IpFamily.V6) && Script(IpFamily.V6).Contains("@own", StringComparison.Ordinal);
         if (lacksIpv6 && !_lacksIpv6)
         {

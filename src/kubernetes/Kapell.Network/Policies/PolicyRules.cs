@@ -22,6 +22,12 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
     /// <summary>The bridge of this node's pods; empty if it is unknown.</summary>
     public string Bridge { get; init; } = "";
 
+    /// <summary>Peers that only rules for incoming traffic can select: see <see cref="BuiltInPeers.Ingress"/>.</summary>
+    public IReadOnlyList<KubeObject> Ingress { get; init; } = [];
+
+    /// <summary>This node's DNS server, if egress policies apply to it; else empty.</summary>
+    public IReadOnlyList<KubeObject> StrictDns { get; init; } = [];
+
     private string Ip => isV6 ? "ip6" : "ip";
 
     /// <summary>Returns the nft script that replaces the whole table.</summary>
@@ -67,6 +73,12 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
         text.Append($"set own {{ type {type} . {type}; elements = {{ {string.Join(", ", own)} }} }}\n");
         Map(text, "incoming", type, incoming);
         Map(text, "outgoing", type, outgoing);
+        foreach (string server in StrictDns.SelectMany(Addresses))
+        {
+            text.Append("chain input { type filter hook input priority filter; policy accept;\n")
+                .Append($"{Ip} daddr {server} meta l4proto {{ tcp, udp }} th dport 53 {Ip} saddr vmap @outgoing\n}}\n");
+        }
+
         // Accept replies and hairpin traffic (a pod reaching itself through a service). Only the forward hook is filtered, so the kubelet's
         // probes always arrive.
         return text.Append($"chain forward {{ type filter hook forward priority filter; policy accept;\nct state established,related "
@@ -104,9 +116,10 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
     {
         string side = $"{Ip} {(isIncoming ? "saddr" : "daddr")}";
         JsonElement[] peers = [.. rule.Items(isIncoming ? "from" : "to")];
+        IReadOnlyList<KubeObject> builtIn = isIncoming ? Ingress : StrictDns;
         JsonElement[] ports = [.. rule.Items("ports")];
-        foreach ((string match, IReadOnlyList<KubeObject> matched) in peers.Length == 0 ? [("", pods)]
-            : peers.SelectMany(p => Peer(policy, p, side)))
+        foreach ((string match, IEnumerable<KubeObject> matched) in peers.Length == 0 ? [("", pods.Concat(builtIn))]
+            : peers.SelectMany(p => Peer(policy, p, side, pods.Concat(builtIn))))
         {
             foreach (string port in ports.Length == 0 ? [""] : ports.SelectMany(p => Port(p, isIncoming ? [pod] : matched)))
             {
@@ -115,7 +128,8 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
         }
     }
 
-    private IEnumerable<(string Match, IReadOnlyList<KubeObject> Pods)> Peer(KubeObject policy, JsonElement peer, string side)
+    private IEnumerable<(string Match, IEnumerable<KubeObject> Pods)> Peer(KubeObject policy, JsonElement peer, string side,
+        IEnumerable<KubeObject> all)
     {
         if (peer.Get("ipBlock") is { ValueKind: JsonValueKind.Object } block)
         {
@@ -132,7 +146,7 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
         LabelSelector labels = peer.Has("podSelector") ? Selector(peer.Get("podSelector")) : LabelSelector.Everything;
         KubeObject[] matched =
         [
-            .. pods.Where(p => (spaces is null ? p.Namespace == policy.Namespace : spaces.Matches(namespaceLabels(p.Namespace) ?? NoLabels))
+            .. all.Where(p => (spaces is null ? p.Namespace == policy.Namespace : spaces.Matches(namespaceLabels(p.Namespace) ?? NoLabels))
                 && labels.Matches(p.Labels)),
         ];
         string[] addresses = [.. matched.SelectMany(Addresses).Distinct().Order(StringComparer.Ordinal)];
@@ -143,7 +157,7 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
     }
 
     /// <param name="named">The pods whose container ports resolve a named port.</param>
-    private static IEnumerable<string> Port(JsonElement port, IReadOnlyList<KubeObject> named)
+    private static IEnumerable<string> Port(JsonElement port, IEnumerable<KubeObject> named)
     {
         string protocol = port.Text("protocol") is { Length: > 0 } given ? given.ToLowerInvariant() : "tcp";
         JsonElement wanted = port.Get("port");

@@ -19,7 +19,7 @@ internal sealed class ProxyFlags
     private readonly FlagValue<string> _table;
     private readonly FlagValue<string> _interface;
     private readonly FlagValue<string> _prefix;
-    private readonly FlagValue<bool> _policies;
+    private readonly FlagValue<bool> _policies, _ingress;
     private readonly FlagValue<string> _dns;
     private readonly FlagValue<string> _apiServer;
     private readonly FlagValue<string> _config;
@@ -57,6 +57,8 @@ internal sealed class ProxyFlags
         _prefix = _flags.String("pod-interface-name-prefix", "", "The name prefix of all clusters' pod bridges.");
         _policies = _flags.Bool("network-policies", false,
             "Also enforce network policies. Needs permission to read them, pods and namespaces.");
+        _ingress = _flags.Bool("ingress-on-servers", false,
+            "The API servers' nodes run kapell ingress, which network policies select as a pod of kube-system.");
         _dns = _flags.String("node-dns-address", "",
             "The address of this node's own DNS server. The service kube-dns leads there, unless its endpoints are pods.");
         _apiServer = _flags.String("node-apiserver-address", "",
@@ -127,7 +129,7 @@ internal sealed class ProxyFlags
             : IPEndPoint.TryParse(_apiServer.Value, out IPEndPoint? server) && server.Port > 0 ? server
             : throw new FlagException($"--node-apiserver-address: \"{_apiServer.Value}\" is not ADDRESS:PORT"),
         MasqueradeAll = _masqueradeAll.Value, PolicyTable = _policies.Value ? _table.Value + PolicySuffix : "",
-        NodePortsOnLoopback = _loopback.Value,
+        NodePortsOnLoopback = _loopback.Value, HasIngress = _ingress.Value,
         MarkBit = _markBit.Value is >= 0 and <= 31 ? _markBit.Value
             : throw new FlagException("--iptables-masquerade-bit must be from 0 to 31"),
     };

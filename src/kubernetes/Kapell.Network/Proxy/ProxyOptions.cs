@@ -28,6 +28,9 @@ internal sealed record ProxyOptions
     /// <summary>The name of the nftables tables for NetworkPolicies; empty if the proxy does not enforce them.</summary>
     public string PolicyTable { get; init; } = "";
 
+    /// <summary>True if the servers run the built-in ingress, which NetworkPolicies can then select.</summary>
+    public bool HasIngress { get; init; }
+
     /// <summary>The address of the node-local DNS server. Empty: the service kube-dns uses its own endpoints.</summary>
     public string NodeDnsAddress { get; init; } = "";
 

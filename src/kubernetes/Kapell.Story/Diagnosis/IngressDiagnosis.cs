@@ -38,9 +38,9 @@ internal sealed class IngressDiagnosis(Surroundings around, Wording say)
 
     private async Task<Finding?> ClassAsync(KubeObject ingress, bool hasAddress)
     {
-        // Some controllers serve an Ingress by its kubernetes.io/ingress.class annotation, so one with an address needs no class name.
+        // Some controllers serve an Ingress without an IngressClass, as the built-in one does with --ingress-class.
         string name = ingress.Spec.Text("ingressClassName");
-        if ((name.Length == 0 && hasAddress) || await around.ListAsync(Classes, "") is not { } classes)
+        if (hasAddress || await around.ListAsync(Classes, "") is not { } classes)
         {
             return null;
         }

@@ -50,6 +50,9 @@ internal sealed class GatewayLab : IAsyncDisposable
 
     public static string EndpointAddress => Setting("ADDRESS") ?? StandIn;
 
+    /// <summary>The value of <c>--ingress-class</c>.</summary>
+    public string[] Classes { get; init; } = [];
+
     public int FirstPort { get; }
 
     public (int Http, int Https) IngressPorts => IsForeign ? (80, 443) : (FirstPort - 2, FirstPort - 1);
@@ -105,7 +108,7 @@ internal sealed class GatewayLab : IAsyncDisposable
         Client = _cluster.CreateClient();
         using ClusterClient admin = new(new ClusterLayout(Path.GetDirectoryName(_cluster.KubeconfigPath)!), "ca", "super-admin",
             _cluster.Server.Port);
-        Assert.Null(await ClusterIngress.EnsureAsync(admin, _stop.Token));
+        Assert.Null(await ClusterIngress.EnsureAsync(admin, Classes, _stop.Token));
         _asIngress = new(Kubeconfig.Parse(_cluster.KubeconfigFor(ClusterUsers.Ingress), "", "").ToRestConfig(), TimeProvider.System);
         Assert.Null(await _proxy.OpenAsync(_stop.Token));
         await File.WriteAllTextAsync(_cluster.KubeconfigPath + ".ingress", $$"""
@@ -119,7 +122,8 @@ internal sealed class GatewayLab : IAsyncDisposable
     /// <param name="address">The address that the server publishes. All servers try to listen on 127.0.0.1.</param>
     public void StartIngress(string address) => _ingresses.Add(IngressCommand.RunAsync(
         [$"--kubeconfig={_cluster!.KubeconfigPath}.ingress", "--bind-address=127.0.0.1", $"--http-port={IngressPorts.Http}",
-            $"--https-port={IngressPorts.Https}", $"--node-ip={address}", "--beside-other-servers", "--reserved-ports=3379"],
+            $"--https-port={IngressPorts.Https}", $"--node-ip={address}", "--beside-other-servers", "--reserved-ports=3379",
+            $"--ingress-class={string.Join(',', Classes)}"],
         TimeProvider.System, 1, NullLoggerFactory.Instance, Console.Out, _stop.Token));
 
     /// <summary>Installs the definitions, and the GatewayClass <c>test</c>.</summary>

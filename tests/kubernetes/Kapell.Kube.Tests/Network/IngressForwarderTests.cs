@@ -154,7 +154,7 @@ public sealed class IngressForwarderTests : IAsyncLifetime
             spec: {rules: [{http: {paths: [{path: /a, backend: {service: {name: a}}}, {path: /b, backend: {service: {name: b}}}]}}]}
             """);
         EndPoint[] pods = [new IPEndPoint(IPAddress.Loopback, first.Port), new IPEndPoint(IPAddress.Loopback, second.Port)];
-        _table = new([ingress], (_, _) => new("", pods), static _ => null, static _ => null);
+        _table = new([ingress], (_, _) => new("", pods), new(static _ => null, static _ => null));
         foreach (char path in "abab")
         {
             await _client.GetStringAsync($"http://127.0.0.1:{_ingress.Number}/{path}", Cancel);
@@ -169,7 +169,7 @@ public sealed class IngressForwarderTests : IAsyncLifetime
         KubeObject ingress = YamlObject.Of(
             $"{{metadata: {{name: web, annotations: {{{annotations}}}}}, spec: {{defaultBackend: {{service: {{name: web}}}}}}}}");
         EndPoint[] pods = [.. Enumerable.Repeat(new IPEndPoint(IPAddress.Loopback, backend.Port), endpoints)];
-        _table = new([ingress], (_, _) => new("", pods), static _ => null, static _ => null);
+        _table = new([ingress], (_, _) => new("", pods), new(static _ => null, static _ => null));
         return backend;
     }
 

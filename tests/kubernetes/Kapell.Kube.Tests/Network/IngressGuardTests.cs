@@ -2,6 +2,7 @@ using System.Net;
 using System.Text;
 using Kapell.Machinery;
 using Kapell.Network.Ingress;
+using Kapell.Network.Steps;
 using Microsoft.AspNetCore.Http;
 using Xunit;
 
@@ -12,7 +13,7 @@ public sealed class IngressGuardTests
 {
     private const string Nginx = "nginx.ingress.kubernetes.io/", Traefik = "traefik.ingress.kubernetes.io/";
     private const string Basic = $"{Nginx}auth-type: basic, {Nginx}auth-secret: ";
-    private const string Closed = Nginx + "limit-rps: '5'";
+    private const string Closed = Nginx + "enable-owasp-core-rules: 'true'";
 
     // Made with openssl passwd -apr1, openssl sha1, and crypt(3).
     private const string Users = "anna:$apr1$abcdefgh$M9..Y1WjeuWNdyt5dSHRJ0\r\n# old\nben:{SHA}GpHWL3ymc5liWkNopqtdSjuqYHM=\n"
@@ -27,7 +28,14 @@ public sealed class IngressGuardTests
     [InlineData(Nginx + "auth-tls-secret: ca")]
     [InlineData(Nginx + "configuration-snippet: deny all;")]
     [InlineData(Nginx + "enable-modsecurity: 'true'")]
-    [InlineData(Nginx + "a-guard-of-tomorrow: x")]
+    [InlineData(Nginx + "auth-of-tomorrow: x")]
+    [InlineData(Nginx + "whitelist-sorce-rang: 10.0.0.0/8")]
+    [InlineData(Nginx + "configuration-snipet: deny all;")]
+    [InlineData(Nginx + "configuration-snippet: 'add_header A b; if ($uri) { return 403; }'")]
+    [InlineData(Nginx + "configuration-snippet: 'proxy_set_header A $ssl_client_s_dn;'")]
+    [InlineData(Nginx + "auth-url: 'http://$http_x_server/'")]
+    [InlineData(Nginx + "limit-rps: 5r/s")]
+    [InlineData(Traefik + "router.middleware: shop-login@kubernetescrd")]
     [InlineData(Nginx + "whitelist-source-range: ''")]
     [InlineData(Nginx + "denylist-source-range: '192.0.2.0/24 10.0.0.0/8'")]
     [InlineData(Nginx + "denylist-source-range: 010.0.0.1")]
@@ -130,10 +138,10 @@ public sealed class IngressGuardTests
 
     private static IngressTable Table(params KubeObject[] ingresses) => new(
         ingresses, static (_, _) => new IngressBackend("", []),
-        static key => key.Name != "guarded" ? null
+        new(static key => key.Name != "guarded" ? null
             : YamlObject.Of("{metadata: {name: guarded, annotations: {konghq.com/plugins: a}}, spec: {ports: [{port: 80}]}}"),
         static key => key.Name == "missing" ? null : YamlObject.Of("data:\n  auth: " + Convert.ToBase64String(
-            Encoding.UTF8.GetBytes(key.Name == "costly" ? Users.Replace("$05$", "$31$", StringComparison.Ordinal) : Users))));
+            Encoding.UTF8.GetBytes(key.Name == "costly" ? Users.Replace("$05$", "$31$", StringComparison.Ordinal) : Users)))));
 
     private static async Task<int> CodeAsync(IngressTable table, string path = "/", string login = "", string host = "shop.example")
     {
@@ -142,6 +150,6 @@ public sealed class IngressGuardTests
         context.Request.Headers.Authorization = "Basic " + Convert.ToBase64String(Encoding.UTF8.GetBytes(login));
         using BackendClients clients = new(static _ => null, TimeProvider.System);
         using IngressGate gate = new(443, clients, TimeProvider.System);
-        return (await gate.RefusalAsync(context, table.Find(host, path)!.Guards))?.Code ?? 200;
+        return (await gate.RefusalAsync(new Visit(context, new(path, ""), gate), table.Find(host, path)!))?.Code ?? 200;
     }
 }

@@ -69,5 +69,5 @@ public sealed class IngressTableTests
     private static IngressTable Table(string ingress) =>
         new([YamlObject.Of(ingress)],
             static (_, reference) => new IngressBackend(reference.Text("name"), [new IPEndPoint(IPAddress.Loopback, 80)]),
-            static _ => null, static _ => null);
+            new(static _ => null, static _ => null));
 }

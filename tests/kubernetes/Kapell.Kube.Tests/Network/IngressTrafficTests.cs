@@ -202,7 +202,7 @@ public sealed class IngressTrafficTests : IAsyncLifetime
         KubeObject[] slices = [.. (backends ?? [_plain])
             .Select(static b => YamlObject.Of($"{{ports: [{{port: {b.Number}}}], endpoints: [{{addresses: [127.0.0.1]}}]}}"))];
         return _table = new IngressTable(
-            [ingress], (space, reference) => IngressBackend.Of(space, reference, target, slices), _ => target, static _ => null);
+            [ingress], (space, reference) => IngressBackend.Of(space, reference, target, slices), new(_ => target, static _ => null));
     }
 
     /// <summary>Sends a request byte by byte, one for each character, and returns the head of the response likewise.</summary>

@@ -16,6 +16,45 @@ public sealed class PolicyRulesTests
     public void Without_a_policy_there_is_no_table() => Assert.Equal("add table ip t\ndelete table ip t\n", Write());
 
     [Theory]
+    [InlineData("kube-system", "kapell-ingress", true)]
+    [InlineData("ingress-nginx", "ingress-nginx", true)]
+    [InlineData("kube-system", "traefik", false)]
+    [InlineData("other", "kapell-ingress", false)]
+    public void The_ingress_is_a_pod_with_the_bridge_addresses_of_the_servers(string space, string name, bool isAdmitted)
+    {
+        static KubeObject Node(int n) =>
+            YamlObject.Of($"{{spec: {{podCIDRs: [10.9.{n}.0/24]}}, status: {{addresses: [{{address: 192.0.2.{n}}}]}}}}");
+        PolicyRules rules = new(false, Pods, static n => new Dictionary<string, string> { ["name"] = n })
+        {
+            Ingress = BuiltInPeers.Ingress(YamlObject.Of("endpoints: [{addresses: [192.0.2.1]}]"), [Node(1), Node(2)],
+                [YamlObject.Of("metadata: {name: ingress-nginx, labels: {kapell.io/ingress: ingress-nginx}}")]),
+        };
+        string script = rules.Write("t", [YamlObject.Of($$"""
+            metadata: {name: p, namespace: a}
+            spec:
+              podSelector: {}
+              ingress:
+              - from:
+                - namespaceSelector: {matchLabels: {name: {{space}} } }
+                  podSelector: {matchLabels: {app.kubernetes.io/name: {{name}} } }
+            """)]);
+        Assert.Equal(isAdmitted, script.Contains("elements = { 10.9.1.1 }", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public void Strict_DNS_sends_queries_through_the_egress_rules()
+    {
+        KubeObject policy = YamlObject.Of("""
+            metadata: {name: p, namespace: a}
+            spec: {podSelector: {}, egress: [{to: [{namespaceSelector: {}, podSelector: {matchLabels: {k8s-app: kube-dns}}}]}]}
+            """);
+        string strict = new PolicyRules(false, Pods, static _ => null) { StrictDns = [BuiltInPeers.Dns("10.0.0.9")] }.Write("t", [policy]);
+        Assert.Contains("daddr 10.0.0.9 meta l4proto { tcp, udp } th dport 53 ip saddr vmap @outgoing", strict, StringComparison.Ordinal);
+        Assert.Contains("elements = { 10.0.0.9 }", strict, StringComparison.Ordinal);
+        Assert.DoesNotContain("hook input", Write(policy), StringComparison.Ordinal);
+    }
+
+    [Theory]
     [InlineData("{podSelector: {matchLabels: {app: db}}}", "chain rules_e3b0c44298fc {\ndrop\n}")]
     [InlineData("{podSelector: {matchLabels: {app: db}}, ingress: [{}]}", "{\nreturn\ndrop\n}")]
     [InlineData("{podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {matchLabels: {app: web}}}], ports: [{port: "

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace Kapell.Network.Ingress;
+namespace Kapell.Network.Annotations;
 
 /// <summary>Knows the annotations of other ingress controllers, and which of them can be ignored without letting anybody in.</summary>
 internal static partial class ForeignAnnotations
@@ -11,21 +11,10 @@ internal static partial class ForeignAnnotations
     /// <summary>True if the name of an annotation of any prefix says that it restricts access.</summary>
     public static bool SoundsLikeGuard(string key) => GuardWords().IsMatch(key);
 
-    /// <summary>True for an annotation that only tunes the proxy, or whose value switches a restriction off.</summary>
+    /// <summary>True for an annotation that only tunes the proxy.</summary>
     /// <param name="name">The key without its prefix.</param>
-    public static bool IsHarmless(string name, string value) => (name, value) switch
-    {
-        ("proxy-ssl-verify", not "off") or ("backend-protocol", "FCGI" or "AJP") => false,
-        _ when Tuning().IsMatch(name) => true,
-        ("enable-modsecurity" or "enable-owasp-core-rules" or "ssl-passthrough" or "router.tls" or "app-protect-enable", "false") => true,
-        ("auth-tls-verify-client", "off") or ("auth-type", "none") or ("scheme", "internet-facing") or ("protocols", "http,https") => true,
-        (_, "") => name.Contains("snippet", StringComparison.Ordinal) || name is "router.middlewares" or "plugins",
-        _ => false,
-    };
-
-    /// <summary>True for another controller's annotation that only tunes the proxy, and that no guard reads.</summary>
-    public static bool IsTuning(string key) => IsOfController(key) && key[(key.IndexOf('/', StringComparison.Ordinal) + 1)..] is var name
-        && name is not ("auth-realm" or "auth-secret-type" or "proxy-ssl-verify") && Tuning().IsMatch(name);
+    public static bool IsHarmless(string name, string value) =>
+        (name, value) is not (("proxy-ssl-verify", _) or ("backend-protocol", "FCGI" or "AJP")) && Tuning().IsMatch(name);
 
     /// <summary>True for a restriction that other controllers apply to all paths of the host, also to those of other Ingresses.</summary>
     public static bool IsHostWide(string name) => name.StartsWith("auth-tls-", StringComparison.Ordinal)

@@ -1,7 +1,7 @@
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 
-namespace Kapell.Network.Ingress;
+namespace Kapell.Network.Steps;
 
 /// <summary>A request's path and query as the client sent them. <c>HttpRequest.Path</c> is decoded and has no dot segments.</summary>
 /// <param name="Query">Empty, or the query with its question mark.</param>
@@ -20,6 +20,9 @@ internal readonly record struct SentTarget(string Path, string Query)
         int query = target.IndexOf('?', StringComparison.Ordinal);
         return query < 0 ? new(target, "") : new(target[..query], target[query..]);
     }
+
+    /// <summary>Replaces the path. Without its first slash, a path would continue the backend's address in a URL.</summary>
+    public SentTarget WithPath(string path) => this with { Path = path.StartsWith('/') ? path : "/" + path };
 
     public override string ToString() => Path + Query;
 }

@@ -1,20 +1,19 @@
 using Microsoft.AspNetCore.Http;
 
-namespace Kapell.Network.Ingress;
+namespace Kapell.Network.Annotations;
 
-/// <summary>The CORS headers of a route, with ingress-nginx's defaults.</summary>
-/// <param name="read">Returns the annotation with this name after <c>cors-</c>, or null.</param>
-internal sealed class CorsRules(Func<string, string?> read)
+/// <summary>The CORS headers of a route. A null property sends no header.</summary>
+internal sealed class CorsRules(string[] origins)
 {
-    private readonly string[] _origins = (read("allow-origin") ?? "*").Split(',', StringSplitOptions.TrimEntries);
-    private readonly (string Name, string? Value)[] _headers =
-    [
-        ("Access-Control-Allow-Credentials", (read("allow-credentials") ?? "true") == "true" ? "true" : null),
-        ("Access-Control-Allow-Methods", read("allow-methods") ?? "GET, PUT, POST, DELETE, PATCH, OPTIONS"),
-        ("Access-Control-Allow-Headers", read("allow-headers")
-            ?? "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization"),
-        ("Access-Control-Expose-Headers", read("expose-headers")), ("Access-Control-Max-Age", read("max-age") ?? "1728000"),
-    ];
+    public bool AllowsCredentials { get; init; }
+
+    public string? Methods { get; init; }
+
+    public string? Headers { get; init; }
+
+    public string? Exposed { get; init; }
+
+    public string? MaxAge { get; init; }
 
     public static bool IsPreflight(HttpRequest request) =>
         HttpMethods.IsOptions(request.Method) && request.Headers.AccessControlRequestMethod.Count > 0;
@@ -24,16 +23,20 @@ internal sealed class CorsRules(Func<string, string?> read)
     {
         IHeaderDictionary headers = context.Response.Headers;
         string origin = context.Request.Headers.Origin.ToString();
-        bool isAny = _origins.Contains("*");
+        bool isAny = origins.Contains("*");
         if (!isAny)
         {
             headers.Append("Vary", "Origin");
         }
 
-        if (isAny || _origins.Any(allowed => Matches(allowed, origin)))
+        if (isAny || origins.Any(allowed => Matches(allowed, origin)))
         {
             headers.AccessControlAllowOrigin = isAny ? "*" : origin;
-            Array.ForEach(_headers, h => headers[h.Name] = h.Value);
+            headers["Access-Control-Allow-Credentials"] = AllowsCredentials ? "true" : null;
+            headers["Access-Control-Allow-Methods"] = Methods;
+            headers["Access-Control-Allow-Headers"] = Headers;
+            headers["Access-Control-Expose-Headers"] = Exposed;
+            headers["Access-Control-Max-Age"] = MaxAge;
         }
     }
 

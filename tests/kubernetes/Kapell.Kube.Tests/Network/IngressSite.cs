@@ -1,0 +1,123 @@
+using System.Globalization;
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using Kapell.Machinery;
+using Kapell.Network.Annotations;
+using Kapell.Network.Ingress;
+using Kapell.Network.Steps;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Primitives;
+using Microsoft.Extensions.Time.Testing;
+using Xunit;
+
+namespace Kapell.Kube.Tests.Network;
+
+/// <summary>An ingress for the classes nginx and traefik on loopback ports. Its backends answer with the request that they got.</summary>
+internal sealed class IngressSite : IAsyncDisposable
+{
+    /// <summary>The header of the one user, ben.</summary>
+    public const string Login = "Authorization: Basic YmVuOnB3";
+
+    private static readonly IPEndPoint Anywhere = new(IPAddress.Loopback, 0);
+    private readonly BackendClients _clients = new(static _ => YamlObject.Of("spec: {clusterIP: 127.0.0.1}"), TimeProvider.System);
+    private readonly IngressGate _gate;
+    private readonly IngressForwarder _forwarder;
+    private readonly IngressPort _ingress;
+    private readonly IngressPort _web = new(Anywhere, null, static c => EchoAsync(c, "web"), TimeProvider.System);
+    private readonly IngressPort _next = new(Anywhere, null, static c => EchoAsync(c, "next"), TimeProvider.System);
+    private IngressTable? _table;
+
+    public IngressSite(params string[] trusted)
+    {
+        _gate = new IngressGate(443, _clients, Clock);
+        _forwarder = new IngressForwarder(_clients, _gate, () => _table!, TimeProvider.System);
+        _ingress = new IngressPort(Anywhere, null, _forwarder.HandleAsync, TimeProvider.System)
+        {
+            Clients = _clients,
+            Proxies = new TrustedProxies(trusted),
+        };
+    }
+
+    /// <summary>The clock of the rate limits.</summary>
+    public FakeTimeProvider Clock { get; } = new();
+
+    private static CancellationToken Cancel => TestContext.Current.CancellationToken;
+
+    /// <summary>Writes an Ingress for shop.example. In annotations, <c>n/</c> and <c>t/</c> stand for the controllers' prefixes.</summary>
+    public static string Ingress(string className, string annotations, string path = "/", string service = "web", bool hasTls = false)
+    {
+        string all = (" " + annotations).Replace(" n/", " " + IngressAnnotations.Nginx, StringComparison.Ordinal)
+            .Replace(" t/", " " + IngressAnnotations.Traefik, StringComparison.Ordinal);
+        return $$"""
+            kind: Ingress
+            metadata: {name: {{service}}, namespace: shop, annotations: { {{all}} } }
+            spec:
+              ingressClassName: {{className}}
+              tls: [{{(hasTls ? "{secretName: c}" : "")}}]
+              rules: [{host: shop.example, http: {paths: [{path: '{{path}}', pathType: Prefix, backend: {service: {name: {{service}} } } }]} }]
+            """;
+    }
+
+    /// <param name="objects">Ingresses and Middlewares. <c>AUTH</c> is a server that answers with the request's header Status.</param>
+    public async Task<IngressTable> ServeAsync(params string[] objects)
+    {
+        Assert.All(await Task.WhenAll(_ingress.OpenAsync(Cancel), _web.OpenAsync(Cancel), _next.OpenAsync(Cancel)), Assert.Null);
+        ILookup<string, KubeObject> byKind = objects
+            .Select(o => YamlObject.Of(o.Replace("AUTH", $"http://login.auth.svc:{_next.Number}/auth", StringComparison.Ordinal)))
+            .ToLookup(static o => o.Kind);
+        KubeObject users = YamlObject.Of("data:\n  auth: " + Convert.ToBase64String("ben:{SHA}GpHWL3ymc5liWkNopqtdSjuqYHM="u8));
+        AnnotationSources sources = new(static _ => null, _ => users)
+        {
+            Classes = new IngressClasses(["nginx", "traefik"]),
+            Middlewares = [.. byKind["Middleware"]],
+        };
+        IPEndPoint PodOf(string service) => new(IPAddress.Loopback, (service == "web" ? _web : _next).Number);
+        return _table = new IngressTable([.. byKind["Ingress"]], (_, service) => new("", [PodOf(service.Text("name"))]), sources);
+    }
+
+    /// <summary>Returns the head of the response. <c>|</c> stands for CRLF, also in the arguments.</summary>
+    public async Task<string> GetAsync(string target = "/", string headers = "A: b", string host = "shop.example", string preamble = "")
+    {
+        using TcpClient client = new();
+        await client.ConnectAsync(IPAddress.Loopback, _ingress.Number, Cancel);
+        string request = $"{preamble}GET {target} HTTP/1.1|Host: {host}|{headers}||".Replace("|", "\r\n", StringComparison.Ordinal);
+        await client.GetStream().WriteAsync(Encoding.Latin1.GetBytes(request), Cancel);
+        using StreamReader reader = new(client.GetStream(), Encoding.Latin1);
+        StringBuilder head = new();
+        while (await reader.ReadLineAsync(Cancel) is { Length: > 0 } line)
+        {
+            head.Append(line).Append('|');
+        }
+
+        return head.ToString();
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await _ingress.DisposeAsync();
+        _clients.Dispose();
+        _forwarder.Dispose();
+        _gate.Dispose();
+        await _web.DisposeAsync();
+        await _next.DisposeAsync();
+    }
+
+    private static Task EchoAsync(HttpContext context, string name)
+    {
+        IHeaderDictionary answer = context.Response.Headers;
+        answer["Got"] = $"{name} {SentTarget.Of(context)}";
+        foreach ((string header, StringValues values) in context.Request.Headers)
+        {
+            answer["Got-" + header] = values;
+        }
+
+        if (context.Request.Path == "/auth")
+        {
+            context.Response.StatusCode = int.Parse(context.Request.Headers["Status"].ToString(), CultureInfo.InvariantCulture);
+            (answer["User"], answer.Location) = ("anna", "https://login.example/");
+        }
+
+        return Task.CompletedTask;
+    }
+}
