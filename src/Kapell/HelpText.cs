@@ -19,7 +19,8 @@ internal static class HelpText
           join                make this machine a node of another one's cluster
           down                stop it and its containers; the data stays
           status              show whether it is up and healthy
-          config              show its settings, and where each came from
+          config              show its settings, and where each came from; --from-k3s translates those of k3s
+          check [FILE...]     list what in manifests, or in another cluster, would behave differently here
           logs [PART]         show the logs of its components
           invite              print the command that another machine joins with, as a node or as one more server
           kubeconfig          print the file that lets kubectl on another machine use the cluster

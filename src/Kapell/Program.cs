@@ -80,6 +80,8 @@ internal static class Program
             (message, cause) = (CommandFault.Explain(e, isVerbose), e);
         }
 
+        message = await SettingsCheck.ExplainAsync(cause, MachineClock.Current) ?? message;
+
         // Stack frames keep the form that editors link to.
         string trace = !isVerbose ? "" : "\n" + VisibleText.Entry($"{cause}").Replace("\n  |    at ", "\n   at ", StringComparison.Ordinal);
         try
@@ -151,6 +153,8 @@ internal static class Program
                     : throw new UpException("images are for containers, and those need Linux", "kapell up, for simulated nodes");
             case "cluster":
                 return await ClusterCommand.RunAsync(args, new QuietClock(MachineClock.Current), output);
+            case "check":
+                return await CheckCommand.RunAsync(args, MachineClock.Current, output, CancellationToken.None);
             case "why":
                 return await WhyCommand.RunAsync(args, MachineClock.Current, output, CancellationToken.None);
             case "console":

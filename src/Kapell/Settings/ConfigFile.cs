@@ -12,6 +12,7 @@ namespace Kapell.Cli.Settings;
 internal static class ConfigFile
 {
     public const string OfMachine = "/etc/kapell/config.yaml";
+    public const string NextStep = "correct the file, whose keys are the flags of kapell up --help";
     private static readonly string[] OnlyFlags = ["config", "detach", "name", "ignore-unsupported"];
 
     /// <summary>The file that is read without <c>--config</c>, if it exists.</summary>
@@ -29,19 +30,42 @@ internal static class ConfigFile
         && MountTable.RealPath(PathIn(Usual, "data-dir") ?? ClusterLayout.DefaultDataDir) == MountTable.RealPath(folder);
 
     /// <param name="flags">The flags of <c>kapell up</c>.</param>
-    /// <exception cref="UpException">The file is unreadable or invalid.</exception>
-    public static IReadOnlyList<SettingValue> Read(string file, SettingFlags flags) => Read(file, document =>
+    /// <param name="problems">Gets a message for each key that is left out.</param>
+    /// <exception cref="UpException">The file is unreadable, or no YAML.</exception>
+    public static IReadOnlyList<SettingValue> Read(string file, SettingFlags flags, List<string> problems) => Read(file, document =>
     {
         SettingsShape shape = SettingsShape.OfPaths(flags.Set.Names.Except(OnlyFlags).Select(n => (n, flags.Set.KindOf(n) switch
         {
             FlagKind.Bool => "bool",
             FlagKind.Number => "int",
             FlagKind.Duration => "duration",
-            _ => flags.Set.KindOf(n) == FlagKind.List || n == "disable" ? "any" : "scalar",
+            _ => flags.IsList(n) ? "any" : "scalar",
         })));
-        return document.Read(shape).Where(static s => s.Value is not null).Select(s => new SettingValue(s.Key,
-            SettingFlags.Absolute(s.Key, TextOf(document, s.Key, s.Value!, flags.SeparatorOf(s.Key)), FolderOf(file)),
-            document.Where(s.Key)[..^(s.Key.Length + 2)])).ToArray();
+        List<SettingValue> settings = [];
+        foreach ((string key, JsonNode? value) in document.Read(SettingsShape.Of("{'*': any}"), problems.Add))
+        {
+            if (!flags.Set.Names.Contains(key) && K3sKeys.Advice(key) is { } advice)
+            {
+                problems.Add($"{document.Where(key)}: {advice}");
+                continue;
+            }
+
+            try
+            {
+                document.Part("", new JsonObject { [key] = value?.DeepClone() }).Read(shape);
+                if (value is not null)
+                {
+                    string text = SettingFlags.Absolute(key, TextOf(document, key, value, flags.SeparatorOf(key)), FolderOf(file));
+                    settings.Add(new SettingValue(key, text, document.Where(key)[..^(key.Length + 2)]));
+                }
+            }
+            catch (FormatException e)
+            {
+                problems.Add(e.Message);
+            }
+        }
+
+        return settings;
     });
 
     /// <summary>Reads one path, whatever is wrong with the other keys, so that a cluster can still be stopped.</summary>
@@ -60,8 +84,7 @@ internal static class ConfigFile
         }
         catch (FormatException e)
         {
-            throw new UpException(e.Message,
-                "correct the file, whose keys are the flags of kapell up --help");
+            throw new UpException(e.Message, NextStep);
         }
     }
 

@@ -6,7 +6,7 @@ namespace Kapell.Cli.Settings;
 /// <summary>The flags of <c>up</c> or <c>join</c>, with the text form in which their values are saved and read from a file.</summary>
 internal sealed class SettingFlags(FlagSet set)
 {
-    private static readonly string[] Paths = ["data-dir", "config", "images", "apply", "registry-auth"];
+    private static readonly string[] Paths = ["data-dir", "config", "images", "apply", "registry-auth", "local-volumes-dir"];
     private readonly Dictionary<string, FlagValue<IReadOnlyList<string>>> _repeated = new(StringComparer.Ordinal);
 
     public FlagSet Set => set;
@@ -23,6 +23,8 @@ internal sealed class SettingFlags(FlagSet set)
 
     /// <summary>The values of a repeated flag. An empty one only replaces what was saved.</summary>
     public IEnumerable<string> Items(string name) => _repeated.GetValueOrDefault(name)?.Value.Where(static v => v.Length > 0) ?? [];
+
+    public bool IsList(string name) => set.KindOf(name) == FlagKind.List || name == "disable";
 
     public char SeparatorOf(string name) => _repeated.ContainsKey(name) ? '\n' : ',';
 

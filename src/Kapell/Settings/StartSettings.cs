@@ -35,9 +35,17 @@ internal sealed record StartSettings(IReadOnlyList<SettingValue> Values, IReadOn
         SettingValue[] earlier = [.. read(new ClusterLayout(folder))
             .Where(s => typed.Set.Names.Contains(s.Name) && !passing.Contains(s.Name))];
         string file = named ?? TextOf(earlier, "config") ?? (ConfigFile.IsUsualFor(folder) ? ConfigFile.Usual : "");
-        SettingValue[] filed = [.. (file.Length > 0 ? ConfigFile.Read(file, ofFile) : []).ExceptBy(given.Select(NameOf), NameOf)];
+        List<string> problems = [];
+        SettingValue[] filed =
+            [.. (file.Length > 0 ? ConfigFile.Read(file, ofFile, problems) : []).ExceptBy(given.Select(NameOf), NameOf)];
         SettingValue[] saved = [.. earlier.ExceptBy(given.Concat(filed).Select(NameOf), NameOf)];
         SettingValue[] all = [.. given, .. filed.Where(s => typed.Set.Names.Contains(s.Name)), .. saved];
+
+        if (problems.Count > 0)
+        {
+            RefusedSettings refused = new([.. all, new SettingValue("data-dir", folder, CommandLine)], problems);
+            throw refused.AttachTo(new UpException(string.Join("; ", problems), ConfigFile.NextStep));
+        }
 
         // An empty --config counts once, or the machine's file would be ignored for good.
         return new StartSettings([.. all.Where(static s => s.Name != "data-dir"), new SettingValue("data-dir", folder, CommandLine)], saved,
@@ -51,7 +59,14 @@ internal sealed record StartSettings(IReadOnlyList<SettingValue> Values, IReadOn
     {
         foreach (SettingValue setting in Values)
         {
-            flags.Take(setting);
+            try
+            {
+                flags.Take(setting);
+            }
+            catch (FlagException e)
+            {
+                throw Located(e);
+            }
         }
     }
 
@@ -63,9 +78,12 @@ internal sealed record StartSettings(IReadOnlyList<SettingValue> Values, IReadOn
     };
 
     /// <summary>Adds to a refusal where the flag that it begins with came from.</summary>
-    public FlagException Located(FlagException e) =>
-        Values.FirstOrDefault(s => s.From != CommandLine && e.Message.Split(' ', ':', '=')[0] == "--" + s.Name) is { } setting
-            ? new FlagException($"{setting.From}: {e.Message}") : e;
+    public FlagException Located(FlagException e)
+    {
+        SettingValue? setting = Values.FirstOrDefault(s => s.From != CommandLine && e.Message.Split(' ', ':', '=')[0] == "--" + s.Name);
+        FlagException located = setting is null ? e : new FlagException($"{setting.From}: {e.Message}");
+        return new RefusedSettings(Values, [located.Message]).AttachTo(located);
+    }
 
     private static string NameOf(SettingValue setting) => setting.Name;
 

@@ -21,6 +21,8 @@ internal static class ConfigCommand
                 + "that an earlier start saved, else the default. It checks the file, and shows what the next start would change.");
         DataDirFlag dataDir = new(flags, "The cluster's folder.");
         FlagValue<string> file = flags.String("config", "", "Check this file, instead of the one that the next start would read.");
+        FlagValue<string> k3s = flags.String("from-k3s", "",
+            "Print a configuration file for k3s' config.yaml, its drop-ins and registries.yaml in this folder.");
         ReportFormat format = new(flags);
         flags.Examples.Add("kapell config --config new.yaml");
         flags.Parse(args);
@@ -33,6 +35,13 @@ internal static class ConfigCommand
         if (flags.Arguments.Count > 0)
         {
             throw new FlagException($"unknown argument \"{flags.Arguments[0]}\"");
+        }
+
+        if (flags.WasSet("from-k3s"))
+        {
+            format.RefuseUnless(reports: false, "the settings in force");
+            await K3sTranslation.PrintAsync(k3s.Value, time, output);
+            return 0;
         }
 
         ClusterLayout layout = new((dataDir.IsGiven ? null : ConfigFile.PathIn(file.Value, "data-dir")) ?? dataDir.Value);

@@ -15,7 +15,7 @@ namespace Kapell.Cli.Up;
 internal sealed class NodeFlags
 {
     private const int NodeNameMax = 63;
-    private readonly FlagValue<string> _dataDir, _images, _node, _address, _interface;
+    private readonly FlagValue<string> _dataDir, _images, _node, _address, _interface, _volumes, _bind;
     private readonly FlagValue<IReadOnlyList<string>> _labels, _taints, _domains;
     private readonly SettingFlags _all;
     private readonly RuntimeFlags _runtime;
@@ -37,6 +37,7 @@ internal sealed class NodeFlags
         Install = flags.Bool("install", true, "Install missing Debian packages (when root).");
         _images = flags.String("images", ClusterLayout.DefaultImages,
             "Folder of image archives (OCI layouts in .tar) that the local registry serves.");
+        _volumes = flags.String("local-volumes-dir", "", "Keep the volumes of the class local-path below this folder, not in DIR/volumes.");
         _ready = flags.Duration("ready-timeout", TimeSpan.FromSeconds(90), "How long the node may take to become Ready.");
         flags.Group("Node and network");
         _node = flags.String("node-name", MachineName, "Name of the node: lower case letters, digits, '-' and '.', at most 63.");
@@ -45,6 +46,8 @@ internal sealed class NodeFlags
                 + "else the first.");
         _interface = flags.String("node-interface", "",
             "The interface whose address the node takes, while it has one. A new cluster takes that of the default route.");
+        _bind = flags.String("bind-address", "",
+            "Store, API server and kubelet listen on no other outside address than this one, which becomes the node's.");
         _labels = flags.List("node-label", [], "KEY=VALUE: labels of the node.");
         _taints = flags.List("node-taint", [], "KEY=VALUE:EFFECT: taints of the node.");
         _domains = flags.List("dns-domain", [], "DOMAIN=ADDRESS[:PORT]: the DNS server that this node's pods ask for one domain.");
@@ -105,12 +108,15 @@ internal sealed class NodeFlags
         CheckEach("dns-domain", _domains.Value, static d => ("." + d.Split('=')[0].TrimEnd('.'))
             .EndsWith(".cluster.local", StringComparison.Ordinal) ? "the cluster itself answers for cluster.local" : null);
         CheckEach("images", [_images.Value], static folder => folder.Length > 0 ? null : "name a folder");
+        string? bound = ReadBindAddress();
         return new ClusterOptions
         {
+            BindAddress = bound ?? IPAddress.Any.ToString(), IsBoundByUser = bound is not null, LocalVolumesDir = _volumes.Value,
             NodeInterface = _interface.Value, NodeLabels = _labels.Value, NodeTaints = _taints.Value, DnsDomains = _domains.Value,
             ComponentFlags = [.. ComponentFlag.Parts.SelectMany(c => _all.Items(c + "-arg").Select(a => ComponentFlag.Parse(c, a)))],
             DataDir = DataDir, Offline = _offline.Value, Images = Path.GetFullPath(_images.Value), NodeName = _node.Value,
-            NodeIp = IpFamilies.Canonical(_address.Value), MetricsAddress = IpFamilies.Canonical(_metrics.Value),
+            NodeIp = _address.Value.Length > 0 ? IpFamilies.Canonical(_address.Value) : bound ?? "",
+            MetricsAddress = IpFamilies.Canonical(_metrics.Value),
             // Callers run AddPorts and AddLogs before Read.
             KubeletPort = _kubelet!.Value, MirrorPort = _mirror!.Value, ReadyTimeout = _ready.Value,
             LogLevel = _verbosity!.Value >= 4 ? LogLevel.Debug : LogLevel.Information,
@@ -135,6 +141,27 @@ internal sealed class NodeFlags
             .Select(static s => s.Text),
         static name => (HostFacts.AddressOf(name) ?? HostFacts.AddressOf(name, isIpv6: true)) is null
             ? "this machine has no such interface with an address; see ip address" : null);
+
+    /// <returns>Null for all addresses.</returns>
+    private string? ReadBindAddress()
+    {
+        if (_bind.Value is "" or "0.0.0.0" or "::")
+        {
+            return null;
+        }
+
+        if (!IPAddress.TryParse(_bind.Value, out IPAddress? address) || IPAddress.IsLoopback(address))
+        {
+            throw new FlagException($"--bind-address \"{_bind.Value}\": must be an IP address that pods can reach, so not the loopback");
+        }
+
+        if (_address.Value.Length > 0 && IpFamilies.Canonical(_address.Value).Split(',')[0] != address.ToString())
+        {
+            throw new FlagException($"--bind-address {address}: must be the first address of --node-ip, at which other nodes connect");
+        }
+
+        return address.ToString();
+    }
 
     /// <summary>Validates the name early: if the API server refused it, the start would only time out waiting for the node.</summary>
     private static void CheckNodeName(string name)

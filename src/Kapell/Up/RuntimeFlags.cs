@@ -14,7 +14,7 @@ internal sealed partial class RuntimeFlags
 {
     private const string RuncShim = "io.containerd.runc.v2";
     private readonly SettingFlags _all;
-    private readonly FlagValue<IReadOnlyList<string>> _mirrors, _authorities, _plain, _runtimes;
+    private readonly FlagValue<IReadOnlyList<string>> _mirrors, _authorities, _plain, _unverified, _runtimes;
     private readonly FlagValue<string> _auth, _default;
     private readonly FlagValue<bool> _pulls, _seLinux;
     private readonly FlagValue<TimeSpan> _grace;
@@ -28,6 +28,7 @@ internal sealed partial class RuntimeFlags
         _mirrors = flags.List("registry-mirror", [], "REGISTRY=URL: a mirror that is asked first; * is every registry.");
         _authorities = flags.List("registry-ca", [], "HOST=FILE: a CA to trust for a registry or mirror; * is every host.");
         _plain = flags.List("plain-http-registry", [], "HOST:PORT of a registry without TLS.");
+        _unverified = flags.List("insecure-registry", [], "HOST:PORT of a registry or mirror whose certificate is not verified.");
         _auth = flags.String("registry-auth", "",
             "Docker's config.json with credentials for the pulls of all pods. Default: root's ~/.docker/config.json, except for mirrors.");
         flags.Group("Container runtime");
@@ -49,6 +50,7 @@ internal sealed partial class RuntimeFlags
             Mirrors = [.. _mirrors.Value.Select(Mirror)],
             Authorities = [.. _authorities.Value.Select(Authority)],
             PlainHttp = [.. _plain.Value.Select(static h => Host("plain-http-registry", h, mayBeAny: false))],
+            Unverified = [.. _unverified.Value.Select(static h => Host("insecure-registry", h, mayBeAny: false))],
             AuthFile = _auth.Value,
             Runtimes = [.. _runtimes.Value.Select(Runtime)],
             DefaultRuntime = _default.Value,

@@ -19,6 +19,7 @@ internal sealed class UpFlags
     private const int SimulatedNodesMax = 20_000;
     private readonly FlagValue<bool> _consul, _noNode, _hosting;
     private readonly FlagValue<string> _cluster, _service, _disable, _virtualIp, _simulated, _apply, _hostingImage;
+    private readonly FlagValue<string> _kubeconfigMode, _kubeconfigGroup;
     private readonly FlagValue<int> _voters, _etcd, _peer, _secure, _hostingPort;
     private readonly FlagValue<bool> _backupVolumes, _seccomp;
     private readonly FlagValue<IReadOnlyList<string>> _plugins, _runtime, _names, _classes, _proxies;
@@ -75,6 +76,9 @@ internal sealed class UpFlags
             "APIs to switch on or off, such as storagemigration.k8s.io/v1beta1=true, autoscaling/v1=false, api/beta=true. Beta APIs are "
                 + "off by default.");
         _seccomp = flags.Bool("seccomp-default", false, "Containers without a seccomp profile get containerd's default profile.");
+        _kubeconfigMode = flags.String("kubeconfig-mode", "",
+            "The mode of DIR/kubeconfig, whose readers administer the cluster. Default: 600, or 640 with --kubeconfig-group.");
+        _kubeconfigGroup = flags.String("kubeconfig-group", "", "The group of DIR/kubeconfig, by name or number.");
         Node.AddComponents(ComponentFlag.Parts);
         flags.Group("Ports");
         _etcd = flags.Int("etcd-port", 2379, "The store's client port.");
@@ -104,7 +108,9 @@ internal sealed class UpFlags
         string[] disabled = _disable.Value.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
         if (disabled.FirstOrDefault(d => !ClusterOptions.Parts.Contains(d)) is { } unknown)
         {
-            throw new FlagException($"--disable: there is no part \"{unknown}\"; it is one of {string.Join(", ", ClusterOptions.Parts)}");
+            string advice = K3sKeys.Parts.TryGetValue(unknown, out string? ours)
+                ? $"that part of k3s is called {ours} here" : $"it is one of {string.Join(", ", ClusterOptions.Parts)}";
+            throw new FlagException($"--disable: there is no part \"{unknown}\"; {advice}");
         }
 
         if (_voters.Value is not (3 or 5))
@@ -131,6 +137,11 @@ internal sealed class UpFlags
             throw new FlagException($"--{ofNode} needs a node, which --no-node leaves out");
         }
 
+        if (node.IsBoundByUser && ip is not null)
+        {
+            throw new FlagException("--virtual-ip needs an API server on all addresses; remove --bind-address");
+        }
+
         if (_hosting.Value)
         {
             _ = HostingCommand.Read($"localhost:{_hostingPort.Value}", _hostingImage.Value);
@@ -152,6 +163,7 @@ internal sealed class UpFlags
             ClusterCidr = IpFamilies.Canonical(_cluster.Value),
             ServiceCidr = IpFamilies.Canonical(_service.Value),
             TlsNames = names,
+            KubeconfigAccess = KubeconfigAccess.Parse(_kubeconfigMode.Value, _kubeconfigGroup.Value),
             IngressClasses = _classes.Value,
             TrustedProxies = _proxies.Value,
             ApplyFolder = _apply.Value,

@@ -23,6 +23,7 @@ internal sealed class ClusterCertificates(ClusterOptions options, ClusterLayout 
     {
         IReadOnlyList<string> made = _pki.Ensure(options.NodeName, nodeAddress, Cidr.Address(options.ServiceCidr, 1), moreNodes);
         Write(layout.Kubeconfig, "kubernetes-admin", "admin");
+        options.KubeconfigAccess?.Apply(layout.Kubeconfig);
         Write(layout.ConfFile("scheduler.kubeconfig"), "system:kube-scheduler", "scheduler");
         Write(layout.ConfFile("controller-manager.kubeconfig"), "system:kube-controller-manager", "controller-manager");
         Write(layout.ConfFile("simulated-nodes.kubeconfig"), ClusterUsers.SimulatedNodes, "simulated-nodes");

@@ -58,6 +58,7 @@ internal sealed class ClusterHost : IAsyncDisposable
         FormatStamp.Check(_layout, BuildFacts.Version);
         _lock = InstanceLock.Take(_layout);
         MachineCheck.Prepare(_layout);
+        new VolumesLink(_layout, options.LocalVolumesDir).Ensure();
         MachineCheck.Ports(_role.Ports);
         output.WriteLine($"kapell {BuildFacts.Version} in {_layout.DataDir}");
         foreach (IStartExtension extension in Extensions)

@@ -35,6 +35,15 @@ internal sealed record ClusterOptions
     /// <summary>The CIDRs of the proxies in front of the ingress.</summary>
     public IReadOnlyList<string> TrustedProxies { get; init; } = [];
 
+    /// <summary>See <see cref="VolumesLink"/>.</summary>
+    public string LocalVolumesDir { get; init; } = "";
+
+    /// <summary>Null keeps the administrator's kubeconfig private.</summary>
+    public KubeconfigAccess? KubeconfigAccess { get; init; }
+
+    /// <summary>True if the user has set <see cref="BindAddress"/>. It then applies neither to the loopback nor to the ingress.</summary>
+    public bool IsBoundByUser { get; init; }
+
     /// <summary>The user's own flags for components.</summary>
     public IReadOnlyList<ComponentFlag> ComponentFlags { get; init; } = [];
 

@@ -14,6 +14,8 @@ internal static class ComponentCheck
     /// <exception cref="FlagException">A flag is kapell's own, or the component refuses it.</exception>
     public static async Task RunAsync(ClusterOptions options, TimeProvider time)
     {
+        new VolumesLink(new ClusterLayout(options.DataDir), options.LocalVolumesDir).Check();
+
         // A plan with every component enabled, so that it also contains the flags that are set only with other settings.
         ComponentPlan plan = new(
             options with { ComponentFlags = [], Disabled = [], MetricsAddress = "127.0.0.1", ServiceCidr = "10.96.0.0/12" },

@@ -34,7 +34,9 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     private string Advertised => options.BindAddress == "0.0.0.0" ? nodeAddress : options.BindAddress;
 
     /// <summary>The address to listen on. IPv6's wildcard accepts IPv4 too.</summary>
-    private string Bound => options.BindAddress == "0.0.0.0" && DualStack.HasIpv6(podNetwork) ? "::" : options.BindAddress;
+    private string Bound => options.BindAddress == "0.0.0.0" ? Wildcard : options.BindAddress;
+
+    private string Wildcard => DualStack.HasIpv6(podNetwork) ? "::" : "0.0.0.0";
 
     /// <summary>The peer URL of this server's etcd member.</summary>
     public string PeerUrl => "https://" + DualStack.WithPort(Advertised, options.EtcdPeerPort);
@@ -58,10 +60,11 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     public IReadOnlyList<string> Etcd()
     {
         string own = $"{options.NodeName}={PeerUrl}";
+        string loopback = options.IsBoundByUser ? $",https://127.0.0.1:{options.EtcdPort}" : "";
         return WithOwn("etcd",
         [
             $"--name={options.NodeName}", $"--data-dir={layout.Etcd}",
-            $"--listen-client-urls=https://{DualStack.WithPort(Bound, options.EtcdPort)}", $"--advertise-client-urls={ClientUrl}",
+            $"--listen-client-urls=https://{DualStack.WithPort(Bound, options.EtcdPort)}{loopback}", $"--advertise-client-urls={ClientUrl}",
             $"--listen-peer-urls=https://{DualStack.WithPort(Bound, options.EtcdPeerPort)}", $"--initial-advertise-peer-urls={PeerUrl}",
             .. layout.Record.Read().Seed is { } others ? (string[])["--initial-cluster-state=existing", $"--initial-cluster={others},{own}"]
                 : [$"--initial-cluster={own}"],
@@ -87,6 +90,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         .. options.Runs("history") ? (string[])[$"--history-socket={options.HistorySocket ?? layout.HistorySocket}"] : [],
         "--audit-log-maxsize=100", "--audit-log-maxbackup=10", "--audit-log-maxage=30",
         $"--bind-address={(options.VirtualIp.Contains(':') && options.BindAddress == "0.0.0.0" ? "::" : Bound)}",
+        .. options.IsBoundByUser ? (string[])["--bind-loopback"] : [],
         $"--secure-port={options.SecurePort}", $"--advertise-address={DualStack.Primary(nodeAddress)}",
         $"--tls-cert-file={Pki("apiserver.crt")}", $"--tls-private-key-file={Pki("apiserver.key")}", $"--client-ca-file={Pki("ca.crt")}",
         $"--service-cluster-ip-range={options.ServiceCidr}",
@@ -237,7 +241,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         [$"--kubeconfig={Kubeconfig("loadbalancer")}", $"--node-ip={nodeAddress}", "--beside-other-servers",
             .. options.HasOwnAddress ? (string[])[$"--reserved-ports={string.Join(',', OwnPorts.Where(static p => p > 0))}"] : []];
 
-    private string[] IngressAddress => !options.HasOwnAddress ? [$"--bind-address={Bound}"]
+    private string[] IngressAddress => !options.HasOwnAddress ? [$"--bind-address={(options.IsBoundByUser ? Wildcard : Bound)}"]
         : [$"--bind-address={DualStack.Primary(nodeAddress)}", $"--http-port={options.IngressPorts.Http}",
             $"--https-port={options.IngressPorts.Https}"];
 

@@ -9,7 +9,7 @@ internal static class ManifestFiles
 {
     private static readonly string[] Endings = [".yaml", ".yml", ".json"];
 
-    public static bool IsManifest(string file) => Endings.Contains(Path.GetExtension(file));
+    public static bool IsManifest(string file) => Endings.Contains(Path.GetExtension(file), StringComparer.OrdinalIgnoreCase);
 
     /// <param name="place">A file, or a folder that is read recursively.</param>
     /// <exception cref="FileNotFoundException">The file is missing, or the folder has no manifests.</exception>

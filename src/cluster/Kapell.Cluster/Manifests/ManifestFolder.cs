@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
@@ -15,7 +16,7 @@ internal sealed class ManifestFolder(string folder, Func<KubeClient> connect, Ti
     public static readonly TimeSpan Every = TimeSpan.FromSeconds(2);
     private const int ShownMax = 3;
     private static readonly EnumerationOptions Visible = new() { RecurseSubdirectories = true, MaxRecursionDepth = 8 };
-    private readonly Dictionary<string, (long Length, DateTime Written)> _applied = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, string> _applied = new(StringComparer.Ordinal); // the SHA-256 of each file
     private readonly Dictionary<string, string[]> _objects = new(StringComparer.Ordinal); // by file
 
     /// <returns>What is applied, for the start's output.</returns>
@@ -54,11 +55,12 @@ internal sealed class ManifestFolder(string folder, Func<KubeClient> connect, Ti
         {
             try
             {
-                FileInfo real = new(File.ResolveLinkTarget(file, returnFinalTarget: true)?.FullName ?? file);
-                (long, DateTime) stamp = (real.Length, real.LastWriteTimeUtc);
+                // Nix, rsync and image builds can change a file and keep its size and time.
+                byte[] content = SettingsDocument.ReadBytes(file, File.OpenRead);
+                string stamp = Convert.ToHexString(SHA256.HashData(content));
                 if (_applied.GetValueOrDefault(file) != stamp)
                 {
-                    IReadOnlyList<JsonObject> objects = ManifestFiles.Parse(SettingsDocument.ReadBytes(file, File.OpenRead), file);
+                    IReadOnlyList<JsonObject> objects = ManifestFiles.Parse(content, file);
                     Claim(file, objects);
                     using KubeClient client = connect();
                     await new Applier(client, "kapell-apply", time).ApplyAsync(objects, "default", stopping);

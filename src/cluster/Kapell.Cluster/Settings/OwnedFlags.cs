@@ -39,6 +39,7 @@ internal static class OwnedFlags
         ("cgroup-driver cgroup-root", "kapell's containerd and kapell down use cgroupfs, below /kubepods"),
         ("node-labels", "use --node-label"), ("register-with-taints", "use --node-taint"), ("registry-auth", "use --registry-auth"),
         ("hostname-override etcd/name", "use --node-name"), ("node-ip advertise-address", "use --node-ip"),
+        ("apiserver/bind-address apiserver/bind-loopback kubelet/address", "use --bind-address"),
         ("cluster-cidr", "use --cluster-cidr"), ("service-cluster-ip-range", "use --service-cidr"),
         ("apiserver/secure-port", "use --secure-port"), ("kubelet/port", "use --kubelet-port"),
         ("etcd/listen-client-urls etcd/listen-peer-urls", "use --etcd-port and --etcd-peer-port"), ("keep-voters", "use --voters"),

@@ -21,7 +21,7 @@ internal sealed class RegistryHosts(ClusterLayout layout, RuntimeSettings settin
     {
         string[] registries = settings.NoPullsBy is not null ? [Any]
             : [.. settings.Mirrors.Select(static m => m.Registry).Concat(settings.Authorities.Select(static a => a.Host))
-                .Concat(settings.PlainHttp).Prepend(Any).Distinct()];
+                .Concat(settings.PlainHttp).Concat(settings.Unverified).Prepend(Any).Distinct()];
         foreach (string registry in registries)
         {
             string file = FileOf(registry);
@@ -57,13 +57,13 @@ internal sealed class RegistryHosts(ClusterLayout layout, RuntimeSettings settin
         }
 
         StringBuilder text = new(Heading);
-        text.Append(settings.PlainHttp.Contains(registry) ? $"server = {Quote("http://" + registry)}\n" : AuthoritiesOf(registry, ""));
+        text.Append(settings.PlainHttp.Contains(registry) ? $"server = {Quote("http://" + registry)}\n" : TrustOf(registry, ""));
         text.Append($"[host.{local}]\n{Pulls}");
         foreach (Uri url in settings.Mirrors.Where(m => m.Registry == registry)
             .Concat(settings.Mirrors.Where(static m => m.Registry == Any))
             .Select(static m => m.Url).Distinct())
         {
-            text.Append($"[host.{Quote(url.AbsoluteUri.TrimEnd('/'))}]\n{Pulls}{AuthoritiesOf(url.Authority, "  ")}");
+            text.Append($"[host.{Quote(url.AbsoluteUri.TrimEnd('/'))}]\n{Pulls}{TrustOf(url.Authority, "  ")}");
             text.Append(url.AbsolutePath.Split('/').Contains("v2") ? "  override_path = true\n" : "");
         }
 
@@ -75,6 +75,9 @@ internal sealed class RegistryHosts(ClusterLayout layout, RuntimeSettings settin
         && (text.Length == 0 || text.StartsWith(Heading, StringComparison.Ordinal));
 
     private string FileOf(string registry) => Path.Combine(FolderOf(layout), registry == Any ? "_default" : registry, "hosts.toml");
+
+    private string TrustOf(string host, string indent) =>
+        settings.Unverified.Contains(host) ? $"{indent}skip_verify = true\n" : AuthoritiesOf(host, indent);
 
     private string AuthoritiesOf(string host, string indent) =>
         settings.Authorities.Where(a => a.Host == host || a.Host == Any).Select(static a => Quote(a.File)).Distinct().ToArray()

@@ -17,6 +17,9 @@ internal sealed record RuntimeSettings
 
     public IReadOnlyList<string> PlainHttp { get; init; } = [];
 
+    /// <summary>The registries and mirrors whose certificates are not verified.</summary>
+    public IReadOnlyList<string> Unverified { get; init; } = [];
+
     /// <summary>Docker's <c>config.json</c>; empty for the kubelet's default.</summary>
     public string AuthFile { get; init; } = "";
 
@@ -40,5 +43,5 @@ internal sealed record RuntimeSettings
 
     /// <summary>True if the user has said how to reach a registry, so that a plain request says nothing about it.</summary>
     public bool Configures(string registry) => Mirrors.Select(static m => m.Registry).Concat(Authorities.Select(static a => a.Host))
-        .Concat(PlainHttp).Any(r => r == registry || r == AnyRegistry);
+        .Concat(PlainHttp).Concat(Unverified).Any(r => r == registry || r == AnyRegistry);
 }

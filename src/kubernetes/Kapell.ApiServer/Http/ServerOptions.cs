@@ -35,6 +35,9 @@ public sealed record ServerOptions
     /// <summary>The IP address to listen on.</summary>
     public string BindAddress { get; init; } = "0.0.0.0";
 
+    /// <summary>True to listen on 127.0.0.1 too.</summary>
+    internal bool BindsLoopback { get; init; }
+
     /// <summary>The HTTPS port to listen on.</summary>
     public int SecurePort { get; init; } = 6443;
 

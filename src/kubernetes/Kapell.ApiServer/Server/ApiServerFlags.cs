@@ -38,6 +38,8 @@ internal sealed class ApiServerFlags
         set.Group("Serving");
         FlagValue<int> port = set.Int("secure-port", 6443, "HTTPS port.");
         FlagValue<string> bind = set.String("bind-address", "0.0.0.0", "Address to listen on.");
+        FlagValue<bool> loopback = set.Bool("bind-loopback", false,
+            "Also listen on 127.0.0.1, beside one specific --bind-address. Not a flag of kube-apiserver.");
         FlagValue<string> advertise = set.String("advertise-address", "", "IP address at which the cluster reaches this server.");
         FlagValue<string> endpoints = set.Choice("endpoint-reconciler-type", "lease", ["lease", "master-count", "none", "single"],
             "Whether the live API servers reconcile the endpoints of the service kubernetes: lease and master-count do, none disables "
@@ -158,6 +160,7 @@ internal sealed class ApiServerFlags
             EncryptionProviderConfig = encryption.Value, AuditPolicyFile = auditPolicy.Value,
             AuditLogPath = auditLog.Value, HistorySocket = historySocket.Value, AuditWebhook = auditWebhook(),
             AuditLogLimits = (auditSize.Value, auditFiles.Value, auditDays.Value), SecurePort = port.Value,
+            BindsLoopback = loopback.Value,
             BindAddress = bind.Value, AdvertiseAddress = advertise.Value, KeepsEndpoints = endpoints.Value != "none",
             IsOnlyServer = endpoints.Value == "single",
             ShutdownDelay = delay.Value, GoawayChance = goaway.Value, TlsCertFile = cert.Value, TlsPrivateKeyFile = key.Value,

@@ -87,6 +87,11 @@ public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeP
         HttpsListener listener = ServingTls.Listener(options, time, log);
         listener.Http2 = connection => new Http2Server(connection, handle, options.Listener.StreamsMax, NetworkTime.Real, log).RunAsync();
         listener.AddTo(builder.WebHost, new IPEndPoint(IPAddress.Parse(options.BindAddress), options.SecurePort));
+        if (options.BindsLoopback)
+        {
+            listener.AddTo(builder.WebHost, new IPEndPoint(IPAddress.Loopback, options.SecurePort));
+        }
+
         new PolledSockets(NetworkTime.Real, isShared: true).AddTo(builder.Services);
         WebApplication app = builder.Build();
         app.Run(handle);

@@ -170,6 +170,20 @@ internal sealed class ImagePuller(
             {
                 // Try the next credential: this lets registry passwords be rotated without an outage.
             }
+            catch (RpcException refusal) when (request.Auth is not null && options.RegistryAuthFiles.Any(File.Exists)
+                && !cancellation.IsCancellationRequested)
+            {
+                // containerd uses the node's login for a mirror only if the request has no credentials.
+                request.Auth = null;
+                try
+                {
+                    return await cri.Images.PullImageAsync(request, cancellationToken: cancellation);
+                }
+                catch (RpcException) when (!cancellation.IsCancellationRequested)
+                {
+                    throw refusal; // The answer to the pod's own credentials says more.
+                }
+            }
         }
     }
 

@@ -12,7 +12,7 @@ namespace Kapell.Machinery.Settings;
 public sealed class SettingsDocument
 {
     private const int BytesMax = 16 << 20;
-    private const int ReportedMax = 10;
+    private const int ReportedMax = 200;
     private readonly JsonObject _root;
     private readonly string _path;
     private readonly IReadOnlyDictionary<string, long> _lines;

@@ -13,9 +13,14 @@ namespace Kapell.Kube.Tests.Kubelet;
 [Collection(nameof(SteppedTime))]
 public sealed class ImagePullerTests
 {
-    [Fact]
-    public async Task Every_matching_pull_secret_is_tried_until_one_is_accepted()
+    [Theory]
+    [InlineData("new", "old new")]
+    [InlineData("mirror", "old new spare mirror")]
+    public async Task Every_matching_pull_secret_and_then_the_mirrors_login_is_tried_until_one_is_accepted(string known, string asked)
     {
+        await using FileStream logins = new(Path.GetTempFileName(), FileMode.Open, FileAccess.Write, FileShare.ReadWrite, 0,
+            FileOptions.DeleteOnClose);
+        logins.Write("""{"auths":{"mirror.example":{"username":"mirror","password":"x"}}}"""u8);
         TestObjects objects = new();
         foreach (string user in (string[])["old", "new", "spare"])
         {
@@ -25,17 +30,18 @@ public sealed class ImagePullerTests
         }
 
         SteppedClock clock = new();
-        Registry registry = new("new");
+        Registry registry = new(known);
         using CriClient cri = new(registry, "registry", clock);
         ImagePuller puller = new(
             cri, new KubeletEvents(null, "n1", new TestLog()), objects, new CredentialProviders([], new("", clock), clock, new TestLog()),
-            new KubeletOptions { NodeName = "n1", RootDir = "", PodLogsDir = "", RuntimeEndpoint = "" }, clock);
+            new KubeletOptions { NodeName = "n1", RootDir = "", PodLogsDir = "", RuntimeEndpoint = "", RegistryAuthFiles = [logins.Name] },
+            clock);
         Pod pod = PodFixtures.Pod("""
             {"imagePullSecrets":[{"name":"old"},{"name":"new"},{"name":"spare"}],"containers":[{"name":"a","image":"r.example/app:1"}]}
             """);
         Image image = await puller.EnsureAsync(pod, pod.Containers[0], new PodSandboxConfig(), TestContext.Current.CancellationToken);
         Assert.Equal("r.example/app:1", image.Id);
-        Assert.Equal(["old", "new"], registry.Asked);
+        Assert.Equal(asked.Split(' '), registry.Asked);
     }
 
     [Fact]
@@ -69,8 +75,8 @@ public sealed class ImagePullerTests
 
         private PullImageResponse Pull(PullImageRequest request)
         {
-            Asked.Add(request.Auth.Username);
-            if (request.Auth.Username != known)
+            Asked.Add(request.Auth?.Username ?? "mirror"); // containerd falls back on the login in its own configuration
+            if (Asked[^1] != known)
             {
                 throw new RpcException(new Grpc.Core.Status(StatusCode.Unknown, "401 Unauthorized"));
             }
