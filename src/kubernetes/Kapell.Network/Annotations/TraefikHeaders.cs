@@ -23,6 +23,7 @@ internal static class TraefikHeaders
         AnnotationValue.Require(fields.List("allowedHosts").Length == 0, "allowedHosts is not enforced; name the hosts in the rules");
         fields.Skip("hostsProxyHeaders", "addVaryHeader"); // The first only serves allowedHosts, and Vary is sent whenever it matters.
         List<RequestStep> steps = into.Guard.Steps;
+        steps.AddRange(Custom(fields, "customResponseHeaders").Select(static h => new ResponseHeader(h.Name, h.Value)));
         foreach ((string header, string? field, string? option, string? usual) in Security)
         {
             string? given = field is null ? null : fields.Text(field);
@@ -34,7 +35,6 @@ internal static class TraefikHeaders
         }
 
         ReadTransportSecurity(fields, steps);
-        steps.AddRange(Custom(fields, "customResponseHeaders").Select(static h => new ResponseHeader(h.Name, h.Value)));
         steps.AddRange(Custom(fields, "customRequestHeaders").Select(static h => new RequestHeader(h.Name, h.Value)));
         if (fields.List("accessControlAllowOriginList") is [_, ..] origins)
         {

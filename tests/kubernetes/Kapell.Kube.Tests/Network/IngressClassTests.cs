@@ -152,6 +152,7 @@ public sealed class IngressClassTests : IAsyncDisposable
     [InlineData("addPrefix: {prefix: /x}", "/..%2Fa", "A: b", " 400 ")]
     [InlineData("replacePathRegex: {regex: '^/a/(.*)', replacement: /b/$1}", "/a/c", "A: b", "Got: web /b/c|")]
     [InlineData("headers: {frameDeny: true}", "/", "A: b", "|X-Frame-Options: DENY|")]
+    [InlineData("headers: {frameDeny: true, customResponseHeaders: {X-Frame-Options: own}}", "/", "A: b", "|X-Frame-Options: own|")]
     [InlineData("headers: {accessControlAllowOriginList: ['*']}", "/", "Origin: a", "|Access-Control-Allow-Origin: *|")]
     [InlineData("ipAllowList: {sourceRange: [192.0.2.0/24]}", "/", "X-Forwarded-For: 192.0.2.1", " 403 ")]
     [InlineData("basicAuth: {secret: s, headerField: U}", "/", IngressSite.Login + "|U: forged", "Got-U: ben|")]
