@@ -41,12 +41,12 @@ internal sealed class GuardAnnotations(IngressAnnotations into, AnnotationReader
         Steps.AddRange(logins);
     }
 
-    private static RequestText SignInUrl(string url, string parameter)
+    private static RequestText SignInUrl(string url, string parameter, NginxSnippet? snippet)
     {
         bool hasParameter = url.Split('?', '&').Skip(1).Any(pair => pair.StartsWith(parameter + "=", StringComparison.Ordinal));
         char separator = url.Contains('?') ? '&' : '?';
         string whole = hasParameter ? url : $"{url}{separator}{parameter}=$scheme%3A%2F%2F$http_host$escaped_request_uri";
-        return url.StartsWith('/') ? RequestText.Parse(AnnotationValue.Path(whole)) : RequestText.ParseUrl(whole);
+        return url.StartsWith('/') ? RequestText.Parse(AnnotationValue.Path(whole)) : RequestText.ParseUrl(whole, snippet?.Variables);
     }
 
     private IEnumerable<AddressList> ListsOf(string[] names, bool allows) =>
@@ -134,13 +134,15 @@ internal sealed class GuardAnnotations(IngressAnnotations into, AnnotationReader
     private ForwardAuthentication? ReadForwardLogin() => annotations.Read("auth-url", url =>
     {
         string parameter = annotations.Read("auth-signin-redirect-param", AnnotationValue.Name) ?? "rd";
-        RequestText? signIn = annotations.Read("auth-signin", text => text.Length == 0 ? null : SignInUrl(WithPort(text), parameter));
+        NginxSnippet? snippet = NginxSnippet.Read(into, annotations, "auth-snippet");
+        RequestText? signIn =
+            annotations.Read("auth-signin", text => text.Length == 0 ? null : SignInUrl(WithPort(text), parameter, snippet));
         string method = annotations.Choice("auth-method", "GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS") ?? "GET";
         string[]? vouched = annotations.Read("auth-response-headers",
             static text => Array.ConvertAll(AnnotationValue.List(text), AnnotationValue.Header));
         List<RequestHeader> headers = [];
         annotations.Use("auth-request-redirect", text => headers.Add(new("X-Auth-Request-Redirect", RequestText.Parse(text))));
-        headers.AddRange(NginxSnippet.Read(into, annotations, "auth-snippet")?.RequestHeaders ?? []);
+        headers.AddRange(snippet?.RequestHeaders ?? []);
         return new ForwardAuthentication(ServerUrl(url), vouched ?? []) { SignIn = signIn, Method = new(method), Headers = headers };
     });
 

@@ -10,6 +10,9 @@ internal sealed partial class NginxSnippet
     private readonly Dictionary<string, RequestText> _variables = [];
     private readonly List<string> _ignored = [];
 
+    /// <summary>The variables of <c>auth_request_set</c>. They are empty until a request is admitted.</summary>
+    public IReadOnlyDictionary<string, RequestText> Variables => _variables;
+
     public List<RequestHeader> RequestHeaders { get; } = [];
 
     /// <summary>In the order of steps, of which the first acts last.</summary>

@@ -51,7 +51,7 @@ internal sealed partial class RequestText
     }
 
     /// <exception cref="FormatException">The text is no HTTP URL of printable ASCII, or a variable is not supported.</exception>
-    public static RequestText ParseUrl(string text)
+    public static RequestText ParseUrl(string text, IReadOnlyDictionary<string, RequestText>? defined = null)
     {
         string example = Variable().Replace(text, static v => v.Groups["name"].Value switch
         {
@@ -66,7 +66,7 @@ internal sealed partial class RequestText
             throw new FormatException("must be an HTTP URL");
         }
 
-        return Parse(text);
+        return Parse(text, defined);
     }
 
     public static IEnumerable<string> VariablesIn(string text) => Variable().Matches(text).Select(static v => v.Groups["name"].Value);

@@ -57,6 +57,8 @@ public sealed class IngressClassTests : IAsyncDisposable
     [InlineData("", "Content-Length: 1048577", " 413 ")]
     [InlineData(Forward + "n/auth-signin: 'https://a.example?rm=$request_method'", "Status: 401",
         "?rm=GET&rd=http%3A%2F%2Fshop.example%2F|")]
+    [InlineData(Forward + "n/auth-signin: 'https://a.example?e=$e', n/auth-snippet: 'auth_request_set $e $upstream_http_e;'",
+        "Status: 401", "Location: https://a.example?e=&rd=")]
     [InlineData(Forward + "n/auth-response-headers: 'Set-Cookie,User'", "Status: 200|User: forged", "Got-User: anna|")]
     [InlineData(Forward + "n/auth-snippet: 'proxy_set_header Status $http_x_a;'", "Status: 200|X-A: 403", " 403 ")]
     [InlineData(Forward + Snippet + "'auth_request_set $u $upstream_http_user; proxy_set_header U $u;'", "Status: 200", "Got-U: anna|")]
