@@ -17,9 +17,14 @@ internal sealed class VolumesLink(ClusterLayout layout, string folder)
     // The subfolder keeps its name when the data folder moves.
     private bool IsDone => folder.Length == 0 || Path.GetDirectoryName(Current) == Path.GetDirectoryName(Target);
 
-    /// <exception cref="FlagException">The cluster has volumes in another place.</exception>
+    /// <exception cref="FlagException">The cluster has volumes in another place, or their disk is not mounted.</exception>
     public void Check()
     {
+        if (folder.Length > 0 && Current is { } linked && !Directory.Exists(Path.GetFullPath(linked, layout.DataDir)))
+        {
+            throw new FlagException($"--local-volumes-dir: {layout.Volumes} leads to {linked}, which is missing; mount its disk");
+        }
+
         if (IsDone)
         {
             return;

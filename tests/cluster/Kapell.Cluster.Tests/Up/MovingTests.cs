@@ -97,6 +97,8 @@ public sealed class MovingTests : IDisposable
         link.Ensure();
         Assert.True(File.Exists(Path.Combine(_folder, "disk", "kapell-" + Layout.Id, "pvc-1", "file")));
         Assert.Throws<FlagException>(new VolumesLink(Layout, Path.Combine(_folder, "other")).Ensure);
+        Directory.Delete(Path.Combine(_folder, "disk"), recursive: true);
+        Assert.Throws<FlagException>(link.Ensure);
     }
 
     [Fact]
