@@ -53,11 +53,11 @@ internal sealed class TraefikMiddlewares(IngressAnnotations into)
             $"only Middleware objects are read; name one as NAMESPACE-NAME{Provider}");
         KubeObject[] found = [.. into.Sources.Middlewares.Where(m => ReferenceTo(m.Namespace, m.Name) == reference)];
         AnnotationValue.Require(found.Length > 0, $"there is no such Middleware of {Group}/{Version}");
-        AnnotationValue.Require(found.Length == 1, "this name fits the Middlewares of several namespaces; rename one");
 
         // A Middleware can hold a token for the backend, so sharing it between tenants needs the administrator's consent.
-        AnnotationValue.Require(found[0].Namespace == into.Owner.Namespace || into.Sources.Classes.HasTraefik,
-            "a Middleware of another namespace needs --ingress-class traefik");
+        found = Array.FindAll(found, m => m.Namespace == into.Owner.Namespace || into.Sources.Classes.HasTraefik);
+        AnnotationValue.Require(found.Length > 0, "a Middleware of another namespace needs --ingress-class traefik");
+        AnnotationValue.Require(found.Length == 1, "this name fits the Middlewares of several namespaces; rename one");
         return found[0];
     }
 

@@ -19,7 +19,8 @@ internal sealed class IngressRules
     private readonly Dictionary<KubeObject, IngressAnnotations> _services = [];
     private readonly Dictionary<(string Namespace, string Host), Site> _sites;
     private readonly Dictionary<(string Namespace, string Host, string Path, string Type), Entry> _canaries = [];
-    private readonly HashSet<string> _namedHosts;
+    private readonly HashSet<string> _namedHosts, _tlsHosts;
+    private readonly HashSet<(string, string, string, string)> _usedCanaries = [];
 
     /// <param name="ingresses">The Ingresses, oldest first.</param>
     /// <param name="backend">Resolves a namespace and a service reference to its endpoints.</param>
@@ -32,6 +33,8 @@ internal sealed class IngressRules
         IngressAnnotations[] all = [.. ingresses.Select(ingress => IngressAnnotations.OfIngress(ingress, sources))];
         IngressAnnotations[] mains = [.. all.Where(static a => a.Canary is null)];
         _namedHosts = [.. all.SelectMany(HostsOf)];
+        _tlsHosts = [.. ingresses.SelectMany(static i => i.Spec.Items("tls")).SelectMany(static tls => tls.Items("hosts"))
+            .Select(static host => host.ToString())];
         _sites = mains.SelectMany(HostsOf, static (a, host) => (Key: (a.Owner.Namespace, host), Ingress: a))
             .GroupBy(static s => s.Key, static s => s.Ingress).ToDictionary(static g => g.Key, static g => Site.Of(g.Key.host, [.. g]));
         foreach (IngressAnnotations ingress in all)
@@ -52,7 +55,7 @@ internal sealed class IngressRules
             Add(entry);
         }
 
-        foreach (Entry canary in _canaries.Values)
+        foreach (Entry canary in _canaries.Values.Where(c => !_usedCanaries.Contains(c.Key)))
         {
             Unserved.Add((canary.Owner, $"the canary for {canary.Host}{canary.Path} gets no requests: no other Ingress of this namespace "
                 + "has a rule with the same host, path and pathType"));
@@ -108,7 +111,7 @@ internal sealed class IngressRules
         }
     }
 
-    private static bool NeedsRedirect(Entry entry, Site site, bool hasLogin)
+    private bool NeedsRedirect(Entry entry, Site site, bool hasLogin)
     {
         IngressAnnotations ingress = entry.Ingress;
         if (ingress.AllowsHttp || ingress.Tuning.IsPlainOnly)
@@ -121,7 +124,8 @@ internal sealed class IngressRules
         return isUsual || (hasLogin && HasCertificate(entry, site) && !redirectsItself);
     }
 
-    private static bool HasCertificate(Entry entry, Site site) => site.HasCertificate || Site.NamesInTls(entry.Owner, entry.Host);
+    private bool HasCertificate(Entry entry, Site site) =>
+        site.HasCertificate || Site.NamesInTls(entry.Owner, entry.Host) || _tlsHosts.Overlaps(Hostnames.Covering(entry.Host).Take(2));
 
     private Site SiteOf(string space, string host) => _sites.GetValueOrDefault((space, host)) ?? Site.Empty;
 
@@ -146,16 +150,12 @@ internal sealed class IngressRules
         string host = alias ?? entry.Host;
         Site site = SiteOf(entry.Owner.Namespace, entry.Host);
         GuardedRoute route = new(host, entry.Path, entry.Type, GuardsOf(entry, site));
-        if (route.Guards.Any(static g => g.Restricts && g != HttpsOnly))
-        {
-            Guarded.TryAdd(entry.Service, []);
-            Guarded[entry.Service].Add(route);
-        }
-
+        Register(entry.Service, route);
         IngressBackend backend = BackendOf(entry) with { Tuning = TuningOf(entry), Pattern = PatternOf(entry, site), Scope = route };
-        if (_canaries.Remove(entry.Key, out Entry? canary))
+        if (_canaries.TryGetValue(entry.Key, out Entry? canary))
         {
-            backend = backend with { Canary = CanaryOf(canary, backend) };
+            _usedCanaries.Add(entry.Key);
+            backend = backend with { Canary = CanaryOf(canary, backend, site) };
         }
 
         // The rules of a refused host are built too, because their guards also apply to routes.
@@ -172,6 +172,15 @@ internal sealed class IngressRules
         else
         {
             Rules.Add((host, entry.IsDefault ? rule with { Rank = default } : rule));
+        }
+    }
+
+    private void Register(ObjectKey service, GuardedRoute route)
+    {
+        if (route.Guards.Any(static g => g.Restricts && g != HttpsOnly))
+        {
+            Guarded.TryAdd(service, []);
+            Guarded[service].Add(route);
         }
     }
 
@@ -240,10 +249,10 @@ internal sealed class IngressRules
     }
 
     /// <returns>Null if a restriction of the canary cannot be enforced, which must not take the main rule down.</returns>
-    private CanarySplit? CanaryOf(Entry canary, IngressBackend main)
+    private CanarySplit? CanaryOf(Entry canary, IngressBackend main, Site site)
     {
         IngressGuard own = canary.Ingress.Guard.Restrictions;
-        IngressGuard[] guards = [.. new[] { own, ServiceOf(canary)?.Guard }.OfType<IngressGuard>().Where(static g => g.KeepsOut)];
+        List<IngressGuard> guards = [.. new[] { own, ServiceOf(canary)?.Guard }.OfType<IngressGuard>().Where(static g => g.Restricts)];
         if (guards.SelectMany(static g => g.Faults).FirstOrDefault() is { } fault)
         {
             Unserved.Add((canary.Owner, "the canary gets no requests: " + fault));
@@ -255,7 +264,18 @@ internal sealed class IngressRules
             Ignored.Add((canary.Owner, "the canary's restrictions apply beside those of the main Ingress; ingress-nginx ignores them"));
         }
 
-        GuardedRoute scope = new(canary.Host, canary.Path, canary.Type, guards);
+        if (guards.Exists(static g => g.HasLogin) && NeedsRedirect(canary, site, hasLogin: true))
+        {
+            guards.Add(HttpsOnly);
+        }
+
+        // Other rules and routes to the canary's Service get the guards of both Ingresses.
+        GuardedRoute scope = new(main.Scope!.Host, canary.Path, canary.Type, [.. main.Scope.Guards.Union(guards)]);
+        if (canary.Service != main.Service)
+        {
+            Register(canary.Service, scope);
+        }
+
         IngressBackend backend = BackendOf(canary) with { Tuning = main.Tuning, Pattern = main.Pattern, Scope = scope };
         return new CanarySplit(canary.Ingress.Canary!, backend); // Only the entries of canaries come here.
     }

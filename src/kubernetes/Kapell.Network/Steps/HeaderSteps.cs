@@ -17,6 +17,7 @@ internal sealed record RequestHeader(string Name, RequestText Value) : RequestSt
         }
         else
         {
+            visit.RemoveHeader(Name);
             change.Apply(visit.Request.Headers);
         }
 

@@ -63,7 +63,8 @@ internal sealed class Visit(HttpContext context, SentTarget target, IStepService
     public void RemoveHeader(string name)
     {
         string wanted = name.Replace('_', '-');
-        string[] sent = [.. Request.Headers.Keys.Where(k => k.Replace('_', '-').Equals(wanted, StringComparison.OrdinalIgnoreCase))];
+        bool Matches(string key) => key.Length == name.Length && key.Replace('_', '-').Equals(wanted, StringComparison.OrdinalIgnoreCase);
+        string[] sent = [.. Request.Headers.Keys.Where(Matches)];
         foreach (string spelling in sent)
         {
             Request.Headers.Remove(spelling);

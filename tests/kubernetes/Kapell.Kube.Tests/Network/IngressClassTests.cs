@@ -138,6 +138,25 @@ public sealed class IngressClassTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task A_canary_serves_an_alias_too_and_asks_for_its_own_login_only_over_HTTPS()
+    {
+        string canary = IngressSite.Ingress("kapell", Canary + "weight: '100', " + Basic, service: "next");
+        await _site.ServeAsync(canary, IngressSite.Ingress("nginx", "n/server-alias: b.example"));
+        Assert.Contains("Got: next", await _site.GetAsync("/", IngressSite.Login, "b.example"), StringComparison.Ordinal);
+        await _site.ServeAsync(canary, IngressSite.Ingress("kapell", "", hasTls: true));
+        Assert.Contains(" 308 ", await _site.GetAsync(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_header_that_the_ingress_sets_cannot_be_forged_with_underscores()
+    {
+        await _site.ServeAsync(IngressSite.Ingress("nginx", Snippet + "'proxy_set_header X-User anna;'"));
+        string answer = await _site.GetAsync("/", "X_User: forged");
+        Assert.Contains("Got-X-User: anna|", answer, StringComparison.Ordinal);
+        Assert.DoesNotContain("forged", answer, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Requests_in_progress_are_counted_for_each_address()
     {
         ClientLimits limits = new(_site.Clock);
