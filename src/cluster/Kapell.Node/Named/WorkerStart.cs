@@ -21,7 +21,7 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
     private static readonly string[] Inherited =
     [
         "offline", "pull-images", "registry-mirror", "registry-ca", "plain-http-registry", "registry-auth", "runtime", "default-runtime",
-        "containerd-setting", "dns-domain", "kubelet-arg", "proxy-arg", "ready-timeout",
+        "containerd-setting", "dns-domain", "kubelet-arg", "proxy-arg", "ready-timeout", "insecure-registry",
     ];
 
     private ClusterOptions Options => server.Options;
