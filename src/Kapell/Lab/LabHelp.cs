@@ -22,7 +22,7 @@ internal static class LabHelp
             ("wal NAME", "show the last records of a member's write-ahead log"),
         ]),
         ("What can happen to a machine (clients reach it at any time)", [
-            ("kill NAME", "the power fails"),
+            ("kill NAME", "it crashes; its disk keeps even unsynced writes"),
             ("start NAME", "it is back with the data that it had"),
             ("freeze NAME", "it is suspended, but keeps its connections"),
             ("wake NAME", "it resumes"),

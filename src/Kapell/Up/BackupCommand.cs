@@ -1,9 +1,12 @@
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Settings;
+using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Lifecycle;
 using Kapell.S3;
 using Kapell.Storage.Backups;
 
@@ -31,7 +34,7 @@ internal static class BackupCommand
                 + $"AWS_REGION hold the credentials. {S3Settings.RoleVariable}=web-identity, container or instance uses a role instead, "
                 + "with the variables that AWS defines for it.");
         DataDirFlag dataDir = new(flags, "The server's folder.");
-        FlagValue<bool> volumes = flags.Bool("backup-volumes", false, "With save: include this machine's local-path volumes.");
+        FlagValue<bool> volumes = flags.Bool("backup-volumes", false, "With save: include the local-path volumes of all nodes.");
         FlagValue<int> lockDays = flags.Int("lock-days", 0, "With copy-to: protect each copy with S3 Object Lock for this many days.");
         FlagValue<string> lockMode = flags.Choice("lock-mode", "governance", ["governance", "compliance"],
             "With --lock-days: in the mode compliance, not even the account's owner can delete a locked copy.");
@@ -103,10 +106,15 @@ internal static class BackupCommand
             Directory.CreateDirectory(layout.Backups);
         }
 
+        using KubeClient client = ClusterRequests.AsAdministrator(layout, (int)server["securePort"]!, time);
         string file = Path.GetFullPath(named ?? Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow())));
 
         // A survivor's store is worth saving before a recovery, but not under a name that dates it as current.
-        ClusterBackup backup = new(layout, time) { StaleTime = named is null ? null : () => BackupKeeper.LastConfirmed(layout, time) };
+        ClusterBackup backup = new(layout, time)
+        {
+            StaleTime = named is null ? null : () => BackupKeeper.LastConfirmed(layout, time),
+            Cluster = (client, server["nodeName"]!.ToString()),
+        };
         BackupFacts saved = await backup.SaveAsync(file, (int)server["etcdPort"]!, withVolumes, stopping); // always in a ready file
         output.WriteLine($"{file}: revision {saved.Revision}, {new FileInfo(file).Length >> 10} KiB"
             + (withVolumes ? ", with volumes" : ""));
@@ -119,9 +127,32 @@ internal static class BackupCommand
                 "kapell status shows the servers; save on one that has a quorum");
         }
 
+        await NameUncoveredClaimsAsync(client, withVolumes, output, stopping);
         if (named is null)
         {
             await copies.CopyNewestAsync(server["nodeName"]!.ToString(), stopping);
+        }
+
+        if (saved.LacksClaims)
+        {
+            throw new UpException("the backup is saved, but lacks the files of the claims above",
+                "start their nodes, or delete the claims and volumes of removed nodes; then save again");
+        }
+    }
+
+    private static async Task NameUncoveredClaimsAsync(KubeClient client, bool withVolumes, TextWriter output, CancellationToken stopping)
+    {
+        try
+        {
+            foreach (LocalClaim claim in (await LocalClaims.ListAsync(client, stopping)).Where(c => !withVolumes || !c.IsProvisioned))
+            {
+                string why = claim.IsProvisioned ? "see --backup-volumes" : "not of the storage class local-path";
+                output.WriteLine(VisibleText.Line($"left out: the files of {claim} ({why})"));
+            }
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            output.WriteLine(VisibleText.Line($"not checked which local volumes are left out: {Polling.Reason(e)}"));
         }
     }
 

@@ -82,6 +82,16 @@ internal static class BackupSource
         return ClusterBackup.Choose(source, phrase, until, acceptDamage);
     }
 
+    /// <summary>Warns if a restore ends long before the requested time.</summary>
+    public static void WarnOfGap(BackupFacts reached, DateTimeOffset? at, TextWriter output)
+    {
+        if (at is { } moment && moment != Timeline.End && moment - reached.Time > Timeline.StepMax)
+        {
+            output.WriteLine($"warning: the change log has no record after {reached.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z and up to the "
+                + "requested time: the server was down or cut off, or its clock was wrong. --at now restores the whole log");
+        }
+    }
+
     /// <summary>The phrase in <see cref="PhraseVariable"/>, or else this server's.</summary>
     public static string PhraseOn(ClusterLayout layout)
     {

@@ -4,8 +4,11 @@ using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
+using Kapell.Lifecycle;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cli.Up;
 
@@ -24,19 +27,23 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
         return AsideCluster.UseScratchAsync(layout, source, async (scratch, stopping) =>
         {
             string file = BackupSource.Choose(await BackupSource.FetchAsync(source, scratch, withLog: false, stopping), phrase,
-                time.GetUtcNow(), null);
+                Timeline.End, null);
             Dictionary<string, byte[]> digests = [];
             BackupFacts facts;
 
             // The digests are taken before the API server starts, because it writes objects of its own.
             await using (AsideCluster aside = await AsideCluster.OpenAsync(Path.Combine(scratch, "cluster"), file, phrase,
-                DateTimeOffset.MaxValue, time, stopping, inspect: snapshot => digests = BackupReplay.Digests(snapshot)))
+                Timeline.End, time, stopping, inspect: snapshot => digests = BackupReplay.Digests(snapshot)))
             {
                 facts = aside.Facts;
                 KubeList secrets = await aside.Client.ListAsync(Resources.Secrets, "", stopping);
                 output.WriteLine($"{source} restores to revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z: "
                     + $"{CountedNoun.Of(digests.Count, "key")}, {CountedNoun.Of(secrets.Items.Count, "Secret")} decrypted, "
                     + $"{CountedNoun.Of(facts.Volumes.Count, "volume")} read");
+                foreach (LocalClaim claim in await LocalClaims.ListAsync(aside.Client, stopping))
+                {
+                    output.WriteLine(VisibleText.Line($"{(facts.Volumes.Contains(claim.Volume) ? "with the" : "no")} files of {claim}"));
+                }
             }
 
             output.WriteLine(await CompareAsync(ClusterBackup.ReadHead(file, phrase).State, facts.Revision, digests, stopping));

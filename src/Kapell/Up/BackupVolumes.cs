@@ -1,4 +1,6 @@
+using Kapell.Base;
 using Kapell.Cluster.Backups;
+using Kapell.Lifecycle;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
@@ -10,24 +12,38 @@ internal sealed class BackupVolumes(string folder, string backup, string phrase,
 {
     // The staging folder is on the volumes' file system, so that a rename completes a volume. No volume's name begins with a dot.
     private readonly string _staging = Path.Combine(folder, ".restoring");
-    private bool _isStaged;
 
     public string PathOf(string volume) => Path.Combine(folder, volume);
 
     public bool IsOnDisk(string volume) => Directory.Exists(PathOf(volume)) && Directory.EnumerateFileSystemEntries(PathOf(volume)).Any();
 
+    public VolumeContent Look(string volume)
+    {
+        if (!Directory.Exists(PathOf(volume)))
+        {
+            return VolumeContent.Missing;
+        }
+
+        return IsOnDisk(volume) ? VolumeContent.Files : VolumeContent.Empty;
+    }
+
     public bool IsSaved(string volume) => saved.Contains(volume);
 
-    /// <param name="upcoming">All volumes that may be restored. The first call extracts them, so that the backup is read once.</param>
-    public async Task RestoreAsync(string volume, IEnumerable<string> upcoming)
+    /// <summary>Restores a volume on another node.</summary>
+    public async Task SendAsync(LocalClaim claim, NodeVolumes nodes, CancellationToken stopping)
     {
-        if (!_isStaged)
+        await StageAsync(claim.Volume);
+        if (!Platform.IsLinux)
         {
-            Dispose(); // An interrupted restore may have left files.
-            HashSet<string> wanted = [.. upcoming.Where(v => !IsOnDisk(v))];
-            await ClusterBackup.ExtractAsync(backup, phrase, null, _staging, wanted.Contains);
-            _isStaged = true;
+            throw new PlatformNotSupportedException("local volumes need Linux");
         }
+
+        await nodes.FillAsync(claim, _staging, stopping);
+    }
+
+    public async Task RestoreAsync(string volume)
+    {
+        await StageAsync(volume);
 
         if (Directory.Exists(PathOf(volume)))
         {
@@ -38,4 +54,11 @@ internal sealed class BackupVolumes(string folder, string backup, string phrase,
     }
 
     public void Dispose() => FolderTree.Delete(_staging);
+
+    /// <summary>Extracts one volume at a time, because those of all nodes may not fit on this disk.</summary>
+    private async Task StageAsync(string volume)
+    {
+        Dispose(); // The last volume, or an interrupted restore, may have left files.
+        await ClusterBackup.ExtractAsync(backup, phrase, null, _staging, name => name == volume);
+    }
 }

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Core.Volumes;
 using Kapell.Machinery;
 
@@ -10,7 +11,8 @@ namespace Kapell.Cli.Up;
 
 /// <summary>Finds the data of a restored claim: in its retained volume, on this machine's disk, or in the backup.</summary>
 /// <param name="node">The name of this server's node.</param>
-internal sealed class ClaimRestore(BackupObjects backup, KubeClient live, BackupVolumes files, string node, bool isDryRun)
+internal sealed class ClaimRestore(
+    BackupObjects backup, KubeClient live, BackupVolumes files, NodeVolumes nodes, string node, bool isDryRun)
 {
     /// <summary>The annotations of a finished binding. With them, the binder would take a new claim for lost.</summary>
     private static readonly string[] Binding = [VolumeAnnotations.BindCompleted, VolumeAnnotations.BoundByController,
@@ -40,7 +42,8 @@ internal sealed class ClaimRestore(BackupObjects backup, KubeClient live, Backup
         if (await BackupObjects.FindAsync(live, Resources.PersistentVolumes, key, stopping) is { } retained)
         {
             await ReserveAsync(retained, reference, stopping);
-            return $"with its volume {key.Name}, which still exists";
+            string? refilled = files.IsSaved(key.Name) ? await RefillAsync(retained, stopping) : null;
+            return refilled ?? $"with its volume {key.Name}, which still exists";
         }
 
         KubeObject? saved = await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, key, stopping);
@@ -57,6 +60,62 @@ internal sealed class ClaimRestore(BackupObjects backup, KubeClient live, Backup
             : $"with its volume {key.Name}, whose storage is not in the backup and must still exist";
         await live.CreateAsync(Resources.PersistentVolumes, new ObjectKey("", ""), volume, Options, stopping);
         return note;
+    }
+
+    /// <summary>Brings back the lost files of a claim that exists.</summary>
+    /// <returns>What was done; null if nothing is lost.</returns>
+    /// <exception cref="UpException">The files are lost and not in the backup, or the claim's node cannot be asked.</exception>
+    public async Task<string?> MendAsync(KubeObject claim, CancellationToken stopping)
+    {
+        string name = claim.Spec.Text("volumeName");
+        if (name.Length == 0)
+        {
+            return null;
+        }
+
+        KubeObject? volume = await BackupObjects.FindAsync(live, Resources.PersistentVolumes, new ObjectKey("", name), stopping);
+        return volume is null ? null : await RefillAsync(volume, stopping);
+    }
+
+    private async Task<string?> RefillAsync(KubeObject volume, CancellationToken stopping)
+    {
+        if (LocalClaims.Of(volume) is not { IsProvisioned: true } claim)
+        {
+            return null;
+        }
+
+        try
+        {
+            VolumeContent content = claim.Node == node ? files.Look(claim.Volume) : await nodes.LookAsync(claim, stopping);
+            bool isSaved = files.IsSaved(claim.Volume);
+            if (content == VolumeContent.Files || (content == VolumeContent.Empty && !isSaved))
+            {
+                return null;
+            }
+
+            if (!isSaved)
+            {
+                throw new UpException($"its files on {claim.Node} are lost, and the backup has none", "choose a backup with volumes");
+            }
+
+            if (!isDryRun)
+            {
+                await (claim.Node == node ? files.RestoreAsync(claim.Volume) : files.SendAsync(claim, nodes, stopping));
+            }
+
+            return $"its lost files on {claim.Node} come from the backup; restart the pods that use it";
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            if (!files.IsSaved(claim.Volume))
+            {
+                return null; // The backup has nothing to give to that node.
+            }
+
+            throw new UpException($"its files on {claim.Node} cannot be checked or written: {Polling.Reason(e)}. If that node is lost, "
+                + $"delete the claim and the volume {claim.Volume}: the backup's files then come to this server",
+                "run the same command again");
+        }
     }
 
     private static bool IsDeletedWithClaim(KubeObject volume) => volume.Spec.Text("persistentVolumeReclaimPolicy") == "Delete"
@@ -90,11 +149,7 @@ internal sealed class ClaimRestore(BackupObjects backup, KubeClient live, Backup
     private async Task<string> MoveHereAsync(string name, JsonObject spec)
     {
         spec.ObjectOrNew("local")["path"] = files.PathOf(name);
-        foreach (JsonObject hostname in spec.Object("nodeAffinity", "required").Items("nodeSelectorTerms")
-            .SelectMany(static term => term.Items("matchExpressions")))
-        {
-            hostname["values"] = new JsonArray(node);
-        }
+        VolumeRelocation.TieTo(node, spec);
 
         if (files.IsOnDisk(name))
         {
@@ -103,7 +158,7 @@ internal sealed class ClaimRestore(BackupObjects backup, KubeClient live, Backup
 
         if (!isDryRun)
         {
-            await files.RestoreAsync(name, backup.Selected.Select(static o => o.Value.Spec.Text("volumeName")));
+            await files.RestoreAsync(name);
         }
 
         return "with its files from the backup";

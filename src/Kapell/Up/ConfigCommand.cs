@@ -64,6 +64,20 @@ internal static class ConfigCommand
         return 0;
     }
 
+    /// <returns>Why the next start would refuse a machine's settings; null if it would accept them.</returns>
+    public static async Task<string?> FaultOfNextStartAsync(ClusterLayout layout, TimeProvider time)
+    {
+        try
+        {
+            await NextAsync(["--data-dir=" + layout.DataDir], File.Exists(layout.JoinedFile), time);
+            return null;
+        }
+        catch (Exception e) when (e is UpException or FlagException or IOException or UnauthorizedAccessException)
+        {
+            return (e as UpException)?.Why ?? e.Message;
+        }
+    }
+
     private static async Task<IReadOnlyList<SettingValue>> NextAsync(string[] args, bool isWorker, TimeProvider time)
     {
         // Neither parser returns null without --help.

@@ -187,8 +187,25 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
 
         if (!replaces && await BackupObjects.FindAsync(live, item.Resource.Id, item.Value.Key, stopping) is { } existing)
         {
-            Action<string> say = existing.IsDeleting ? title => report.Failed(title, "it is still being deleted") : report.Exists;
-            say(item.Title);
+            if (existing.IsDeleting)
+            {
+                report.Failed(item.Title, "it is still being deleted");
+            }
+            else if (item.Resource.BuiltIn == "persistentvolumeclaims"
+                && await claims.MendAsync(existing, stopping) is { } mended)
+            {
+                report.Restored(item.Title, mended);
+            }
+            else
+            {
+                report.Exists(item.Title);
+                string volume = item.Value.Spec.Text("volumeName");
+                if (item.Resource.BuiltIn == "persistentvolumeclaims" && volume.Length > 0 && volume != existing.Spec.Text("volumeName"))
+                {
+                    report.Note(item.Title, $"it was created anew, so the files of its former volume {volume} are left out");
+                }
+            }
+
             return false;
         }
 

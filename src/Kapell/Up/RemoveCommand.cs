@@ -18,6 +18,8 @@ internal static class RemoveCommand
         FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromMinutes(5), "How long the eviction of its pods may take.");
         FlagValue<bool> keep = flags.Bool("keep-keys", false,
             "Do not rotate the cluster's keys after removing a server. Safe only if you control that server's disk, which holds them.");
+        FlagValue<bool> abandons = flags.Bool("abandon-volumes", false,
+            "Remove the machine although it has local volumes. Their files stay on its disk, out of the cluster's reach.");
         flags.Examples.Add("kapell remove server3");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -33,7 +35,7 @@ internal static class RemoveCommand
 
         ClusterLayout layout = new(dataDir.Value);
         OperationRunner runner = RunningServer.Runner(layout, await InviteCommand.RunningAsync(layout, stopping), time, output);
-        Removal removal = new(flags.Arguments[0], keep.Value, timeout.Value);
+        Removal removal = new(flags.Arguments[0], keep.Value, timeout.Value) { AbandonsVolumes = abandons.Value };
         await runner.RunAsync(removal, stopping);
         if (removal.IsRotationDue)
         {

@@ -42,7 +42,7 @@ internal static class RestoreCommand
         FlagValue<string> moment = flags.String("at", "",
             $"Also apply the changes in the backup's log (FILE{BackupLog.Ending}) up to this moment: now, {PastTime.Examples}.");
         FlagValue<bool> isCopy = flags.Bool("copy", false,
-            "Restore although the backup's cluster still runs, as a second cluster with the same keys. Use an address of its own.");
+            "Restore as a second cluster beside the backup's: with keys of its own, and without the original's nodes and virtual IP.");
         flags.Examples.Add("kapell restore /mnt/usb/cluster.backup && kapell up");
         flags.Examples.Add("kapell restore /mnt/old-disk/backups --at now && kapell up");
         flags.Examples.Add("kapell restore --at \"10 minutes ago\" --only shop/deployment");
@@ -55,7 +55,12 @@ internal static class RestoreCommand
         }
 
         ClusterLayout layout = new(dataDir.Value);
-        DateTimeOffset? at = moment.Value.Length > 0 ? PastTime.Parse(moment.Value, time.GetUtcNow(), time.LocalTimeZone) : null;
+        DateTimeOffset? at = moment.Value.Trim().ToLowerInvariant() switch
+        {
+            "" => null,
+            "now" => Timeline.End,
+            _ => PastTime.Parse(moment.Value, time.GetUtcNow(), time.LocalTimeZone),
+        };
         string source = flags.Arguments is [var given] ? given : flags.Arguments.Count == 0 && at is not null ? layout.Backups
             : throw new FlagException("name the one backup, or a moment with --at");
         Action<string>? acceptDamage = acceptsDamage.Value ? why => output.WriteLine($"warning: {why}") : null;
@@ -91,13 +96,34 @@ internal static class RestoreCommand
             file = BackupSource.Choose(file, phrase, at, acceptDamage);
             ClusterState state = ClusterBackup.ReadHead(file, phrase).State;
             BackupFacts facts = null!; // set by BuildAsync
+            IReadOnlyList<LocalClaim> claims = [];
             async Task BuildAsync(HostStep step, CancellationToken stopping)
             {
+                if (step is ReplaceIdentity)
+                {
+                    IEnumerable<string> dropped = new CopyIdentity(layout).Replace().Select(static flag => "--" + flag);
+                    output.WriteLine("the copy gets its own CAs and recovery phrase. Left with the original: "
+                        + string.Join(", ", ["its nodes", "its invitations", .. dropped]));
+                    return;
+                }
+
+                new CopyIdentity(layout).Forget();
                 FolderTree.Delete(layout.NextEtcd); // left by an interrupted restore
-                ClusterBackup reader = new(layout, time) { AcceptDamage = acceptDamage };
+                ClusterBackup reader =
+                    new(layout, time) { AcceptDamage = acceptDamage, ExtractsOtherNodes = isCopy.Value };
                 facts = await reader.RestoreAsync(file, phrase, at, own, async (snapshot, changes) =>
                 {
-                    BackupReplay.Run(snapshot, changes, new VolumeRelocation(layout.Volumes, isCopy.Value));
+                    VolumeRelocation volumes = new(layout.Volumes, isCopy.Value) { Node = isCopy.Value ? node.Value : null };
+                    BackupReplay.Run(snapshot, changes, volumes);
+                    if (isCopy.Value)
+                    {
+                        foreach (string key in CopyObjects.Detach(snapshot, node.Value))
+                        {
+                            output.WriteLine(VisibleText.Line($"left out: {key}, which is encrypted or protobuf, and cannot be detached"));
+                        }
+                    }
+
+                    claims = BackupReplay.Claims(snapshot);
                     ClusterOptions options = UpOptions.AsLastStarted(layout);
                     string host = MachineNode.AddressOf(options, PodCidrFiles.Kept(layout));
                     await StoreRestore.RunAsync(snapshot, layout.NextEtcd, options.NodeName,
@@ -119,6 +145,9 @@ internal static class RestoreCommand
                 }.RunAsync(new Restoration(state.Servers, state.Epoch, isCopy.Value), CancellationToken.None);
             }
 
+            BackupSource.WarnOfGap(facts, at, output);
+            NameClaimsLeftOut(
+                claims.Where(c => c.Node != node.Value || !Path.Exists(Path.Combine(layout.Volumes, c.Volume))), facts, output);
             output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "
                 + $"{layout.DataDir}{(facts.HasVolumes ? ", with volumes" : "")}, epoch {state.Epoch.Number + 1}\n"
                 + $"  next: kapell up --data-dir {layout.DataDir}");
@@ -142,6 +171,17 @@ internal static class RestoreCommand
         catch (InvalidDataException e)
         {
             throw new UpException($"{source} cannot be restored: {e.Message}", "kapell backup list, on a server, shows others");
+        }
+    }
+
+    private static void NameClaimsLeftOut(IEnumerable<LocalClaim> claims, BackupFacts backup, TextWriter output)
+    {
+        foreach (LocalClaim claim in claims)
+        {
+            string advice = backup.Volumes.Contains(claim.Volume)
+                ? $"if that node has lost them: kapell restore FILE --only {claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal)}"
+                : "the backup has none";
+            output.WriteLine(VisibleText.Line($"left out: the files of {claim}; {advice}"));
         }
     }
 

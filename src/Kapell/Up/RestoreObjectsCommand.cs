@@ -29,6 +29,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, string only, b
                 acceptDamage);
             await using AsideCluster aside =
                 await AsideCluster.OpenAsync(Path.Combine(scratch, "cluster"), file, phrase, at, time, stopping, acceptDamage);
+            BackupSource.WarnOfGap(aside.Facts, at, output);
             RestoreReport report = new(output);
             BackupObjects backup = await BackupObjects.ReadAsync(aside.Client, words[0], words.ElementAtOrDefault(1) ?? "",
                 words.ElementAtOrDefault(2) ?? "", report, stopping);
@@ -36,7 +37,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, string only, b
             // A server's ready file always has its port and its node's name.
             using KubeClient live = ClusterRequests.AsAdministrator(layout, (int)server["securePort"]!, time);
             using BackupVolumes files = new(layout.Volumes, file, phrase, aside.Facts.Volumes);
-            ClaimRestore claims = new(backup, live, files, server["nodeName"]!.ToString(), isDryRun);
+            ClaimRestore claims = new(backup, live, files, new NodeVolumes(live, layout, time), server["nodeName"]!.ToString(), isDryRun);
             await new ObjectRestore(backup, live, claims, report, isDryRun).RunAsync(stopping);
             report.End(aside.Facts.Time, isDryRun);
         });

@@ -90,7 +90,7 @@ internal static class StatusCommand
             return 1;
         }
 
-        bool well = await (facts["server"] is null ? ShowPartsAsync(layout, facts, output) : ShowJoinedAsync(layout, facts, output));
+        bool well = await (facts["server"] is null ? ShowPartsAsync(layout, facts, time, output) : ShowJoinedAsync(layout, facts, output));
         foreach ((string duty, string fault) in Duties.FaultsOf(layout).Where(static f => f.Key != "disk")) // shown above, as it is now
         {
             Write(output, duty, ["fails: " + UpException.Show(fault)]);
@@ -112,7 +112,7 @@ internal static class StatusCommand
         }
     }
 
-    private static async Task<bool> ShowPartsAsync(ClusterLayout layout, JsonNode facts, TextWriter output)
+    private static async Task<bool> ShowPartsAsync(ClusterLayout layout, JsonNode facts, TimeProvider time, TextWriter output)
     {
         int etcdPort = (int)facts["etcdPort"]!;
         int securePort = (int)facts["securePort"]!;
@@ -124,13 +124,15 @@ internal static class StatusCommand
             || Show(output, "store", $"https://127.0.0.1:{etcdPort}", await store.TryGetAsync("/health", CancellationToken.None));
         if (ours)
         {
-            Facts seen = await RunningServer.Runner(layout, facts, TimeProvider.System, output)
+            Facts seen = await RunningServer.Runner(layout, facts, time, output)
                 .ObserveAsync(new ClusterStatus(withApi: true), CancellationToken.None);
             ServerReport servers = ServerReport.Of(seen);
             string[] others = [.. ClusterStatus.OtherStores(seen)];
             Write(output, "servers", [.. servers.Lines, .. others]);
             Write(output, "keys", [.. ClusterStatus.KeyWarnings(seen)]);
-            well &= servers.IsWell && others.Length == 0;
+            string[] skew = [.. ClusterStatus.ClockWarnings(seen)];
+            Write(output, "clock", skew);
+            well &= servers.IsWell && others.Length == 0 && skew.Length == 0;
             FileInfo? newest = BackupKeeper.List(layout) is [{ } first, ..] ? first : null;
             Write(output, "backup", [.. newest is null ? []
                 : (string[])[$"of {newest.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z in {layout.Backups}"],

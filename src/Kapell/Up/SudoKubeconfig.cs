@@ -113,7 +113,7 @@ internal sealed class SudoKubeconfig(string user, ClusterOptions options, TextWr
         }
 
         using Process shell = Process.Start(start)!;
-        ProcessResult result = await ChildProcess.FinishAsync(shell, "", stopping);
+        ProcessResult result = await ChildProcess.FinishAsync(shell, "", TimeSpan.FromMinutes(1), stopping);
         return result.ExitCode == 0 ? Path.Combine(folder, "config") : throw new IOException(result.Error.Trim());
     }
 }

@@ -22,6 +22,7 @@ internal static class UpCommand
             return 0;
         }
 
+        FixedRanges.ForgetUnused(new ClusterLayout(options.Cluster.DataDir));
         string pods = IpFamilies.Check(options.Cluster);
         await CheckStartAsync(options.Cluster, options.Settings, time);
         if (options.Detach)
@@ -137,6 +138,9 @@ internal static class UpCommand
         NodePath.RefuseIfMovedWhileRunning(new ClusterLayout(options.DataDir));
         try
         {
+            bool setsServices = settings.Values.Any(static s => s.Name == "service-cidr"); // the options of a join have only a default
+            FixedRanges.Check(setsServices ? options : options with { ServiceCidr = "" });
+
             await ComponentCheck.RunAsync(options, time);
         }
         catch (FlagException e)
@@ -149,6 +153,7 @@ internal static class UpCommand
     public static async Task<int> RunAsync(string command, ClusterHost host, ClusterLayout layout, TextWriter output)
     {
         ServiceManager manager = ServiceManager.Take();
+        host.CheckSettings = () => ConfigCommand.FaultOfNextStartAsync(layout, TimeProvider.System);
         await using (host)
         {
             await Foreground.RunAsync(async stopping =>

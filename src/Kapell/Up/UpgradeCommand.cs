@@ -37,6 +37,11 @@ internal static class UpgradeCommand
 
         ClusterLayout layout = new(dataDir.Value);
         JsonNode facts = await InviteCommand.RunningAsync(layout, stopping);
+        if (await ConfigCommand.FaultOfNextStartAsync(layout, time) is { } fault)
+        {
+            throw new UpException($"nothing is upgraded, because this server would not start again: {fault}", "see kapell config");
+        }
+
         string file = Path.GetFullPath(flags.Arguments[0]);
         output.WriteLine($"{await VersionAsync(file, stopping)} takes the place of kapell {BuildFacts.Version}");
         string digest = await new ProgramFolder(layout, time).AddAsync(file, stopping);

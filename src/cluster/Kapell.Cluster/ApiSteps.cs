@@ -27,7 +27,7 @@ internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProv
         (await client.FindAsync(Resources.ConfigMaps, ClusterInfo.Key, stopping))?.Root.Get("data").Text(ProgramFolder.OrderKey) ?? "";
 
     /// <param name="members">The etcd members, each of which has an API server beside it.</param>
-    public async Task<ApiFacts> ObserveAsync(IEnumerable<MemberAnswer> members, CancellationToken stopping)
+    public async Task<ApiFacts> ObserveAsync(Operation operation, IEnumerable<MemberAnswer> members, CancellationToken stopping)
     {
         Task<string?[]> unready = Task.WhenAll(members.Select(async member =>
         {
@@ -36,12 +36,19 @@ internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProv
         }));
         KubeList nodes = await client.ListAsync(Resources.Nodes, "", stopping);
         KubeObject? removed = await client.FindAsync(Resources.ConfigMaps, RemovedNodes, stopping);
-        return new ApiFacts(
+        ApiFacts facts = new(
             [.. nodes.Items.Select(static n => new NodeFacts(n.Name, n.IsReady(), n.Annotations.ContainsKey(OwnNode.Machine),
                 n.Annotations.GetValueOrDefault(KeyUsers.Annotation, ""), n.Annotations.GetValueOrDefault(ProgramAnnotation, "")))],
             removed?.Root.TextMap("data").ToDictionary(static r => r.Key,
                 static r => KubeTime.TryParse(r.Value, out DateTimeOffset at) ? at : DateTimeOffset.MinValue) ?? [],
             await UpgradeOrderAsync(stopping), [.. (await unready).OfType<string>()]);
+        if (operation.NeedsClocks)
+        {
+            HashSet<string> ready = [.. facts.Nodes.Where(static n => n is { IsReady: true, IsMachine: true }).Select(static n => n.Name)];
+            facts = facts with { Skew = await new NodeClocks(client, time).ReadSkewAsync(ready, stopping) };
+        }
+
+        return operation.NeedsClaims ? facts with { Claims = await LocalClaims.ListAsync(client, stopping) } : facts;
     }
 
     /// <returns>A line for the user; empty for none.</returns>

@@ -7,6 +7,7 @@ using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Cluster.Upgrades;
 using Kapell.Lifecycle;
+using Kapell.Storage;
 
 namespace Kapell.Cluster;
 
@@ -24,6 +25,7 @@ internal sealed class ClusterHost : IAsyncDisposable
     private InstanceLock? _lock;
     private string _newAddress = "";
     private string? _runningDigest;
+    private (DateTimeOffset Time, long Timestamp) _clockSeen;
     private bool _stopsPods, _isInstalled, _isMoving;
 
     /// <summary>Creates a server.</summary>
@@ -48,12 +50,16 @@ internal sealed class ClusterHost : IAsyncDisposable
     /// <summary>Work of the caller that belongs to a server's start.</summary>
     public IReadOnlyList<IStartExtension> Extensions { get; init; } = [];
 
+    /// <summary>Returns why the next start would refuse the machine's settings, or null.</summary>
+    public Func<Task<string?>>? CheckSettings { get; set; }
+
     private IClusterNodes Nodes => _role.Nodes!; // set by the role's start
 
     public async Task StartAsync(CancellationToken stopping)
     {
         long began = _time.GetTimestamp();
         (ClusterOptions options, TextWriter output) = (_role.Options, _role.Output);
+        _clockSeen = (_time.GetUtcNow(), began);
         _role.CheckFolder();
         FormatStamp.Check(_layout, BuildFacts.Version);
         _lock = InstanceLock.Take(_layout);
@@ -116,6 +122,7 @@ internal sealed class ClusterHost : IAsyncDisposable
         [
             new("address", "AddressNotFollowed", MachineRole.Period, FollowAddressAsync),
             new("upgrade", "UpgradeFailed", MachineRole.Period, FollowUpgradeAsync),
+            new("clock", "CertificatesNotRenewed", MachineRole.Period, FollowClockAsync),
         ];
         Duty[] shared =
         [
@@ -126,6 +133,11 @@ internal sealed class ClusterHost : IAsyncDisposable
         foreach (Duty duty in shared.Select(static d => d with { IsExclusive = true }).Concat(_role.Duties))
         {
             _duties.Start(duty);
+        }
+
+        if (_role.Options is { Durable: true, IsHosted: false }) // the clusters of a test share their process's calls
+        {
+            _duties.Start(new Duty("calls", "CallTimedOut", MachineRole.Period, ReportHungCallsAsync));
         }
 
         Task stopped = Task.WhenAny(Task.Delay(Timeout.InfiniteTimeSpan, _time, stopping));
@@ -167,6 +179,30 @@ internal sealed class ClusterHost : IAsyncDisposable
             _stopsPods = e.Ends == Ending.HostAndPods;
             throw;
         }
+    }
+
+    private Task ReportHungCallsAsync(CancellationToken stopping)
+    {
+        if (HungCalls.Read(_time) is [_, ..] hung)
+        {
+            throw new UpException(string.Join("; ", hung), "see kapell logs; each call is repeated");
+        }
+
+        return Task.CompletedTask;
+    }
+
+    /// <summary>Renews the certificates as soon as the clock is set, because those of a wrong clock may be invalid now.</summary>
+    private async Task FollowClockAsync(CancellationToken stopping)
+    {
+        (DateTimeOffset Time, long Timestamp) now = (_time.GetUtcNow(), _time.GetTimestamp());
+        TimeSpan jump = now.Time - _clockSeen.Time - _time.GetElapsedTime(_clockSeen.Timestamp, now.Timestamp);
+        if (jump.Duration() > TimeSpan.FromMinutes(1))
+        {
+            _role.Parts.Say($"this machine's clock has jumped by {jump.TotalSeconds:+0;-0} s");
+            await _role.RenewAsync(stopping);
+        }
+
+        _clockSeen = now;
     }
 
     private async Task FollowAddressAsync(CancellationToken stopping)
@@ -235,6 +271,10 @@ internal sealed class ClusterHost : IAsyncDisposable
         {
             Member = static () => MemberState.Stopped, Connect = _role.Connect, PerformHostStep = PerformAsync,
         };
-        await runner.AdvanceAsync(new UpgradeFollower(order, _runningDigest, ProgramTrial.FailureOf(_layout, order.Id)), null, stopping);
+        UpgradeFollower follower = new(order, _runningDigest, ProgramTrial.FailureOf(_layout, order.Id))
+        {
+            SettingsFault = CheckSettings is null ? null : await CheckSettings(),
+        };
+        await runner.AdvanceAsync(follower, null, stopping);
     }
 }

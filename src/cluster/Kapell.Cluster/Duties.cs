@@ -25,6 +25,12 @@ internal sealed record Duty(string Name, string Reason, TimeSpan Every, Func<Can
     {
     }
 
+    /// <summary>The <see cref="StallsAfter"/> of a duty that copies a whole backup.</summary>
+    public static TimeSpan TransferMax => TimeSpan.FromHours(1);
+
+    /// <summary>The time after which an unfinished round counts as a fault; null if the rounds wait for work.</summary>
+    public TimeSpan? StallsAfter { get; init; } = TimeSpan.FromMinutes(2);
+
     /// <summary>True if the rounds restart components or change certificates. Only one such round runs at a time.</summary>
     public bool IsExclusive { get; init; }
 
@@ -137,18 +143,32 @@ internal sealed class Duties(ClusterLayout layout, string node, TimeProvider tim
     {
         if (!duty.IsExclusive)
         {
-            return await duty.Round(stopping);
+            return await RunWatchedAsync(duty, stopping);
         }
 
         await _turn.WaitAsync(stopping);
         try
         {
-            return await duty.Round(stopping);
+            return await RunWatchedAsync(duty, stopping);
         }
         finally
         {
             _turn.Release();
         }
+    }
+
+    /// <summary>Runs a round, and shows a fault while it is stalled. The timer also sees a round that blocks its thread.</summary>
+    private async Task<bool> RunWatchedAsync(Duty duty, CancellationToken stopping)
+    {
+        TimeSpan limit = duty.StallsAfter ?? Timeout.InfiniteTimeSpan;
+        void ShowStall(object? state)
+        {
+            Failing[(this, node, duty.Name)] = 1;
+            Show(duty, $"stalled: a round has not ended within {limit.TotalMinutes:0} minutes\n  next: see kapell logs");
+        }
+
+        await using ITimer stall = time.CreateTimer(ShowStall, null, limit, Timeout.InfiniteTimeSpan);
+        return await duty.Round(stopping);
     }
 
     /// <param name="fault">Null if the duty works.</param>

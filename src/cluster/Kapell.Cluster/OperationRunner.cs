@@ -93,11 +93,23 @@ internal sealed class OperationRunner(ClusterOptions options, TimeProvider time,
             stopping);
         Survey survey = await Members.SurveyAsync(servers, facts.Member == MemberState.Running ? facts.Name : null, stopping);
         facts = facts with { Survey = survey with { Unreadable = [.. (await listening).Where(s => survey.All.All(a => a.Url != s.Url))] } };
+        if (facts.Quorum is null && facts.HasStore && (survey.Own is not null || operation.NeedsUnreadable(facts.Record)))
+        {
+            IEnumerable<KnownServer> silent = facts.Record.Servers.Where(s => s.Name != facts.Name && survey.All.All(a => a.Url != s.Url));
+            IReadOnlyList<string> rekeyed = await new PeerKeys(_layout, time).FindRekeyedAsync(silent, stopping);
+            facts = facts with { Survey = facts.Survey with { Rekeyed = rekeyed } };
+        }
+
+        if (!operation.NeedsApi || facts.Quorum is null)
+        {
+            return facts;
+        }
+
         try
         {
-            using KubeClient? client = operation.NeedsApi && facts.Quorum is not null ? Connect() : null;
-            return client is null ? facts
-                : facts with { Api = await new ApiSteps(client, _layout, time).ObserveAsync(survey.All.Where(facts.IsOurs), stopping) };
+            using KubeClient client = Connect();
+            ApiSteps api = new(client, _layout, time);
+            return facts with { Api = await api.ObserveAsync(operation, survey.All.Where(facts.IsOurs), stopping) };
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {

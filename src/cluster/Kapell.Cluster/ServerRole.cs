@@ -59,6 +59,12 @@ internal sealed class ServerRole : MachineRole
                 RetryAfter = TimeSpan.FromSeconds(1),
             };
             yield return new("disk", "StoreDiskLow", Period, CheckDiskAsync);
+            yield return new(StoreRoom.DutyName, "StoreNearlyFull", Period, new StoreRoom(Store).CheckAsync);
+            if (new CopyIdentity(Layout) is { HasOriginalTokens: true } copy)
+            {
+                yield return new("copy", "TokensNotReplaced", Period, stopping => copy.ReplaceTokensAsync(Connect, stopping));
+            }
+
             if (_manifests is not null)
             {
                 yield return new("apply", "ManifestNotApplied", ManifestFolder.Every, _manifests.ApplyAsync)
@@ -90,11 +96,18 @@ internal sealed class ServerRole : MachineRole
                 {
                     Store = Store,
                     WithVolumes = Options.BackupVolumes,
+                    Connect = Connect,
                     OpenBucket = Options.OpenBucket,
                 };
-                yield return new("backup", "BackupFailed", BackupKeeper.RoundEvery, backups.SaveIfDueAsync);
+                yield return new("backup", "BackupFailed", BackupKeeper.RoundEvery, backups.SaveIfDueAsync)
+                {
+                    StallsAfter = Duty.TransferMax,
+                };
                 yield return new("changes", "BackupLogFailed", BackupKeeper.RoundEvery, backups.ExtendLogAsync);
-                yield return new("bucket", "BackupCopyFailed", BackupKeeper.RoundEvery, backups.CopyIfDueAsync);
+                yield return new("bucket", "BackupCopyFailed", BackupKeeper.RoundEvery, backups.CopyIfDueAsync)
+                {
+                    StallsAfter = Duty.TransferMax,
+                };
             }
         }
     }
@@ -106,6 +119,7 @@ internal sealed class ServerRole : MachineRole
 
     public override void CheckFolder()
     {
+        new CopyIdentity(Layout).RefuseOriginalAddress(Options.VirtualIp);
         if (File.Exists(Layout.JoinedFile))
         {
             throw new UpException($"{Layout.DataDir} holds a node of another machine's cluster",
@@ -134,7 +148,7 @@ internal sealed class ServerRole : MachineRole
         {
             ServerAnswers answers = new(Layout, Options.SecurePort,
                 () => new ServerNotice(Options.NodeName, $"{new Uri(Plan.PeerUrl).Host}:{Options.SecurePort}", Plan.PeerUrl), Time);
-            duties.Start(new Duty("discover", "DiscoveryFailed", TimeSpan.FromSeconds(1), answers.ServeRoundAsync));
+            duties.Start(new Duty("discover", "DiscoveryFailed", TimeSpan.FromSeconds(1), answers.ServeRoundAsync) { StallsAfter = null });
         }
 
         Lazy<Task<string>> runtime = new(() => _nodes.StartAsync(range, stopping));
@@ -158,6 +172,7 @@ internal sealed class ServerRole : MachineRole
             ServerAdmission admission = new(Layout, Api, Time, Parts.Say, _member.ExpectServer);
             duties.Start(new Duty("joins", "ServerNotAdmitted", TimeSpan.FromMilliseconds(100), admission.WatchAsync)
             {
+                StallsAfter = null,
                 RetryAfter = TimeSpan.FromSeconds(1),
             });
         }

@@ -6,6 +6,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
 using Kapell.Cluster.Keys;
 using Kapell.Cluster.Objects;
+using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
 using Kapell.Component.Pki;
 using Kapell.Core.Certificates;
@@ -465,8 +466,7 @@ internal sealed class WorkerRole(
 
     private void WriteKubeconfigs()
     {
-        string certificate = File.ReadAllText(Layout.PkiFile(NodeCertificates.Client + ".crt")),
-            key = File.ReadAllText(Layout.PkiFile(NodeCertificates.Client + ".key"));
+        (string certificate, string key) = KeyPairFiles.Read(Layout, NodeCertificates.Client);
         byte[] text = Encoding.UTF8.GetBytes(
             KubeconfigText.Of("system:node:" + Options.NodeName, $"https://127.0.0.1:{Plan.BalancerPort}", _cluster!.AuthorityPem,
                 certificate, key));

@@ -1,3 +1,5 @@
+using Kapell.Base;
+
 namespace Kapell.Lifecycle;
 
 /// <summary>The part of <c>kapell status</c> about the servers and their keys. As an operation it only observes.</summary>
@@ -7,6 +9,32 @@ internal sealed class ClusterStatus(bool withApi) : Operation
     private const string NotChecked = "not checked whether lost servers hold them, because the cluster does not answer";
 
     public override bool NeedsApi => withApi;
+
+    public override bool NeedsClocks => withApi;
+
+    /// <summary>Describes each node whose clock differs from this machine's, with the next step.</summary>
+    public static IEnumerable<string> ClockWarnings(Facts facts)
+    {
+        foreach ((string node, TimeSpan skew) in facts.Api?.Skew.OrderBy(static s => s.Key, StringComparer.Ordinal).ToArray() ?? [])
+        {
+            string amount = GoDuration.Format(TimeSpan.FromSeconds(Math.Round(skew.Duration().TotalSeconds)));
+            yield return $"skew: the clock of {node} is about {amount} {(skew > TimeSpan.Zero ? "ahead of" : "behind")} this machine's"
+                + "\n  next: check NTP on both, such as with timedatectl";
+        }
+    }
+
+    /// <summary>Explains why a disk from before a key rotation reaches no quorum; null if nothing points to that.</summary>
+    public static Refuse? OutdatedKeys(Facts facts)
+    {
+        if (facts.Quorum is not null || facts.Survey.Rekeyed.Count == 0)
+        {
+            return null;
+        }
+
+        return new Refuse(
+            $"the store on {string.Join(", ", facts.Survey.Rekeyed)} runs with other keys: this disk seems older than a key rotation",
+            $"if kapell status there shows a majority, then here: {Joining.MoveAway(facts)}");
+    }
 
     /// <summary>Describes each other store that acts with this cluster's keys (split brain), with the next step.</summary>
     public static IEnumerable<string> OtherStores(Facts facts) =>
@@ -21,7 +49,7 @@ internal sealed class ClusterStatus(bool withApi) : Operation
     /// </summary>
     public static IEnumerable<string> KeyHolders(MemberAnswer store, ApiFacts api) => store.NotesUnder(Notes.Start)
         .Where(mark => !(api.Revoked.TryGetValue(mark.Name, out DateTimeOffset removed) && StartMarks.TimeOf(mark.Text) <= removed)
-            || store.Note(Notes.Removed + mark.Name) is not null)
+            || store.Note(Notes.Removed + mark.Name) is not null || store.Note(Notes.Invited + mark.Name) is not null)
         .Select(static mark => mark.Name);
 
     /// <summary>Describes each key that a machine outside the cluster may still use, with the next step.</summary>

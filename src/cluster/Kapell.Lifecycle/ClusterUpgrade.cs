@@ -78,7 +78,11 @@ internal sealed class ClusterUpgrade(string digest) : Operation
             return _failure ?? new Refuse("another kapell upgrade has taken over", $"wait for it; then {Repeat}");
         }
 
-        if (node?.Program.StartsWith(order.Id + " ", StringComparison.Ordinal) == true)
+        if (node?.Program.StartsWith($"{order.Id} {UpgradeFollower.NotStopped}", StringComparison.Ordinal) == true)
+        {
+            _failure = new Refuse(order.Machine + node.Program[order.Id.Length..], $"see kapell config there. Then {Repeat}");
+        }
+        else if (node?.Program.StartsWith(order.Id + " ", StringComparison.Ordinal) == true)
         {
             _failure = new Refuse($"{order.Machine} went back to its former program. The new one {node.Program[(order.Id.Length + 1)..]}",
                 $"see kapell logs there. The machines that come after it were not changed. Then {Repeat}");

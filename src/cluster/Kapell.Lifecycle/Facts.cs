@@ -94,7 +94,22 @@ internal sealed record StoreContent(MemberAnswer Answer, DateTimeOffset? LastWri
 /// <param name="Unready">The servers whose API server fails <c>/readyz</c>.</param>
 internal sealed record ApiFacts(
     IReadOnlyList<NodeFacts> Nodes, IReadOnlyDictionary<string, DateTimeOffset> Revoked, string UpgradeOrder,
-    IReadOnlyList<string> Unready);
+    IReadOnlyList<string> Unready)
+{
+    /// <summary>The claims on the nodes' own disks; see <see cref="Operation.NeedsClaims"/>.</summary>
+    public IReadOnlyList<LocalClaim> Claims { get; init; } = [];
+
+    /// <summary>How far a node's clock is ahead of this machine's, if they differ; see <see cref="Operation.NeedsClocks"/>.</summary>
+    public IReadOnlyDictionary<string, TimeSpan> Skew { get; init; } = new Dictionary<string, TimeSpan>();
+}
+
+/// <summary>A claim whose data lies on the disk of one node.</summary>
+/// <param name="Name">The claim as <c>NAMESPACE/NAME</c>.</param>
+/// <param name="IsProvisioned">True if the local-path provisioner has made the volume.</param>
+internal sealed record LocalClaim(string Name, string Volume, string Node, bool IsProvisioned)
+{
+    public override string ToString() => $"the claim {Name} on {Node}";
+}
 
 /// <param name="IsMachine">False for a node that Kapell does not run, such as a simulated one.</param>
 /// <param name="KeyStep">A worker's last step of a key rotation, as <c>ID STEP</c>.</param>

@@ -103,7 +103,8 @@ internal sealed class Joining(IReadOnlyList<KnownServer> servers, ClusterEpoch e
         }
 
         return Target(facts, pending) is { } via && via.Note(Notes.Removed + facts.Name) is not null
-            ? new WriteNotes(via.Url, (Notes.Removed + facts.Name, null)) : Next(facts, pending);
+            ? new WriteNotes(via.Url, (Notes.Removed + facts.Name, null), (Notes.Invited + facts.Name, facts.PeerUrl))
+            : Next(facts, pending);
     }
 
     private static MemberAnswer? Target(Facts facts, PendingWork pending) => facts.Survey.Others

@@ -23,6 +23,9 @@ internal static class Notes
     /// <summary>With a server's name: it was removed, and only an invitation lets it join again.</summary>
     public const string Removed = "removed/";
 
+    /// <summary>With a server's name: it was invited after its removal, so its start mark counts whatever the clocks said.</summary>
+    public const string Invited = "invited/";
+
     /// <summary>The only one of <see cref="Facts.Authorities"/> that the last complete rotation has left.</summary>
     public const string Authority = "authority";
 

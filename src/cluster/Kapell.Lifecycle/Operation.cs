@@ -17,6 +17,12 @@ internal abstract class Operation
     /// <summary>True if <see cref="Facts.Api"/> must be observed.</summary>
     public virtual bool NeedsApi => false;
 
+    /// <summary>True if <see cref="ApiFacts.Claims"/> must be observed.</summary>
+    public virtual bool NeedsClaims => false;
+
+    /// <summary>True if <see cref="ApiFacts.Skew"/> must be observed.</summary>
+    public virtual bool NeedsClocks => false;
+
     /// <summary>The servers to ask first. The survey goes on to those that their answers name.</summary>
     public virtual IEnumerable<KnownServer> Servers(MachineRecord record) => record.Servers;
 

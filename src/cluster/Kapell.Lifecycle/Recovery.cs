@@ -84,6 +84,11 @@ internal sealed class Recovery(IReadOnlyList<string> confirmed) : Operation
                     : $"that is another store than this server's. To join it: {Joining.MoveAway(facts)}");
         }
 
+        if (2 * facts.Survey.Rekeyed.Count > facts.Record.Servers.Count)
+        {
+            return ClusterStatus.OutdatedKeys(facts);
+        }
+
         return facts.Successor is not { } newer ? null : new Refuse($"the cluster was recovered on {newer.Name} already",
             $"run kapell recover on {newer.Name} if its store has no majority; then kapell up here, and this server joins it");
     }

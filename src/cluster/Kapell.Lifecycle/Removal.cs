@@ -13,6 +13,13 @@ internal sealed class Removal(string name, bool keepsKeys, TimeSpan drainLimit) 
 
     public override bool NeedsApi => true;
 
+    public override bool NeedsClaims => _holdsKeys is null;
+
+    public override bool NeedsClocks => _holdsKeys is null;
+
+    /// <summary>True if the user gives up the data of the machine's local volumes (<c>--abandon-volumes</c>).</summary>
+    public bool AbandonsVolumes { get; init; }
+
     /// <summary>True once the removal is done, if this or an earlier removal has left a rotation due.</summary>
     public bool IsRotationDue { get; private set; }
 
@@ -46,6 +53,11 @@ internal sealed class Removal(string name, bool keepsKeys, TimeSpan drainLimit) 
         StoreMember? member = store.Members.Where(m => m.Label == name)
             .MinBy(m => facts.Survey.All.Any(a => a.Id == m.Id)); // of two with one name, the dead one first
         bool hasNode = api.Nodes.Any(n => n.Name == name);
+        if (_holdsKeys is null && (WrongClock(facts, api) ?? StrandedData(api, hasNode)) is { } first)
+        {
+            return first;
+        }
+
         _holdsKeys ??= member is not null || ClusterStatus.KeyHolders(store, api).Contains(name);
         if (_holdsKeys == false && !hasNode && !api.Revoked.ContainsKey(name))
         {
@@ -56,6 +68,38 @@ internal sealed class Removal(string name, bool keepsKeys, TimeSpan drainLimit) 
         return (hasNode ? Once(new DrainNode(name, drainLimit)) : null) ?? (_holdsKeys == true ? RemoveServer(facts, store, member) : null)
             ?? Once(new RevokeNode(name) { Says = $"{name} is removed: its certificates are refused, and kapell there stops its pods" })
             ?? new Done();
+    }
+
+    /// <summary>A removal revokes the certificates from before its time, so a wrong clock would revoke too few or too many.</summary>
+    private Refuse? WrongClock(Facts facts, ApiFacts api)
+    {
+        string[] others = [.. api.Nodes.Where(n => n is { IsReady: true, IsMachine: true } && n.Name != facts.Name && n.Name != name)
+            .Select(static n => n.Name)];
+        string[] differing = [.. others.Where(api.Skew.ContainsKey)];
+        if (2 * differing.Length <= others.Length)
+        {
+            return null;
+        }
+
+        return new Refuse($"{name} is not removed: this machine's clock differs from that of {string.Join(", ", differing)}",
+            "set the clocks; kapell status shows the skew");
+    }
+
+    private Step? StrandedData(ApiFacts api, bool hasNode)
+    {
+        string claims = string.Join(", ", api.Claims.Where(c => c.Node == name).Select(static c => c.Name).Order(StringComparer.Ordinal));
+        if (claims.Length == 0)
+        {
+            return null;
+        }
+
+        if (AbandonsVolumes || !hasNode)
+        {
+            return Once(new Say { Says = $"the volumes of these claims stay behind on {name}, and their pods stay Pending: {claims}" });
+        }
+
+        return new Refuse($"{name} is not removed: only its disk has the volumes of these claims: {claims}",
+            $"kapell backup save --backup-volumes copies them while it runs; then kapell remove {name} --abandon-volumes");
     }
 
     private Step? RemoveServer(Facts facts, MemberAnswer store, StoreMember? member)

@@ -65,7 +65,18 @@ internal sealed class Restoration(IReadOnlyList<KnownServer> servers, ClusterEpo
             return new SaveRecord(facts.Record with { Pending = new PendingWork(PendingKind.Restore) });
         }
 
-        return Once(new BuildStore()) ?? new SaveRecord(new MachineRecord
+        if (Once(new BuildStore()) is { } build)
+        {
+            return build;
+        }
+
+        // With the original's keys, the original's nodes and clients would take the copy for their cluster.
+        if (isCopy && Once(new ReplaceIdentity()) is { } replace)
+        {
+            return replace;
+        }
+
+        return new SaveRecord(new MachineRecord
         {
             Epoch = new ClusterEpoch(epoch.Number + 1, facts.Random),
             Replaces = "",

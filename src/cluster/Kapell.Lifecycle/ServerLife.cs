@@ -212,8 +212,19 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
         return new Done();
     }
 
-    private Wait AwaitQuorum(Facts facts) => facts.Record.Servers.Count > 1
-        ? new Wait($"waits for other servers: {string.Join("; ", ServerReport.Of(facts).Lines.Concat(ClusterStatus.OtherStores(facts)))}",
-            "start the other servers", null)
-        : new Wait($"etcd is not ready after {startLimit.TotalSeconds:0} s", "see kapell logs etcd", _wasReady ? null : startLimit);
+    private Wait AwaitQuorum(Facts facts)
+    {
+        if (ClusterStatus.OutdatedKeys(facts) is { } outdated)
+        {
+            return new Wait(outdated.Why, outdated.Next, null); // no refusal: another cluster may have those addresses for a while
+        }
+
+        if (facts.Record.Servers.Count > 1)
+        {
+            IEnumerable<string> lines = ServerReport.Of(facts).Lines.Concat(ClusterStatus.OtherStores(facts));
+            return new Wait($"waits for other servers: {string.Join("; ", lines)}", "start the other servers", null);
+        }
+
+        return new Wait($"etcd is not ready after {startLimit.TotalSeconds:0} s", "see kapell logs etcd", _wasReady ? null : startLimit);
+    }
 }

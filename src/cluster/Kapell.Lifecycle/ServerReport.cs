@@ -13,6 +13,9 @@ internal sealed record ServerReport(IReadOnlyList<ServerFacts> Servers, bool Has
     /// <summary>The number of revisions that a learner may lag: more than a busy cluster writes while the members are asked.</summary>
     private const long LearnerLagMax = 20_000;
 
+    /// <summary>See <see cref="ClusterStatus.OutdatedKeys"/>.</summary>
+    public Refuse? OutdatedKeys { get; init; }
+
     public bool IsWell => HasQuorum && Servers.All(static s => s.Follows || !s.Votes);
 
     /// <summary>The number of voters that may fail before writes stop; negative if they have stopped.</summary>
@@ -23,6 +26,11 @@ internal sealed record ServerReport(IReadOnlyList<ServerFacts> Servers, bool Has
     {
         get
         {
+            if (OutdatedKeys is { } outdated)
+            {
+                return [$"{outdated.Why}\n  next: {outdated.Next}"];
+            }
+
             string voters = NamesOf(static s => s.Votes), copies = NamesOf(static s => !s.Votes);
             string have = Servers.Count - Voters == 1 ? "has a copy" : "have copies";
             string roles = $"{voters} {(Voters == 1 ? "votes" : "vote")}{(copies.Length > 0 ? $"; {copies} {have}" : "")}";
@@ -53,7 +61,10 @@ internal sealed record ServerReport(IReadOnlyList<ServerFacts> Servers, bool Has
             listing?.Members.Select(m => Describe(m.Label, m.IsLearner, Array.Find(answers, a => a.Id == m.Id)))
             ?? facts.Record.Servers.Select(s => (s.Name, Answer: Array.Find(answers, a => a.Name == s.Name)))
                 .Select(s => Describe(s.Name, s.Answer is { IsLearner: true }, s.Answer));
-        return new ServerReport([.. servers.OrderBy(static s => s.Name, StringComparer.Ordinal)], quorum is not null);
+        return new ServerReport([.. servers.OrderBy(static s => s.Name, StringComparer.Ordinal)], quorum is not null)
+        {
+            OutdatedKeys = ClusterStatus.OutdatedKeys(facts),
+        };
     }
 
     /// <summary>An explanation if stopping the server would lose the quorum; otherwise null.</summary>

@@ -65,6 +65,9 @@ internal sealed record InspectStore : HostStep;
 /// <summary>Writes <see cref="Facts.NextStoreFolder"/> anew, from this server's store or from a backup.</summary>
 internal sealed record BuildStore : HostStep;
 
+/// <summary>Gives a restored folder new CAs, a new token key and a new recovery phrase, and takes away the original's addresses.</summary>
+internal sealed record ReplaceIdentity : HostStep;
+
 /// <summary>Downloads a program unless this machine has it.</summary>
 internal sealed record FetchProgram(string Digest) : HostStep;
 

@@ -59,6 +59,12 @@ internal sealed record Survey(MemberAnswer? Own, IReadOnlyList<MemberAnswer> Oth
     /// <summary>The servers that accept connections but give no answer, such as those that refuse this machine's certificate.</summary>
     public IReadOnlyList<KnownServer> Unreadable { get; init; } = [];
 
+    /// <summary>
+    /// The servers that give no answer, and whose certificate is of a CA that this machine has never signed with. Observed only without a
+    /// quorum.
+    /// </summary>
+    public IReadOnlyList<string> Rekeyed { get; init; } = [];
+
     public IEnumerable<MemberAnswer> All => Own is null ? Others : Others.Prepend(Own);
 
     /// <summary>Adds an answer. The name in a member list replaces the one that was saved with the address, which may have moved.</summary>

@@ -8,7 +8,13 @@ namespace Kapell.Lifecycle;
 /// <param name="failure">Why the program failed, if the guard process has seen that.</param>
 internal sealed class UpgradeFollower(UpgradeOrder order, string running, string? failure) : Operation
 {
+    /// <summary>The start of a report about a machine that has kept running.</summary>
+    public const string NotStopped = "was not stopped, because it would not start again: ";
+
     private bool _isTrying;
+
+    /// <summary>Why the next start would refuse the machine's settings; null if it would accept them.</summary>
+    public string? SettingsFault { get; init; }
 
     public override IEnumerable<KnownServer> Servers(MachineRecord record) => [];
 
@@ -34,6 +40,11 @@ internal sealed class UpgradeFollower(UpgradeOrder order, string running, string
         {
             string report = $"{order.Id} failed: {failure ?? "it was interrupted before it was ready"}";
             return Once(new ReportProgram(order.Machine, report)) ?? new Done();
+        }
+
+        if (SettingsFault is not null)
+        {
+            return Once(new ReportProgram(order.Machine, $"{order.Id} {NotStopped}{SettingsFault}")) ?? new Done();
         }
 
         return Once(new FetchProgram(order.Digest)) ?? new SaveRecord(facts.Record with { TriedUpgrade = order.Id });

@@ -204,7 +204,10 @@ public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
             EtcdException failure;
             try
             {
-                return await send(connection, request, new CallOptions(cancellationToken: both.Token)).ConfigureAwait(false);
+                Task<TResponse> call = _connections.Count > 1
+                    ? SendGuardedAsync(connection, request, send, both.Token)
+                    : send(connection, request, new CallOptions(cancellationToken: both.Token));
+                return await call.ConfigureAwait(false);
             }
             catch (RpcException e)
             {
@@ -239,6 +242,32 @@ public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
             {
                 throw failure;
             }
+        }
+    }
+
+    /// <summary>Sends a call that fails like a broken connection if its member hangs.</summary>
+    private async Task<TResponse> SendGuardedAsync<TRequest, TResponse>(
+        EtcdConnections.Connection connection,
+        TRequest request,
+        Func<EtcdConnections.Connection, TRequest, CallOptions, Task<TResponse>> send,
+        CancellationToken cancellation)
+    {
+        MemberWatchdog watchdog = _connections.WatchdogOf(connection, _time);
+        using CancellationTokenSource abort = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        watchdog.Guard(abort, isWatch: false);
+        try
+        {
+            TResponse response = await send(connection, request, new CallOptions(cancellationToken: abort.Token)).ConfigureAwait(false);
+            watchdog.Heard();
+            return response;
+        }
+        catch (RpcException) when (abort.IsCancellationRequested && !cancellation.IsCancellationRequested)
+        {
+            throw new RpcException(new Status(StatusCode.Unavailable, "the member has stopped answering"));
+        }
+        finally
+        {
+            watchdog.Release(abort);
         }
     }
 

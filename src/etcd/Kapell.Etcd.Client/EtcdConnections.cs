@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using Grpc.Core;
@@ -12,8 +13,12 @@ namespace Kapell.Etcd.Client;
 internal sealed class EtcdConnections : IDisposable
 {
     private const int EndpointsMax = 32;
+
+    private static readonly TimeSpan HangsAfter = TimeSpan.FromSeconds(1.5);
+    private static readonly TimeSpan ProbeLimit = TimeSpan.FromSeconds(5);
     private readonly Lock _lock = new(); // guards writes to _all, _current and _disposed
     private readonly ClusterPin? _pin;
+    private readonly ConcurrentDictionary<Connection, MemberWatchdog> _watchdogs = new(ReferenceEqualityComparer.Instance);
     private volatile Connection[] _all;
     private volatile Connection _current;
     private volatile bool _disposed;
@@ -39,6 +44,9 @@ internal sealed class EtcdConnections : IDisposable
 
     public int Count => _all.Length;
 
+    /// <summary>True if the client has further endpoints, or may discover some.</summary>
+    public bool MayFailOver => Count > 1 || _pin is not null;
+
     public Connection Current => _current;
 
     /// <summary>The first of the given endpoints.</summary>
@@ -55,6 +63,10 @@ internal sealed class EtcdConnections : IDisposable
             }
         }
     }
+
+    public MemberWatchdog WatchdogOf(Connection connection, TimeProvider time) => _watchdogs.GetOrAdd(connection,
+        static (member, state) => new MemberWatchdog(() => state.Owner.TryLeaveHungAsync(member, state.time), state.time),
+        (Owner: this, time));
 
     public void Return()
     {
@@ -89,7 +101,51 @@ internal sealed class EtcdConnections : IDisposable
         {
             one.Channel.Dispose();
             (one.Shortcut as IDisposable)?.Dispose();
+            _watchdogs.GetValueOrDefault(one)?.AbortAll();
         }
+    }
+
+    /// <returns>True if the member answers, and serves clients.</returns>
+    private static async Task<bool> ProbeAsync(Connection member, TimeSpan limit)
+    {
+        try
+        {
+            StatusResponse status = await new Maintenance.MaintenanceClient(member.Channel)
+                .StatusAsync(new StatusRequest(), CallDeadline.After(limit, CancellationToken.None)).ConfigureAwait(false);
+            return !status.IsLearner;
+        }
+        catch (Exception e) when (e is RpcException or ObjectDisposedException)
+        {
+            // A store with users shows its status only to root.
+            return e is RpcException { StatusCode: StatusCode.PermissionDenied };
+        }
+    }
+
+    /// <summary>Fails over if a member ignores a probe that another one answers. A stall of this process delays both alike.</summary>
+    private async Task<bool> TryLeaveHungAsync(Connection silent, TimeProvider time)
+    {
+        Task probe = ProbeAsync(silent, ProbeLimit);
+        await probe.WaitAsync(HangsAfter, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (probe.IsCompleted)
+        {
+            return false;
+        }
+
+        Dictionary<Connection, Task<bool>> others = _all.Where(c => c != silent).ToDictionary(c => c, c => ProbeAsync(c, HangsAfter));
+        foreach ((Connection other, Task<bool> serves) in others)
+        {
+            if (await serves.ConfigureAwait(false) && !probe.IsCompleted)
+            {
+                lock (_lock)
+                {
+                    _current = _current == silent ? other : _current;
+                }
+
+                return true;
+            }
+        }
+
+        return false;
     }
 
     internal sealed record Connection(string Endpoint, GrpcChannel Channel, KV.KVClient Kv, Watch.WatchClient Watch,

@@ -19,6 +19,8 @@ internal sealed class EtcdWatch(
     private readonly SemaphoreSlim _writing = new(1, 1);
     private readonly CancellationTokenSource _disposed = new();
     private AsyncDuplexStreamingCall<WatchRequest, WatchResponse>? _call;
+    private CancellationTokenSource? _abort; // ends _call if its member hangs
+    private EtcdConnections.Connection _connection = connections.Current; // the connection of _call
     private long _next = startRevision;
     private bool _created;
 
@@ -27,6 +29,8 @@ internal sealed class EtcdWatch(
     /// than the one before the start revision. Such a watch reports its creation as a first, empty batch.
     /// </summary>
     public bool Resumes { get; set; } = true;
+
+    private MemberWatchdog Watchdog => connections.WatchdogOf(_connection, time);
 
     public async IAsyncEnumerable<EtcdWatchBatch> ReadAllAsync([EnumeratorCancellation] CancellationToken cancellation)
     {
@@ -153,13 +157,22 @@ internal sealed class EtcdWatch(
     /// <summary>The next response, or null when the stream has failed or was cancelled, and has been closed.</summary>
     private async Task<WatchResponse?> NextAsync(CancellationToken cancellation)
     {
-        EtcdConnections.Connection connection = connections.Current;
+        CancellationTokenSource? abort = _abort;
         try
         {
             if (_call is not { } call)
             {
                 _created = false;
-                _call = call = connection.Watch.Watch(new CallOptions(RequireLeader, cancellationToken: cancellation));
+                _connection = connections.Current;
+                abort = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+                CallOptions options = new(RequireLeader, cancellationToken: abort.Token);
+                if (connections.MayFailOver)
+                {
+                    Watchdog.Guard(abort, isWatch: true);
+                }
+
+                _abort = abort;
+                _call = call = _connection.Watch.Watch(options);
                 await call.RequestStream.SendAsync(new WatchRequest
                 {
                     CreateRequest = new WatchCreateRequest
@@ -172,10 +185,11 @@ internal sealed class EtcdWatch(
 
             if (await call.ResponseStream.MoveNext(cancellation).ConfigureAwait(false))
             {
+                Watchdog.Heard();
                 return call.ResponseStream.Current;
             }
         }
-        catch (Exception) when (cancellation.IsCancellationRequested)
+        catch (Exception) when (cancellation.IsCancellationRequested || abort is { IsCancellationRequested: true })
         {
             Close();
             return null;
@@ -191,9 +205,17 @@ internal sealed class EtcdWatch(
         }
 
         Close();
-        connections.LeaveFailed(connection);
+        connections.LeaveFailed(_connection);
         return null;
     }
 
-    private void Close() => Interlocked.Exchange(ref _call, null)?.Dispose();
+    private void Close()
+    {
+        Interlocked.Exchange(ref _call, null)?.Dispose();
+        if (Interlocked.Exchange(ref _abort, null) is { } abort)
+        {
+            Watchdog.Release(abort);
+            abort.Dispose();
+        }
+    }
 }

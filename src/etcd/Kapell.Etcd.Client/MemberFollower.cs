@@ -55,6 +55,7 @@ internal sealed class MemberFollower
                 await new Cluster.ClusterClient(current.Channel).MemberListAsync(new MemberListRequest { Linearizable = false },
                     Call(ending)).ConfigureAwait(false);
             _pin.Set(members.Header.ClusterId);
+            _connections.WatchdogOf(current, _time).Heard();
             _connections.Learn(members.Members.Where(static m => !m.IsLearner).SelectMany(static m => m.ClientURLs), _options);
         }
         catch (RpcException) when (!ending.IsCancellationRequested)
@@ -64,7 +65,7 @@ internal sealed class MemberFollower
         }
     }
 
-    private async Task<StatusResponse?> StatusAsync(EtcdConnections.Connection connection, CancellationToken ending)
+    private static async Task<StatusResponse?> StatusAsync(EtcdConnections.Connection connection, CancellationToken ending)
     {
         try
         {
@@ -77,6 +78,5 @@ internal sealed class MemberFollower
         }
     }
 
-    private CallOptions Call(CancellationToken ending) =>
-        new(deadline: (_time.GetUtcNow() + Patience).UtcDateTime, cancellationToken: ending);
+    private static CallOptions Call(CancellationToken ending) => CallDeadline.After(Patience, ending);
 }

@@ -17,6 +17,12 @@ public sealed record EtcdLimits
     /// <summary>The storage quota in bytes (--quota-backend-bytes); zero or less disables it.</summary>
     public long QuotaBytes { get; init; } = 2L << 30;
 
+    /// <summary>True if there is a quota, and only current data counts towards it (--quota-policy=compact).</summary>
+    internal bool CompactsUnderPressure { get; init; }
+
+    /// <summary>The prefixes of the keys that a full store still accepts (--quota-reserved-prefixes).</summary>
+    internal IReadOnlyList<string> ReservedPrefixes { get; init; } = [];
+
     /// <summary>The time between progress notifications to watches (--watch-progress-notify-interval).</summary>
     public TimeSpan WatchProgressInterval { get; init; } = TimeSpan.FromMinutes(10);
 }

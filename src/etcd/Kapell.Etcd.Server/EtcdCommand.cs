@@ -224,7 +224,8 @@ public static class EtcdCommand
             await PeerServer.StartAsync(options.ListenPeerUrls, options.ReusesPorts, peerTls,
                 options.PeerTls.ChecksCallerAddress ? ClientSanCheck.OfMachine(time) : null, host, transport, receiver, leader, logs,
                 stopping);
-        await using BackupKeeper? backups = options.Backups is { } kept ? new BackupKeeper(disk, kept, host.Client, host.Shared, logger)
+        await using BackupKeeper? backups = options.Backups is { } kept
+            ? new BackupKeeper(disk, kept, options.DataDirectory, host.Client, host.Shared, logger)
             : null;
         host.Follower = backups;
         host.Start();

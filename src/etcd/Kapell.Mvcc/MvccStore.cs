@@ -14,6 +14,9 @@ public sealed unsafe class MvccStore : IDisposable
 {
     private const int CompactedAtOnce = 65536; // Records per step of CompactAtOnce.
 
+    private const int IndexBytesPerKey = 64; // An estimate that does not depend on the key's history.
+    private const long Uncounted = -1;
+
     private readonly RecordPages _pages;
     private readonly Func<Action, Task>? _beside;
     private readonly KeyIndex _index = new();
@@ -23,6 +26,8 @@ public sealed unsafe class MvccStore : IDisposable
     private bool _retired;
     private RestoreBatch? _restoring;
     private long _firstPosition;
+    private long _restoredBytes; // The current records of the loaded checkpoint. They are counted on demand, to keep starts short.
+    private long _grownBytes; // The growth of the current records since then.
 
     /// <summary>Creates an empty store at revision 1.</summary>
     /// <param name="beside">
@@ -75,6 +80,19 @@ public sealed unsafe class MvccStore : IDisposable
 
     /// <summary>The revision that reads see: the current one, or the next one inside a write that has changed something.</summary>
     public long ViewRevision => _writing && _log.End > _firstPosition ? Revision + 1 : Revision;
+
+    /// <summary>Returns the bytes of the keys that exist, and the bytes of old revisions that a compaction would free.</summary>
+    public (long Data, long History) MeasureUsage()
+    {
+        if (_restoredBytes == Uncounted)
+        {
+            _restoredBytes = CountCurrentBytes() - _grownBytes; // Concurrent readers compute the same value.
+        }
+
+        long current = _restoredBytes + _grownBytes;
+        Check.That(current >= 0 && current <= _pages.LiveBytes);
+        return (current + (LiveKeyCount * IndexBytesPerKey), _pages.LiveBytes - current);
+    }
 
     /// <summary>Parses the record at an address. The result is valid only until the store is next changed.</summary>
     public KeyValueRecord Read(RecordAddress address) => KeyValueRecord.Parse(RecordPages.Read(address));
@@ -163,11 +181,13 @@ public sealed unsafe class MvccStore : IDisposable
             create = before.CreateRevision;
             version = before.Version + 1;
             leaseBefore = before.Lease;
+            _grownBytes -= RecordPages.BytesOf(entry->Newest.Address);
         }
 
         int size = KeyValueRecord.SizeOf(key.Length, value.Length, create, main, version, lease);
         RecordAddress address = _pages.Append(size, NextSub, tombstone: false, out Span<byte> into);
         KeyValueRecord.Write(into, key, value, create, main, version, lease);
+        _grownBytes += RecordPages.BytesOf(address);
         RevisionItem item = new() { Main = main, Address = address };
         if (known)
         {
@@ -449,6 +469,7 @@ public sealed unsafe class MvccStore : IDisposable
         _pages.EndStart();
         _restoring!.Flush();
         _restoring = null;
+        _restoredBytes = Uncounted;
         Revision = revision;
         if (Leases.Count == 0)
         {
@@ -468,6 +489,19 @@ public sealed unsafe class MvccStore : IDisposable
         }
     }
 
+    private long CountCurrentBytes()
+    {
+        long bytes = 0;
+        KeyCursor cursor = _index.LowerBound([]);
+        for (KeyEntry* entry = _index.At(cursor); entry != null; entry = _index.At(cursor))
+        {
+            bytes += IsAlive(entry) ? RecordPages.BytesOf(entry->Newest.Address) : 0;
+            _index.Next(ref cursor);
+        }
+
+        return bytes;
+    }
+
     private void DisposeWhenUnread()
     {
         if (_retired && _compactor.Pins == 0)
@@ -482,6 +516,7 @@ public sealed unsafe class MvccStore : IDisposable
         KeyValueRecord before = Read(entry->Newest.Address);
         ReadOnlySpan<byte> key = before.Key;
         ChangeLease(entry, before.Lease, 0);
+        _grownBytes -= RecordPages.BytesOf(entry->Newest.Address);
         int size = KeyValueRecord.SizeOf(key.Length, 0, 0, main, 0, 0);
         RecordAddress address = _pages.Append(size, NextSub, tombstone: true, out Span<byte> into);
         KeyValueRecord.Write(into, key, default, 0, main, 0, 0);

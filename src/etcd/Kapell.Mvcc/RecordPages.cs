@@ -77,6 +77,9 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
         }
     }
 
+    /// <summary>The record's share of <see cref="LiveBytes"/>.</summary>
+    public static int BytesOf(RecordAddress address) => SizeOf(Read(address).Length);
+
     public static uint SubOf(RecordAddress address) => *(uint*)(address.Record + 4);
 
     /// <summary>Gets the next live record of a page; false at its end, or if the page has been freed since the walk began.</summary>

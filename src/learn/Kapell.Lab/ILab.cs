@@ -18,7 +18,7 @@ public interface ILab : IAsyncDisposable
     /// <summary>Returns the current state of the machines, the store and the faults.</summary>
     Task<LabFacts> FactsAsync(CancellationToken cancellation);
 
-    /// <summary>Kills all processes of a machine at once, like a power failure.</summary>
+    /// <summary>Kills all processes of a machine at once. Unlike after a power cut, unsynced writes survive.</summary>
     Task<string> KillAsync(string name, CancellationToken cancellation);
 
     /// <summary>Restarts a killed machine with its existing data.</summary>

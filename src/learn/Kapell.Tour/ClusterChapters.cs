@@ -191,8 +191,8 @@ internal static class ClusterChapters
             Title = say["Three controllers, one works", "컨트롤러는 셋, 일하는 것은 하나"],
             Story = say[
                 "Each server has the controllers, but only the holder of a Lease object works. The holder's machine "
-                    + "now loses its power, and a deployment wants ten pods.",
-                "컨트롤러는 서버마다 있지만 Lease 객체를 가진 쪽만 일합니다. 그 서버의 전원이 나간 뒤에 파드 열 개를 요구합니다."],
+                    + "now crashes, and a deployment wants ten pods.",
+                "컨트롤러는 서버마다 있지만 Lease 객체를 가진 쪽만 일합니다. 그 서버가 갑자기 죽은 뒤에 파드 열 개를 요구합니다."],
             Question = say["How many pods are made?", "파드는 몇 개 만들어질까요?"],
             Answers = say[
                 "*ten|twenty, one set by each controller|none until the machine is back",

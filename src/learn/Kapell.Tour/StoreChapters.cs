@@ -53,7 +53,7 @@ internal static class StoreChapters
         },
         new("log", Scene.Store, "quorum", StoreRuns.LogAsync)
         {
-            Title = say["All members lose power", "WAL(Write Ahead Log)"],
+            Title = say["All members crash", "WAL(Write Ahead Log)"],
             Story = say[
                 "A member appends each write to its write-ahead log (WAL) before it acknowledges it. A client writes "
                     + "without a pause, and all five members are killed at once.",

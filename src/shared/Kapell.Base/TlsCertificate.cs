@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 
 namespace Kapell.Base;
@@ -7,13 +8,33 @@ namespace Kapell.Base;
 public static class TlsCertificate
 {
     /// <summary>Loads a TLS certificate and its private key from PEM.</summary>
-    /// <exception cref="System.Security.Cryptography.CryptographicException">The certificate or key is malformed.</exception>
+    /// <exception cref="CryptographicException">The certificate or key is malformed.</exception>
     /// <exception cref="ArgumentException">The key does not match the certificate.</exception>
     public static X509Certificate2 FromPem(string certificate, string key) => Prepare(X509Certificate2.CreateFromPem(certificate, key));
 
+    /// <summary>
+    /// Loads a TLS certificate and its private key from PEM files. Two files cannot be replaced atomically, so a certificate in the key's
+    /// file counts while the other one does not match.
+    /// </summary>
     /// <inheritdoc cref="FromPem"/>
-    public static X509Certificate2 FromPemFile(string certificateFile, string keyFile) =>
-        Prepare(X509Certificate2.CreateFromPemFile(certificateFile, keyFile));
+    public static X509Certificate2 FromPemFile(string certificateFile, string keyFile)
+    {
+        try
+        {
+            return Prepare(X509Certificate2.CreateFromPemFile(certificateFile, keyFile));
+        }
+        catch (Exception e) when (e is ArgumentException or CryptographicException && HasCertificate(keyFile))
+        {
+            return Prepare(X509Certificate2.CreateFromPemFile(keyFile));
+        }
+    }
+
+    private static bool HasCertificate(string file)
+    {
+        X509Certificate2Collection found = [];
+        found.ImportFromPemFile(file);
+        return found.Count > 0;
+    }
 
     /// <summary>
     /// Returns the certificate in a form that the platform's TLS library accepts. The argument may be disposed: use only the result.

@@ -12,7 +12,9 @@ namespace Kapell.S3;
 internal sealed class S3Bucket : IBucket
 {
     private const int PartsMax = 10_000; // the limit of S3
-    private static readonly TimeSpan AnswersWithin = TimeSpan.FromMinutes(30); // one part over a slow line
+    private const int SlowLineBytesPerSecond = 16 << 10;
+
+    private static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(20);
     private readonly S3Settings _settings;
     private readonly TimeProvider _time;
     private readonly HttpClient _http;
@@ -32,7 +34,7 @@ internal sealed class S3Bucket : IBucket
         (_settings, _time) = (new S3Settings(settings), time);
         (Uri service, _bucket, _folder, bool isVirtual) = _settings.Locate();
         _host = service.Authority;
-        _http = new HttpClient(connect(true)) { Timeout = AnswersWithin };
+        _http = new HttpClient(connect(true)) { Timeout = Timeout.InfiniteTimeSpan }; // CallAsync sets the deadlines
         (string id, string secret, string token) = (_settings[S3Settings.KeyId], _settings[S3Settings.Secret],
             _settings[S3Settings.SessionToken]);
         AWSCredentials credentials = _settings[S3Settings.Role].Length > 0 ? new RoleCredentials(_settings, connect, time)
@@ -63,14 +65,15 @@ internal sealed class S3Bucket : IBucket
     private DateTime? LockedUntil => LockMode is null ? null
         : _time.GetUtcNow().AddDays(int.Parse(_settings[S3Settings.LockDays], CultureInfo.InvariantCulture)).UtcDateTime;
 
-    public Task PutAsync(string name, Stream content, long length, CancellationToken stopping) => CallAsync($"PUT {name}", async () =>
+    public Task PutAsync(string name, Stream content, long length, CancellationToken stopping) => CallAsync($"PUT {name}", async deadline =>
     {
         if (length > PartBytes)
         {
-            return await PutPartsAsync(_folder + name, content, length, stopping);
+            return await PutPartsAsync(_folder + name, content, length, deadline);
         }
 
         (MemoryStream body, string md5) = await ReadAsync(content, new byte[length], (int)length, stopping);
+        Extend(deadline, length);
         return (AmazonWebServiceResponse)await _client.PutObjectAsync(new PutObjectRequest
         {
             BucketName = _bucket,
@@ -80,26 +83,33 @@ internal sealed class S3Bucket : IBucket
             UseChunkEncoding = false,
             ObjectLockMode = LockMode,
             ObjectLockRetainUntilDate = LockedUntil,
-        }, stopping);
+        }, deadline.Token);
     }, stopping);
 
-    public Task GetAsync(string name, Stream target, CancellationToken stopping) => CallAsync($"GET {name}", async () =>
+    public Task GetAsync(string name, Stream target, CancellationToken stopping) => CallAsync($"GET {name}", async deadline =>
     {
-        using GetObjectResponse answer = await _client.GetObjectAsync(_bucket, _folder + name, stopping);
-        await answer.ResponseStream.CopyToAsync(target, stopping);
+        using GetObjectResponse answer = await _client.GetObjectAsync(_bucket, _folder + name, deadline.Token);
+        byte[] buffer = new byte[64 << 10];
+        while (await answer.ResponseStream.ReadAsync(buffer, deadline.Token) is > 0 and int count)
+        {
+            Extend(deadline, count);
+            await target.WriteAsync(buffer.AsMemory(0, count), stopping);
+        }
+
         return answer.ContentLength;
     }, stopping);
 
-    public Task<byte[]> HeadAsync(string name, int bytes, CancellationToken stopping) => CallAsync($"GET {name}", async () =>
+    public Task<byte[]> HeadAsync(string name, int bytes, CancellationToken stopping) => CallAsync($"GET {name}", async deadline =>
     {
         using GetObjectResponse answer = await _client.GetObjectAsync(
-            new GetObjectRequest { BucketName = _bucket, Key = _folder + name, ByteRange = new ByteRange(0, bytes - 1) }, stopping);
+            new GetObjectRequest { BucketName = _bucket, Key = _folder + name, ByteRange = new ByteRange(0, bytes - 1) }, deadline.Token);
+        Extend(deadline, bytes);
         byte[] head = new byte[bytes];
-        return head[..await answer.ResponseStream.ReadAtLeastAsync(head, bytes, throwOnEndOfStream: false, stopping)];
+        return head[..await answer.ResponseStream.ReadAtLeastAsync(head, bytes, throwOnEndOfStream: false, deadline.Token)];
     }, stopping);
 
     public Task DeleteAsync(string name, CancellationToken stopping) =>
-        CallAsync($"DELETE {name}", () => _client.DeleteObjectAsync(_bucket, _folder + name, stopping), stopping);
+        CallAsync($"DELETE {name}", deadline => _client.DeleteObjectAsync(_bucket, _folder + name, deadline.Token), stopping);
 
     public async Task<IReadOnlyList<(string Name, long Bytes)>> ListAsync(CancellationToken stopping)
     {
@@ -107,7 +117,8 @@ internal sealed class S3Bucket : IBucket
         ListObjectsV2Request request = new() { BucketName = _bucket, Prefix = _folder };
         do
         {
-            ListObjectsV2Response page = await CallAsync("a listing", () => _client.ListObjectsV2Async(request, stopping), stopping);
+            ListObjectsV2Response page =
+                await CallAsync("a listing", deadline => _client.ListObjectsV2Async(request, deadline.Token), stopping);
             all.AddRange((page.S3Objects ?? []).Where(o => o.Key.StartsWith(_folder, StringComparison.Ordinal))
                 .Select(o => (o.Key[_folder.Length..], o.Size ?? 0)));
             request.ContinuationToken = page.NextContinuationToken;
@@ -122,8 +133,9 @@ internal sealed class S3Bucket : IBucket
         _http.Dispose();
     }
 
-    private async Task<AmazonWebServiceResponse> PutPartsAsync(string key, Stream content, long length, CancellationToken stopping)
+    private async Task<AmazonWebServiceResponse> PutPartsAsync(string key, Stream content, long length, CancellationTokenSource deadline)
     {
+        CancellationToken stopping = deadline.Token;
         byte[] buffer = new byte[Math.Max(PartBytes, (length / PartsMax) + 1)];
         string upload = (await _client.InitiateMultipartUploadAsync(new InitiateMultipartUploadRequest
         {
@@ -138,6 +150,7 @@ internal sealed class S3Bucket : IBucket
             for (long left = length; left > 0; left -= buffer.Length)
             {
                 (MemoryStream body, string md5) = await ReadAsync(content, buffer, (int)Math.Min(left, buffer.Length), stopping);
+                Extend(deadline, buffer.Length);
                 UploadPartResponse part = await _client.UploadPartAsync(new UploadPartRequest
                 {
                     BucketName = _bucket,
@@ -173,11 +186,21 @@ internal sealed class S3Bucket : IBucket
 #pragma warning restore CA5351
     }
 
-    private async Task<T> CallAsync<T>(string what, Func<Task<T>> call, CancellationToken stopping)
+    /// <summary>Restarts a deadline, with time for the bytes that are transferred next.</summary>
+    private static void Extend(CancellationTokenSource deadline, long bytes) =>
+        deadline.CancelAfter(AnswersWithin + TimeSpan.FromSeconds(bytes / SlowLineBytesPerSecond));
+
+    private async Task<T> CallAsync<T>(string what, Func<CancellationTokenSource, Task<T>> call, CancellationToken stopping)
     {
+        using CancellationTokenSource deadline = new(AnswersWithin, _time);
+        using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
         try
         {
-            return await call();
+            return await call(deadline);
+        }
+        catch (Exception e) when (deadline.IsCancellationRequested && !stopping.IsCancellationRequested)
+        {
+            throw new IOException($"{_host} did not answer {what} in the bucket {_bucket} in time", e);
         }
         catch (AmazonServiceException e) when (e.StatusCode != 0)
         {

@@ -32,8 +32,38 @@ public static class ChildProcess
         return Process.Start(start)!; // never null without UseShellExecute
     }
 
-    /// <summary>Writes the input to a process from <see cref="Start"/>, and waits for its exit. Cancellation kills the process.</summary>
-    public static async Task<ProcessResult> FinishAsync(Process process, string input, CancellationToken cancellation)
+    /// <summary>Waits without a deadline. Kapell's own code must pass one.</summary>
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    public static Task<ProcessResult> FinishAsync(Process process, string input, CancellationToken cancellation) =>
+        CollectAsync(process, input, cancellation);
+
+    /// <summary>
+    /// Writes the input to a process from <see cref="Start"/>, and waits for its exit. The end of <paramref name="limit"/>, in real time,
+    /// and cancellation kill the process with its children.
+    /// </summary>
+    /// <exception cref="TimeoutException">The process has not exited within the limit.</exception>
+    public static async Task<ProcessResult> FinishAsync(Process process, string input, TimeSpan limit, CancellationToken cancellation)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(limit, TimeSpan.Zero);
+        string program = Path.GetFileName(process.StartInfo.FileName);
+        string call = $"{program} {process.StartInfo.ArgumentList.FirstOrDefault()}";
+        using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        deadline.CancelAfter(limit);
+        try
+        {
+            ProcessResult result = await CollectAsync(process, input, deadline.Token).ConfigureAwait(false);
+            HungCalls.Clear(call);
+            return result;
+        }
+        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+        {
+            string message = $"{program} did not exit within {limit.TotalSeconds:0} s";
+            HungCalls.Report(call, message);
+            throw new TimeoutException(message);
+        }
+    }
+
+    private static async Task<ProcessResult> CollectAsync(Process process, string input, CancellationToken cancellation)
     {
         try
         {
@@ -46,7 +76,7 @@ public static class ChildProcess
         }
         catch (OperationCanceledException)
         {
-            process.Kill();
+            process.Kill(entireProcessTree: true);
             throw;
         }
     }

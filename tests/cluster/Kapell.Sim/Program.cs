@@ -66,9 +66,11 @@ internal static class Program
         {
             string store = s_onlyLife ? $"seed={seed}" : $"{RandomRun.Of(seed, trace: trace)}";
             int epochs = LifeRun.Of(seed, trace: trace);
+            int jumps = ClockRun.Of(seed);
+            int refused = QuotaRun.Of(seed);
             if (verbose)
             {
-                Console.WriteLine($"{store} epochs={epochs}");
+                Console.WriteLine($"{store} epochs={epochs} clock-jumps={jumps} refused-as-full={refused}");
             }
 
             return true;

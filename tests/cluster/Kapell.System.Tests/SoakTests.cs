@@ -1,4 +1,5 @@
 using Kapell.SystemTests.Harness;
+using Kapell.TestKit;
 
 namespace Kapell.SystemTests;
 
@@ -47,6 +48,16 @@ public sealed class SoakTests
 
     [Fact(Explicit = true)]
     public Task A_hundred_rounds_of_real_faults() => RunAsync(Script.RealFaults("--rounds", "100"));
+
+    [Fact(Explicit = true)]
+    public async Task Ten_minutes_of_rewriting_a_large_object()
+    {
+        await using TestProcess test = TestProcess.Start(
+            Programs.Built("tests/cluster/Kapell.Cluster.Tests", "Kapell.Cluster.Tests"),
+            ["-class", "*.FullStoreTests"],
+            new Dictionary<string, string?> { ["KAPELL_REWRITE_SECONDS"] = "600" });
+        Assert.True(await test.ExitCodeAsync(TimeSpan.FromMinutes(30)) == 0, test.Tail);
+    }
 
     [Fact(Explicit = true)]
     public Task Ten_minutes_of_chaos() => RunAsync(Script.Chaos("--seconds", "600"));

@@ -10,7 +10,9 @@ namespace Kapell.Cluster.Backups;
 /// <param name="open">Null in a program without an S3 client.</param>
 internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, BucketOpener? open)
 {
-    private string SettingsFile => layout.ConfFile("backup-copies");
+    public const string SettingsName = "backup-copies";
+
+    private string SettingsFile => layout.ConfFile(SettingsName);
 
     /// <summary>The bucket that gets a copy of each backup. Null: backups are not copied.</summary>
     public Uri? Place => File.Exists(SettingsFile) ? new Uri(Settings()[IBucket.Place]) : null;

@@ -11,10 +11,12 @@ namespace Kapell.Cluster.Backups;
 /// </summary>
 internal sealed class BackupExpiry(ClusterLayout layout, TimeProvider time)
 {
+    public const string IdsName = "backup-ids";
+
     private const int KeptMin = 4; // backups kept whatever their age, as the server may have been off for weeks
     private static readonly TimeSpan Kept = TimeSpan.FromDays(7);
 
-    private string IdsFile => layout.ConfFile("backup-ids");
+    private string IdsFile => layout.ConfFile(IdsName);
 
     /// <summary>
     /// True if the cluster's recovery phrase opens the backup, or if <see cref="Remember"/> saw it under an earlier phrase.
@@ -40,15 +42,20 @@ internal sealed class BackupExpiry(ClusterLayout layout, TimeProvider time)
         List<(string, DateTimeOffset)> ours = [];
         foreach (string name in names.OrderDescending(StringComparer.Ordinal))
         {
-            // Backups between the newest few and the boundary neither expire nor make another expire, so their heads are not fetched.
-            if (ClusterBackup.TimeOf(name) is { } at && at <= now && ClusterBackup.NameAt(at) == name
-                && (ours.Count < KeptMin || at <= now - Kept) && IsOurs(await headOf(name)))
+            if (ClusterBackup.TimeOf(name) is not { } at || at > now || ClusterBackup.NameAt(at) != name)
+            {
+                continue;
+            }
+
+            // Backups between the newest few and the boundary cannot expire, so their heads are not fetched.
+            bool onlyMeasuresTime = ours.Count >= KeptMin && at > now - Kept;
+            if (onlyMeasuresTime || IsOurs(await headOf(name)))
             {
                 ours.Add((name, at));
             }
         }
 
-        return [.. BackupRetention.Expired(ours, now - Kept, KeptMin)];
+        return [.. BackupRetention.Expired(ours, now, Kept, KeptMin)];
     }
 
     private bool IsRemembered(byte[] head) => File.Exists(IdsFile) && File.ReadLines(IdsFile).Contains(SealedFile.IdOf(head));

@@ -1,3 +1,4 @@
+using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
@@ -35,8 +36,11 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     /// <summary>See <see cref="BackupCopies"/>.</summary>
     public BucketOpener? OpenBucket { get; init; }
 
-    /// <summary>True if each backup also holds this machine's local-path volumes.</summary>
+    /// <summary>True if each backup also holds the local-path volumes.</summary>
     public bool WithVolumes { get; init; }
+
+    /// <summary>Connects to the API server as administrator, for the volumes of other nodes. Null: only this server's are saved.</summary>
+    public Func<KubeClient>? Connect { get; init; }
 
     /// <summary>
     /// Size limit of all backup logs together; the oldest are deleted first. A log with a quarter of this size triggers a new backup.
@@ -120,8 +124,11 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         {
             try
             {
-                await SaveAsync(stopping);
-                _save = Now(Newest(), ShortPause, null);
+                BackupFacts saved = await SaveAsync(stopping);
+                UpException? incomplete = saved.LacksClaims
+                    ? new(saved.LeftOut, "start the nodes, or delete the claims and volumes; then kapell backup save --backup-volumes")
+                    : null;
+                _save = Now(Newest(), ShortPause, incomplete);
             }
             catch (UpException e)
             {
@@ -186,12 +193,14 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         return hasFormerPhrase ? null : new BackupLogWriter(layout, backup, new(layout, etcdPort, time) { Own = Store }, time);
     }
 
-    private async Task SaveAsync(CancellationToken stopping)
+    private async Task<BackupFacts> SaveAsync(CancellationToken stopping)
     {
         Directory.CreateDirectory(layout.Backups);
         PrivateFile.SetMode(layout.Backups, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
-        BackupFacts saved = await new ClusterBackup(layout, time).SaveAsync(
-            Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow())), etcdPort, WithVolumes, stopping);
+        using KubeClient? client = WithVolumes ? Connect?.Invoke() : null;
+        ClusterBackup writer = new(layout, time) { Cluster = client is null ? null : (client, server) };
+        string file = Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow()));
+        BackupFacts saved = await writer.SaveAsync(file, etcdPort, WithVolumes, stopping);
         if (saved.LeftOut.Length > 0)
         {
             say(saved.LeftOut);
@@ -223,6 +232,8 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
                 log.Delete();
             }
         }
+
+        return saved;
     }
 
     /// <summary>The outcome of a duty's last attempt.</summary>

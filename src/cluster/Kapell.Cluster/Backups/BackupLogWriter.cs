@@ -1,7 +1,11 @@
 using System.Text;
+using Google.Protobuf;
+using Grpc.Core;
+using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
+using Kapell.Etcd.Protocol;
 using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
@@ -22,6 +26,7 @@ internal sealed class BackupLogWriter
     private readonly TimeProvider _time;
     private readonly BackupLog _log;
     private readonly ClusterState _state;
+    private readonly ulong? _store;
     private long _revision;
     private bool _wasConfirmedVoter;
 
@@ -31,6 +36,7 @@ internal sealed class BackupLogWriter
         (_layout, _members, _time, Backup) = (layout, members, time, backup);
         string phrase = BackupPhrase.Ensure(layout);
         (BackupFacts facts, _state) = ClusterBackup.ReadHead(backup, phrase);
+        _store = facts.Store;
         _log = new BackupLog(backup, phrase);
         _revision = _log.Repair(facts.Revision)?.Revision ?? facts.Revision;
     }
@@ -44,7 +50,7 @@ internal sealed class BackupLogWriter
         key.StartsWith("/registry/", StringComparison.Ordinal) && !LeftOut.Any(p => key.StartsWith(p, StringComparison.Ordinal));
 
     /// <summary>Appends all changes up to now.</summary>
-    /// <returns>False if a new backup is needed: revisions were compacted, or the backup lacks keys that decrypt later changes.</returns>
+    /// <returns>False if a new backup is needed: the store has another history, or later changes need other keys.</returns>
     /// <exception cref="UpException">The store is unreachable or may be stale. The next call catches up.</exception>
     public async Task<bool> ExtendAsync(CancellationToken stopping)
     {
@@ -55,28 +61,75 @@ internal sealed class BackupLogWriter
         DateTimeOffset now = own.ConfirmedAt ?? throw StoreProgress.Stale(refused);
 
         // Read the keys after the status: every secret up to that revision is encrypted with a key that this server already has.
-        if (own.Revision < _revision || !ClusterState.Read(_layout).HasKeysAndEpochOf(_state))
+        if (own.Revision < _revision || !IsSameHistory())
         {
             return false;
         }
 
         using CancellationTokenSource late = new(WatchTimeout, _time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(late.Token, stopping);
+        IReadOnlyList<string> voters = own.IsLearner ? _members.Known : [_members.LocalUrl]; // a learner serves no watch
         try
         {
-            // A learner serves no watch. A record is written even without changes: a restore reaches only up to the last one.
-            Append(now, own.Revision, own.Revision == _revision ? [] : await _members.UseAsync(
-                own.IsLearner ? _members.Known : [_members.LocalUrl], store => CopyAsync(store, own, now, either.Token)));
-        }
-        catch (EtcdException e) when (e.Kind == EtcdErrorKind.Compacted)
-        {
-            return false;
+            if (own.Revision > _revision)
+            {
+                return await _members.UseAsync(voters, store => CatchUpAsync(store, own, now, either.Token));
+            }
+
+            Append(now, own.Revision, []); // A restore reaches only up to the last record.
         }
         catch (OperationCanceledException) when (!stopping.IsCancellationRequested)
         {
             throw new UpException($"{refused}: the store sent no changes for {WatchTimeout.TotalSeconds:0} s", "kapell status shows why");
         }
 
+        return true;
+    }
+
+    private bool IsSameHistory() =>
+        (_store is null || _store == _layout.Record.Read().Store) && ClusterState.Read(_layout).HasKeysAndEpochOf(_state);
+
+    private async Task<bool> CatchUpAsync(EtcdClient store, StoreProgress own, DateTimeOffset now, CancellationToken cancellation)
+    {
+        try
+        {
+            Append(now, own.Revision, await CopyAsync(store, own, now, cancellation));
+            return true;
+        }
+        catch (EtcdException e) when (e.Kind == EtcdErrorKind.Compacted)
+        {
+            // A restore compacts too, and only the store's id tells the two apart.
+            return _store is not null && await TryAppendDifferenceAsync(store, cancellation);
+        }
+    }
+
+    /// <summary>Bridges compacted revisions. One transaction reads the keys that were written since, and the names of all keys.</summary>
+    private async Task<bool> TryAppendDifferenceAsync(EtcdClient store, CancellationToken cancellation)
+    {
+        RangeRequest all = new() { Key = ByteString.CopyFrom(Registry), RangeEnd = ByteString.CopyFrom(EtcdRange.EndOfPrefix(Registry)) };
+        TxnRequest request = new();
+        request.Success.Add(new RequestOp { RequestRange = new RangeRequest(all) { MinModRevision = _revision + 1 } });
+        request.Success.Add(new RequestOp { RequestRange = new RangeRequest(all) { KeysOnly = true } });
+        TxnResponse answer;
+        try
+        {
+            answer = await store.Connection.Kv.TxnAsync(request, cancellationToken: cancellation);
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.ResourceExhausted)
+        {
+            return false; // The difference is larger than an answer may be.
+        }
+
+        if (!IsSameHistory())
+        {
+            return false;
+        }
+
+        static string KeyOf(KeyValue entry) => Encoding.Latin1.GetString(entry.Key.Span);
+        Dictionary<string, byte[]?> written = answer.Responses[0].ResponseRange.Kvs.Where(static entry => IsLogged(KeyOf(entry)))
+            .ToDictionary(KeyOf, static byte[]? (entry) => entry.Value.ToByteArray());
+        Append(_time.GetUtcNow(), answer.Header.Revision, written,
+            [.. answer.Responses[1].ResponseRange.Kvs.Select(KeyOf).Where(IsLogged)]);
         return true;
     }
 
@@ -122,9 +175,10 @@ internal sealed class BackupLogWriter
         return key.Length + change.Entry.Value.Length;
     }
 
-    private void Append(DateTimeOffset time, long revision, Dictionary<string, byte[]?> changes)
+    private void Append(DateTimeOffset time, long revision, Dictionary<string, byte[]?> changes, HashSet<string>? existing = null)
     {
-        _log.Append(new BackupLogRecord(time, _revision, revision, changes));
+        Check.That(revision >= _revision);
+        _log.Append(new BackupLogRecord(time, _revision, revision, changes) { Existing = existing });
         _revision = revision;
     }
 }

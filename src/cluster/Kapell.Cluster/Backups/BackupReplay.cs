@@ -1,7 +1,10 @@
 using System.Security.Cryptography;
 using System.Text;
+using Kapell.Cluster.Objects;
 using Kapell.Etcd.Client;
 using Kapell.Etcd.Files.Snapshots;
+using Kapell.Lifecycle;
+using Kapell.Machinery;
 using Kapell.Storage;
 using Kapell.Storage.Backups;
 
@@ -43,6 +46,15 @@ internal static class BackupReplay
         }
 
         store.Save();
+    }
+
+    /// <summary>The claims in a snapshot whose data lies on the disk of one node.</summary>
+    public static IReadOnlyList<LocalClaim> Claims(string snapshot)
+    {
+        using SnapshotEditor store = new(new FileDisk(), snapshot);
+        return [.. store.Range(VolumeRelocation.Prefix, EtcdRange.EndOfPrefix(VolumeRelocation.Prefix))
+            .Where(static e => e.Value is [(byte)'{', ..])
+            .Select(static e => LocalClaims.Of(new KubeObject(e.Value))).OfType<LocalClaim>()];
     }
 
     /// <summary>The SHA-256 of each object in a snapshot, by its key in Latin-1.</summary>

@@ -5,9 +5,12 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
+using Kapell.Kubelet.LocalPath;
+using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Storage;
 using Kapell.Storage.Backups;
@@ -20,6 +23,12 @@ internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string Cl
     /// <summary>A warning about volume files that a newly made backup lacks; empty if it is complete.</summary>
     public string LeftOut { get; init; } = "";
 
+    /// <summary>True if a newly made backup lacks files of local-path claims, because of their nodes.</summary>
+    public bool LacksClaims { get; init; }
+
+    /// <summary>The etcd cluster id, which with the epoch identifies the history; null in the backups of older releases.</summary>
+    public ulong? Store { get; init; }
+
     /// <summary>True if a newly made backup may lack changes of the cluster; see <see cref="ClusterBackup.StaleTime"/>.</summary>
     public bool IsStale { get; init; }
 
@@ -30,7 +39,8 @@ internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string Cl
 /// <summary>
 /// Writes a cluster's data, keys and settings into one encrypted file, and restores a server's data folder from it. Format 1: a
 /// <see cref="SealedFile"/> with a gzip'd tar archive of <c>about.json</c>, <c>state.json</c> (a <see cref="ClusterState"/>),
-/// <c>store.db</c> (a snapshot as <c>etcdctl snapshot save</c> writes it) and, if asked for, the folder <c>volumes</c>.
+/// <c>store.db</c> (a snapshot as <c>etcdctl snapshot save</c> writes it) and, if asked for, the folders <c>volumes</c> and
+/// <c>nodes/NODE/volumes</c>.
 /// </summary>
 internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 {
@@ -49,6 +59,12 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <summary>False reads and authenticates the volumes of a backup, but does not extract them.</summary>
     public bool ExtractsVolumes { get; init; } = true;
 
+    /// <summary>True also extracts the volumes of other nodes than the backup's server, which may have newer files.</summary>
+    public bool ExtractsOtherNodes { get; init; }
+
+    /// <summary>An administrator's client and this server's name, with which the volumes of other nodes are saved too.</summary>
+    public (KubeClient Client, string Server)? Cluster { get; init; }
+
     /// <summary>Gives the date for a backup that no quorum confirms as current. Null: such a backup is refused.</summary>
     public Func<DateTimeOffset>? StaleTime { get; init; }
 
@@ -65,19 +81,19 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <summary>The backups that <see cref="NameAt"/> named, the newest first, without any from the future.</summary>
     public static IEnumerable<FileInfo> Periodic(string folder, DateTimeOffset now) => List(folder).Where(f => TimeOf(f.Name) <= now);
 
-    /// <summary>Finds a folder's newest backup that was made at or before <paramref name="at"/> and that the phrase decrypts.</summary>
+    /// <summary>Finds the backup in a folder that, with its log, has the state at a moment; see <see cref="RestorePoints"/>.</summary>
     /// <param name="acceptDamage">See <see cref="AcceptDamage"/>.</param>
     /// <exception cref="InvalidDataException">The folder has no such backup.</exception>
     /// <exception cref="UpException">A later backup would be the right one, but cannot be read.</exception>
     public static string Choose(string folder, string phrase, DateTimeOffset at, Action<string>? acceptDamage = null)
     {
-        List<(DateTimeOffset Time, string File)> readable = [];
+        List<RestorePoint> readable = [];
         List<(DateTimeOffset? Time, string Fault)> unreadable = [];
         foreach (FileInfo backup in List(folder))
         {
             try
             {
-                readable.Add((ReadHead(backup.FullName, phrase).Facts.Time, backup.FullName));
+                readable.Add(PointOf(backup.FullName, phrase));
             }
             catch (InvalidDataException e)
             {
@@ -86,13 +102,15 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             }
         }
 
-        (DateTimeOffset chosen, string? file) = readable.Where(b => b.Time <= at).OrderByDescending(static b => b.Time).FirstOrDefault();
-        if (file is null)
+        IEnumerable<RestorePoint> points = readable.OrderBy(static b => (b.Revision, b.Time)).SelectMany(b => WithLog(b, phrase).Points);
+        if (RestorePoints.Choose(points, at) is not { Backup: var file })
         {
-            throw new InvalidDataException($"it has no backup from {KubeTime.Format(at)} or before"
+            throw new InvalidDataException(
+                (at == Timeline.End ? "it has no backup" : $"it has no backup from {KubeTime.Format(at)} or before")
                 + string.Concat(unreadable.Take(1).Select(static u => "; " + u.Fault)));
         }
 
+        DateTimeOffset chosen = readable.First(b => b.Backup == file).Time;
         foreach ((_, string fault) in unreadable.Where(u => u.Time > chosen && u.Time <= at))
         {
             Shorten($"{fault}, so the restore begins with the older {Path.GetFileName(file)}", acceptDamage);
@@ -126,17 +144,17 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         DateTimeOffset at = own.ConfirmedAt ?? StaleTime?.Invoke() ?? throw StoreProgress.Stale("no backup was saved");
         using FileDraft draft = new(file);
         string cidr = File.Exists(layout.PodNetworkFile) ? (await File.ReadAllTextAsync(layout.PodNetworkFile, stopping)).Trim() : "";
-        BackupFacts facts = new(at, own.Revision, cidr, withVolumes) { IsStale = own.ConfirmedAt is null };
+        BackupFacts facts = new(at, own.Revision, cidr, withVolumes)
+        {
+            IsStale = own.ConfirmedAt is null,
+            Store = layout.Record.Read().Store,
+        };
         EtcdClientOptions store = members.Options([$"https://127.0.0.1:{etcdPort}"]);
         await using SnapshotStream snapshot = await SnapshotStream.OpenAsync(store, stopping);
-        IReadOnlyList<string> leftOut = await Task.Run(() => Write(draft.Stream, snapshot, facts), stopping);
+        facts = await Task.Run(() => WriteAsync(draft.Stream, snapshot, facts, stopping), stopping);
         draft.Commit();
         BackupLog.DeleteOf(file); // the log of an earlier backup with this name
-        return leftOut.Count == 0 ? facts : facts with
-        {
-            LeftOut = $"the backup lacks {CountedNoun.Of(leftOut.Count, "path")} of volumes (a volume that is a link, too deep, or not "
-                + $"named in UTF-8), such as \"{JsonEncodedText.Encode(leftOut[0])}\"",
-        };
+        return facts;
     }
 
     /// <summary>Restores a backup into an empty data folder.</summary>
@@ -151,17 +169,26 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         string snapshot = Path.Combine(layout.DataDir, Store);
         (BackupFacts facts, ClusterState state) = ReadHead(file, phrase);
         Dictionary<string, byte[]?> changes = new(StringComparer.Ordinal);
+        IReadOnlySet<string>? existing = null;
         if (at is { } until)
         {
-            facts = ReadLog(file, phrase, facts, until, changes);
+            (facts, existing) = ReadLog(file, phrase, facts, until, changes);
         }
 
         state.Write(layout, flags);
         File.Delete(snapshot); // left by an interrupted restore
-        HashSet<string> volumes = await ExtractAsync(file, phrase, snapshot, layout.Volumes, _ => ExtractsVolumes);
+        HashSet<string> volumes = await ExtractAsync(file, phrase, snapshot, layout.Volumes, _ => ExtractsVolumes, ExtractsOtherNodes);
         if (!File.Exists(snapshot))
         {
             throw new InvalidDataException("the backup is incomplete");
+        }
+
+        if (existing is not null)
+        {
+            foreach (string deleted in BackupReplay.Digests(snapshot).Keys.Where(BackupLogWriter.IsLogged).Except(existing))
+            {
+                changes.TryAdd(deleted, null); // unless a later record has created it again
+            }
         }
 
         await restoreStore(snapshot, changes);
@@ -172,15 +199,23 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <summary>Extracts the store's snapshot and the wanted volumes.</summary>
     /// <param name="snapshot">The file for the snapshot; null to skip it.</param>
     /// <param name="folder">The folder that gets a folder for each wanted volume.</param>
+    /// <param name="withOtherNodes">False extracts only the volumes of the backup's server.</param>
     /// <returns>The names of all volumes of which the backup holds files.</returns>
     /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
     public static async Task<HashSet<string>> ExtractAsync(string file, string phrase, string? snapshot, string folder,
-        Func<string, bool> isWanted)
+        Func<string, bool> isWanted, bool withOtherNodes = true)
     {
         HashSet<string> found = [];
         VolumeArchive? volumes = Platform.IsLinux ? new VolumeArchive(folder) : null;
         foreach (TarEntry entry in Entries(file, phrase))
         {
+            bool isOfWantedNode = true;
+            if (entry.Name.Split('/', 3) is ["nodes", _, var path])
+            {
+                isOfWantedNode = withOtherNodes;
+                entry.Name = path;
+            }
+
             if (entry.Name == Store && snapshot is not null)
             {
                 await entry.ExtractToFileAsync(snapshot, overwrite: true);
@@ -188,7 +223,10 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             else if (Platform.IsLinux && VolumeArchive.PlaceOf(entry) is ({ Length: > 0 } volume, string within))
             {
                 found.UnionWith(within.Length > 0 ? [volume] : []);
-                await (isWanted(volume) ? volumes!.ExtractAsync(entry) : Task.CompletedTask);
+                if (isOfWantedNode && isWanted(volume))
+                {
+                    await volumes!.ExtractAsync(entry);
+                }
             }
         }
 
@@ -200,31 +238,68 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         return found;
     }
 
-    /// <summary>Collects the log's changes up to a time, and returns the facts as of the last of them.</summary>
-    private BackupFacts ReadLog(string file, string phrase, BackupFacts facts, DateTimeOffset at, Dictionary<string, byte[]?> changes)
+    private static RestorePoint PointOf(string file, string phrase)
     {
-        if (at < facts.Time)
+        (BackupFacts facts, ClusterState state) = ReadHead(file, phrase);
+        return new RestorePoint(file, state.Epoch, facts.Store, facts.Revision, facts.Time);
+    }
+
+    /// <summary>Returns a backup's point, then one for each record of its log, and the damage that ends the log or null.</summary>
+    private static (List<RestorePoint> Points, string? Damage) WithLog(RestorePoint backup, string phrase)
+    {
+        List<RestorePoint> points = [backup];
+        try
+        {
+            foreach (BackupLogRecord record in new BackupLog(backup.Backup, phrase).Read(backup.Revision))
+            {
+                points.Add(backup with { Revision = record.Revision, Time = record.Time });
+            }
+
+            return (points, null);
+        }
+        catch (InvalidDataException e)
+        {
+            return (points, e.Message);
+        }
+    }
+
+    /// <summary>Collects the log's changes up to a time.</summary>
+    /// <returns>The facts as of the last record, and the last <see cref="BackupLogRecord.Existing"/> up to it.</returns>
+    private (BackupFacts Facts, IReadOnlySet<string>? Existing) ReadLog(
+        string file, string phrase, BackupFacts facts, DateTimeOffset at, Dictionary<string, byte[]?> changes)
+    {
+        (List<RestorePoint> points, string? damage) = WithLog(PointOf(file, phrase), phrase);
+        int records = Timeline.Find([.. points.Select(static p => p.Time)], at);
+        if (records < 0)
         {
             throw new InvalidDataException($"the backup is from {KubeTime.Format(facts.Time)}, which is after the requested time");
         }
 
-        try
+        RestorePoint reached = points[records];
+        if (damage is not null && records == points.Count - 1)
         {
-            foreach (BackupLogRecord record in new BackupLog(file, phrase).Read(facts.Revision).TakeWhile(r => r.Time <= at))
-            {
-                facts = facts with { Time = record.Time, Revision = record.Revision };
-                foreach ((string key, byte[]? value) in record.Changes)
-                {
-                    changes[key] = value;
-                }
-            }
-        }
-        catch (InvalidDataException e)
-        {
-            Shorten($"{Path.GetFileName(file)} reaches only {KubeTime.Format(facts.Time)}: {e.Message}", AcceptDamage);
+            Shorten($"{Path.GetFileName(file)} reaches only {KubeTime.Format(reached.Time)}: {damage}", AcceptDamage);
         }
 
-        return facts;
+        IReadOnlySet<string>? existing = null;
+        foreach (BackupLogRecord record in new BackupLog(file, phrase).Read(facts.Revision).Take(records))
+        {
+            if (record.Existing is not null)
+            {
+                existing = record.Existing;
+                foreach (string deleted in changes.Keys.Where(key => !existing.Contains(key)).ToArray())
+                {
+                    changes[deleted] = null;
+                }
+            }
+
+            foreach ((string key, byte[]? value) in record.Changes)
+            {
+                changes[key] = value;
+            }
+        }
+
+        return (facts with { Time = reached.Time, Revision = reached.Revision }, existing);
     }
 
     private static void Shorten(string why, Action<string>? acceptDamage)
@@ -250,28 +325,45 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         plain.CopyTo(Stream.Null); // The archive can end before the last chunk, which must be authenticated too.
     }
 
-    /// <returns>See <see cref="VolumeArchive.Write"/>.</returns>
-    private IReadOnlyList<string> Write(Stream target, Stream snapshot, BackupFacts facts)
+    /// <returns>The facts, with the files of volumes that are left out.</returns>
+    private async Task<BackupFacts> WriteAsync(Stream target, Stream snapshot, BackupFacts facts, CancellationToken stopping)
     {
-        IReadOnlyList<string> leftOut = [];
-        using (Stream closed = SealedFile.Write(target, BackupPhrase.Ensure(layout)))
-        using (GZipStream packed = new(closed, CompressionLevel.Fastest))
-        using (TarWriter tar = new(packed, TarEntryFormat.Pax))
+        using Stream closed = SealedFile.Write(target, BackupPhrase.Ensure(layout));
+        using GZipStream packed = new(closed, CompressionLevel.Fastest);
+        using TarWriter tar = new(packed, TarEntryFormat.Pax);
+        Add(tar, About, Encoding.UTF8.GetBytes(new JsonObject
         {
-            Add(tar, About, Encoding.UTF8.GetBytes(new JsonObject
-            {
-                ["format"] = 1, ["time"] = KubeTime.Format(facts.Time), ["revision"] = facts.Revision, ["clusterCidr"] = facts.ClusterCidr,
-                ["volumes"] = facts.HasVolumes,
-            }.ToJsonString()));
-            Add(tar, State, ClusterState.Read(layout).ToJson());
-            tar.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, Store) { DataStream = snapshot, Mode = DurableFile.Private });
-            if (facts.HasVolumes && Platform.IsLinux)
-            {
-                leftOut = new VolumeArchive(layout.Volumes).Write(tar);
-            }
+            ["format"] = 1, ["time"] = KubeTime.Format(facts.Time), ["revision"] = facts.Revision, ["clusterCidr"] = facts.ClusterCidr,
+            ["volumes"] = facts.HasVolumes, ["store"] = facts.Store,
+        }.ToJsonString()));
+        Add(tar, State, ClusterState.Read(layout).ToJson());
+        tar.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, Store) { DataStream = snapshot, Mode = DurableFile.Private });
+        if (!facts.HasVolumes || !Platform.IsLinux)
+        {
+            return facts;
         }
 
-        return leftOut;
+        HashSet<string> fetched = [];
+        IReadOnlyList<string> claims = Cluster is (KubeClient client, string server)
+            ? await new NodeVolumes(client, layout, time).AddAllAsync(tar, server, fetched, stopping)
+            : [];
+
+        // A restore may have left a stale folder of another node's volume here, which must not mix with the current one.
+        string[] own = Directory.Exists(layout.Volumes) ? Directory.GetFileSystemEntries(layout.Volumes) : [];
+        List<string> paths = [];
+        foreach (string volume in own.Select(static path => Path.GetFileName(path)).Except(fetched))
+        {
+            paths.AddRange(new VolumeArchive(layout.Volumes).Write(tar, volume));
+        }
+
+        List<string> leftOut = [];
+        if (paths is [var first, ..])
+        {
+            leftOut.Add($"the backup lacks {CountedNoun.Of(paths.Count, "path")} of volumes (a volume that is a link, too deep, or not "
+                + $"named in UTF-8), such as \"{JsonEncodedText.Encode(first)}\"");
+        }
+
+        return facts with { LeftOut = string.Join('\n', leftOut.Concat(claims)), LacksClaims = claims.Count > 0 };
     }
 
     private static void Add(TarWriter tar, string name, byte[] content) =>
@@ -293,6 +385,9 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         }
 
         _ = KubeTime.TryParse(root.Text("time"), out DateTimeOffset at);
-        return new BackupFacts(at, root.Long("revision"), root.Text("clusterCidr"), root.Bool("volumes"));
+        return new BackupFacts(at, root.Long("revision"), root.Text("clusterCidr"), root.Bool("volumes"))
+        {
+            Store = root.Has("store") ? root.Get("store").GetUInt64() : null,
+        };
     }
 }

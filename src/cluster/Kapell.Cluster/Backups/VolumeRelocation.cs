@@ -18,12 +18,25 @@ internal sealed record VolumeRelocation(string Folder, bool MovesAll)
 {
     public static ReadOnlySpan<byte> Prefix => "/registry/persistentvolumes/"u8;
 
+    /// <summary>The node that gets the volumes whose files are in the folder; null leaves each on its node.</summary>
+    public string? Node { get; init; }
+
     public bool MayMoveAny => MovesAll || (Directory.Exists(Folder) && Directory.EnumerateFileSystemEntries(Folder).Any());
 
     /// <summary>True if the local-path provisioner made the volume, and its folder still has the volume's name.</summary>
     public static bool IsLocalPath(KubeObject volume) =>
         volume.Annotations.GetValueOrDefault(VolumeAnnotations.ProvisionedBy) == LocalPathName.Provisioner
         && Path.GetFileName(volume.Spec.Get("local").Text("path")) == volume.Name;
+
+    /// <summary>Sets the node affinity in the spec of a local-path volume.</summary>
+    public static void TieTo(string node, JsonObject spec)
+    {
+        foreach (JsonObject hostname in spec.Object("nodeAffinity", "required").Items("nodeSelectorTerms")
+            .SelectMany(static term => term.Items("matchExpressions")))
+        {
+            hostname["values"] = new JsonArray(node);
+        }
+    }
 
     /// <returns>The new value of a stored PersistentVolume; null if it stays as it is.</returns>
     public byte[]? Move(ReadOnlySpan<byte> stored)
@@ -35,13 +48,18 @@ internal sealed record VolumeRelocation(string Folder, bool MovesAll)
 
         KubeObject volume = new(stored);
         string path = volume.Spec.Get("local").Text("path"), moved = Path.Combine(Folder, volume.Name);
-        if (!IsLocalPath(volume) || path == moved || !(MovesAll || Directory.Exists(moved)))
+        if (!IsLocalPath(volume) || (path == moved && Node is null) || !(MovesAll || Directory.Exists(moved)))
         {
             return null;
         }
 
         JsonObject json = volume.ToNode();
         json.ObjectOrNew("spec").ObjectOrNew("local")["path"] = moved;
+        if (Node is not null && Directory.Exists(moved))
+        {
+            TieTo(Node, json.ObjectOrNew("spec"));
+        }
+
         return JsonBytes.Of(json);
     }
 }

@@ -5,6 +5,7 @@ using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Pki;
 using Kapell.Component.Pki;
 using Kapell.Core.Certificates;
 using Kapell.Machinery;
@@ -64,13 +65,22 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
         };
         KubeObject asked = await client.CreateAsync(Resources.CertificateSigningRequests, "", request, stopping);
         string certificate = await SignedAsync(client, asked.Key, stopping);
+        using X509Certificate2 issued = X509Certificate2.CreateFromPem(certificate);
+        if (!IsCurrent(issued) && Read(name) is { } present && IsCurrent(present))
+        {
+            // Without a valid client certificate, the node could not even ask for another one.
+            throw new UpException($"the new certificate {name} is not valid at this machine's time, so the present one stays",
+                "set the clocks; kapell status on a server shows the skew");
+        }
+
         Directory.CreateDirectory(layout.Pki);
-        // Write the key first. After a crash between the two writes, the next start detects the mismatch and requests a new pair.
-        PrivateFile.Write(layout.PkiFile(name + ".key"), Encoding.ASCII.GetBytes(key.ExportPkcs8PrivateKeyPem() + "\n"));
-        PrivateFile.WritePublic(layout.PkiFile(name + ".crt"), Encoding.ASCII.GetBytes(certificate));
+        KeyPairFiles.Write(layout, name, certificate, key.ExportPkcs8PrivateKeyPem() + "\n", durable: true);
     }
 
     private string UserName => "system:node:" + nodeName;
+
+    private bool IsCurrent(X509Certificate2 certificate) =>
+        certificate.NotBefore <= time.GetUtcNow().AddMinutes(1) && certificate.NotAfter > time.GetUtcNow();
 
     private async Task<string> SignedAsync(KubeClient client, ObjectKey key, CancellationToken stopping)
     {
@@ -107,7 +117,7 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
         try
         {
             return File.Exists(layout.PkiFile(name + ".key")) && File.Exists(layout.PkiFile(name + ".crt"))
-                ? X509Certificate2.CreateFromPemFile(layout.PkiFile(name + ".crt"), layout.PkiFile(name + ".key")) : null;
+                ? TlsCertificate.FromPemFile(layout.PkiFile(name + ".crt"), layout.PkiFile(name + ".key")) : null;
         }
         catch (Exception e) when (e is CryptographicException or ArgumentException)
         {

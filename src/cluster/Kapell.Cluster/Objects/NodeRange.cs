@@ -50,7 +50,7 @@ internal static class NodeRange
         {
             return IsPartOf(given, network) ? (given, "")
                 : throw new UpException($"node {node} has the pods' range {given}, which is not part of {network}",
-                $"start with a range that it is part of, such as --cluster-cidr={Around(given)}; or delete the node, which loses its " +
+                $"put such a range, like {Around(given)}, into the data folder's conf/cluster-cidr; or delete the node, which loses its " +
                     $"volumes: kubectl delete node {node}");
         }
 

@@ -21,6 +21,11 @@ internal static class CertificateDates
             {
                 using X509Certificate2 first = X509Certificate2.CreateFromPem(File.ReadAllText(file));
                 all.Add((file, first.NotAfter.ToUniversalTime()));
+                if (first.NotBefore.ToUniversalTime() > now.AddMinutes(1)
+                    && !file.EndsWith(NextKeys.LinkFile(""), StringComparison.Ordinal))
+                {
+                    lines.Add($"{file} is not valid before {Date(first.NotBefore.ToUniversalTime())}: is this machine's clock right?");
+                }
             }
             catch (Exception e) when (e is CryptographicException or IOException or UnauthorizedAccessException)
             {

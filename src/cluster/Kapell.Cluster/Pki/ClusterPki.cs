@@ -9,8 +9,8 @@ using Kapell.Component.Pki;
 namespace Kapell.Cluster.Pki;
 
 /// <summary>
-/// The certificates of one cluster, in <c>DIR/pki</c>. A certificate is reissued when a third of its lifetime is left, or when a name or a
-/// file is missing. etcd has its own CA, so that certificates of the cluster's CA give no access to it.
+/// The certificates of one cluster, in <c>DIR/pki</c>. A certificate is reissued when a third of its lifetime is left, when it is not
+/// valid yet, or when a name or a file is missing. etcd has its own CA, so that certificates of the cluster's CA give no access to it.
 /// </summary>
 internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool durable = true)
 {
@@ -189,9 +189,11 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
             + $"secret: {Convert.ToBase64String(RandomNumberGenerator.GetBytes(32))}}}";
 
     /// <summary>Builds a self-contained kubeconfig from a certificate and key in <c>DIR/pki</c>.</summary>
-    public string Kubeconfig(string user, string certificate, string server) =>
-        Kubeconfig(user, server, File.ReadAllText(layout.PkiFile(certificate + ".crt")),
-            File.ReadAllText(layout.PkiFile(certificate + ".key")));
+    public string Kubeconfig(string user, string certificate, string server)
+    {
+        (string pem, string key) = KeyPairFiles.Read(layout, certificate);
+        return Kubeconfig(user, server, pem, key);
+    }
 
     /// <summary>Issues a client certificate that is not saved, and returns a kubeconfig with it.</summary>
     public string KubeconfigOf(string user, IReadOnlyList<string> groups, string server)
@@ -245,18 +247,18 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
 
         byte[] publicKey = key.ExportSubjectPublicKeyInfo();
         X509Certificate2? own = trusted.FirstOrDefault(c => c.PublicKey.ExportSubjectPublicKeyInfo().AsSpan().SequenceEqual(publicKey));
-        if (own is not null && own.NotAfter.ToUniversalTime() > (time.GetUtcNow() + RenewAuthorityBefore).UtcDateTime)
+        if (own is not null && !IsEarly(own) && own.NotAfter.ToUniversalTime() > (time.GetUtcNow() + RenewAuthorityBefore).UtcDateTime)
         {
             return new AuthorityFiles(CertificateAuthority.Load(own, key, time), trusted, LinkTo(name, own));
         }
 
-        CertificateAuthority fresh = CertificateAuthority.Create(commonName, key, time);
+        CertificateAuthority fresh = CertificateAuthority.Create(commonName, key, time, own);
         X509Certificate2Collection all = [fresh.Certificate,
             .. trusted.Where(c => c != own && c.NotAfter.ToUniversalTime() > time.GetUtcNow().UtcDateTime)];
         PrivateFile.Write(keyFile, Encoding.ASCII.GetBytes(fresh.KeyPem), durable);
         WritePublic(name + ".crt", string.Concat(all.Select(c => c.ExportCertificatePem() + "\n")));
         made.Add(name + (own is null ? "" : " " + Until(own)));
-        return new AuthorityFiles(fresh, all, "");
+        return new AuthorityFiles(fresh, all, LinkTo(name, fresh.Certificate));
     }
 
     /// <summary>The cross-signed certificate of a CA (see <see cref="NextKeys.LinkFile"/>); empty if the CA was never rotated.</summary>
@@ -277,6 +279,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
     {
         string file = layout.PkiFile(name + ".crt");
         string why = "";
+        DateTimeOffset? since = null;
         if (File.Exists(file) && File.Exists(layout.PkiFile(name + ".key")))
         {
             try
@@ -286,7 +289,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
                 CertificateSubject subject = CertificateSubject.Of(leaf);
                 bool sameSubject = subject.CommonName == facts.CommonName && subject.Organizations.SequenceEqual(facts.Groups)
                     && CertificateAuthority.UseOf(leaf) == facts.Use;
-                bool soon = leaf.NotAfter.ToUniversalTime() <= (time.GetUtcNow() + RenewBefore).UtcDateTime;
+                bool soon = IsEarly(leaf) || leaf.NotAfter.ToUniversalTime() <= (time.GetUtcNow() + RenewBefore).UtcDateTime;
                 if (sameSubject && !soon && HasKey(leaf, File.ReadAllText(layout.PkiFile(name + ".key"))) && authority.Accepts(leaf)
                     && facts.AlternativeNames.All(have.Contains))
                 {
@@ -294,6 +297,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
                 }
 
                 why = soon ? " " + Until(leaf) : "";
+                since = sameSubject ? leaf.NotBefore : null;
                 // Keep the earlier names and addresses, which clients may still use.
                 facts = sameSubject ? facts with { AlternativeNames = [.. facts.AlternativeNames.Union(have.Take(NamesMax))] } : facts;
             }
@@ -303,10 +307,9 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
             }
         }
 
-        (string certificate, string key) = authority.Issuer.Issue(facts);
-        PrivateFile.Write(layout.PkiFile(name + ".key"), Encoding.ASCII.GetBytes(key), durable && !IsHosted);
+        (string certificate, string key) = authority.Issuer.Issue(facts, since: since);
         certificate += facts.Use.HasFlag(CertificateUse.Server) ? authority.Link : "";
-        PrivateFile.WritePublic(file, Encoding.ASCII.GetBytes(certificate), durable && !IsHosted);
+        KeyPairFiles.Write(layout, name, certificate, key, durable && !IsHosted);
         made.Add(name + why);
     }
 
@@ -318,8 +321,16 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         return leaf.PublicKey.ExportSubjectPublicKeyInfo().AsSpan().SequenceEqual(key.ExportSubjectPublicKeyInfo());
     }
 
+    /// <summary>True if a clock that was ahead has issued the certificate. Less than a minute passes by itself.</summary>
+    private bool IsEarly(X509Certificate2 certificate) => certificate.NotBefore > time.GetUtcNow().AddMinutes(1);
+
     private string Until(X509Certificate2 certificate)
     {
+        if (IsEarly(certificate))
+        {
+            return "(it was not valid yet)";
+        }
+
         DateTime end = certificate.NotAfter.ToUniversalTime();
         return string.Create(CultureInfo.InvariantCulture,
             $"({(end <= time.GetUtcNow().UtcDateTime ? "expired" : "would expire")} on {end:yyyy-MM-dd})");

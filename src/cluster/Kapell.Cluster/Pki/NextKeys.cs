@@ -53,7 +53,7 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
             using CertificateAuthority former = CertificateAuthority.Load(IssuerOf(present, formerKey), formerKey, time);
             using CertificateAuthority next = CertificateAuthority.Create(
                 former.Certificate.GetNameInfo(X509NameType.SimpleName, forIssuer: false),
-                ECDsa.Create(ECCurve.NamedCurves.nistP256), time);
+                ECDsa.Create(ECCurve.NamedCurves.nistP256), time, former.Certificate);
             files[name + ".crt"] = next.Certificate.ExportCertificatePem() + "\n";
             files[name + ".key"] = next.KeyPem;
             files[LinkFile(name)] = former.LinkTo(next);

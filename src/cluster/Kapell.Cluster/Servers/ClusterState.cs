@@ -16,7 +16,7 @@ namespace Kapell.Cluster.Servers;
 /// <param name="Flags">The shared flags of <c>kapell up</c>, by name.</param>
 internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, IReadOnlyDictionary<string, string> Flags)
 {
-    private static readonly string[] KeyFiles =
+    public static readonly string[] KeyFiles =
         ["ca.crt", "ca.key", "etcd-ca.crt", "etcd-ca.key", "front-proxy-ca.crt", "front-proxy-ca.key", "sa.key", "sa.pub",
             NextKeys.LinkFile("ca"), NextKeys.LinkFile("etcd-ca"), NextKeys.LinkFile("front-proxy-ca"),
             ClusterPki.EncryptionFile, ClusterLayout.PhraseName];

@@ -121,10 +121,10 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
         }
     }
 
-    private async Task<StatusResponse> StatusAsync(EtcdClient store, CancellationToken stopping) =>
+    internal static async Task<StatusResponse> StatusAsync(EtcdClient store, CancellationToken stopping) =>
         await new Maintenance.MaintenanceClient(store.Connection.Channel).StatusAsync(new StatusRequest(), Call(stopping));
 
-    private async Task<MemberAnswer> ReadAnswerAsync(EtcdClient store, KnownServer server, CancellationToken stopping)
+    private static async Task<MemberAnswer> ReadAnswerAsync(EtcdClient store, KnownServer server, CancellationToken stopping)
     {
         Etcd.Protocol.Cluster.ClusterClient cluster = new(store.Connection.Channel);
         async Task<MemberListResponse?> ListAsync(bool isLinearizable)
@@ -173,6 +173,5 @@ internal sealed class StoreMembers(ClusterLayout layout, int port, TimeProvider 
         }
     }
 
-    private CallOptions Call(CancellationToken stopping) =>
-        new(deadline: (time.GetUtcNow() + CallTimeout).UtcDateTime, cancellationToken: stopping);
+    private static CallOptions Call(CancellationToken stopping) => CallDeadline.After(CallTimeout, stopping);
 }

@@ -8,6 +8,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
 using Kapell.Cluster.Objects;
+using Kapell.Cluster.Servers;
 using Kapell.Core.Schedules;
 using Kapell.Etcd.Protocol;
 using Kapell.Hosting;
@@ -233,10 +234,8 @@ internal sealed class TenantHost : IDisposable
 
     private async Task<IEnumerable<string>> AlarmsAsync(CancellationToken cancellation)
     {
-        StatusResponse status = await _role.Store.UseAsync(async store => await new Maintenance.MaintenanceClient(store.Connection.Channel)
-            .StatusAsync(new StatusRequest(), cancellationToken: cancellation));
-        return status.Errors.Select(static e => "the store refuses writes: " + e.Trim()
-            + (e.Contains("NOSPACE", StringComparison.Ordinal) ? "; delete objects, or raise spec.memory up to spec.storage" : ""));
+        StatusResponse status = await _role.Store.UseAsync(store => StoreMembers.StatusAsync(store, cancellation));
+        return status.Errors.Select(static e => "the store refuses writes: " + e.Trim());
     }
 
     private async Task<TenantState> ReadStateAsync(CancellationToken cancellation)
@@ -247,6 +246,7 @@ internal sealed class TenantHost : IDisposable
         Dictionary<string, string> duties = new(Duties.FaultsOf(Layout));
         _ = _role.Postponed.Fault is { } postponed && duties.TryAdd(PostponedSetup.DutyName, postponed);
         List<string> faults = [.. duties.Select(static f => $"{f.Key}: {f.Value.Split("\n  next:")[0]}")];
+        faults.AddRange(duties.ContainsKey(StoreRoom.DutyName) ? ["delete objects, or raise spec.memory up to spec.storage"] : []);
         faults.AddRange(_external?.Fault is { } fault ? [fault] : []);
         if (_replica is not null && !_isActive)
         {

@@ -53,7 +53,7 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
         string phrase = RecoveryPhrase.Parse(settings.SecretOf("from", "KAPELL_RECOVERY_PHRASE") ?? sourcePhrase)
             ?? throw new UpException("the source's Secret has no recovery phrase", "see kubectl explain cluster.spec.from");
         DateTimeOffset? at = KubeTime.TryParse(From.Text("at"), out DateTimeOffset past) ? past
-            : From.Has("backup") ? null : time.GetUtcNow().AddHours(1); // the source's clock may be ahead
+            : From.Has("backup") ? null : Timeline.End;
         bool isFork = !From.Bool("keepKeys");
         try
         {

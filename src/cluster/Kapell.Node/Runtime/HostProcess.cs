@@ -10,6 +10,11 @@ internal sealed class CommandFailedException(string message) : Exception(message
 /// <summary>Finds and runs the host's programs. A missing program has the exit code 127, as in a shell.</summary>
 internal static class HostProcess
 {
+    private const int TimedOut = 124; // the exit code of timeout(1)
+
+    /// <summary>The programs that download or unpack, and may take an hour. All others get two minutes.</summary>
+    private static readonly string[] Slow = ["apt-get", "dpkg-deb", "tar", "sh", "unshare", "chroot"];
+
     public static async Task<ProcessResult> RunAsync(
         string program, IReadOnlyList<string> arguments, CancellationToken stopping, string? directory = null,
         IReadOnlyDictionary<string, string>? environment = null, string input = "")
@@ -17,7 +22,12 @@ internal static class HostProcess
         try
         {
             using Process process = ChildProcess.Start(program, arguments, environment, directory);
-            return await ChildProcess.FinishAsync(process, input, stopping);
+            TimeSpan limit = Slow.Contains(Path.GetFileName(program)) ? TimeSpan.FromHours(1) : TimeSpan.FromMinutes(2);
+            return await ChildProcess.FinishAsync(process, input, limit, stopping);
+        }
+        catch (TimeoutException e)
+        {
+            return new ProcessResult(TimedOut, "", e.Message);
         }
         catch (Win32Exception)
         {

@@ -16,7 +16,8 @@ namespace Kapell.Etcd.Files.Backups;
 /// backups in the background, and deletes old ones. It never blocks the store: if the backup disk is slow or fails, a new backup starts
 /// once it recovers.
 /// </summary>
-internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaClient replica, SharedStore shared, ILogger logger)
+internal sealed class BackupKeeper(
+    IDisk disk, BackupSettings settings, string dataDirectory, ReplicaClient replica, SharedStore shared, ILogger logger)
     : IAppliedEntries, IAsyncDisposable
 {
     // Limit on the entries that wait in memory for a slow backup disk.
@@ -36,13 +37,13 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
     private readonly ConcurrentQueue<Batch> _waiting = new();
     private readonly CancellationTokenSource _stopping = new();
     private long _waitingBytes;
-    private long _clock;
     private OpenBackup? _current; // This field and those below belong to the background loop.
     private OpenBackup? _next;
     private Task<BackupInfo>? _writing;
     private Task<EtcdError?>? _barrier;
     private long _barrierBegan;
     private BackupHistory? _history;
+    private DirectoryLock? _lock; // Keeps out a running store that has the same ids.
     private bool _unsure; // The reopened backup's last entry is not verified yet, so nothing may be appended.
     private ulong _wholeTerm; // The term of the reopened full backup.
     private DateTimeOffset _taken;
@@ -59,6 +60,8 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
 
     public long Failures => Interlocked.Read(ref _failures);
 
+    private HistoryMark Mark => new(dataDirectory, _directory);
+
     public void Start() => _loop = Task.Run(RunAsync);
 
     /// <summary>Queues entries that were just applied. Called on the replica owner's thread; never blocks.</summary>
@@ -72,9 +75,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
             return;
         }
 
-        // Keep the log's timestamps monotonic even if the clock is set back.
-        _clock = Math.Max(_clock, shared.Time.GetUtcNow().ToUnixTimeMilliseconds());
-        _waiting.Enqueue(new Batch(entries, _clock, bytes));
+        _waiting.Enqueue(new Batch(entries, shared.Time.GetUtcNow().ToUnixTimeMilliseconds(), bytes));
     }
 
     /// <summary>Stops the backups after flushing all applied entries to the backup log, unless the disk fails.</summary>
@@ -83,6 +84,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         await _stopping.CancelAsync();
         await _loop;
         _stopping.Dispose();
+        _lock?.Dispose();
     }
 
     private async Task RunAsync()
@@ -123,7 +125,9 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
             await FinishAsync();
         }
 
-        bool due = _current is null || (!_unsure && shared.Time.GetUtcNow() - _taken >= settings.Interval);
+        DateTimeOffset now = shared.Time.GetUtcNow();
+        _taken = now < _taken ? now : _taken; // A clock that was set back restarts the interval.
+        bool due = _current is null || (!_unsure && now - _taken >= settings.Interval);
         if (due && _writing is null)
         {
             await BeginAsync();
@@ -135,6 +139,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
     {
         disk.CreateDirectory(settings.Directory);
         disk.CreateDirectory(_directory);
+        _lock ??= DirectoryLock.Acquire(_directory);
         _history = BackupHistory.Of(_directory)[^1];
         if (BackupFolder.Of(_history.Directory).LastOrDefault(static p => p.IsFinished) is not { } newest)
         {
@@ -157,6 +162,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
 
         ulong last = _current.Last;
         ulong begin = _startedAt.Index.Value;
+        bool hasEntryToCompare = last > begin && last > info.Index;
         if (last > _startedWith)
         {
             BeginHistory($"that backup goes up to entry {last}, this member only had entries up to {_startedWith}");
@@ -165,9 +171,14 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         {
             BeginHistory($"that backup ends with entry {last}, and this member begins with the content at entry {begin}");
         }
+        else if (!Mark.Matches && (Mark.Exists || !hasEntryToCompare))
+        {
+            BeginHistory("that backup does not have the mark of this data directory");
+        }
         else
         {
             (_unsure, _wholeTerm) = (last > begin, info.Term);
+            Mark.Draw();
             _taken = info.TakenAt;
             Interlocked.Exchange(ref _takenSeconds, _taken.ToUnixTimeSeconds());
         }
@@ -317,6 +328,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
 
             place = BackupFolder.New(_history.Directory, head.Index);
             disk.CreateDirectory(_history.Directory);
+            Mark.Draw();
             _old.DeleteFolder(place);
             _next = OpenBackup.Begin(disk, place);
         }
@@ -378,7 +390,7 @@ internal sealed class BackupKeeper(IDisk disk, BackupSettings settings, ReplicaC
         _current?.Dispose();
         (_current, _next, _taken) = (_next, null, info.TakenAt);
         Interlocked.Exchange(ref _takenSeconds, info.TakenAt.ToUnixTimeSeconds());
-        _old.DeleteOld(shared.Time.GetUtcNow() - settings.Retention, _history!.Directory, _current!.Place.Directory);
+        _old.DeleteOld(shared.Time.GetUtcNow(), settings.Retention, _history!.Directory, _current!.Place.Directory);
     }
 
     private async Task GiveUpAsync(Exception cause)

@@ -4,6 +4,7 @@ using Kapell.Etcd.Replica.Machine;
 using Kapell.Mvcc;
 using Kapell.Raft;
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 using Kapell.Storage.Checkpoints;
 using Kapell.Storage.Wal;
 
@@ -34,6 +35,7 @@ internal sealed class BackupReplay(IDisk disk, RestorePoint point)
     private ulong _last;
     private long? _time;
     private long _until;
+    private long _marksLeft = long.MaxValue; // The time marks up to the restore point.
     private bool _reached;
     private bool _gap;
 
@@ -51,6 +53,11 @@ internal sealed class BackupReplay(IDisk disk, RestorePoint point)
         string ends = "";
         try
         {
+            if (point.Time is { } moment)
+            {
+                _marksLeft = Timeline.Find([info.TakenAt, .. ReadTimes([from, .. later])], moment);
+            }
+
             foreach (BackupFolder place in (BackupFolder[])[from, .. later])
             {
                 ends = ReadLog(place);
@@ -69,6 +76,31 @@ internal sealed class BackupReplay(IDisk disk, RestorePoint point)
         bool there = _reached || point is { Revision: null, Time: null } || _content.Store.Revision == point.Revision;
         DateTimeOffset? time = _time is { } ms ? DateTimeOffset.FromUnixTimeMilliseconds(ms) : null;
         return new ReplayedBackup(info, _content, there, _last, time, DateTimeOffset.FromUnixTimeMilliseconds(_until), ends);
+    }
+
+    /// <summary>Reads the time marks of consecutive logs, up to the first damage.</summary>
+    private List<DateTimeOffset> ReadTimes(BackupFolder[] places)
+    {
+        List<DateTimeOffset> times = [];
+        try
+        {
+            foreach (BackupFolder place in places.TakeWhile(static p => Directory.Exists(p.LogDirectory)))
+            {
+                WriteAheadLog.Read(disk, place.LogDirectory, BackupFolder.LogOptions, record =>
+                {
+                    if (record.Type == BackupFolder.TimeType)
+                    {
+                        times.Add(DateTimeOffset.FromUnixTimeMilliseconds(BackupFolder.ToMilliseconds(record)));
+                    }
+                });
+            }
+        }
+        catch (CorruptLogException)
+        {
+            // The replay reports the damage if it gets that far.
+        }
+
+        return times;
     }
 
     private Applier Load(BackupFolder place, BackupInfo info)
@@ -129,7 +161,7 @@ internal sealed class BackupReplay(IDisk disk, RestorePoint point)
             {
                 time = BackupFolder.ToMilliseconds(record);
                 _until = Math.Max(_until, time.Value);
-                _reached = point.Time is { } until && time > until.ToUnixTimeMilliseconds();
+                _reached = --_marksLeft < 0;
                 return;
             }
 

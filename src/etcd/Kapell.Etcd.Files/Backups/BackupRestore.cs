@@ -4,6 +4,7 @@ using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Mvcc;
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 using Kapell.Storage.Checkpoints;
 
 namespace Kapell.Etcd.Files.Backups;
@@ -126,7 +127,9 @@ internal static class BackupRestore
     private static ReplayedBackup? Replay(IDisk disk, Chain chain, RestorePoint point, List<string> troubles)
     {
         ReplayedBackup? furthest = null;
-        foreach ((BackupFolder place, _, BackupFolder[] later) in chain.Wholes.Where(w => point.IsReachableFrom(w.Info)).Reverse())
+        int newest = Timeline.Find([.. chain.Wholes.Select(static w => w.Info.TakenAt)], point.Time ?? Timeline.End);
+        foreach ((BackupFolder place, _, BackupFolder[] later) in
+            chain.Wholes.Take(newest + 1).Where(w => point.IsReachableFrom(w.Info)).Reverse())
         {
             ReplayedBackup? replayed = Try(disk, point, place, later, troubles);
             bool whole = replayed is { Reached: true }

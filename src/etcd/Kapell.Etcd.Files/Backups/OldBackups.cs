@@ -11,10 +11,10 @@ internal sealed class OldBackups(IDisk disk, string directory, ILogger logger)
     private readonly HashSet<string> _unreadable = [];
 
     /// <summary>Deletes the expired backups of all histories (see <see cref="BackupRetention"/>).</summary>
-    /// <param name="boundary">The oldest time that must stay restorable.</param>
+    /// <param name="retention">How far back a time must stay restorable.</param>
     /// <param name="history">The folder of the current history, which is kept.</param>
     /// <param name="current">The folder of the open backup, which is kept.</param>
-    public void DeleteOld(DateTimeOffset boundary, string history, string current)
+    public void DeleteOld(DateTimeOffset now, TimeSpan retention, string history, string current)
     {
         List<(BackupFolder Place, DateTimeOffset TakenAt)> whole = [];
         foreach (BackupHistory one in BackupHistory.Of(directory))
@@ -38,7 +38,7 @@ internal sealed class OldBackups(IDisk disk, string directory, ILogger logger)
             }
         }
 
-        foreach (BackupFolder place in BackupRetention.Expired(whole, boundary, keptMin: 1))
+        foreach (BackupFolder place in BackupRetention.Expired(whole, now, retention, keptMin: 1))
         {
             if (Delete(place, current))
             {

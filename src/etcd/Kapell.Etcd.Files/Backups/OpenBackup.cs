@@ -1,5 +1,6 @@
 using Kapell.Raft;
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 using Kapell.Storage.Wal;
 
 namespace Kapell.Etcd.Files.Backups;
@@ -76,7 +77,7 @@ internal sealed class OpenBackup : IDisposable
         {
             _log.Append(records);
             _dirty = true;
-            _time = Math.Max(_time, time);
+            _time = time;
             _lastSum = Crc32C.Compute(records[^1].Payload.Span);
         }
 
@@ -86,8 +87,8 @@ internal sealed class OpenBackup : IDisposable
     /// <summary>Records that nothing else was applied up to this time.</summary>
     public void Mark(long time)
     {
-        // Skip a mark that is not newer than the last one.
-        if (time > _time)
+        // A mark may be a little older than the last entry, and is skipped then. A much older one shows that the clock was set back.
+        if (time > _time || _time - time > Timeline.StepMax.TotalMilliseconds)
         {
             _log.Append([BackupFolder.TimeMark(time)]);
             _dirty = true;

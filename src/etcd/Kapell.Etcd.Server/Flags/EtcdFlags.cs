@@ -43,6 +43,8 @@ internal sealed class EtcdFlags
     private readonly FlagValue<IReadOnlyList<string>> _listenClient;
     private readonly FlagValue<IReadOnlyList<string>> _listenClientHttp;
     private readonly FlagValue<long> _quota;
+    private readonly FlagValue<string> _quotaPolicy;
+    private readonly FlagValue<IReadOnlyList<string>> _reservedPrefixes;
     private readonly FlagValue<ulong> _maxTxnOps;
     private readonly FlagValue<ulong> _maxRequestBytes;
     private readonly FlagValue<TimeSpan> _watchProgress;
@@ -118,6 +120,10 @@ internal sealed class EtcdFlags
             ListenAddress.WrongWith);
         _quota = _flags.Long("quota-backend-bytes", 0,
             "Raise alarms when the content exceeds the given quota. 0 means 2 GiB, less than 0 none.");
+        _quotaPolicy = _flags.Choice("quota-policy", "alarm", ["alarm", "compact"],
+            "With compact, history is compacted before it fills the quota, and a full store refuses only growth. Not a flag of etcd.");
+        _reservedPrefixes = _flags.List("quota-reserved-prefixes", [],
+            "With --quota-policy=compact: prefixes of the keys that a full store still accepts. Not a flag of etcd.");
         _maxTxnOps = _flags.Unsigned("max-txn-ops", 128, "Maximum number of operations permitted in a transaction.");
         _maxRequestBytes = _flags.Unsigned("max-request-bytes", 1536 * 1024,
             "Maximum client request size in bytes the server will accept.");
@@ -347,6 +353,8 @@ internal sealed class EtcdFlags
                 RequestBytesMax = Math.Min(Bounded(_maxRequestBytes), RequestBytesBound),
                 TxnOperationsMax = Bounded(_maxTxnOps),
                 QuotaBytes = _quota.Value == 0 ? quotaDefault : Math.Max(0, _quota.Value),
+                CompactsUnderPressure = _quotaPolicy.Value == "compact" && _quota.Value >= 0,
+                ReservedPrefixes = _reservedPrefixes.Value,
                 WatchProgressInterval = WatchProgressInterval(),
             },
         };

@@ -13,7 +13,7 @@ namespace Kapell.Etcd.Server.Hosting;
 internal sealed class AutoCompactor(ReplicaClient replica, SharedStore shared, EtcdOptions options, ILogger logger)
 {
     private static readonly TimeSpan RevisionInterval = TimeSpan.FromMinutes(5);
-    private readonly Queue<(DateTimeOffset At, long Revision)> _seen = new();
+    private readonly Queue<(long At, long Revision)> _seen = new();
 
     public async Task RunAsync(CancellationToken cancellation)
     {
@@ -62,10 +62,10 @@ internal sealed class AutoCompactor(ReplicaClient replica, SharedStore shared, E
 
     private long OlderThanPeriod(long current)
     {
-        DateTimeOffset now = shared.Time.GetUtcNow();
+        long now = shared.Time.GetTimestamp();
         _seen.Enqueue((now, current));
         long target = 0;
-        while (_seen.TryPeek(out (DateTimeOffset At, long Revision) oldest) && now - oldest.At >= options.CompactionPeriod)
+        while (_seen.TryPeek(out (long At, long Revision) oldest) && shared.Time.GetElapsedTime(oldest.At, now) >= options.CompactionPeriod)
         {
             _seen.Dequeue();
             target = oldest.Revision;

@@ -70,7 +70,7 @@ internal sealed class MaintenanceService(
             Version = EtcdVersion.Server,
             StorageVersion = EtcdVersion.Storage,
             DbSize = shared.Store.AllocatedBytes + beside,
-            DbSizeInUse = shared.Store.LiveBytes + beside,
+            DbSizeInUse = (limits.CompactsUnderPressure ? shared.Store.MeasureUsage().Data : shared.Store.LiveBytes) + beside,
             DbSizeQuota = limits.QuotaBytes,
             Leader = replica.Raft.Leader.Value,
             RaftIndex = replica.Raft.Committed.Value,

@@ -20,6 +20,7 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
     // etcd: server/storage/quota.go
     private const int KeyOverheadBytes = 256;
 
+    private readonly QuotaGate? _gate = limits.CompactsUnderPressure ? new QuotaGate(replica, shared, limits) : null;
     private int _alarming;
 
     /// <summary>Creates a proposer without a <see cref="DiskReserve"/>.</summary>
@@ -29,12 +30,13 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
     }
 
     /// <summary>
-    /// Proposes a client's write and returns its reply once applied. Raises the NOSPACE alarm if the quota would be exceeded.
+    /// Proposes a client's write and returns its reply once applied. With etcd's quota policy, a write beyond the quota
+    /// raises the NOSPACE alarm.
     /// </summary>
     /// <param name="growth">Bytes by which the store may grow; 0 when the request needs no space.</param>
     public async Task<Reply> ProposeAsync(CommandKind kind, IMessage request, int growth, ServerCallContext context)
     {
-        if (growth > 0 && limits.QuotaBytes > 0 && shared.Store.LiveBytes + growth + KeyOverheadBytes > limits.QuotaBytes)
+        if (_gate is null && growth > 0 && limits.QuotaBytes > 0 && shared.Store.LiveBytes + growth + KeyOverheadBytes > limits.QuotaBytes)
         {
             await RaiseAlarmAsync(context.CancellationToken);
             throw EtcdError.NoSpace.ToException();
@@ -50,7 +52,20 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
 
         // Key writes may resume inline, because only sending the response remains.
         bool prompt = kind is CommandKind.Put or CommandKind.DeleteRange or CommandKind.Txn;
-        return Answer(await replica.ProposeAsync(kind, Checked(request), context.CancellationToken, caller, prompt));
+        if (_gate is null || growth == 0)
+        {
+            return Answer(await replica.ProposeAsync(kind, Checked(request), context.CancellationToken, caller, prompt));
+        }
+
+        WriteCost cost = await _gate.EnterAsync(Checked(request), growth, context.CancellationToken);
+        try
+        {
+            return Answer(await replica.ProposeAsync(kind, request, context.CancellationToken, caller, prompt));
+        }
+        finally
+        {
+            _gate.Leave(cost);
+        }
     }
 
     /// <summary>Proposes a request that needs no quota, for a caller that is already identified.</summary>

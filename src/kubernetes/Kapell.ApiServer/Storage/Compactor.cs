@@ -49,16 +49,39 @@ internal sealed class Compactor(IEtcdClient etcd, TimeSpan interval, TimeProvide
 
         long outdated = _marks.Count == MarksPerInterval ? _marks.Dequeue() : 0;
         byte[] value = Encoding.ASCII.GetBytes(outdated.ToString(CultureInfo.InvariantCulture));
-        EtcdTxnResult result = await etcd.TxnAsync(
-            new EtcdTxn([new EtcdCompare(EtcdCompareTarget.Version, Key, _version)], [new EtcdPut(Key, value)],
-                [new EtcdGet(new EtcdRange(Key))]), cancellation);
-        _version = result.Succeeded ? _version + 1 : result.Reads[0].Entries.Count == 0 ? 0 : result.Reads[0].Entries[0].Version;
+        EtcdTxn mark = new([new EtcdCompare(EtcdCompareTarget.Version, Key, _version)], [new EtcdPut(Key, value)],
+            [new EtcdGet(new EtcdRange(Key))]);
+        EtcdTxnResult result;
+        try
+        {
+            result = await etcd.TxnAsync(mark, cancellation);
+        }
+        catch (EtcdException e) when (e.Kind == EtcdErrorKind.NoSpace)
+        {
+            // A full store refuses the mark, and only a compaction makes room for it.
+            await CompactAsync((await etcd.RangeAsync(new EtcdRange(Key), cancellation)).Revision, cancellation);
+            return;
+        }
+
+        _version = result.Succeeded ? _version + 1 : result.Reads[0].Entries.SingleOrDefault().Version;
         _marks.Enqueue(result.Revision);
         if (result.Succeeded && outdated > 0)
         {
-            await etcd.CompactAsync(outdated, cancellation);
+            await CompactAsync(outdated, cancellation);
         }
 
         (_idleMarks, _lastMark) = (result.Succeeded && result.Revision == _lastMark + 1 ? _idleMarks + 1 : 0, result.Revision);
+    }
+
+    private async Task CompactAsync(long revision, CancellationToken cancellation)
+    {
+        try
+        {
+            await etcd.CompactAsync(revision, cancellation);
+        }
+        catch (EtcdException e) when (e.Kind == EtcdErrorKind.Compacted)
+        {
+            // A store under pressure compacts by itself.
+        }
     }
 }

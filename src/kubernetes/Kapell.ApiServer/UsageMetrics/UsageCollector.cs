@@ -51,7 +51,7 @@ internal sealed class UsageCollector(IObjectStore store, ResourceDefinition node
         while (true)
         {
             await time.DelayAsync(Every, stopping);
-            if (time.GetUtcNow() - _askedAt < Interest)
+            if ((time.GetUtcNow() - _askedAt).Duration() < Interest)
             {
                 await LookAsync(Every / 2, stopping);
             }
@@ -87,7 +87,7 @@ internal sealed class UsageCollector(IObjectStore store, ResourceDefinition node
         await _look.WaitAsync(cancellation);
         try
         {
-            if (time.GetUtcNow() - _lookedAt < unless)
+            if ((time.GetUtcNow() - _lookedAt).Duration() < unless)
             {
                 return;
             }

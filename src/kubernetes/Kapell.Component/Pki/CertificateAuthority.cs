@@ -12,7 +12,6 @@ internal sealed class CertificateAuthority : IDisposable
     private const string ServerUsage = "1.3.6.1.5.5.7.3.1", ClientUsage = "1.3.6.1.5.5.7.3.2";
     private static readonly TimeSpan AuthorityLife = TimeSpan.FromDays(3650);
     private static readonly TimeSpan LeafLife = TimeSpan.FromDays(365);
-    private static readonly TimeSpan ClockSkew = TimeSpan.FromMinutes(5);
     private readonly X509Certificate2 _certificate;
     private readonly ECDsa _key;
     private readonly TimeProvider _time;
@@ -24,16 +23,25 @@ internal sealed class CertificateAuthority : IDisposable
         _time = time;
     }
 
-    /// <summary>Creates a self-signed CA certificate for a key, which is new or, for a renewal, the existing one.</summary>
-    public static CertificateAuthority Create(string commonName, ECDsa key, TimeProvider time)
+    /// <summary>
+    /// Creates a self-signed CA certificate for a key, which is new or, for a renewal, the existing one. It is valid since 1970, so that
+    /// no wrong clock makes it or its certificates "not valid yet".
+    /// </summary>
+    /// <param name="former">The CA that it replaces, and that it lasts at least as long as; null for none.</param>
+    public static CertificateAuthority Create(string commonName, ECDsa key, TimeProvider time, X509Certificate2? former = null)
     {
         CertificateRequest request = new("CN=" + commonName, key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, true));
         request.CertificateExtensions.Add(new X509KeyUsageExtension(
             X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign | X509KeyUsageFlags.DigitalSignature, true));
         request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, false));
-        DateTimeOffset now = time.GetUtcNow();
-        return new CertificateAuthority(request.CreateSelfSigned(now - ClockSkew, now + AuthorityLife), key, time);
+        DateTimeOffset end = time.GetUtcNow() + AuthorityLife;
+        if (former is not null && former.NotAfter > end)
+        {
+            end = former.NotAfter;
+        }
+
+        return new CertificateAuthority(request.CreateSelfSigned(DateTimeOffset.UnixEpoch, end), key, time);
     }
 
     /// <param name="certificate">A certificate of this key, as it was read from a file.</param>
@@ -48,7 +56,8 @@ internal sealed class CertificateAuthority : IDisposable
     /// Issues a certificate, for one year by default. NotBefore is that of the CA, as with kubeadm, so that a machine whose clock is behind
     /// accepts it. A node's client certificate is valid only from now: otherwise it would look revoked if the node was once removed.
     /// </summary>
-    public (string CertificatePem, string KeyPem) Issue(CertificateRequestFacts facts, TimeSpan? life = null)
+    /// <param name="since">The NotBefore of the certificate that this one renews, which a node keeps; null for none.</param>
+    public (string CertificatePem, string KeyPem) Issue(CertificateRequestFacts facts, TimeSpan? life = null, DateTimeOffset? since = null)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         X500DistinguishedNameBuilder subject = new();
@@ -66,8 +75,14 @@ internal sealed class CertificateAuthority : IDisposable
         CertificateNames.AddTo(request, facts.AlternativeNames);
         DateTimeOffset now = _time.GetUtcNow();
         bool isNode = facts.Use == CertificateUse.Client && facts.CommonName.StartsWith("system:node:", StringComparison.Ordinal);
-        using X509Certificate2 leaf = request.Create(_certificate, isNode ? now : _certificate.NotBefore, now + (life ?? LeafLife),
-            NewSerial());
+        DateTimeOffset begin = _certificate.NotBefore;
+        DateTimeOffset nodeBegin = since < now ? since.Value : now;
+        if (isNode && nodeBegin > begin)
+        {
+            begin = nodeBegin;
+        }
+
+        using X509Certificate2 leaf = request.Create(_certificate, begin, now + (life ?? LeafLife), NewSerial());
         return (leaf.ExportCertificatePem() + "\n", key.ExportPkcs8PrivateKeyPem() + "\n");
     }
 

@@ -28,7 +28,7 @@ internal sealed class ScaleTargets(KubeClient client, TimeProvider time)
         await _asking.WaitAsync(cancellation);
         try
         {
-            if ((_isDoubted || !_known.ContainsKey(key)) && time.GetUtcNow() - _askedAt > Fresh)
+            if ((_isDoubted || !_known.ContainsKey(key)) && (time.GetUtcNow() - _askedAt).Duration() > Fresh)
             {
                 Discovered served = await Discovery.PreferredAsync(client, cancellation);
                 _known = served.Resources.DistinctBy(static r => (r.Resource.Group, r.Kind))

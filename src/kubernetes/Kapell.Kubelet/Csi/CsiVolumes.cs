@@ -163,12 +163,18 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
             try
             {
                 await operation(either.Token);
+                HungCalls.Clear($"{driver.Name}^{handle}");
             }
             catch (Exception e) when (e is RpcException or OperationCanceledException && !cancellation.IsCancellationRequested)
             {
-                throw new VolumeException(late.IsCancellationRequested
-                    ? $"the driver {driver.Name} did not answer within {OperationTimeout.TotalSeconds:0} s"
-                    : e is RpcException refusal ? CsiDriver.Describe(refusal) : e.Message);
+                if (!late.IsCancellationRequested)
+                {
+                    throw new VolumeException(e is RpcException refusal ? CsiDriver.Describe(refusal) : e.Message);
+                }
+
+                string message = $"the driver {driver.Name} did not answer within {OperationTimeout.TotalSeconds:0} s";
+                HungCalls.Report($"{driver.Name}^{handle}", message);
+                throw new VolumeException(message);
             }
         }, cancellation);
 

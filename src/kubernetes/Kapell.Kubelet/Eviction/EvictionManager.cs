@@ -67,7 +67,8 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
         }
 
         _victim = null;
-        if (now < _idleUntil || await EnforceLimitsAsync(now, cancellation) || due.Count == 0)
+        bool isIdle = now < _idleUntil && _idleUntil - now <= MeasureEvery; // not for longer, if the clock was set back
+        if (isIdle || await EnforceLimitsAsync(now, cancellation) || due.Count == 0)
         {
             return;
         }
@@ -128,7 +129,7 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
     /// <returns>True if a pod was evicted for exceeding its storage limit, which may also relieve the node's pressure.</returns>
     private async Task<bool> EnforceLimitsAsync(DateTimeOffset now, CancellationToken cancellation)
     {
-        if (!_settings.StorageIsolation || now - _limitsAt < MeasureEvery)
+        if (!_settings.StorageIsolation || (now - _limitsAt).Duration() < MeasureEvery)
         {
             return false;
         }

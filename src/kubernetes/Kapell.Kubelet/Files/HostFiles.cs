@@ -112,9 +112,9 @@ internal sealed partial class HostFiles : IHostFiles
         try
         {
             using Process process = ChildProcess.Start(name, arguments);
-            return await ChildProcess.FinishAsync(process, "", cancellation);
+            return await ChildProcess.FinishAsync(process, "", TimeSpan.FromMinutes(2), cancellation);
         }
-        catch (Win32Exception e)
+        catch (Exception e) when (e is Win32Exception or TimeoutException)
         {
             throw new IOException($"cannot run {name}: {e.Message}");
         }

@@ -7,7 +7,7 @@ namespace Kapell.Kubelet.Files;
 
 /// <summary>Runs host executables: systemd's tools and credential provider plugins.</summary>
 /// <param name="folder">The folder of the executables; empty to search the PATH.</param>
-internal sealed class HostPrograms(string folder, TimeProvider time)
+internal sealed class HostPrograms(string folder)
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
 
@@ -31,18 +31,16 @@ internal sealed class HostPrograms(string folder, TimeProvider time)
         string name, IEnumerable<string> arguments, CancellationToken cancellation, string input = "",
         IEnumerable<KeyValuePair<string, string>>? variables = null)
     {
-        using CancellationTokenSource timer = new(Waits.ForTimer(Patience), time);
-        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timer.Token);
         using Process process = Start(name, arguments, variables);
         try
         {
-            ProcessResult result = await ChildProcess.FinishAsync(process, input, either.Token);
+            ProcessResult result = await ChildProcess.FinishAsync(process, input, Patience, cancellation);
             return result.ExitCode == 0 ? result.Output
                 : throw new IOException($"{name} exited with code {result.ExitCode}: {result.Error.Trim()}");
         }
-        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+        catch (TimeoutException e)
         {
-            throw new IOException($"{name} did not exit within {Patience.TotalSeconds:0} s");
+            throw new IOException(e.Message);
         }
     }
 }

@@ -27,6 +27,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
     private CancellationToken _stopping;
     private DateTimeOffset _leftoversAt;
     private Task _unstaging = Task.CompletedTask;
+    private readonly Dictionary<string, Task> _removals = new(StringComparer.Ordinal); // of orphaned pods' folders, by UID
     private DateTimeOffset _usageAt;
     private long? _relistedAt;
 
@@ -79,6 +80,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
 
         await Task.WhenAll(_workers.Values.Select(w => w.Task));
         await Task.WhenAny(_unstaging);
+        await Task.WhenAll(_removals.Values);
     }
 
     private void Observe(KubeObject copy)
@@ -141,7 +143,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
     {
         // A node without pods relists rarely: the runtime can then only report orphaned containers.
         if (_workers.IsEmpty && _fingerprints.Count == 0 && _relistedAt is { } at && services.Time.GetElapsedTime(at) < RelistPace.Empty
-            && services.Time.GetUtcNow() - _leftoversAt <= LeftoversEvery)
+            && (services.Time.GetUtcNow() - _leftoversAt).Duration() <= LeftoversEvery)
         {
             return;
         }
@@ -186,18 +188,17 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
         }
 
         DateTimeOffset now = services.Time.GetUtcNow();
-        if (now - _usageAt > UsageEvery)
+        if ((now - _usageAt).Duration() > UsageEvery)
         {
             _usageAt = now;
             LookAtUsage();
             _unstaging = _unstaging.IsCompleted ? services.CsiVolumes.UnstageLeftoversAsync(stopping) : _unstaging;
         }
 
-        if ((pods is null || pods.HasSynced) && now - _leftoversAt > LeftoversEvery)
+        if ((pods is null || pods.HasSynced) && (now - _leftoversAt).Duration() > LeftoversEvery)
         {
             _leftoversAt = now;
-            await RemoveLeftoversAsync(all, stopping);
-            _leftoversAt = services.Time.GetUtcNow(); // A driver may have taken longer than the period.
+            RemoveLeftovers(all, stopping);
         }
     }
 
@@ -227,22 +228,36 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
             && Directory.EnumerateDirectories(Path.Combine(folder, "volumes"), "kubernetes.io~*").Any());
 
     // Removes the folders of pods that were deleted while the kubelet was down.
-    private async Task RemoveLeftoversAsync(IReadOnlyDictionary<string, RuntimeEntry> all, CancellationToken stopping)
+    private void RemoveLeftovers(IReadOnlyDictionary<string, RuntimeEntry> all, CancellationToken stopping)
     {
         IEnumerable<string> there = ((string[])[services.Options.PodsDir, services.Options.MemoryDir]).Where(Directory.Exists)
             .SelectMany(Directory.EnumerateDirectories).Where(IsPodFolder).Select(d => Path.GetFileName(d)).Distinct();
-        foreach (string uid in there.Where(u => !_workers.ContainsKey(u) && !all.ContainsKey(u)).ToArray())
+        foreach (string uid in _removals.Keys.Where(u => _removals[u].IsCompleted).ToArray())
         {
-            try
+            _removals.Remove(uid);
+        }
+
+        // The removals run beside the relist, so that a driver that hangs delays only its own pod.
+        foreach (string uid in there.Where(u => !_workers.ContainsKey(u) && !all.ContainsKey(u) && !_removals.ContainsKey(u)).ToArray())
+        {
+            _removals[uid] = RemoveOrphanAsync(uid, stopping);
+        }
+    }
+
+    private async Task RemoveOrphanAsync(string uid, CancellationToken stopping)
+    {
+        try
+        {
+            await services.CsiVolumes.TearDownAsync(uid, stopping);
+            await services.Devices.TakeBackAsync(uid, stopping);
+            if (!_workers.ContainsKey(uid)) // a static pod comes back with the same UID
             {
-                await services.CsiVolumes.TearDownAsync(uid, stopping);
-                await services.Devices.TakeBackAsync(uid, stopping);
                 services.Volumes.Remove(uid);
             }
-            catch (Exception e)
-            {
-                Log.TaskFailed(services.Logger, "removing the orphaned folders of pod " + uid, Log.Text(e));
-            }
+        }
+        catch (Exception e)
+        {
+            Log.TaskFailed(services.Logger, "removing the orphaned folders of pod " + uid, Log.Text(e));
         }
     }
 

@@ -70,7 +70,7 @@ public abstract class NodeHost
         internal override ICgroups Cgroups(KubeletOptions options, TimeProvider time)
         {
             ICgroups files = CgroupPaths.Detect();
-            return options.SystemdCgroups ? new SystemdSlices(files, files is CgroupsV2, new HostPrograms("", time)) : files;
+            return options.SystemdCgroups ? new SystemdSlices(files, files is CgroupsV2, new HostPrograms("")) : files;
         }
 
         internal override async Task<KubeletOptions> FitAsync(KubeletOptions options, CriClient cri, ILogger log,
@@ -108,7 +108,7 @@ public abstract class NodeHost
 
         internal override bool HasDevicePlugins => true;
 
-        internal override IShutdownSignals Shutdowns(TimeProvider time) => new Logind(new HostPrograms("", time));
+        internal override IShutdownSignals Shutdowns(TimeProvider time) => new Logind(new HostPrograms(""));
 
         internal override IHandlers Handlers(CriClient cri, TimeProvider time) => new Handlers(cri, time);
 

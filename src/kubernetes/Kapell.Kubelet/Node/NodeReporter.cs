@@ -108,7 +108,8 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
         status["volumesInUse"] = new JsonArray(
             [.. services.CsiVolumes.InUse().Select(static v => (JsonNode)$"kubernetes.io/csi/{v.Driver}^{v.Handle}")]);
         string shape = Shape(status);
-        if (shape == _sentShape && now - _sentAt < options.ReportEvery && _server?.IsOverwrittenBy(there, () => _sent) == false)
+        if (shape == _sentShape && (now - _sentAt).Duration() < options.ReportEvery
+            && _server?.IsOverwrittenBy(there, () => _sent) == false)
         {
             return;
         }

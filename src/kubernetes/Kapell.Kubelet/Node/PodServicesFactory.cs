@@ -57,7 +57,7 @@ internal static class PodServicesFactory
         };
         CredentialProviders providers = new(
             CredentialProviderConfig.Read(options.CredentialProviderConfig, options.CredentialProviderDir),
-            new HostPrograms(options.CredentialProviderDir, time), time, log);
+            new HostPrograms(options.CredentialProviderDir), time, log);
         ImagePuller images = new(cri, events, objects, providers, options, time);
         ICgroups cgroups = host.Cgroups(options, time);
         DevicePluginSet plugins = new(options.RootDir, host.ConnectPlugin, changed, time, log);

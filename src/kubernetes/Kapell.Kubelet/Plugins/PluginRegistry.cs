@@ -19,6 +19,7 @@ internal sealed class PluginRegistry(
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
     private readonly Dictionary<string, (IPluginKind Kind, string Name, DateTime Made)> _sockets = new(StringComparer.Ordinal);
     private readonly HashSet<IPluginKind> _changed = [];
+    private readonly Dictionary<string, (Task<(IPluginKind Kind, string Name)?> Result, DateTime Made)> _registering = [];
 
     private string Folder => Path.Combine(rootDir, "plugins_registry");
 
@@ -72,11 +73,23 @@ internal sealed class PluginRegistry(
             }
         }
 
-        foreach ((string socket, DateTime made) in there.Where(t => !_sockets.ContainsKey(t.Key)).ToArray())
+        List<Task> begun = [];
+        foreach ((string socket, DateTime made) in there.Where(t => !_sockets.ContainsKey(t.Key) && !_registering.ContainsKey(t.Key)))
         {
+            _registering[socket] = (RegisterAsync(socket, stopping), made);
+            begun.Add(_registering[socket].Result);
+        }
+
+        // A plugin that hangs must not delay the others, so a later round takes its result.
+        await Task.WhenAll(begun).WaitAsync(LookEvery, time, stopping)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        foreach (string socket in _registering.Keys.Where(s => _registering[s].Result.IsCompleted).ToArray())
+        {
+            (Task<(IPluginKind, string)?> result, DateTime made) = _registering[socket];
+            _registering.Remove(socket);
             try
             {
-                if (await RegisterAsync(socket, stopping) is (IPluginKind kind, string name))
+                if (await result is (IPluginKind kind, string name))
                 {
                     _sockets[socket] = (kind, name, made);
                     _changed.Add(kind);

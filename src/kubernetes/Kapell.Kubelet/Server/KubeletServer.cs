@@ -191,8 +191,8 @@ internal sealed class KubeletServer : IAsyncDisposable
 
     private Task RouteAsync(HttpContext context, string[] path) => path switch
     {
-        ["containerLogs" or "exec" or "attach" or "portForward" or "runningpods" or "configz", ..] when !_options.ServesDebugging =>
-            TextAsync(context, 405, "Debug endpoints are disabled."),
+        ["containerLogs" or "exec" or "attach" or "portForward" or "runningpods" or "configz" or "localVolumes", ..]
+            when !_options.ServesDebugging => TextAsync(context, 405, "Debug endpoints are disabled."),
         ["configz" or "flagz" or "statusz"]
             when _extras.Pages?.Answer("/" + path[0], context.Request.Headers.Accept.ToString()) is { } page =>
             TextAsync(context, page.Code, page.Body, page.Type),
@@ -202,6 +202,8 @@ internal sealed class KubeletServer : IAsyncDisposable
         ["portForward", string ns, string pod] => StreamAsync(context, path[0], ns, pod, ""),
         ["portForward", string ns, string pod, _] => StreamAsync(context, path[0], ns, pod, ""),
         ["runningpods"] => PodsAsync(context),
+        ["localVolumes", string volume] when _options.LocalPathDir.Length > 0 =>
+            new VolumeEndpoint(_options.LocalPathDir).ServeAsync(context, volume),
         _ => RouteReadOnlyAsync(context, path),
     };
 

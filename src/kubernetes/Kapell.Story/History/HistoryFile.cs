@@ -19,6 +19,16 @@ internal sealed record HistoryFile(string Path, DateTimeOffset Begin)
 
     public long Bytes => new FileInfo(Path).Length;
 
+    /// <summary>The time of the first record, which is before <see cref="Begin"/> if an earlier file is named after a wrong time.</summary>
+    public DateTimeOffset FirstRecord
+    {
+        get
+        {
+            using FileStream file = Open();
+            return BlockHead.Read(file)?.First ?? Begin;
+        }
+    }
+
     public static HistoryFile New(string folder, DateTimeOffset now)
     {
         string name = now.ToUnixTimeMilliseconds().ToString("D15", CultureInfo.InvariantCulture);

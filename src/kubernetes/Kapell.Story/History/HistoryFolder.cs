@@ -1,4 +1,5 @@
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Story.History;
 
@@ -30,12 +31,14 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
     private HistoryFile? _file;
     private long _fileBytes, _snapshotBytes, _changeBytes; // the changes are those since the newest snapshot
     private DateTimeOffset _snapshotAt, _coveredAt;
+    private DateTimeOffset _latestRecord; // the latest time of a record since the newest snapshot
+    private (DateTimeOffset Time, long Timestamp) _retentionClock = (time.GetUtcNow(), time.GetTimestamp());
     private Exception? _fault; // after a write error the file may end in a torn block, so nothing is appended until BeginFile
 
     public GapList Gaps { get; } = new(time);
 
     /// <summary>The earliest time with a complete snapshot; null if no file has one.</summary>
-    public DateTimeOffset? Begin => HistoryFile.All(folder).Select(static f => f.Complete).FirstOrDefault(static c => c is not null);
+    public DateTimeOffset? Begin => HistoryFile.All(folder).Min(static f => f.Complete);
 
     /// <summary>The collections that have records.</summary>
     public IReadOnlyList<ObjectCollection> Collections
@@ -59,6 +62,11 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         {
             lock (_lock)
             {
+                if (_latestRecord - time.GetUtcNow() > Timeline.StepMax)
+                {
+                    return true; // The clock was set back, and answers ignore the records from its future.
+                }
+
                 TimeSpan age = time.GetUtcNow() - _snapshotAt;
                 bool isLong = _changeBytes > Math.Min(limits.FileBytes, limits.Bytes / 4) || age > limits.FileAge;
                 return _changeBytes > 0 && ((isLong && _changeBytes >= _snapshotBytes) || age > limits.Age);
@@ -88,6 +96,12 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         CollectionIndex? index = SideFiles.Read(Path.Combine(folder, CollectionIndex.Name), SideFiles.Default.CollectionIndex);
         lock (_lock)
         {
+            if (coverage is not null)
+            {
+                _retentionClock.Time = coverage.KnownUntil;
+                _latestRecord = coverage.KnownUntil;
+            }
+
             foreach (CollectionUse use in index?.Collections ?? [])
             {
                 _collections[use.Collection] = use.Last;
@@ -147,6 +161,7 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
             ThrowIfBroken();
             _file!.MarkComplete(time.GetUtcNow()); // set by BeginFile
             (_snapshotAt, _snapshotBytes, _changeBytes) = (time.GetUtcNow(), _fileBytes, 0);
+            _latestRecord = _snapshotAt;
             DeleteOld();
         }
     }
@@ -157,6 +172,7 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         lock (_lock)
         {
             _waiting.Add(record);
+            _latestRecord = record.At > _latestRecord ? record.At : _latestRecord;
             _collections[record.Place.Collection] = record.At;
             _waitingBytes += record.Document.Length;
             if (_waitingBytes > WaitingBytesMax)
@@ -173,11 +189,11 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
     {
         lock (_lock)
         {
-            if (_waiting.Count > 0 && (all || _waitingBytes > BlockBytes || time.GetUtcNow() - _waiting[0].At > BlockAge))
+            if (_waiting.Count > 0 && (all || _waitingBytes > BlockBytes || (time.GetUtcNow() - _waiting[0].At).Duration() > BlockAge))
             {
                 // Hold back recent records that lack a user, so that the next call of Name can still fill it in.
-                DateTimeOffset young = time.GetUtcNow() - NamedWithin;
-                int unnamed = all ? -1 : _waiting.FindIndex(r => r.Writer.User.Length == 0 && r.At > young);
+                DateTimeOffset now = time.GetUtcNow();
+                int unnamed = all ? -1 : _waiting.FindIndex(r => r.Writer.User.Length == 0 && (now - r.At).Duration() < NamedWithin);
                 Write(unnamed < 0 ? _waiting.Count : unnamed);
             }
 
@@ -227,10 +243,12 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
             (files, waiting, current) = (HistoryFile.All(folder), [.. _waiting], (_file, _fileBytes));
         }
 
-        int first = Math.Max(0, files.ToList().FindLastIndex(f => f.Complete is { } complete && complete <= since));
+        (int Index, DateTimeOffset? At)[] snapshots = [.. files.Select(static (f, i) => (i, f.Complete)).Where(s => s.Complete.HasValue)];
+        int found = Timeline.Find([.. snapshots.Select(static s => s.At!.Value)], since);
+        int first = found < 0 ? 0 : snapshots[found].Index;
         return
         [
-            .. files.Skip(first).SelectMany(f => f.Begin > until && f != current.File ? [] : f.Blocks(
+            .. files.Skip(first).Where(f => f == current.File || !(f.Begin > until && f.FirstRecord > until)).SelectMany(f => f.Blocks(
                 f == current.File ? current.Bytes : long.MaxValue, head => head.First <= until && wants(head),
                 from => NoteDamage(f, from))),
             new WaitingBlock(waiting),
@@ -249,7 +267,7 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
             List<HistoryFile> files = [.. HistoryFile.All(folder)];
             long bytes = files.Sum(static f => f.Bytes);
             while (files.Count > 1 && files.FindIndex(1, static f => f.Complete is not null) is > 0 and int next
-                && (bytes > limits.Bytes || time.GetUtcNow() - files[next].Begin > limits.Age))
+                && (bytes > limits.Bytes || RetentionTime() - BeginOf(files[next]) > limits.Age))
             {
                 // The snapshot goes first: after a crash, one without its changes would give wrong answers.
                 foreach (HistoryFile file in files[..next])
@@ -259,8 +277,9 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
                 }
 
                 files.RemoveRange(0, next);
-                Gaps.DropBefore(files[0].Begin);
-                foreach (ObjectCollection unused in _collections.Where(c => c.Value < files[0].Begin).Select(static c => c.Key).ToArray())
+                DateTimeOffset begin = BeginOf(files[0]);
+                Gaps.DropBefore(begin);
+                foreach (ObjectCollection unused in _collections.Where(c => c.Value < begin).Select(static c => c.Key).ToArray())
                 {
                     _collections.Remove(unused);
                 }
@@ -304,6 +323,19 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         }
     }
 
+    /// <summary>The time by which files expire. After a jump or a downtime it catches up at twice the real pace.</summary>
+    private DateTimeOffset RetentionTime()
+    {
+        DateTimeOffset now = time.GetUtcNow();
+        DateTimeOffset latest = _retentionClock.Time + (2 * time.GetElapsedTime(_retentionClock.Timestamp));
+        _retentionClock = (now < latest ? now : latest, time.GetTimestamp());
+        return _retentionClock.Time;
+    }
+
+    /// <summary>The start of a snapshot. Names only ascend, so after a clock that was ahead they are not the files' times.</summary>
+    private DateTimeOffset BeginOf(HistoryFile snapshot) =>
+        snapshot.Begin > time.GetUtcNow() && snapshot.Complete is { } complete ? complete : snapshot.Begin;
+
     private void ThrowIfBroken()
     {
         if (_fault is { } fault)
@@ -316,7 +348,7 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
     {
         (Gap[] gaps, bool hasChanged) = Gaps.Take();
         DateTimeOffset now = time.GetUtcNow();
-        if (_file is not null && (always || hasChanged || now - _coveredAt > CoverageAge))
+        if (_file is not null && (always || hasChanged || (now - _coveredAt).Duration() > CoverageAge))
         {
             SideFiles.Write(Path.Combine(folder, Coverage.Name),
                 new Coverage(_waiting.Count > 0 ? _waiting[0].At : now, _file.Begin, _fileBytes, gaps), SideFiles.Default.Coverage);

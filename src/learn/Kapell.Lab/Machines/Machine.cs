@@ -111,7 +111,7 @@ internal sealed class Machine : IDisposable
     /// </summary>
     private void WriteScript(string name, string text) => UnsyncedFile.Replace(Script(name), Encoding.UTF8.GetBytes(text));
 
-    /// <summary>Kills all of the machine's processes at once, like a power failure.</summary>
+    /// <summary>Kills all of the machine's processes at once. Unlike after a power cut, unsynced writes survive.</summary>
     public async Task KillAsync(CancellationToken cancellation)
     {
         if (_outer is not { } outer)

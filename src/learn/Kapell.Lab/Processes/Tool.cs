@@ -29,8 +29,7 @@ public static class Tool
         try
         {
             using Process process = ChildProcess.Start(command[0], command.Skip(1));
-            using CancellationTokenSource timeout = new(Limit);
-            ProcessResult result = ChildProcess.FinishAsync(process, input ?? "", timeout.Token).GetAwaiter().GetResult();
+            ProcessResult result = ChildProcess.FinishAsync(process, input ?? "", Limit, CancellationToken.None).GetAwaiter().GetResult();
             return (result.ExitCode, $"{result.Output.Trim()}\n{result.Error.Trim()}".Trim());
         }
         catch (Win32Exception)
@@ -38,7 +37,7 @@ public static class Tool
             throw new LabException($"the program {command[0]} is not on this machine",
                 "on Debian: apt-get install iproute2 nftables util-linux e2fsprogs");
         }
-        catch (OperationCanceledException)
+        catch (TimeoutException)
         {
             throw new LabException($"`{string.Join(' ', command)}` did not end within {Limit.TotalSeconds:0} s",
                 "is this machine very busy? Run the command again");

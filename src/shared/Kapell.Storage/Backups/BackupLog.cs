@@ -7,13 +7,20 @@ namespace Kapell.Storage.Backups;
 /// <summary>The keys that changed in the revisions after <paramref name="After"/>, up to <paramref name="Revision"/>.</summary>
 /// <param name="Time">When the store had reached <paramref name="Revision"/>.</param>
 /// <param name="Changes">The last value of each key; null for a deleted key. One character of a key is one byte (Latin-1).</param>
-internal sealed record BackupLogRecord(DateTimeOffset Time, long After, long Revision, IReadOnlyDictionary<string, byte[]?> Changes);
+internal sealed record BackupLogRecord(DateTimeOffset Time, long After, long Revision, IReadOnlyDictionary<string, byte[]?> Changes)
+{
+    /// <summary>
+    /// All keys that exist at <see cref="Revision"/>, if the store has compacted the deletions before they were read; otherwise null.
+    /// </summary>
+    public IReadOnlySet<string>? Existing { get; init; }
+}
 
 /// <summary>
 /// The encrypted, append-only file beside a backup that holds the store's changes since that backup. Format 1: each record is its length
 /// (four bytes, little-endian) and a <see cref="SealedFile"/> with gzip'd content: the format (one byte), the time in Unix milliseconds,
 /// <see cref="BackupLogRecord.After"/> and <see cref="BackupLogRecord.Revision"/> (eight bytes each), the number of keys (four), and each
-/// key and value with its length (four; -1 for the value of a deleted key).
+/// key and value with its length (four; -1 for the value of a deleted key). A record of format 2 goes on with the number and the keys of
+/// <see cref="BackupLogRecord.Existing"/>.
 /// </summary>
 /// <param name="backup">Path of the backup.</param>
 internal sealed class BackupLog(string backup, string phrase)
@@ -22,6 +29,7 @@ internal sealed class BackupLog(string backup, string phrase)
     public const string Ending = ".log";
 
     private const byte Format = 1;
+    private const byte FormatWithExisting = 2;
     private const int SectorBytes = 512;
     private const int ZerosMin = 4; // one record in 256 ends with a zero byte by chance, one in 2^32 with four
 
@@ -45,17 +53,25 @@ internal sealed class BackupLog(string backup, string phrase)
         using (Stream closed = SealedFile.Write(bytes, phrase))
         using (BinaryWriter writer = new(new GZipStream(closed, CompressionLevel.Fastest)))
         {
-            writer.Write(Format);
+            writer.Write(record.Existing is null ? Format : FormatWithExisting);
             writer.Write(record.Time.ToUnixTimeMilliseconds());
             writer.Write(record.After);
             writer.Write(record.Revision);
             writer.Write(record.Changes.Count);
             foreach ((string key, byte[]? value) in record.Changes)
             {
-                writer.Write(key.Length);
-                writer.Write(Encoding.Latin1.GetBytes(key));
+                WriteKey(writer, key);
                 writer.Write(value?.Length ?? -1);
                 writer.Write(value ?? []);
+            }
+
+            if (record.Existing is { } existing)
+            {
+                writer.Write(existing.Count);
+                foreach (string key in existing)
+                {
+                    WriteKey(writer, key);
+                }
             }
         }
 
@@ -67,7 +83,7 @@ internal sealed class BackupLog(string backup, string phrase)
         }
 
         bytes.WriteTo(file);
-        if (record.Changes.Count > 0)
+        if (record.Changes.Count > 0 || record.Existing is not null)
         {
             DurableFile.Sync(file);
         }
@@ -157,7 +173,8 @@ internal sealed class BackupLog(string backup, string phrase)
 
         plain.Position = 0;
         using BinaryReader reader = new(plain);
-        if (reader.ReadByte() is not Format and var format)
+        byte format = reader.ReadByte();
+        if (format is not (Format or FormatWithExisting))
         {
             throw new InvalidDataException($"its log {File} has format {format}; a newer kapell wrote it");
         }
@@ -167,10 +184,29 @@ internal sealed class BackupLog(string backup, string phrase)
         Dictionary<string, byte[]?> changes = new(StringComparer.Ordinal);
         for (int left = reader.ReadInt32(); left > 0; left--)
         {
-            string key = Encoding.Latin1.GetString(reader.ReadBytes(reader.ReadInt32()));
+            string key = ReadKey(reader);
             changes[key] = reader.ReadInt32() is >= 0 and var length ? reader.ReadBytes(length) : null;
         }
 
-        return new BackupLogRecord(time, after, revision, changes);
+        return new BackupLogRecord(time, after, revision, changes) { Existing = format == Format ? null : ReadKeys(reader) };
+    }
+
+    private static void WriteKey(BinaryWriter writer, string key)
+    {
+        writer.Write(key.Length);
+        writer.Write(Encoding.Latin1.GetBytes(key));
+    }
+
+    private static string ReadKey(BinaryReader reader) => Encoding.Latin1.GetString(reader.ReadBytes(reader.ReadInt32()));
+
+    private static HashSet<string> ReadKeys(BinaryReader reader)
+    {
+        HashSet<string> keys = [];
+        for (int left = reader.ReadInt32(); left > 0; left--)
+        {
+            keys.Add(ReadKey(reader));
+        }
+
+        return keys;
     }
 }

@@ -65,6 +65,36 @@ public sealed class HistoryFilesTests : IDisposable
     }
 
     [Fact]
+    public void A_clock_that_was_a_year_ahead_deletes_and_hides_nothing()
+    {
+        Up.WrongClock clock = new(_time);
+        HistoryFolder history = new(_folder.FullName, Limits, clock);
+        void WriteSnapshot(int revision)
+        {
+            _time.Advance(TimeSpan.FromHours(1));
+            history.BeginFile();
+            history.Add(new StoryRecord
+            {
+                Kind = RecordKind.Present, Revision = revision, At = clock.GetUtcNow(), Place = new("", "configmaps", "shop", "a"),
+                Document = "{}"u8.ToArray(),
+            });
+            history.CompleteFile();
+        }
+
+        WriteSnapshot(1);
+        WriteSnapshot(2);
+        clock.Offset = TimeSpan.FromDays(365);
+        WriteSnapshot(3);
+        clock.Offset = TimeSpan.Zero;
+        Assert.True(history.IsSnapshotDue);
+        WriteSnapshot(4);
+        WriteSnapshot(5);
+
+        Assert.All((int[])[1, 2, 4, 5],
+            hour => Assert.Equal(hour, Assert.Single(new Historian(history).At(Scope.All, Start.AddHours(hour))).Revision));
+    }
+
+    [Fact]
     public void Changes_during_a_gap_appear_at_its_end_and_a_crash_opens_it_at_the_last_sign_of_life()
     {
         Restart();

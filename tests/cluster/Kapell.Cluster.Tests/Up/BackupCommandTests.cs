@@ -86,7 +86,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         await ClaimAsync("saved", "Delete", "a row");
         await ClaimAsync("elsewhere", "Delete", null);
         await ClaimAsync("retained", "Retain", null);
-        await RunAsync(0, "backup", "save", "--backup-volumes");
+        Assert.Contains("lacks files of the claim shop/elsewhere", await RunAsync(1, "backup", "save", "--backup-volumes"));
         await _client.DeleteAsync(Resources.Namespaces, new ObjectKey("", "shop"), DeleteOptions.None, None);
         await UntilAsync(Resources.Namespaces, "shop", static o => o is null);
         foreach (string volume in (string[])["pvc-saved", "pvc-elsewhere"]) // as the provisioner does
@@ -115,6 +115,20 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Contains("Complete", (await FindAsync(Resources.Jobs, "charge"))!.Status.Items("conditions").Select(c => c.Text("type")));
         await UntilAsync(Resources.Jobs, "running", static o => o!.Status.Items("conditions").Any());
         Assert.Empty((await _client.ListAsync(Resources.Pods, "shop", None)).Items);
+    }
+
+    [Fact]
+    public async Task The_lost_files_of_an_existing_claim_come_back_or_the_restore_fails()
+    {
+        await ClaimAsync("db", "Delete", "a row");
+        string bare = Path.Combine(_folder.FullName, "bare");
+        Assert.Contains("left out: the files of the claim shop/db on one", await RunAsync(0, "backup", "save", bare));
+        await RunAsync(0, "backup", "save", "--backup-volumes");
+        Storage.FolderTree.Delete(_layout.Volumes);
+
+        Assert.Contains("are lost, and the backup has none", await RunAsync(1, "restore", bare, "--only", "shop/pvc/db"));
+        await RunAsync(0, "restore", Backup, "--only", "shop");
+        Assert.Equal("a row", await File.ReadAllTextAsync(Path.Combine(_layout.Volumes, "pvc-db", "row"), None));
     }
 
     [Fact]

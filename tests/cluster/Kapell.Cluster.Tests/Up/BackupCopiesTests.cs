@@ -37,7 +37,7 @@ public sealed class BackupCopiesTests : IDisposable
     [Fact]
     public async Task The_newest_four_of_this_cluster_stay_and_so_does_all_that_is_not_provably_its_own()
     {
-        Put(_phrase, -1, 20, 21, 22, 30);
+        Put(_phrase, -1, 10, 20, 25, 30);
         Put(RecoveryPhrase.New(), 1, 2, 3, 4, 40);
         (_bucket[Name(41)], _bucket[Name(42)]) = ([], [1, 2, 3]);
         foreach (string name in (string[])[Name(43) + ".log", Path.ChangeExtension(Name(44), "tar"), "one-" + Name(45), "x/" + Name(46)])
@@ -48,6 +48,14 @@ public sealed class BackupCopiesTests : IDisposable
         string[] before = [.. _bucket.Keys];
         await CopyAsync(Local());
         Assert.Equal([Name(30), Name(30) + ".log"], before.Except(_bucket.Keys));
+    }
+
+    [Fact]
+    public async Task A_clock_that_is_a_year_ahead_deletes_no_copy()
+    {
+        Put(_phrase, 365, 366, 367, 368, 369, 370);
+        await CopyAsync(Local());
+        Assert.Equal(7, _bucket.Keys.Count(IsBackup));
     }
 
     [Fact]

@@ -98,6 +98,8 @@ public sealed class BackupKeeperTests : IAsyncLifetime
             await store.CompactAsync((await members.OwnStatusAsync(None))!.Revision, None);
         }
 
+        Assert.Equal(2, await LookAsync(keeper, TimeSpan.FromMinutes(1))); // the log bridges a compaction
+        _layout.Record.Write(_layout.Record.Read() with { Store = 1 }); // but not another store's history
         Assert.Equal(3, await LookAsync(keeper, TimeSpan.FromMinutes(1)));
         Assert.Equal(3, await LookAsync(keeper, TimeSpan.FromMinutes(1)));
 

@@ -202,6 +202,39 @@ public sealed class ClusterPkiTests : IDisposable
         Assert.True(CertificateDates.Read(_layout, _time).Good);
     }
 
+    [Theory]
+    [InlineData(365)]
+    [InlineData(-3650)]
+    public void A_first_start_or_a_rotation_under_a_wrong_clock_leaves_valid_certificates(int days)
+    {
+        WrongClock wrong = new(_time) { Offset = TimeSpan.FromDays(days) };
+        new ClusterPki(_layout, wrong).Ensure("n1", Address, Service);
+        Ensure();
+        Assert.All((string[])["apiserver", "kubelet-client"], name => Assert.True(Verifies(Leaf(name), Trusted("ca")), name));
+
+        NextKeys next = new(_layout, wrong);
+        next.Make("e1", "");
+        next.Apply(Lifecycle.KeyStep.Retire);
+        X509Certificate2Collection published = Trusted("ca");
+        Ensure();
+        Assert.All((string[])["apiserver", "kubelet-client"], name => Assert.True(Verifies(Leaf(name), published), name));
+    }
+
+    [Fact]
+    public void A_pair_can_be_read_between_the_writes_of_its_two_files()
+    {
+        Ensure();
+        string former = File.ReadAllText(_layout.PkiFile("admin.crt"));
+        _time.Advance(TimeSpan.FromDays(300));
+        Ensure();
+        X509Certificate2 renewed = Leaf("admin");
+        File.WriteAllText(_layout.PkiFile("admin.crt"), former);
+
+        (string certificate, string key) = KeyPairFiles.Read(_layout, "admin");
+        Assert.Equal(renewed, TlsCertificate.FromPem(certificate, key));
+        Assert.Equal(renewed, TlsCertificate.FromPemFile(_layout.PkiFile("admin.crt"), _layout.PkiFile("admin.key")));
+    }
+
     private IReadOnlyList<string> Ensure() => new ClusterPki(_layout, _time).Ensure("n1", Address, Service);
 
     private X509Certificate2 Leaf(string name) => X509Certificate2.CreateFromPem(File.ReadAllText(_layout.PkiFile(name + ".crt")));

@@ -33,6 +33,20 @@ public sealed class DutiesTests : IDisposable
         Assert.Equal("backup: works again", said.Last());
     }
 
+    [Fact]
+    public async Task A_stalled_round_shows_until_it_ends()
+    {
+        ClusterLayout layout = new(_folder.FullName);
+        TaskCompletionSource answer = new();
+        await using Duties duties = new(layout, "node", _time, static _ => { }, static (_, _) => Task.CompletedTask);
+        duties.Start(new Duty("apply", "ManifestNotApplied", TimeSpan.FromSeconds(10), stopping => answer.Task.WaitAsync(stopping)));
+
+        await UntilAsync(() => Duties.FaultsOf(layout).ContainsKey("apply"));
+        Assert.StartsWith("stalled", Duties.FaultsOf(layout)["apply"], StringComparison.Ordinal);
+        answer.SetResult();
+        await UntilAsync(() => Duties.FaultsOf(layout).Count == 0);
+    }
+
     private Task UntilAsync(Func<bool> holds) =>
         Wait.AdvancingAsync(() => _time.Advance(TimeSpan.FromSeconds(10)), () => Task.FromResult(holds()), paceMilliseconds: 10);
 }

@@ -38,6 +38,24 @@ public sealed class S3BucketTests
         Assert.False(_wasAsked || Metadata.Pending());
     }
 
+    [Fact]
+    public async Task A_bucket_that_hangs_fails_the_call()
+    {
+        using TcpListener silent = new(IPAddress.Loopback, 0);
+        silent.Start();
+        using S3Bucket bucket = new(new Dictionary<string, string>
+        {
+            ["place"] = $"http://{silent.LocalEndpoint}/b",
+            [S3Settings.KeyId] = "id",
+            [S3Settings.Secret] = "secret",
+            ["region"] = "r",
+        }, _time, static _ => new SocketsHttpHandler { UseProxy = false });
+        Task listing = bucket.ListAsync(None);
+        using Socket accepted = await silent.AcceptSocketAsync(None);
+        _time.Advance(TimeSpan.FromSeconds(21));
+        Assert.Contains("did not answer", (await Assert.ThrowsAsync<IOException>(() => listing)).Message);
+    }
+
     [Theory]
     [InlineData("https://s3.example.org/b", "", "AWS_ACCESS_KEY_ID is not set")] // no silent fall-back to a role
     [InlineData("https://s3.example.org/b", "KAPELL_S3_ROLE=auto", "not web-identity, container or instance")]

@@ -31,6 +31,22 @@ public sealed class SettingsTests : IDisposable
         Assert.Equal((6443, 0), (next.SecurePort, next.ComponentFlags.Count));
     }
 
+    [Theory]
+    [InlineData("service-cidr: 10.50.0.0/16", "this cluster has 10.96.0.0/12")]
+    [InlineData("service-cidr: 10.96.0.0/16", "this cluster has 10.96.0.0/12")]
+    [InlineData("cluster-cidr: 10.60.0.0/16", "this cluster has 10.244.0.0/16")]
+    [InlineData("secure-prot: 1", "secure-prot")]
+    [InlineData("cluster-cidr: 10.244.0.0/15", "accepted")]
+    public async Task The_settings_of_the_next_start_are_checked_against_the_cluster(string file, string verdict)
+    {
+        Start("");
+        Directory.CreateDirectory(Layout.Etcd);
+        File.WriteAllText(Layout.PodNetworkFile, "10.244.0.0/16\n");
+        File.WriteAllText(Layout.ConfFile("service-cidr"), "10.96.0.0/12\n");
+        File.WriteAllText(FileName, file);
+        Assert.Contains(verdict, await ConfigCommand.FaultOfNextStartAsync(Layout, TimeProvider.System) ?? "accepted");
+    }
+
     [Fact]
     public void A_joining_server_gets_the_shared_settings_of_the_file()
     {

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Formats.Tar;
 using System.Net.Sockets;
-using Kapell.Cluster.Backups;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Storage;
 using Microsoft.Win32.SafeHandles;
 using Xunit;

@@ -34,7 +34,8 @@ internal sealed partial class CarefulOperator(LifeWorld world, Backup backup)
             { Groups: var g } when g["on"].Success =>
                 world.Recover(world.Machines.First(m => m.Name == g["on"].Value && m.Running is not null)),
             { Groups: var g } when g["removed"].Success => world.Remove(machine.Name != g["removed"].Value ? machine
-                : world.Machines.FirstOrDefault(m => m != machine && m.Api == machine.Api) ?? machine, g["removed"].Value),
+                : world.Machines.FirstOrDefault(m => m != machine && m.Api == machine.Api) ?? machine, g["removed"].Value,
+                abandonsVolumes: true),
             { Value: "kapell recover" } => world.Recover(machine),
             { Value: "rotate-authority" } => world.Rotate(machine),
             { Value: "kapell restore" } => world.Restore(machine, backup),

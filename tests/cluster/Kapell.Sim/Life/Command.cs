@@ -8,6 +8,7 @@ internal sealed record Backup(ModelStore Store, StoreState State, DataFolder Key
 /// <summary>A command that the operator has typed on a machine.</summary>
 internal sealed class Command(LifeWorld world, Machine machine, Operation operation) : SimRunner(world, machine)
 {
+    private readonly IReadOnlyList<LocalClaim> _claimsAtStart = machine.Api?.State.Claims ?? [];
     private Operation _operation = operation;
 
     /// <summary><see cref="Done"/> or <see cref="Refuse"/> once the command has ended.</summary>
@@ -17,6 +18,9 @@ internal sealed class Command(LifeWorld world, Machine machine, Operation operat
     public IReadOnlyList<string> Typed { get; init; } = [];
 
     public Backup? Backup { get; init; }
+
+    /// <summary>True for <c>restore --copy</c>.</summary>
+    public bool IsCopy { get; init; }
 
     /// <summary>True once the command holds the data folder's lock, so that no server starts.</summary>
     public bool HoldsLock { get; private set; } = operation is Joining or Restoration;
@@ -50,7 +54,13 @@ internal sealed class Command(LifeWorld world, Machine machine, Operation operat
 
     protected override void Decided(Step step)
     {
-        if (step is SaveRecord { Record.Pending.Kind: PendingKind.Swap })
+        if (step is DrainNode drain && _operation is Removal { AbandonsVolumes: false }
+            && Machine.Api?.State.Claims.Intersect(_claimsAtStart).Any(c => c.Node == drain.Name) == true)
+        {
+            throw World.Fail($"the removal of {drain.Name} strands its volumes without a person's word");
+        }
+
+        if (step is SaveRecord { Record.Pending.Kind: PendingKind.Swap } && !IsCopy)
         {
             World.Checks.BeginningEpoch(Machine, Backup, Typed);
         }
@@ -70,8 +80,17 @@ internal sealed class Command(LifeWorld world, Machine machine, Operation operat
             return;
         }
 
+        if (step is ReplaceIdentity)
+        {
+            string key = $"copy{World.NextId()}";
+            data.TakeKeys(key, [key]);
+            data.Flags = CopySettings.Of(data.Flags);
+            return;
+        }
+
         if (Backup is not null)
         {
+            data.Flags = Backup.Keys.Flags;
             data.TakeKeys(Backup.Keys.Signing, Backup.Keys.Trusted);
             data.Stores[Facts.NextStoreFolder] = World.Found(Machine, Backup.State);
             return;

@@ -233,6 +233,54 @@ public sealed class DisasterTests
         Assert.Equal(("b", "b"), (_two.Server!.Program, _two.InstalledProgram));
     }
 
+    [Fact]
+    public void A_disk_from_before_a_rotation_asks_for_an_invitation_and_is_not_recovered()
+    {
+        DataFolder copy = _three.Data.Copy();
+        copy.Stores[Facts.StoreFolder] = copy.Stores[Facts.StoreFolder] with { }; // so that the checks let it start without a witness
+        Assert.IsType<Done>(_world.Finish(_world.Rotate(_one)));
+        _three.ReplaceDisk(copy);
+        Start(_three);
+
+        string status = Assert.Single(ServerReport.Of(_world.Status(_three)).Lines);
+        Assert.DoesNotContain("recover", status, StringComparison.Ordinal);
+        Refused(_world.Recover(_three, "m1", "m2"), "older than a key rotation");
+        Assert.IsType<Done>(_operator.Follow(_three, status));
+        AssertWell(_one.Api!, voters: 3);
+    }
+
+    [Fact]
+    public void An_upgrade_leaves_a_server_with_a_typo_in_its_settings_running()
+    {
+        ServerProcess running = _two.Server!;
+        _two.HasTypo = true;
+        Refused(_world.Upgrade(_one, "b"), "m2 was not stopped, because it would not start again: a typo");
+        Assert.Same(running, _two.Server);
+
+        _two.HasTypo = false;
+        Assert.IsType<Done>(_world.Finish(_world.Upgrade(_one, "b")));
+    }
+
+    [Fact]
+    public void A_removal_names_the_volumes_that_it_would_strand()
+    {
+        _one.Api!.Commit(_one.Api.State with { Claims = [new LocalClaim("shop/db", "pvc-1", "m2", IsProvisioned: true)] });
+        Assert.IsType<Done>(_operator.Follow(_one, Refused(_world.Remove(_one, "m2"), "shop/db").Next));
+    }
+
+    [Fact]
+    public void Status_names_a_wrong_clock_and_that_server_removes_no_machine()
+    {
+        _three.ClockOffset = TimeSpan.FromHours(-1);
+        string warning = Assert.Single(ClusterStatus.ClockWarnings(_world.Status(_one)));
+        Assert.Contains("m3 is about 1h0m0s behind", warning, StringComparison.Ordinal);
+
+        Facts facts = _world.Status(_three);
+        ApiFacts machines = facts.Api! with { Nodes = [.. facts.Api.Nodes.Select(static n => n with { IsMachine = true })] };
+        Step first = new Removal("m2", keepsKeys: false, TimeSpan.Zero).Next(facts with { Api = machines });
+        Assert.Contains("clock differs", Assert.IsType<Refuse>(first).Why, StringComparison.Ordinal);
+    }
+
     private void RecoverOnOne()
     {
         _two.PowerOff();

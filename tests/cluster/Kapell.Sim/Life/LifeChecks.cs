@@ -114,6 +114,14 @@ internal sealed class LifeChecks(LifeWorld world)
             throw world.Fail($"status on {machine} says that {report.Spare} may fail, but only {spare} may");
         }
 
+        bool IsAtKnownAddress(Machine other) => machine.Record.Servers.Any(s => s.Url == other.ClientUrl);
+        if (report.Lines[^1].EndsWith("kapell recover", StringComparison.Ordinal) && machine.Running?.Store is { } former
+            && former.Group.FirstOrDefault(m => m.Side == machine.Side && IsAtKnownAddress(m) && m.Data.Known.Contains(machine.Data.Signing)
+                && !machine.Data.Known.Contains(m.Data.Signing)) is { } rotated)
+        {
+            throw world.Fail($"status on {machine} advises a recovery, although {rotated} has a majority and only newer keys");
+        }
+
         if (machine.Api is not { } store || ClusterStatus.KeyWarnings(facts).Any())
         {
             return;

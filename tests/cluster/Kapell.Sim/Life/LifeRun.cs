@@ -19,21 +19,25 @@ internal sealed class LifeRun
         _backups.Add(_world.Save(_world.Machines[0])!);
     }
 
+    /// <param name="hasBadDays">False leaves out the faults of <see cref="BadDays"/>, so that a seed from before them repeats.</param>
     /// <returns>The number of stores that recoveries and restores have made.</returns>
     /// <exception cref="World.SimulationFailedException">An invariant was violated.</exception>
-    public static int Of(ulong seed, LifeBreakage breakage = LifeBreakage.None, Action<string>? trace = null)
+    public static int Of(ulong seed, LifeBreakage breakage = LifeBreakage.None, Action<string>? trace = null, bool hasBadDays = true)
     {
         LifeRun run = new(seed, breakage, trace);
         LifeWorld world = run._world;
+        BadDays? days = hasBadDays ? new BadDays(world) : null;
         int calm = world.Random.NextInt(4, 40); // long operations end only in calm runs
         for (int end = world.Tick + FaultyTicks; world.Tick < end; world.Run(world.Random.NextInt(1, calm)))
         {
             run.Strike(run.Any());
+            days?.Strike(run.Any(), run._backups[^1]);
             run.Type(run.Any());
-            Array.ForEach([.. world.Machines.Where(static m => m.Server is { IsReady: true })], m => world.Status(m));
+            Array.ForEach([.. world.Machines.Where(static m => m is { IsPaused: false, Server.IsReady: true })], m => world.Status(m));
         }
 
         world.HasFaults = false;
+        days?.End();
         new CarefulOperator(world, run._backups[^1]).Settle();
         return world.Stores.Count - 1;
     }
@@ -101,7 +105,7 @@ internal sealed class LifeRun
                 _world.Restore(machine, _backups[_world.Random.NextInt(0, _backups.Count)]);
                 break;
             case >= 30 and < 40:
-                _world.Remove(machine, Any().Address);
+                _world.Remove(machine, Any().Address, abandonsVolumes: _world.Tick % 2 == 0);
                 break;
             case >= 40 and < 47:
                 _world.Rotate(machine);

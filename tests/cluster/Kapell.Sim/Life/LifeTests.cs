@@ -14,7 +14,15 @@ public sealed class LifeTests
     [Fact]
     public void Seeds_that_once_failed_pass() =>
         Assert.All((ulong[])[1305, 1759, 1911, 2013, 2254, 2517, 2647, 3982, 1798317485692510, 1798317485696138, 1798317485698454,
-            1798317485713682], static seed => Assert.True(LifeRun.Of(seed) > 0));
+            1798317485713682], static seed => Assert.True(LifeRun.Of(seed, hasBadDays: false) > 0));
+
+    [Fact]
+    public void No_wrong_clock_shortens_a_restore_or_expires_a_backup() =>
+        Assert.True(Enumerable.Range(1, Seeds).Sum(static seed => ClockRun.Of((ulong)seed)) >= Seeds);
+
+    [Fact]
+    public void Only_current_data_fills_a_store_and_a_full_one_stays_usable() =>
+        Assert.True(Enumerable.Range(1, Seeds).Sum(static seed => QuotaRun.Of((ulong)seed)) >= Seeds);
 
     [Theory]
     [InlineData(LifeBreakage.RestoresBesideLivingCluster, "a second cluster is restored")]

@@ -60,7 +60,7 @@ internal sealed class LifeWorld
         for (int end = Tick + ticks; Tick < end; Tick++)
         {
             Stores.ForEach(static store => store.Tick());
-            foreach (Machine machine in Machines)
+            foreach (Machine machine in Machines.Where(static m => !m.IsPaused))
             {
                 machine.Server?.Tick();
                 machine.Command?.Tick();
@@ -108,7 +108,7 @@ internal sealed class LifeWorld
     {
         bool isUnrelated = Stores.Count > 0 && !machine.Data.Stores.ContainsKey(Facts.StoreFolder) && !machine.WasServer
             && !machine.Record.HasPeers() && machine.Record.Pending is null;
-        if (machine is { IsOn: true, Server: null, Command: null or { HoldsLock: false } } && !isUnrelated)
+        if (machine is { IsOn: true, HasTypo: false, Server: null, Command: null or { HoldsLock: false } } && !isUnrelated)
         {
             Trace($"{machine}: kapell up");
             (machine.Server, machine.LastRefusal) = (new ServerProcess(this, machine, machine.InstalledProgram), null);
@@ -137,8 +137,9 @@ internal sealed class LifeWorld
     public Command? Restore(Machine machine, Backup backup) => machine.Server is not null ? null : Type(machine, "restore",
         new Command(this, machine, new Restoration(backup.Record.Servers, backup.Record.Epoch, isCopy: false)) { Backup = backup });
 
-    public Command? Remove(Machine machine, string name) =>
-        OnServer(machine, "remove", new Removal(name, keepsKeys: false, TimeSpan.FromMinutes(5)), name);
+    public Command? Remove(Machine machine, string name, bool abandonsVolumes = false) =>
+        OnServer(machine, "remove",
+            new Removal(name, keepsKeys: false, TimeSpan.FromMinutes(5)) { AbandonsVolumes = abandonsVolumes }, name);
 
     public Command? Rotate(Machine machine) => OnServer(machine, "certificates rotate-authority", new KeyRotation(mustFinish: false));
 
@@ -160,7 +161,7 @@ internal sealed class LifeWorld
         machine.Data.Stores.Remove(Facts.StoreFolder);
     }
 
-    private static bool IsFree(Machine machine) => machine is { IsOn: true, Command: null };
+    private static bool IsFree(Machine machine) => machine is { IsOn: true, IsPaused: false, Command: null };
 
     private Command? OnServer(Machine machine, string words, Operation operation, params string[] typed) =>
         machine.Server is { IsReady: true } ? Type(machine, words, new Command(this, machine, operation) { Typed = typed }) : null;

@@ -24,6 +24,9 @@ internal sealed class DataFolder(string name, Prng random)
 
     public string? AskingKey { get; set; }
 
+    /// <summary>The flags that all servers of a cluster share.</summary>
+    public IReadOnlyDictionary<string, string> Flags { get; set; } = new Dictionary<string, string> { ["virtual-ip"] = "192.0.2.100" };
+
     public void TakeKeys(string signing, IEnumerable<string> trusted) => (Signing, Trusted, Known) = (signing, [.. trusted], [.. trusted]);
 
     /// <summary>The store of a copied folder, until it has been set aside; otherwise null.</summary>
@@ -61,6 +64,16 @@ internal sealed class Machine(LifeWorld world, string address)
     /// <summary>Models <c>MachineMark</c>, which survives the loss of the data folder.</summary>
     public bool WasServer { get; set; }
 
+    /// <summary>True while the machine's processes are stopped. Its ports stay open.</summary>
+    public bool IsPaused { get; set; }
+
+    /// <summary>True while the configuration file has a mistake, which a start refuses.</summary>
+    public bool HasTypo { get; set; }
+
+    public TimeSpan ClockOffset { get; set; }
+
+    public DateTimeOffset Now => world.Now + ClockOffset;
+
     public string InstalledProgram { get; set; } = GoodProgram;
 
     public ServerProcess? Server { get; set; }
@@ -80,7 +93,8 @@ internal sealed class Machine(LifeWorld world, string address)
     /// <summary>The store that this machine's API server works with; null if it cannot serve.</summary>
     public ModelStore? Api => Server is { IsReady: true } && Running?.Store is { } store && store.Group.Contains(this) ? store : null;
 
-    public bool Reaches(Machine other) => IsOn && other.IsOn && Side == other.Side && Trusts(Data, other.Data);
+    public bool Reaches(Machine other) =>
+        IsOn && other.IsOn && !IsPaused && !other.IsPaused && Side == other.Side && Trusts(Data, other.Data);
 
     public static bool Trusts(DataFolder one, DataFolder other) =>
         one.Trusted.Contains(other.Signing) && other.Trusted.Contains(one.Signing);

@@ -23,6 +23,8 @@ internal sealed record StoreState
 
     public string UpgradeOrder { get; init; } = "";
 
+    public ImmutableList<LocalClaim> Claims { get; init; } = [];
+
     /// <summary>For the checks alone: the keys that each removed server knows, which may still grow.</summary>
     public ImmutableList<(string Name, HashSet<string> Keys)> Removed { get; init; } = [];
 

@@ -11,6 +11,7 @@ internal sealed class ServerProcess(LifeWorld world, Machine machine, string pro
     private readonly KeyFollower _keys = new();
     private Operation? _current;
     private int _pause;
+    private bool _hadTypo; // when this server's turn in the upgrade began
 
     public string Program => program;
 
@@ -41,7 +42,8 @@ internal sealed class ServerProcess(LifeWorld world, Machine machine, string pro
                 break;
             case Done or Wait when _current == _keys && UpgradeOrder.Parse(Machine.Api?.State.UpgradeOrder ?? "") is { } order
                 && order.Machine == Machine.Name:
-                _current = new UpgradeFollower(order, program, null);
+                _current = new UpgradeFollower(order, program, null) { SettingsFault = Machine.HasTypo ? "a typo" : null };
+                _hadTypo = Machine.HasTypo;
                 break;
             case (Done or Wait) and var last:
                 (_current, _pause) = (null, last is Done ? Period : 0);
@@ -54,6 +56,10 @@ internal sealed class ServerProcess(LifeWorld world, Machine machine, string pro
         if (step is StartMember)
         {
             World.Checks.Starting(Machine);
+        }
+        else if (step is TryProgram && _hadTypo)
+        {
+            throw World.Fail($"{Machine} stops for an upgrade, although its settings keep it from starting again");
         }
     }
 

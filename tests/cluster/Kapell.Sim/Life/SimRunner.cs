@@ -30,7 +30,7 @@ internal abstract class SimRunner(LifeWorld world, Machine machine)
     {
         bool IsOpen(Machine other) => other.IsOn && other.Side == machine.Side && other.Running is not null;
         MemberAnswer? Ask(KnownServer server) => world.At(server.Url) is { } other && IsOpen(other) && Machine.Trusts(Keys, other.Data)
-            ? AnswerOf(other, other.Running!, server) : null;
+            && !other.IsPaused ? AnswerOf(other, other.Running!, server) : null;
 
         MemberState state = this is ServerProcess ? machine.Member : machine.Server is null ? MemberState.Stopped : MemberState.Running;
         string? running = state == MemberState.Running ? machine.Name : null;
@@ -46,6 +46,9 @@ internal abstract class SimRunner(LifeWorld world, Machine machine)
 
         KnownServer[] unreadable =
             [.. first.Where(s => world.At(s.Url) is { } other && IsOpen(other) && survey.All.All(a => a.Url != s.Url))];
+        bool IsRekeyed(KnownServer server) => world.At(server.Url) is { IsPaused: false } other && IsOpen(other)
+            && !Machine.Trusts(Keys, other.Data) && string.CompareOrdinal(Generation(other.Data), Generation(Keys)) > 0;
+        survey = survey with { Rekeyed = [.. machine.Record.Servers.Where(IsRekeyed).Select(static s => s.Name)] };
         return world.Breakage.Distort(operation, new Facts
         {
             Name = machine.Name,
@@ -63,7 +66,7 @@ internal abstract class SimRunner(LifeWorld world, Machine machine)
             TrustsNextKeys = machine.Data.Trusted.Contains(machine.Data.NextKeys ?? ""),
             UsesNextKeys = machine.Data.Signing == machine.Data.NextKeys,
             Clock = TimeSpan.FromSeconds(world.Tick),
-            Now = world.Now,
+            Now = machine.Now,
             Random = world.NextId().ToString("x8", CultureInfo.InvariantCulture),
         });
     }
@@ -156,10 +159,18 @@ internal abstract class SimRunner(LifeWorld world, Machine machine)
 
     protected abstract void PerformHostStep(HostStep step);
 
+    /// <summary>Orders keys by age: all but the first are named by ascending ids.</summary>
+    private static string Generation(DataFolder data) => data.Signing == "first" ? "" : data.Signing;
+
     private ApiFacts ApiOf(ModelStore store) => new(
         [.. store.State.Nodes.Select(
             n => new NodeFacts(n.Key, store.Group.Any(m => m.Name == n.Key && m.Api is not null), false, "", n.Value))],
-        store.State.Revoked, store.State.UpgradeOrder, [.. store.Group.Where(static m => m.Api is null).Select(static m => m.Name)]);
+        store.State.Revoked, store.State.UpgradeOrder, [.. store.Group.Where(static m => m.Api is null).Select(static m => m.Name)])
+    {
+        Claims = store.State.Claims,
+        Skew = store.Group.Where(m => m.ClockOffset != machine.ClockOffset).DistinctBy(static m => m.Name)
+            .ToDictionary(static m => m.Name, m => m.ClockOffset - machine.ClockOffset),
+    };
 
     private bool Perform(Step step)
     {
@@ -208,7 +219,7 @@ internal abstract class SimRunner(LifeWorld world, Machine machine)
     {
         RevokeNode revoke => state with
         {
-            Revoked = state.Revoked.SetItem(revoke.Name, world.Now),
+            Revoked = state.Revoked.SetItem(revoke.Name, machine.Now),
             Nodes = state.Nodes.Remove(revoke.Name)
         },
         OrderUpgrade order => state with { UpgradeOrder = order.Order?.ToString() ?? "" },

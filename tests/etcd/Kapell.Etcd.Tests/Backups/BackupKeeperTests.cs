@@ -81,6 +81,20 @@ public sealed class BackupKeeperTests : IDisposable
     }
 
     [Fact]
+    public async Task Another_store_does_not_continue_a_backup_whose_log_is_empty()
+    {
+        await LiveAsync("old", async life =>
+        {
+            await life.PutAsync("old", 3);
+            await Wait.UntilAsync(() => BackupFolder.Of(Member) is [.., { IsFinished: true } last] && last.ReadInfo().Revision == 4);
+        }, interval: TimeSpan.FromMilliseconds(1));
+        await LiveAsync("new", static life => life.PutAsync("new", 20), backs: false);
+        await LiveAsync("new", static life => life.UntilSafeAsync());
+
+        Assert.Equal(2, BackupHistory.Of(Member).Count);
+    }
+
+    [Fact]
     public async Task A_restarted_member_continues_its_backup()
     {
         long last = 0;
@@ -181,7 +195,9 @@ public sealed class BackupKeeperTests : IDisposable
         LoadedReplica loaded = ReplicaLoader.Load(_disk, settings, prng.Split());
         await using ReplicaHost host = new(loaded, _disk, settings, 1000, Time, prng.Split(), NullLogger.Instance);
         BackupSettings kept = new(Backups, interval ?? TimeSpan.FromHours(1), retention ?? TimeSpan.FromHours(1));
-        await using BackupKeeper? keeper = backs ? new BackupKeeper(_disk, kept, host.Client, host.Shared, NullLogger.Instance) : null;
+        await using BackupKeeper? keeper = backs
+            ? new BackupKeeper(_disk, kept, settings.DataDirectory, host.Client, host.Shared, NullLogger.Instance)
+            : null;
         host.Follower = keeper;
         host.Start();
         keeper?.Start();

@@ -15,7 +15,7 @@ public sealed class HostProgramTests : IDisposable
     private readonly FakeTimeProvider _clock = new();
     private readonly TestLog _log = new();
 
-    private HostPrograms Programs => new(_folder.Path, _clock);
+    private HostPrograms Programs => new(_folder.Path);
 
     public void Dispose() => _folder.Dispose();
 

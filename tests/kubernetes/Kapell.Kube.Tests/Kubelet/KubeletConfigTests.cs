@@ -31,7 +31,7 @@ public sealed partial class KubeletConfigTests : IDisposable
     public async Task The_help_of_an_installed_kubelet_names_no_other_flag_and_the_same_switches()
     {
         string program = Environment.GetEnvironmentVariable("KUBELET") ?? Programs.Upstream("kubelet");
-        MatchCollection theirs = FlagLine().Matches(await new HostPrograms("", TimeProvider.System).RunAsync(program, ["--help"], default));
+        MatchCollection theirs = FlagLine().Matches(await new HostPrograms("").RunAsync(program, ["--help"], default));
         Assert.Equal(["help"], theirs.Select(static m => m.Groups[1].Value).Except(_flags.Table.Flags.Names));
         Assert.All(theirs.Where(static m => !m.Groups[2].Success && m.Groups[1].Value != "help"),
             m => Assert.Equal(FlagKind.Bool, _flags.Table.Flags.KindOf(m.Groups[1].Value)));

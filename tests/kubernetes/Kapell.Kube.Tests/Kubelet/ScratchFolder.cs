@@ -20,7 +20,7 @@ internal sealed class ScratchFolder : IDisposable
     /// Writes an executable script through a shell: if this process had the file open while another test forked, running it would fail with
     /// ETXTBSY.
     /// </summary>
-    public Task ProgramAsync(string name, string script) => new HostPrograms("", TimeProvider.System).RunAsync(
+    public Task ProgramAsync(string name, string script) => new HostPrograms("").RunAsync(
         "sh", ["-c", "cat > \"$0\"; chmod +x \"$0\"", this[name]], CancellationToken.None, $"#!/bin/sh\ncd {Path}\n{script}\n");
 
     public void Dispose() => Directory.Delete(Path, recursive: true);

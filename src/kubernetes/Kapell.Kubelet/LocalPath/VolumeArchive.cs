@@ -7,7 +7,7 @@ using Kapell.Kubelet.Files;
 using Kapell.Storage;
 using Microsoft.Win32.SafeHandles;
 
-namespace Kapell.Cluster.Backups;
+namespace Kapell.Kubelet.LocalPath;
 
 /// <summary>
 /// Archives and extracts the local-path volumes of a backup, with owners, modes and symbolic links. Pods change the files while they are
@@ -17,19 +17,27 @@ namespace Kapell.Cluster.Backups;
 [SupportedOSPlatform("linux")]
 internal sealed class VolumeArchive(string root)
 {
+    /// <summary>With the number of paths that are left out: the name of the last entry that a kubelet sends.</summary>
+    public const string EndPrefix = "left-out/";
+
     private const string Prefix = "volumes/";
     private const int DepthMax = 256; // each level holds a file descriptor
     private const int TypeBits = 0xF000, Folder = 0x4000, Regular = 0x8000, Link = 0xA000; // S_IFMT and its values
     private readonly List<(string Path, TarEntry Entry)> _links = [];
 
+    /// <summary>True if an entry from another machine is a file, folder or link within the given volume.</summary>
+    public static bool IsOf(TarEntry entry, string volume) => PlaceOf(entry).Volume == volume && !entry.Name.Split('/').Contains("..")
+        && entry.EntryType is TarEntryType.RegularFile or TarEntryType.Directory or TarEntryType.SymbolicLink;
+
+    /// <param name="only">The name of one volume; null for all.</param>
     /// <returns>The paths whose files are left out: too deep, not named in UTF-8, or a volume that is a link.</returns>
-    public IReadOnlyList<string> Write(TarWriter tar)
+    public IReadOnlyList<string> Write(TarWriter tar, string? only = null)
     {
         List<string> leftOut = [];
         using SafeFileHandle top = FileCalls.OpenFolder(root);
         if (!top.IsInvalid)
         {
-            WriteFolder(tar, top, Prefix, 1, leftOut);
+            WriteFolder(tar, top, Prefix, 1, leftOut, only);
         }
 
         return leftOut;
@@ -88,9 +96,10 @@ internal sealed class VolumeArchive(string root)
         FileCalls.ChangeOwner(file, entry.Uid, entry.Gid);
     }
 
-    private static void WriteFolder(TarWriter tar, SafeFileHandle folder, string prefix, int depth, List<string> leftOut)
+    private static void WriteFolder(TarWriter tar, SafeFileHandle folder, string prefix, int depth, List<string> leftOut, string? only)
     {
-        foreach (byte[] name in FileCalls.List(folder))
+        IEnumerable<byte[]> names = only is null ? FileCalls.List(folder) : [FileCalls.Name(only)];
+        foreach (byte[] name in names)
         {
             string path = prefix + Encoding.UTF8.GetString(name.AsSpan(..^1));
             if (depth > DepthMax || !Utf8.IsValid(name))
@@ -124,7 +133,7 @@ internal sealed class VolumeArchive(string root)
                 if (isFolder)
                 {
                     tar.WriteEntry(entry);
-                    WriteFolder(tar, open, path + "/", depth + 1, leftOut);
+                    WriteFolder(tar, open, path + "/", depth + 1, leftOut, only: null);
                 }
                 else
                 {

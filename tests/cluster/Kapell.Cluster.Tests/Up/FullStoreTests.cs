@@ -1,0 +1,105 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Text.Json.Nodes;
+using Kapell.Client;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Servers;
+using Kapell.Cluster.Settings;
+using Kapell.Etcd.Client;
+using Kapell.Machinery;
+using Kapell.Storage.Backups;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+public sealed class FullStoreTests
+{
+    private const int LargeBytes = 700_000;
+
+    private static CancellationToken None => TestContext.Current.CancellationToken;
+
+    /// <summary>Writes three times the quota, and goes on for <c>KAPELL_REWRITE_SECONDS</c> if that is set.</summary>
+    [Fact]
+    public async Task A_client_that_rewrites_a_large_object_fails_no_other_write_and_leaves_no_gap_in_the_log()
+    {
+        int seconds = int.Parse(Environment.GetEnvironmentVariable("KAPELL_REWRITE_SECONDS") ?? "0", CultureInfo.InvariantCulture);
+        await using LoopbackServer server = new();
+        await server.StartAsync(Quota(64));
+        await server.CreateMapAsync("large", LargeBytes);
+        await server.CreateMapAsync("other-0");
+        BackupKeeper keeper = server.Keeper(TimeProvider.System);
+        await keeper.CatchUpAsync(None);
+
+        int rewrites = 0;
+        async Task RewriteAsync()
+        {
+            for (Stopwatch running = Stopwatch.StartNew(); rewrites < 300 || running.Elapsed.TotalSeconds < seconds;)
+            {
+                await server.TouchMapAsync("large", Interlocked.Increment(ref rewrites));
+            }
+        }
+
+        Task rewriting = RewriteAsync();
+        List<(DateTimeOffset At, string Name)> logged = [];
+        int others = 0;
+        while (!rewriting.IsCompleted)
+        {
+            // More than the quota is written between two rounds of the log, so that the store has compacted what the log needs.
+            int nextRound = Volatile.Read(ref rewrites) + 130;
+            while (Volatile.Read(ref rewrites) < nextRound && !rewriting.IsCompleted)
+            {
+                await server.CreateMapAsync($"other-{++others}", others % 20 == 0 ? LargeBytes : 1);
+                await server.DeleteMapAsync($"other-{others - 1}");
+            }
+
+            await keeper.ExtendLogAsync(None);
+            logged.Add((DateTimeOffset.UtcNow, $"other-{others}"));
+        }
+
+        await rewriting;
+        await keeper.ExtendLogAsync(None);
+        (DateTimeOffset at, string name) = logged[logged.Count / 2];
+        Assert.Equal(["large", name], (await server.RestoreMapsAsync(at)).Select(static map => map.Name));
+        IReadOnlyList<KubeObject> last = await server.RestoreMapsAsync(Timeline.End);
+        Assert.Equal(["large", $"other-{others}"], last.Select(static map => map.Name));
+        Assert.Equal($"{rewrites}", last[0].Annotations["n"]);
+        TestContext.Current.TestOutputHelper?.WriteLine($"{rewrites} rewrites, {2 * others} other writes, {logged.Count} log records");
+    }
+
+    [Fact]
+    public async Task A_store_that_is_full_of_objects_starts_deletes_keeps_its_leases_and_heals()
+    {
+        await using LoopbackServer server = new();
+        await server.StartAsync(Quota(8), new ComponentFlag("etcd", "quota-policy", "alarm"));
+        await Assert.ThrowsAsync<StatusException>(async () =>
+        {
+            for (int i = 0; i < 20; i++)
+            {
+                await server.CreateMapAsync($"large-{i}", LargeBytes);
+            }
+        });
+
+        // The alarm of etcd's policy is still raised, and the data exceeds the new quota by more than its margin.
+        await server.StartAsync(Quota(6));
+        Assert.Contains("space exceeded", (await Assert.ThrowsAsync<StatusException>(() => server.CreateMapAsync("small"))).Message);
+        JsonObject lease = new() { ["metadata"] = new JsonObject { ["name"] = "leader" } };
+        await server.Client.CreateAsync(Resources.Leases, "kube-system", lease, None);
+        await server.TouchMapAsync("large-0", 1);
+
+        using KeptClient<EtcdClient> store = new(server.Layout, server.Members.ConnectToOwn);
+        StoreRoom room = new(store);
+        UpException warning = await Assert.ThrowsAsync<UpException>(() => room.CheckAsync(None));
+        Assert.Matches("quota of 6 MiB.*Largest kinds: configmaps 7.*Largest namespaces: default 7", warning.Why);
+
+        for (int i = 0; i < 8; i++)
+        {
+            await server.DeleteMapAsync($"large-{i}");
+        }
+
+        await server.CreateMapAsync("again", LargeBytes);
+        await room.CheckAsync(None);
+    }
+
+    private static ComponentFlag Quota(int mebibytes) => new("etcd", "quota-backend-bytes", $"{mebibytes << 20}");
+}

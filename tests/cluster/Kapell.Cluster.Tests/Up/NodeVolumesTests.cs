@@ -1,0 +1,64 @@
+using System.Text.Json.Nodes;
+using Kapell.Cli.Up;
+using Kapell.Client;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Lifecycle;
+using Kapell.Storage;
+using Kapell.TestKit;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+public sealed class NodeVolumesTests
+{
+    private static CancellationToken None => TestContext.Current.CancellationToken;
+
+    [Fact]
+    public async Task A_volume_goes_from_its_kubelet_into_a_backup_and_back_and_a_lost_node_is_named()
+    {
+        await using LoopbackServer server = new();
+        ClusterOptions options = server.Options with { ApiServerOnly = false, LeaderElection = false };
+        await using ClusterHost host = new(options, new BridgedNodes(options, TimeProvider.System), TimeProvider.System, TextWriter.Null);
+        await host.StartAsync(None);
+        ClusterLayout layout = server.Layout;
+        using KubeClient client = ClusterRequests.AsAdministrator(layout, server.Options.SecurePort, TimeProvider.System);
+        LocalClaim claim = await CreateVolumeAsync(client, "one");
+        await CreateVolumeAsync(client, "lost");
+        string file = Path.Combine(Directory.CreateDirectory(Path.Combine(layout.Volumes, claim.Volume)).FullName, "rows");
+        byte[] rows = new byte[5 << 20]; // more than the API server accepts for an object
+        rows[^1] = 1;
+        await File.WriteAllBytesAsync(file, rows, None);
+
+        // Another server's folder has the cluster's keys, but none of its volumes.
+        using TestFolder folder = new();
+        ClusterLayout other = new(folder.Path);
+        Directory.CreateSymbolicLink(other.Pki, layout.Pki);
+        string backup = folder.PathOf("all.backup");
+        BackupFacts saved = await new ClusterBackup(other, TimeProvider.System) { Cluster = (client, "other") }
+            .SaveAsync(backup, server.Options.EtcdPort, withVolumes: true, None);
+        Assert.Equal("the backup lacks files of the claim shop/lost on lost: node lost is removed, or runs an older program",
+            saved.LeftOut);
+
+        NodeVolumes nodes = new(client, other, TimeProvider.System);
+        using BackupVolumes files = new(other.Volumes, backup, BackupPhrase.Ensure(layout), new HashSet<string> { claim.Volume });
+        Assert.Equal(VolumeContent.Files, await nodes.LookAsync(claim, None));
+        FolderTree.Delete(layout.Volumes);
+        Assert.Equal(VolumeContent.Missing, await nodes.LookAsync(claim, None));
+        await files.SendAsync(claim, nodes, None);
+        Assert.True(rows.SequenceEqual(File.ReadAllBytes(file)));
+
+        await File.WriteAllTextAsync(file, "newer", None);
+        await Assert.ThrowsAnyAsync<Exception>(() => files.SendAsync(claim, nodes, None));
+        Assert.Equal("newer", await File.ReadAllTextAsync(file, None));
+    }
+
+    private static async Task<LocalClaim> CreateVolumeAsync(KubeClient client, string node) =>
+        LocalClaims.Of(await client.CreateAsync(Resources.PersistentVolumes, "", JsonNode.Parse($$"""
+            {"metadata":{"name":"pvc-{{node}}","annotations":{"pv.kubernetes.io/provisioned-by":"kapell.io/local-path"} },
+             "spec":{"capacity":{"storage":"1Mi"},"accessModes":["ReadWriteOnce"],"claimRef":{"namespace":"shop","name":"{{node}}"},
+              "local":{"path":"/volumes/pvc-{{node}}"},"nodeAffinity":{"required":{"nodeSelectorTerms":[{"matchExpressions":[
+               {"key":"kubernetes.io/hostname","operator":"In","values":["{{node}}"]}]}]} } } }
+            """)!, None))!;
+}
