@@ -28,6 +28,9 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     /// <summary>The most bytes of object versions in the ring. Upstream has no such limit.</summary>
     internal const long RingBytesMax = 128 << 20;
 
+    /// <summary>The limit in this process, whose memory a hosted cluster's pod may cap at little more than the ring.</summary>
+    private static readonly long RingBytesHere = Math.Min(RingBytesMax, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 8);
+
     /// <summary>
     /// The maximum number of snapshots kept for paginated lists. Each retains the old versions of objects that changed since.
     /// </summary>
@@ -326,7 +329,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     {
         ForgetOld();
         _ringBytes += e.Object.Packed.OwnBytes;
-        while (_ringBytes > RingBytesMax && _first < _next)
+        while (_ringBytes > RingBytesHere && _first < _next)
         {
             Forget();
         }
