@@ -1,6 +1,5 @@
 using Kapell.Base;
 using Kapell.Client;
-using Kapell.Client.Informers;
 using Kapell.Scheduler.Extenders;
 using Kapell.Scheduler.Framework;
 using Kapell.Scheduler.Queue;

@@ -1,6 +1,5 @@
 using System.ComponentModel;
 using System.Diagnostics;
-using Kapell.Client;
 using Kapell.Storage;
 
 namespace Kapell.Kubelet.Files;
