@@ -98,7 +98,7 @@ internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogg
         LogRotation rotation = new((long)options.MegabytesMax << 20, ageMax, options.FilesMax, LocalTime: false, options.Form.Compresses);
         return new RotatingFile(options.Path, options.MegabytesMax > 0 ? rotation : null, time, DurableFile.Private)
         {
-            OnCleanupFailure = Report,
+            OnRotationFailure = Report,
         };
     }
 

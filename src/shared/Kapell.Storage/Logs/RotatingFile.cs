@@ -28,8 +28,10 @@ internal sealed class RotatingFile : TextWriter
         _file = Open();
     }
 
-    /// <summary>Receives the error if a rotated file cannot be compressed, or an old one deleted.</summary>
-    public Action<Exception>? OnCleanupFailure { get; init; }
+    /// <summary>
+    /// Receives the error if a file cannot be renamed, compressed or deleted; writing goes on. If it is null, a failed rename throws.
+    /// </summary>
+    public Action<Exception>? OnRotationFailure { get; init; }
 
     public override Encoding Encoding => Encoding.UTF8;
 
@@ -46,7 +48,7 @@ internal sealed class RotatingFile : TextWriter
             _file = Open();
         }
 
-        if (_rotation is { } rotation && _file.Length > 0 && _file.Length + bytes.Length > rotation.BytesMax)
+        if (_rotation is { } rotation && _file.CanSeek && _file.Length > 0 && _file.Length + bytes.Length > rotation.BytesMax)
         {
             PutAside(rotation);
         }
@@ -77,8 +79,20 @@ internal sealed class RotatingFile : TextWriter
         string aside = Path.Combine(
             Path.GetDirectoryName(_path)!, Prefix + now.ToString(Stamp, CultureInfo.InvariantCulture) + Path.GetExtension(_path));
         _file.Dispose();
-        UnsyncedFile.Rename(_path, rotation.IsNumbered ? _path + ".1" : aside);
-        _file = Open();
+        try
+        {
+            UnsyncedFile.Rename(_path, rotation.IsNumbered ? _path + ".1" : aside);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException && OnRotationFailure is { } report)
+        {
+            report(e);
+            return;
+        }
+        finally
+        {
+            _file = Open();
+        }
+
         if (rotation.IsNumbered)
         {
             return;
@@ -115,7 +129,7 @@ internal sealed class RotatingFile : TextWriter
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             // Leave the rotated file as it is; the next rotation retries deleting old files.
-            OnCleanupFailure?.Invoke(e);
+            OnRotationFailure?.Invoke(e);
         }
     }
 
