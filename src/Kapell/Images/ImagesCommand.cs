@@ -51,7 +51,7 @@ internal static class ImagesCommand
         flags.Group("import FILE");
         FlagValue<string> rename = flags.String("as", "", "The image's name, instead of the one in the archive.");
         flags.Group("prune");
-        FlagValue<bool> all = flags.Bool("all", false, "Also remove the pushed tags that no pod has.");
+        FlagValue<bool> all = flags.Bool("all", false, "Also remove the pushed tags that no pod or workload names.");
         flags.Group("list");
         ReportFormat format = new(flags);
         flags.Examples.Add("kapell images build");
@@ -107,6 +107,11 @@ internal static class ImagesCommand
                 return 0;
             case "import":
                 string file = argument ?? throw new FlagException("say which file: kapell images import FILE");
+                if (namesImage && !flags.WasSet("dir") && ClusterCatalog.IsName(name.Value))
+                {
+                    Console.Error.WriteLine($"warning: there is no cluster {name.Value}, so --name renames the image; see kapell list");
+                }
+
                 IReadOnlyList<string> imported = await ImportAsync(file, folder, namesImage ? name.Value : rename.Value, output, stopping);
                 await target.LoadAsync(imported, output, stopping);
                 return 0;

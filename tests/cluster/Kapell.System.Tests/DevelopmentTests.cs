@@ -90,13 +90,18 @@ public sealed class DevelopmentTests
             push() { skopeo copy -q --dest-tls-verify=false oci-archive:/var/lib/kapell/images/$1.tar docker://localhost:16002/$2; }
             kapell images import /var/lib/kapell/images/busybox.tar --as localhost:16002/app:dev --name kind
             kapell images import /var/lib/kapell/images/nginx.tar --as app:dev --name kind
-            push nginx app:dev; push pause unused:1
+            push nginx app:dev; push pause unused:1; push pause idle:1; push pause idle:2
+            kubectl create deployment idle --image=localhost:16002/idle:1 --replicas=0
+            kubectl create cronjob idle --image=localhost:16002/idle:2 --schedule='0 0 29 2 *'
             kubectl run imported --image=app:dev --restart=Never --command -- nginx -v
             kubectl run pushed --image=localhost:16002/app:dev --restart=Never --command -- nginx -v
             """);
         await station.UntilAsync("kubectl get pod imported pushed -o jsonpath={..phase}", "Succeeded Succeeded");
+        Assert.Contains("saved state", await station.RunAsync("kapell images prune --all --name kind", exitCode: 1));
+        await station.RunAsync("rm -r $KAPELL_CLUSTERS/kind/states");
         await station.RunAsync("kapell images rm app:dev --name kind; kapell images prune --all --name kind");
         Assert.Equal("localhost:16002/app:dev", await station.RunAsync("kapell images list --name kind | grep 'app\\|unused'"));
+        Assert.Equal("2", await station.RunAsync("kapell images list --name kind | grep -c idle"));
         Assert.Contains("localhost:16002", await station.RunAsync("kubectl -n kube-public get cm local-registry-hosting -o yaml"));
 
         const string Foreign = "$KAPELL_CLUSTERS/kind/volumes/foreign";

@@ -223,7 +223,7 @@ internal sealed class SavedImages : IDisposable
         string[] wanted = given.Length > 0 ? [given] : own;
         if (wanted.Length == 0)
         {
-            throw new InvalidDataException("the image has no name in the archive; say --name docker.io/library/NAME:TAG");
+            throw new InvalidDataException("the image has no name in the archive; say --as docker.io/library/NAME:TAG");
         }
 
         string[] all = [.. wanted.Select(ImageStore.Normalize)];

@@ -92,12 +92,19 @@ internal sealed class ClusterImages(ClusterLayout layout, IMachines? machines, T
     }
 
     /// <summary>Deletes the content that has no tag, and that no container uses.</summary>
-    /// <param name="withPushedTags">True to first remove the pushed tags that no container uses.</param>
+    /// <param name="withPushedTags">True to first remove the pushed tags that no pod or pod template names.</param>
     [SupportedOSPlatform("linux")]
     public async Task PruneAsync(bool withPushedTags, TextWriter output, CancellationToken stopping)
     {
+        NamedCluster? named = NamedCluster.In(layout);
+        if (withPushedTags && named is not null && new SavedStates(named, time).Names.FirstOrDefault() is { } state)
+        {
+            throw new UpException($"the saved state \"{state}\" of {named.Name} may need any pushed tag, so nothing was removed",
+                $"kapell images rm IMAGE --name {named.Name}, then prune without --all");
+        }
+
         NodeRuntime[] nodes = [.. Nodes()];
-        if (nodes.Length < 1 + (NamedCluster.In(layout) is { } named ? Worker.Of(named).Length : 0))
+        if (nodes.Length < 1 + (named is null ? 0 : Worker.Of(named).Length))
         {
             throw new UpException($"not all nodes of {layout.DataDir} run, so the images in use are unknown", "kapell up");
         }
@@ -106,7 +113,7 @@ internal sealed class ClusterImages(ClusterLayout layout, IMachines? machines, T
         RuntimeImage[] used = [.. present.SelectMany(static images => images).Where(static i => i.IsInUse)];
 
         // A tag that was pushed again has left its running image, but the pod still names it.
-        string[] asked = [.. used.SelectMany(static i => i.Tags), .. withPushedTags ? await ImagesOfPodsAsync(stopping) : []];
+        string[] asked = [.. used.SelectMany(static i => i.Tags), .. withPushedTags ? await ImagesOfWorkloadsAsync(stopping) : []];
         string[] dropped = withPushedTags ? [.. _pushed.References.Except(asked)] : [];
         foreach (string image in dropped)
         {
@@ -128,9 +135,20 @@ internal sealed class ClusterImages(ClusterLayout layout, IMachines? machines, T
         output.WriteLine($"pruned {CountedNoun.Of(removed, "image")} from the nodes, and {freed >> 10} KiB from the registry");
     }
 
-    private async Task<IEnumerable<string>> ImagesOfPodsAsync(CancellationToken stopping) => (await ListAsync(Resources.Pods, stopping))
-        .SelectMany(static p => p.Spec.Items("containers").Concat(p.Spec.Items("initContainers")))
-        .Select(static c => ImageStore.Normalize(c.Text("image")));
+    private async Task<IEnumerable<string>> ImagesOfWorkloadsAsync(CancellationToken stopping)
+    {
+        GroupVersionResource[] workloads =
+        [
+            Resources.Pods, Resources.Deployments, Resources.ReplicaSets, Resources.ReplicationControllers, Resources.StatefulSets,
+            Resources.DaemonSets, Resources.Jobs, Resources.CronJobs,
+        ];
+        return from objects in await Task.WhenAll(workloads.Select(resource => ListAsync(resource, stopping)))
+               from workload in objects
+               let owner = workload.Spec.Has("jobTemplate") ? workload.Spec.Get("jobTemplate").Get("spec") : workload.Spec
+               let pod = owner.Has("template") ? owner.Get("template").Get("spec") : owner
+               from container in pod.Items("containers").Concat(pod.Items("initContainers"))
+               select ImageStore.Normalize(container.Text("image"));
+    }
 
     private async Task<IEnumerable<KubeObject>> ListAsync(GroupVersionResource resource, CancellationToken stopping)
     {
