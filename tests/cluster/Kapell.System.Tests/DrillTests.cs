@@ -3,6 +3,7 @@ using Kapell.SystemTests.Harness;
 namespace Kapell.SystemTests;
 
 [Trait(Suite.Name, Suite.Slow)]
+[Trait(Suite.Stage, Suite.Last)]
 [Collection(Lanes.Alone)]
 public sealed class DrillTests
 {

@@ -10,7 +10,7 @@ internal static class Suite
     public const string Slow = "slow";
     public const string Soak = "soak";
 
-    /// <summary>A second trait, for the slow tests that <c>./test</c> starts first.</summary>
+    /// <summary>A second trait, for the slow tests that <c>./test</c> starts first or last.</summary>
     public const string Stage = "Stage";
 
     /// <summary>The stage that the other slow tests wait for, because their labs would starve a compiler.</summary>
@@ -18,4 +18,7 @@ internal static class Suite
 
     /// <summary>The stage that runs beside the builds, and may outlast them.</summary>
     public const string Background = "background";
+
+    /// <summary>The stage after all others, for tests that measure pauses.</summary>
+    public const string Last = "last";
 }
