@@ -31,7 +31,7 @@ internal sealed class K3sConfig(SettingFlags flags)
         List<K3sLine> lines = [.. _replaced];
         foreach ((string key, List<(string Where, JsonNode? Value)> items) in _keys)
         {
-            // These keys list one value for each IP family, which are one value here.
+            // k3s lists one value for each IP family; Kapell takes them as one value.
             bool isPair = key is "node-ip" or "cluster-cidr" or "service-cidr" && items.TrueForAll(static i => i.Value is JsonValue);
             lines.AddRange(isPair ? LinesOf(key, items[0].Where, string.Join(',', items.Select(static i => i.Value)))
                 : items.SelectMany(item => LinesOf(key, item.Where, item.Value)));

@@ -21,7 +21,7 @@ internal static class MovingObjects
 
     /// <param name="places">Files, and folders that are read recursively.</param>
     /// <param name="space">The namespace of objects that name none.</param>
-    /// <param name="unreadable">Gets a message for each file that is no manifest.</param>
+    /// <param name="unreadable">Gets a message for each file that is not a manifest.</param>
     public static List<KubeObject> OfFiles(IEnumerable<string> places, string space, List<string> unreadable)
     {
         List<KubeObject> objects = [];

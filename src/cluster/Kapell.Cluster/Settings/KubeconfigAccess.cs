@@ -12,7 +12,7 @@ internal sealed record KubeconfigAccess(UnixFileMode Mode, int? Group)
     private static readonly string[] Modes = ["600", "640", "644", "660", "664", "400", "440", "444"];
 
     /// <returns>Null if both flags are empty.</returns>
-    /// <exception cref="FlagException">The mode is none for a kubeconfig, or there is no such group.</exception>
+    /// <exception cref="FlagException">The mode is invalid for a kubeconfig, or the group does not exist.</exception>
     public static KubeconfigAccess? Parse(string mode, string group)
     {
         if (mode.Length + group.Length == 0)

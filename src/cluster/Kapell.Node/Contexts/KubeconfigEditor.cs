@@ -26,7 +26,7 @@ internal sealed class KubeconfigEditor
     private readonly List<string> _lines;
     private readonly JsonObject _root;
 
-    /// <exception cref="FormatException">The text is no kubeconfig.</exception>
+    /// <exception cref="FormatException">The text is not a kubeconfig.</exception>
     public KubeconfigEditor(string source, string text)
     {
         (_source, _newLine) = (source, text.Contains("\r\n", StringComparison.Ordinal) ? "\r\n" : "\n");

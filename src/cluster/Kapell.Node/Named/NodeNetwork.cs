@@ -19,7 +19,7 @@ internal sealed class NodeNetwork(NamedCluster cluster)
     private const string Next = "is iproute2 installed, and does no other program manage this interface?";
     private const int VxlanPort = 8472;
 
-    // Other clusters take no address of a br- device for their node.
+    // The prefix br- keeps other clusters from choosing this device's address for their node.
     private string Bridge => "br-k" + cluster.Layout.Id;
 
     private string Table => $"inet {cluster.Layout.NftTable}-nodes";
