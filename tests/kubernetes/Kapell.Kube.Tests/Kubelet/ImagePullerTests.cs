@@ -33,7 +33,7 @@ public sealed class ImagePullerTests
         Registry registry = new(known);
         using CriClient cri = new(registry, "registry", clock);
         ImagePuller puller = new(
-            cri, new KubeletEvents(null, "n1", new TestLog()), objects, new CredentialProviders([], new("", clock), clock, new TestLog()),
+            cri, new KubeletEvents(null, "n1", new TestLog()), objects, new CredentialProviders([], new(""), clock, new TestLog()),
             new KubeletOptions { NodeName = "n1", RootDir = "", PodLogsDir = "", RuntimeEndpoint = "", RegistryAuthFiles = [logins.Name] },
             clock);
         Pod pod = PodFixtures.Pod("""
