@@ -14,7 +14,7 @@ internal static class PushCommand
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, CancellationToken cancellation)
     {
-        FlagSet flags = new("Kapell.Bench push", "Changes, pushes and rolls out the application that docs/developing.md has deployed.");
+        FlagSet flags = new("Kapell.Bench push", "Changes, pushes and rolls out the application of docs/cluster/developing.md.");
         FlagValue<string> kubeconfig = flags.String("kubeconfig", "", "kubeconfig of that cluster");
         FlagValue<string> project = flags.String("project", "", "a copy of examples/hello, whose greeting each round changes");
         FlagValue<string> url = flags.String("url", "http://127.0.0.1:8080", "the ingress");

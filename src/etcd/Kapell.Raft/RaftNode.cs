@@ -7,7 +7,7 @@ namespace Kapell.Raft;
 /// <see cref="Tick"/>, <see cref="Step"/> and proposals, gets the resulting work from <see cref="TakeReady"/>, and reports it done with
 /// <see cref="Persisted"/> and <see cref="Applied"/>. Not thread-safe.
 /// </summary>
-/// <remarks>docs/raft.md describes how to drive a node.</remarks>
+/// <remarks>docs/etcd/raft.md describes how to drive a node.</remarks>
 public sealed class RaftNode
 {
     private readonly RaftCore _core;

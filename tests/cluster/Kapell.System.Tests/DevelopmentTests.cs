@@ -23,7 +23,7 @@ public sealed class DevelopmentTests
     [Trait(Suite.Name, Suite.Slow)]
     public async Task The_page_works_as_written()
     {
-        string page = File.ReadAllText(Checkout.PathOf("docs/developing.md"));
+        string page = File.ReadAllText(Checkout.PathOf("docs/cluster/developing.md"));
         string Blocks(string type) =>
             string.Concat(Regex.Matches(page, $"```{type}\n(.*?)```", RegexOptions.Singleline).Select(static m => m.Groups[1].Value));
         await using Workstation station = await Workstation.StartAsync();

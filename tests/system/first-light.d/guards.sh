@@ -1,4 +1,4 @@
-# Checks the default permissions of users, nodes and pods that docs/security.md describes.
+# Checks the default permissions of users, nodes and pods that docs/cluster/security.md describes.
 nobody() { su -s /bin/sh nobody -c "$1"; }
 open=$(stat -c %a "$dir"); chmod 755 "$dir"
 want "any user of the machine sees that the cluster is well" "API .* well" nobody "$kapell status --data-dir $dir"

@@ -33,7 +33,7 @@ internal sealed class Router
         if (Find(call.Path, out int length) is not { } methods)
         {
             return Missing.Any(start => call.Path.StartsWith(start, StringComparison.Ordinal))
-                ? Reply.OfText(501, "Kapell does not have this part of Consul's API; docs/consul.md lists what is missing")
+                ? Reply.OfText(501, "Kapell does not have this part of Consul's API; docs/consul/agent.md lists what is missing")
                 : Reply.NotFound;
         }
 

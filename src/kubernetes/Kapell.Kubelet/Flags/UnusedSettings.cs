@@ -19,7 +19,7 @@ internal static class UnusedSettings
         table.NoEffect("event-qps/eventRecordQPS event-burst/eventBurst", "events are limited for each object, and sent one at a time");
         table.NoEffect("registry-qps/registryPullQPS registry-burst/registryBurst", "pulls are limited by --max-parallel-image-pulls");
         table.NoEffect("kube-api-content-type/contentType", "the kubelet talks JSON");
-        table.NoEffect("/featureGates", "the features are fixed: docs/nodes.md lists what is missing");
+        table.NoEffect("/featureGates", "the features are fixed: docs/kubernetes/nodes.md lists what is missing");
         table.NoEffect("file-check-frequency/fileCheckFrequency", "static pods are read every second");
         table.NoEffect("http-check-frequency/httpCheckFrequency manifest-url-header/staticPodURLHeader", "no pods are read from a URL");
         table.NoEffect("hairpin-mode/hairpinMode pod-cidr/podCIDR", "the runtime's CNI configuration sets up the network of pods");

@@ -6,7 +6,7 @@ using Xunit;
 
 namespace Kapell.Etcd.Tests.Raft;
 
-/// <summary>The example of docs/raft.md: a complete host. It never compacts its log, so it needs no snapshots.</summary>
+/// <summary>The example of docs/etcd/raft.md: a complete host. It never compacts its log, so it needs no snapshots.</summary>
 public sealed class RaftExampleTests
 {
     [Fact]

@@ -53,7 +53,7 @@ public sealed partial class UpstreamNamesTests
           tlsConfig: {insecure: true, serverName: s, certFile: "", keyFile: "", caFile: "", certData: "", keyData: "", caData: ""}}
         """;
 
-    /// <summary>The expected counts must match docs/compatibility.md.</summary>
+    /// <summary>The expected counts must match docs/kubernetes/compatibility.md.</summary>
     [Theory]
     [InlineData("kube-apiserver", 120, 41, 9)]
     [InlineData("kube-controller-manager", 103, 36, 7)]
