@@ -34,9 +34,15 @@ public sealed class HarnessTests
         Assert.EndsWith("replicas == 3\nLast state: 2", timeout.Message, StringComparison.Ordinal);
     }
 
-    /// <summary><c>./test</c> would never run a class without a suite.</summary>
+    /// <summary><c>./test</c> would never run a test without a suite.</summary>
     [Fact]
-    public void Every_class_belongs_to_a_suite() => Assert.All(
-        typeof(HarnessTests).Assembly.GetTypes().Where(static type => type.GetMethods().Any(m => m.IsDefined(typeof(FactAttribute)))),
-        static type => Assert.Contains(type.GetCustomAttributes<TraitAttribute>(), static trait => trait.Name == Suite.Name));
+    public void Every_test_belongs_to_one_suite()
+    {
+        IEnumerable<MethodInfo> methods = typeof(HarnessTests).Assembly.GetTypes().SelectMany(static type => type.GetMethods());
+        Assert.All(methods.Where(static method => method.IsDefined(typeof(FactAttribute))), static test =>
+        {
+            IEnumerable<TraitAttribute> ofClass = test.DeclaringType!.GetCustomAttributes<TraitAttribute>();
+            Assert.Single(test.GetCustomAttributes<TraitAttribute>().Concat(ofClass), static trait => trait.Name == Suite.Name);
+        });
+    }
 }

@@ -35,7 +35,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
 
     private static readonly string[] Asking =
         ["status", "why", "changes", "at", "invite", "join", "remove", "recover", "backup", "member", "kubeconfig", "certificates",
-            "upgrade", "cluster"];
+            "upgrade", "cluster", "check"];
 
     [Theory]
     [InlineData("dead")]
@@ -62,7 +62,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
         string[] flags = command switch
         {
             "why" => ["pod/web", "--kubeconfig", layout.Kubeconfig],
-            "changes" => ["--kubeconfig", layout.Kubeconfig],
+            "changes" or "check" => ["--kubeconfig", layout.Kubeconfig],
             "cluster" => ["list", "--kubeconfig", layout.Kubeconfig],
             "at" => ["10m", "get", "pods", "--kubeconfig", layout.Kubeconfig],
             "backup" => ["save", "--data-dir", layout.DataDir],

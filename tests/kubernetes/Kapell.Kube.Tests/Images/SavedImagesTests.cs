@@ -63,7 +63,7 @@ public sealed class SavedImagesTests : IDisposable
     {
         string file = Saved(false, """[{"Config":"c.json","RepoTags":null,"Layers":["a/layer.tar"]}]""");
         InvalidDataException refused = await Assert.ThrowsAsync<InvalidDataException>(() => ImportAsync(file, ""));
-        Assert.Contains("--name", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("--as", refused.Message, StringComparison.Ordinal);
         Assert.Empty(Directory.GetFiles(Served));
         Assert.Equal(["docker.io/library/app:latest"], await ImportAsync(file, "app"));
     }

@@ -18,6 +18,7 @@ public sealed partial class PrintedSecretsTests
         "ClusterFacts.AuthorityPem",
         "Token.Text", // of CEL's lexer; the kubelet's is TokenCache+Token
         "ContinueToken.StartKey", "BootstrapToken.Id",
+        "BasicLogin.Realm", "BasicLogin.UserHeader", // sent to every visitor; the name of a header
     ];
 
     [Fact]
