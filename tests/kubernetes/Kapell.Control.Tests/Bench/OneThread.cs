@@ -10,7 +10,7 @@ internal sealed class OneThread : SynchronizationContext, Kapell.Client.ISimulat
     private const int StepsMax = 2_000_000; // an endless loop fails the test instead of hanging it
     private static readonly TimeSpan BusyMax = TimeSpan.FromSeconds(20); // a thread busy for longer counts as the test runner's
     private readonly Queue<(SendOrPostCallback Call, object? State)> _steps = new(); // also serves as its own lock
-    private int _resting = Working(); // pool threads that the test runner keeps blocked
+    private int _resting; // pool threads that have been blocked for BusyMax
 
     /// <summary>Set for a test that must be reproducible: the pool then runs only while this queue is empty.</summary>
     public PoolTurns? Turns { get; init; }
@@ -59,7 +59,7 @@ internal sealed class OneThread : SynchronizationContext, Kapell.Client.ISimulat
         {
             // Check the pool before the queue: a pool thread posts its continuation before it becomes idle.
             (long pending, int working) = (ThreadPool.PendingWorkItemCount, Working());
-            _resting = Math.Min(_resting, working); // the first count may include a thread that was only passing through
+            _resting = Math.Min(_resting, working);
             bool isIdle = pending == 0 && working <= _resting;
             lock (_steps)
             {
@@ -99,10 +99,11 @@ internal sealed class OneThread : SynchronizationContext, Kapell.Client.ISimulat
         return null;
     }
 
+    /// <summary>Counts the pool's busy threads, other than the caller.</summary>
     private static int Working()
     {
         ThreadPool.GetMaxThreads(out int all, out _);
         ThreadPool.GetAvailableThreads(out int free, out _);
-        return all - free;
+        return all - free - (Thread.CurrentThread.IsThreadPoolThread ? 1 : 0);
     }
 }
