@@ -16,7 +16,7 @@ internal static class Suite
     /// <summary>The stage that the other slow tests wait for, because their labs would starve a compiler.</summary>
     public const string Builds = "builds";
 
-    /// <summary>The stage that runs beside the builds, and may outlast them.</summary>
+    /// <summary>The stage that runs beside the builds, because it mostly waits.</summary>
     public const string Background = "background";
 
     /// <summary>The stage after all others, for tests that measure pauses.</summary>
