@@ -14,8 +14,20 @@ internal sealed class Dispatcher(AgentSettings settings, Router agent, ServerPoo
 {
     private const int BodyBytesDefault = 1 << 20;
 
-    public Call Admit(Call call, HttpContext context) => call.IsInternal ? throw new ConsulException("", 404)
-        : call with { Token = ApiPort.TokenOf(call, context.Request.Headers) ?? "" };
+    public Call Admit(Call call, HttpContext context)
+    {
+        if (call.IsInternal)
+        {
+            throw new ConsulException("", 404);
+        }
+
+        IHeaderDictionary headers = context.Request.Headers;
+        DemandDefault(call["ns"], "query parameter: \"ns\" - Namespaces");
+        DemandDefault(headers["X-Consul-Namespace"], "header: \"X-Consul-Namespace\" - Namespaces");
+        DemandDefault(call["partition"], "query parameter: \"partition\" - Partitions");
+        DemandDefault(headers["X-Consul-Partition"], "header: \"X-Consul-Partition\" - Partitions");
+        return call with { Token = ApiPort.TokenOf(call, headers) ?? "" };
+    }
 
     public async ValueTask<(int Bytes, string Setting)> LimitAsync(Call call, CancellationToken cancellation)
     {
@@ -36,6 +48,15 @@ internal sealed class Dispatcher(AgentSettings settings, Router agent, ServerPoo
     public ValueTask<Reply> HandleAsync(Call call, TimeSpan hold, CancellationToken cancellation) =>
         call.Path.StartsWith("agent/", StringComparison.Ordinal) ? agent.HandleAsync(Completed(call), cancellation)
         : servers.SendAsync(Completed(call), hold, cancellation);
+
+    /// <summary>There is one namespace and one partition. A call that means another must not read or delete the data of this one.</summary>
+    private static void DemandDefault(string? scope, string what)
+    {
+        if (scope is not (null or "" or "default"))
+        {
+            throw ConsulException.BadRequest($"Bad request: Invalid {what} is a Consul Enterprise feature");
+        }
+    }
 
     private Call Completed(Call call) =>
         call with { Token = call.Token.Length > 0 ? call.Token : rights.DefaultToken, Node = settings.Node };
