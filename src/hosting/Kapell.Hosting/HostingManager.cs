@@ -177,7 +177,8 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         }
         else if (state is { Nodes: [] } && isProvisioned && replicas.All(static r => r.State is { NotReady: "", Faults: "" })
             && !(untilJob < WakeAhead) && cluster.SleepAfter is { } idle
-            && tenant.Door.IdleFor >= idle && (!cluster.HasBucket || await TryCopyAsync(tenant, replicas, faults, cancellation)))
+            && tenant.Door.IdleFor >= idle && await CanWakeAgainAsync(cluster, faults, cancellation)
+            && (!cluster.HasBucket || await TryCopyAsync(tenant, replicas, faults, cancellation)))
         {
             tenant.Door.SleepIfIdle(idle); // not with a fault: a full store could not start again
         }
@@ -243,6 +244,21 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
                 && now.Status.Text("podIP") == pod.Status.Text("podIP");
             _ = _egress.ServeAsync(pod, _settings.Reach(PodFacts.AddressOf(pod)!, TenantState.EgressPort),
                 tenant.Provisioned!.Value.Keys.Token, Runs, _running);
+        }
+    }
+
+    /// <summary>A deleted claim lasts only as long as its pod, so a sleep would destroy the store and its backups.</summary>
+    private async Task<bool> CanWakeAgainAsync(HostedCluster cluster, List<string> faults, CancellationToken cancellation)
+    {
+        try
+        {
+            await _provisioning.DemandLastingAsync(cluster, cancellation);
+            return true;
+        }
+        catch (HostingException e)
+        {
+            faults.Add(e.Message);
+            return false;
         }
     }
 

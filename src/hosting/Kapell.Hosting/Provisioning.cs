@@ -38,6 +38,11 @@ internal sealed class Provisioning(KubeClient client, HostingSettings settings, 
     {
         TenantObjects objects = new(cluster, settings);
         TenantKeys? source = hasData || cluster.Source.Length == 0 ? null : await ReadSourceAsync(cluster, cancellation);
+        if (source is not null && cluster.From.Bool("keepKeys"))
+        {
+            await DemandUnusedAsync(cluster, source, cancellation);
+        }
+
         if (!hasData)
         {
             // A copy runs as its source's user, because it must read that volume.
@@ -66,6 +71,16 @@ internal sealed class Provisioning(KubeClient client, HostingSettings settings, 
         await (!mayCreate ? Task.CompletedTask : FindOrCreateAsync(Resources.PersistentVolumeClaims, cluster.Named(name),
             () => new TenantObjects(cluster, settings).Claim(name), cancellation));
         await DemandAsync(Resources.PersistentVolumeClaims, cluster.Named(name), cancellation);
+    }
+
+    /// <exception cref="HostingException">The keys or a claim would not be there for the next start.</exception>
+    public async Task DemandLastingAsync(HostedCluster cluster, CancellationToken cancellation)
+    {
+        await DemandAsync(Resources.Secrets, cluster.Named(cluster.Volume), cancellation);
+        foreach (string claim in cluster.Replicas)
+        {
+            await DemandAsync(Resources.PersistentVolumeClaims, cluster.Named(claim), cancellation);
+        }
     }
 
     public async Task<TenantKeys> ReadSourceAsync(HostedCluster cluster, CancellationToken cancellation)
@@ -107,6 +122,23 @@ internal sealed class Provisioning(KubeClient client, HostingSettings settings, 
     private bool IsCurrent(KubeObject kubeconfig) => kubeconfig.Annotations.GetValueOrDefault(EndpointAnnotation) == settings.Endpoint
         && KubeTime.TryParse(kubeconfig.Annotations.GetValueOrDefault(IssuedAnnotation), out DateTimeOffset issued)
         && time.GetUtcNow() - issued < ReissueAfter;
+
+    /// <summary>Refuses keys that another Cluster has, because a kubeconfig of this one would administer that one too.</summary>
+    private async Task DemandUnusedAsync(HostedCluster cluster, TenantKeys keys, CancellationToken cancellation)
+    {
+        KubeList all = await client.ListAsync(HostedCluster.Resource, cluster.Object.Namespace, cancellation);
+        foreach (KubeObject other in all.Items.Where(c => c.Uid != cluster.Object.Uid))
+        {
+            KubeObject? secret = await client.FindAsync(Resources.Secrets, cluster.Named(new HostedCluster(other).Volume), cancellation);
+            if (secret is not null && TenantKeys.EntryOf(secret, TenantKeys.TokenName) == keys.Token)
+            {
+                throw new HostingException($"the Cluster {other.Name} uses the keys of {cluster.Source}; delete it first, or fork it")
+                {
+                    IsPassing = other.IsDeleting,
+                };
+            }
+        }
+    }
 
     /// <summary>Reads a volume's claim or Secret, and checks that a manager made it.</summary>
     private async Task<KubeObject> DemandAsync(GroupVersionResource resource, ObjectKey key, CancellationToken cancellation) =>

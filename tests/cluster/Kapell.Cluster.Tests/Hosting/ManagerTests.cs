@@ -146,6 +146,33 @@ public sealed class ManagerTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Keys_pass_only_to_one_successor_of_a_deleted_cluster()
+    {
+        await CreateAsync("a");
+        string withKeys = $"{{from: {{volume: {(await FirstPodAsync()).Name}, keepKeys: true}}}}";
+        Task<KubeObject?> KubeconfigAsync() => Client.FindAsync(Resources.Secrets, new ObjectKey("default", "b-kubeconfig"), None);
+        await CreateAsync("b", withKeys);
+        await UntilAsync("b", Tenant.Failed, "the Cluster a uses the keys");
+        Assert.Null(await KubeconfigAsync());
+
+        await Client.DeleteAsync(HostedCluster.Resource, new ObjectKey("default", "a"), DeleteOptions.None, None);
+        await Wait.ForAsync(KubeconfigAsync, static secret => secret is not null);
+        await CreateAsync("c", withKeys);
+        await UntilAsync("c", Tenant.Failed, "the Cluster b uses the keys");
+    }
+
+    [Fact]
+    public async Task An_idle_cluster_stays_awake_while_only_its_pod_holds_its_claim()
+    {
+        await CreateAsync("a", "{sleepAfterSeconds: 10}");
+        KubeObject pod = await FirstPodAsync();
+        await Client.DeleteAsync(Resources.PersistentVolumeClaims, pod.Key, DeleteOptions.None, None);
+        await RunPodAsync(pod, 0);
+        await UntilAsync("a", Tenant.Ready, "is being deleted");
+        Assert.Equal(pod.Uid, (await FirstPodAsync()).Uid);
+    }
+
+    [Fact]
     public void A_door_stays_awake_while_a_connection_is_open()
     {
         (FakeTimeProvider time, int changes, TimeSpan minute) = (new(), 0, TimeSpan.FromMinutes(1));
