@@ -1,3 +1,6 @@
+using System.Text;
+using Kapell.Node.Runtime;
+
 namespace Kapell.Cli;
 
 /// <summary>
@@ -8,15 +11,26 @@ internal static class MemoryExhaustion
 {
     public static void Watch()
     {
+        // The handler cannot allocate, so its stream and message are made now.
         long limit = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
-        string message = $"kapell: out of memory: the heap has reached its limit of {limit >> 20} MiB\n"
-            + "  next: raise the memory limit, or lower --max-requests-inflight of the API server";
+        Stream errors = Console.OpenStandardError();
+        byte[] message = Encoding.UTF8.GetBytes($"kapell: out of memory: the heap has reached its limit of {limit >> 20} MiB\n"
+            + "  next: raise the memory limit, or lower --max-requests-inflight of the API server\n");
         AppDomain.CurrentDomain.FirstChanceException += (_, thrown) =>
         {
             // One oversized allocation throws the same exception on a heap with much room, and fails only its request.
-            if (thrown.Exception is OutOfMemoryException && GC.GetTotalMemory(forceFullCollection: false) > limit / 2)
+            if (thrown.Exception is not OutOfMemoryException || GC.GetTotalMemory(forceFullCollection: false) <= limit / 2)
             {
-                Environment.FailFast(message);
+                return;
+            }
+
+            try
+            {
+                errors.Write(message);
+            }
+            finally
+            {
+                Signals.ExitAtOnce(1);
             }
         };
     }

@@ -9,6 +9,7 @@ public sealed partial class TerminalTests
     private static readonly string[] Allowed =
     [
         "src/Kapell/TerminalWriter.cs",
+        "src/Kapell/MemoryExhaustion.cs", // a fixed text, at a moment when a writer could not allocate
         "src/kubernetes/Kapell.ApiServer/Audit/AuditLog.cs", // --audit-log-path=- writes JSON lines for a collector, as bytes
     ];
 

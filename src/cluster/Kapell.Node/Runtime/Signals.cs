@@ -14,6 +14,18 @@ internal static partial class Signals
     /// <returns>False if the process does not exist, or this user may not signal it.</returns>
     public static bool Send(int pid, int signal) => OperatingSystem.IsWindows() ? End(pid) : kill(pid, signal) == 0;
 
+    /// <summary>Ends this process without running handlers, and without the core dump of <c>FailFast</c>, which holds keys.</summary>
+    public static void ExitAtOnce(int code)
+    {
+        if (OperatingSystem.IsWindows())
+        {
+            End(Environment.ProcessId);
+            return;
+        }
+
+        Exit(code);
+    }
+
     /// <summary>False once the process has exited, even if it is not reaped yet; always false on a system without /proc.</summary>
     public static bool IsAlive(int pid)
     {
@@ -44,4 +56,7 @@ internal static partial class Signals
 
     [LibraryImport("libc", SetLastError = true)]
     private static partial int kill(int pid, int signal);
+
+    [LibraryImport("libc", EntryPoint = "_exit")]
+    private static partial void Exit(int code);
 }
