@@ -18,8 +18,8 @@ internal sealed class Completion<T> : IValueTaskSource<T>, IThreadPoolWorkItem
 
     public void Set(T result) => Complete(result, null);
 
-    /// <summary>Sets the result, and lets the waiter continue in the <see cref="CrowdQueue"/>.</summary>
-    public void SetInCrowd(T result) => Complete(result, null, isInCrowd: true);
+    /// <summary>Sets the result, and lets the waiter continue on the thread pool, where it delays no request.</summary>
+    public void SetOnPool(T result) => Complete(result, null, isOnPool: true);
 
     public void Fail(Exception error) => Complete(default, error);
 
@@ -46,7 +46,7 @@ internal sealed class Completion<T> : IValueTaskSource<T>, IThreadPoolWorkItem
     void IValueTaskSource<T>.OnCompleted(Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
         _core.OnCompleted(continuation, state, token, flags);
 
-    private void Complete(T? result, Exception? error, bool isInCrowd = false)
+    private void Complete(T? result, Exception? error, bool isOnPool = false)
     {
         if (Interlocked.Exchange(ref _isSet, 1) != 0)
         {
@@ -54,9 +54,9 @@ internal sealed class Completion<T> : IValueTaskSource<T>, IThreadPoolWorkItem
         }
 
         (_result, _error) = (result, error);
-        if (isInCrowd)
+        if (isOnPool)
         {
-            CrowdQueue.Post(this);
+            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
         }
         else if (RunQueue.IsDraining)
         {

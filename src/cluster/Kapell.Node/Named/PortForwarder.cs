@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Transport.Relays;
 
 namespace Kapell.Node.Named;
 
@@ -57,23 +58,6 @@ internal sealed class PortForwarder : IAsyncDisposable
 
     private static bool IsEnd(Exception e) => e is IOException or SocketException or OperationCanceledException or ObjectDisposedException;
 
-    /// <summary>Copies one direction. Its end is passed on as a half-close, and its failure ends the other direction too.</summary>
-    private static async Task CopyAsync(Socket from, Socket to, CancellationToken stopping)
-    {
-        try
-        {
-            to.NoDelay = true;
-            await using NetworkStream source = new(from), target = new(to);
-            await source.CopyToAsync(target, stopping);
-            to.Shutdown(SocketShutdown.Send);
-        }
-        catch (Exception e) when (IsEnd(e))
-        {
-            from.Dispose();
-            to.Dispose();
-        }
-    }
-
     private async Task ServeAsync(bool isUdp, CancellationToken stopping)
     {
         byte[] buffer = new byte[isUdp ? DatagramBytesMax : 0];
@@ -114,7 +98,9 @@ internal sealed class PortForwarder : IAsyncDisposable
                 continue;
             }
 
-            await Task.WhenAll(CopyAsync(client, node, stopping), CopyAsync(node, client, stopping));
+            (client.NoDelay, node.NoDelay) = (true, true);
+            await using NetworkStream front = new(client), back = new(node);
+            await ByteRelay.RunAsync(front, back, halfClosedMax: Timeout.InfiniteTimeSpan, _time, stopping);
             return;
         }
     }

@@ -268,7 +268,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     {
         if (isInCrowd)
         {
-            reader.Signal!.SetInCrowd(true);
+            reader.Signal!.SetOnPool(true);
         }
         else
         {

@@ -34,8 +34,6 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
     private int _frameBytes = FrameBytesDefault;
     private TaskCompletionSource? _drained;
     private bool _isFlushing;
-    private bool _waitsInCrowd; // The flush is in the CrowdQueue, and any other writer may take it over.
-    private CrowdFlush? _crowdFlush;
     private bool _isEnded;
     private int _outgoing; // Queued messages of all streams.
     private bool _sentData; // Whether a DATA frame was sent since the last PING.
@@ -308,12 +306,6 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
                     _ended(null);
                     return;
                 }
-
-                if (CrowdQueue.IsDraining && _frames.Waiting > 0)
-                {
-                    RunQueue.Post(this); // a long list on this connection must not hold up the crowd
-                    return;
-                }
             }
         }
         catch (Exception e)
@@ -361,15 +353,10 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
 
     private void Start()
     {
-        bool takesOver = _waitsInCrowd && !CrowdQueue.IsDraining;
-        if (takesOver || (!_isFlushing && !_isEnded && _frames.Waiting > 0))
+        if (!_isFlushing && !_isEnded && _frames.Waiting > 0)
         {
-            (_isFlushing, _waitsInCrowd) = (true, CrowdQueue.IsDraining);
-            if (_waitsInCrowd)
-            {
-                CrowdQueue.Post(_crowdFlush ??= new CrowdFlush(this)); // behind the other watchers, whose events then share the packet
-            }
-            else if (!WorkBatch.TakesFlush(this))
+            _isFlushing = true;
+            if (!WorkBatch.TakesFlush(this))
             {
                 RunQueue.Post(this);
             }
@@ -521,24 +508,6 @@ internal sealed class Http2Output : IThreadPoolWorkItem, IDeferred
         if (window > int.MaxValue)
         {
             throw new Http2Exception(Http2ErrorCode.FlowControlError, "a window larger than 2^31-1");
-        }
-    }
-
-    private sealed class CrowdFlush(Http2Output output) : IThreadPoolWorkItem
-    {
-        public void Execute()
-        {
-            lock (output._lock)
-            {
-                if (!output._waitsInCrowd)
-                {
-                    return;
-                }
-
-                output._waitsInCrowd = false;
-            }
-
-            output.Flush();
         }
     }
 }
