@@ -85,14 +85,22 @@ internal sealed partial record IngressTuning
 
     /// <summary>Returns the path and query for the backend, or the URL of a redirect.</summary>
     /// <param name="match">The match of the rule's pattern; null for a rule without one.</param>
-    public SentTarget Rewrite(SentTarget sent, Match? match)
+    /// <param name="isDecoded">True if the match is one of <see cref="NginxPath.Decode"/>.</param>
+    public SentTarget Rewrite(SentTarget sent, Match? match, bool isDecoded = false)
     {
         if (RewriteTarget is null)
         {
             return sent;
         }
 
-        string[] parts = Group().Replace(RewriteTarget, g => match?.Groups[g.Groups[1].Value].Value ?? "").Split('?', 2);
+        // nginx escapes a group in the query only if the client's path has an escape or a plus.
+        bool escapesArguments = sent.Path.AsSpan().ContainsAny('%', '+');
+        string Expand(string part, int index) => Group().Replace(part, name =>
+        {
+            string group = match?.Groups[name.Groups[1].Value].Value ?? "";
+            return isDecoded ? NginxPath.Escape(group, isArgument: index > 0 && escapesArguments) : group;
+        });
+        string[] parts = [.. RewriteTarget.Split('?', 2).Select(Expand)];
         string query = (parts, sent.Query) switch
         {
             ([_], _) => sent.Query,

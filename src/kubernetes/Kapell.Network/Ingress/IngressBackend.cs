@@ -84,6 +84,12 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
     /// <summary>Returns the path and query for the backend, or for a route's redirect.</summary>
     public SentTarget TargetOf(HttpRequest request, SentTarget sent)
     {
+        if (Tuning is { Dialect: Dialect.Nginx, RewriteTarget: not null }
+            && Pattern?.Match(NginxPath.Decode(sent.Path)) is { Success: true } decoded)
+        {
+            return Tuning.Rewrite(sent, decoded, isDecoded: true);
+        }
+
         if (Filters?.ChangesPath != true)
         {
             // The groups keep the client's escapes, unless only the normalized path matches.

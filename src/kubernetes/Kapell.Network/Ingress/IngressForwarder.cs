@@ -52,6 +52,11 @@ internal sealed class IngressForwarder : IDisposable
             return;
         }
 
+        if (backend.Tuning.Dialect == Dialect.Nginx)
+        {
+            RemoveUnderscored(context.Request.Headers);
+        }
+
         SentTarget target = backend.TargetOf(context.Request, sent);
         Visit? visit = backend.Guards.Count > 0 ? new Visit(context, target, _gate) : null;
         bool isRewritten = backend.Tuning.RewriteTarget is not null || backend.Filters?.ChangesPath == true;
@@ -76,6 +81,15 @@ internal sealed class IngressForwarder : IDisposable
     }
 
     public void Dispose() => _yarp.Dispose();
+
+    /// <summary>Removes what nginx drops: backends in the manner of CGI would read <c>X_Real_IP</c> as <c>X-Real-IP</c>.</summary>
+    private static void RemoveUnderscored(IHeaderDictionary headers)
+    {
+        foreach (string name in headers.Keys.Where(static key => key.AsSpan().ContainsAny('_', '.')).ToArray())
+        {
+            headers.Remove(name);
+        }
+    }
 
     private static bool Climbs(SentTarget target) => GuardedRoute.Normal(target.Path, resolvesDots: false).Split('/').Contains("..");
 
@@ -119,7 +133,8 @@ internal sealed class IngressForwarder : IDisposable
             ChangeResponse(context, backend);
         }
 
-        if (hasCors && CorsRules.IsPreflight(context.Request))
+        bool isOptionsOfNginx = tuning.Dialect == Dialect.Nginx && HttpMethods.IsOptions(context.Request.Method);
+        if (hasCors && (isOptionsOfNginx || CorsRules.IsPreflight(context.Request)))
         {
             return new Answer(StatusCodes.Status204NoContent, ""); // before the guards, because a browser sends no login with it
         }

@@ -20,6 +20,7 @@ internal sealed class IngressRules
     private readonly Dictionary<(string Namespace, string Host), Site> _sites;
     private readonly Dictionary<(string Namespace, string Host, string Path, string Type), Entry> _canaries = [];
     private readonly HashSet<string> _namedHosts, _tlsHosts;
+    private readonly HashSet<(string Host, string Path)> _paths;
     private readonly HashSet<(string, string, string, string)> _usedCanaries = [];
 
     /// <param name="ingresses">The Ingresses, oldest first.</param>
@@ -33,6 +34,7 @@ internal sealed class IngressRules
         IngressAnnotations[] all = [.. ingresses.Select(ingress => IngressAnnotations.OfIngress(ingress, sources))];
         IngressAnnotations[] mains = [.. all.Where(static a => a.Canary is null)];
         _namedHosts = [.. all.SelectMany(HostsOf)];
+        _paths = [.. mains.SelectMany(EntriesOf).Select(static e => (e.Host, e.Path))];
         _tlsHosts = [.. ingresses.SelectMany(static i => i.Spec.Items("tls")).SelectMany(static tls => tls.Items("hosts"))
             .Select(static host => host.ToString())];
         _sites = mains.SelectMany(HostsOf, static (a, host) => (Key: (a.Owner.Namespace, host), Ingress: a))
@@ -119,7 +121,8 @@ internal sealed class IngressRules
             return false;
         }
 
-        bool isUsual = ingress.Dialect == Dialect.Nginx && site.HasTlsSection && !ingress.Guard.Steps.Exists(static s => s is Redirect);
+        bool leadsAway = ingress.Guard.Steps.Exists(static s => s is Redirect) || IngressTuning.IsUrl(TuningOf(entry).RewriteTarget ?? "");
+        bool isUsual = ingress.Dialect == Dialect.Nginx && site.HasTlsSection && !leadsAway;
         bool redirectsItself = ingress.Guard.Steps.Find(static s => s.IsLogin || s is HttpsRedirect) is HttpsRedirect;
         return isUsual || (hasLogin && HasCertificate(entry, site) && !redirectsItself);
     }
@@ -172,6 +175,25 @@ internal sealed class IngressRules
         else
         {
             Rules.Add((host, entry.IsDefault ? rule with { Rank = default } : rule));
+            AddSlashRedirect(entry, host, site);
+        }
+    }
+
+    /// <summary>Redirects <c>/app</c> to a rule's <c>/app/</c>, as nginx does unless that path has a rule of its own.</summary>
+    private void AddSlashRedirect(Entry entry, string host, Site site)
+    {
+        if (entry is not { Ingress.Dialect: Dialect.Nginx, Path: [_, .., '/'] } || site.HasPatterns)
+        {
+            return;
+        }
+
+        string bare = entry.Path[..^1];
+        if (!_paths.Contains((entry.Host, bare)))
+        {
+            string path = new PathString(entry.Path).ToUriComponent().Replace("$", "%24", StringComparison.Ordinal);
+            PathRule redirect = RedirectOf(entry.Owner, host, bare, "Exact", StatusCodes.Status301MovedPermanently,
+                "$scheme://${http_host}" + path + "$is_args$args");
+            Rules.Add((host, redirect with { Rank = (entry.Path.Length, 1) })); // above the rule itself, which matches as a Prefix
         }
     }
 
@@ -327,11 +349,14 @@ internal sealed class IngressRules
         return false;
     }
 
-    private void AddRedirect(KubeObject ingress, string host, string pathType, int code, string url)
+    private void AddRedirect(KubeObject ingress, string host, string pathType, int code, string url) =>
+        Rules.Add((host, RedirectOf(ingress, host, "/", pathType, code, url)));
+
+    private static PathRule RedirectOf(KubeObject ingress, string host, string path, string pathType, int code, string url)
     {
         IngressGuard guard = new() { Steps = [new Redirect(code, RequestText.Parse(url))] };
-        IngressBackend nowhere = new("", []) { Scope = new GuardedRoute(host, "/", pathType, [guard]), Service = new("", "") };
-        Rules.Add((host, IngressPath.RuleOf(ingress, "/", pathType, nowhere)));
+        IngressBackend nowhere = new("", []) { Scope = new GuardedRoute(host, path, pathType, [guard]), Service = new("", "") };
+        return IngressPath.RuleOf(ingress, path, pathType, nowhere);
     }
 
     /// <summary>Passes a host's TLS through, unless that would lead around a guard or take requests from another tenant.</summary>

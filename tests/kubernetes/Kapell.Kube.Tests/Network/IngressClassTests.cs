@@ -24,6 +24,7 @@ public sealed class IngressClassTests : IAsyncDisposable
     [Theory]
     [InlineData("nginx", "", "/", "/a?b", "Location: https://shop.example/a?b|")]
     [InlineData("nginx", "n/ssl-redirect: 'false'", "/", "/", " 200 ")]
+    [InlineData("nginx", "n/rewrite-target: 'https://b.example/'", "/", "/", "Location: https://b.example/|")]
     [InlineData("kapell", "", "/", "/", " 200 ")]
     [InlineData("traefik", "n/ssl-redirect: 'true'", "/", "/", " 200 ")]
     [InlineData("traefik", "t/router.entryPoints: websecure", "/", "/", " 404 ")]
@@ -46,6 +47,14 @@ public sealed class IngressClassTests : IAsyncDisposable
     [InlineData("nginx", "n/rewrite-target: 'https://b.example/$1'", "/(.*)", "/a?b", "Location: https://b.example/a?b|")]
     [InlineData("nginx", "n/app-root: /app", "/app", "/", "Location: http://shop.example/app|")]
     [InlineData("nginx", "", "/a", "/ab", " 404 ")]
+    [InlineData("nginx", "", "/app/", "/app?x=1", "Location: http://shop.example/app/?x=1|")]
+    [InlineData("nginx", "", "/app/", "/app/", "Got: web /app/|")]
+    [InlineData("nginx", "n/rewrite-target: /m/$1", "/n/(.*)", "/n/a%2Fb//c/", "Got: web /m/a/b/c/|")]
+    [InlineData("nginx", "n/rewrite-target: /m/$1", "/n/(.*)", "/n/x%2F..%2Fy", "Got: web /m/y|")]
+    [InlineData("nginx", "n/rewrite-target: /m/$1", "/n/(.*)", "/n/..%2Fy", " 400 ")]
+    [InlineData("nginx", "n/rewrite-target: /m/$1", "/n/(.*)", "/n/%20%21%23%25%26+%3f%41%c3%a9", "Got: web /m/%20!%23%25&+%3FA%C3%A9|")]
+    [InlineData("nginx", "n/rewrite-target: '/i.php?p=$1'", "/a/(.*)", "/a/b&c", "Got: web /i.php?p=b&c|")]
+    [InlineData("nginx", "n/rewrite-target: '/i.php?p=$1'", "/a/(.*)", "/a/b&c+d", "Got: web /i.php?p=b%26c%2Bd|")]
     [InlineData("traefik", "n/rewrite-target: /", "/a", "/ab", "Got: web /ab|")]
     public async Task Paths_are_matched_and_rewritten(string className, string annotations, string path, string target, string expected)
     {
@@ -84,6 +93,17 @@ public sealed class IngressClassTests : IAsyncDisposable
         IngressTable table = await _site.ServeAsync(IngressSite.Ingress(className, annotation));
         Assert.Contains(annotation[1..].Split(':')[0], Assert.Single(table.Ignored).Message, StringComparison.Ordinal);
         Assert.Contains(" 200 ", await _site.GetAsync(), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("nginx", false)]
+    [InlineData("kapell", true)]
+    public async Task The_class_nginx_drops_headers_with_underscores_and_answers_all_OPTIONS(string className, bool passes)
+    {
+        await _site.ServeAsync(IngressSite.Ingress(className, "n/enable-cors: 'true'"));
+        Assert.Equal(passes, (await _site.GetAsync("/", "X_Real_IP: 192.0.2.9")).Contains("192.0.2.9", StringComparison.Ordinal));
+        _site.Method = "OPTIONS";
+        Assert.Contains(passes ? " 200 " : " 204 ", await _site.GetAsync(), StringComparison.Ordinal);
     }
 
     [Fact]

@@ -42,6 +42,9 @@ internal sealed class IngressSite : IAsyncDisposable
     /// <summary>The clock of the rate limits.</summary>
     public FakeTimeProvider Clock { get; } = new();
 
+    /// <summary>The method that <see cref="GetAsync"/> sends.</summary>
+    public string Method { get; set; } = "GET";
+
     private static CancellationToken Cancel => TestContext.Current.CancellationToken;
 
     /// <summary>Writes an Ingress for shop.example. In annotations, <c>n/</c> and <c>t/</c> stand for the controllers' prefixes.</summary>
@@ -81,7 +84,7 @@ internal sealed class IngressSite : IAsyncDisposable
     {
         using TcpClient client = new();
         await client.ConnectAsync(IPAddress.Loopback, _ingress.Number, Cancel);
-        string request = $"{preamble}GET {target} HTTP/1.1|Host: {host}|{headers}||".Replace("|", "\r\n", StringComparison.Ordinal);
+        string request = $"{preamble}{Method} {target} HTTP/1.1|Host: {host}|{headers}||".Replace("|", "\r\n", StringComparison.Ordinal);
         await client.GetStream().WriteAsync(Encoding.Latin1.GetBytes(request), Cancel);
         using StreamReader reader = new(client.GetStream(), Encoding.Latin1);
         StringBuilder head = new();

@@ -1,0 +1,54 @@
+using System.Globalization;
+using System.Text;
+using System.Web;
+
+namespace Kapell.Network.Annotations;
+
+/// <summary>A path as nginx rewrites it: decoded and normalized for the pattern, and escaped anew for the backend.</summary>
+internal static class NginxPath
+{
+    private const string Unsafe = "\"#%<>?\\^`{|}";
+
+    /// <summary>Returns a path without escapes, dot segments and repeated slashes. Each character stands for one byte.</summary>
+    public static string Decode(string sent)
+    {
+        // UrlDecode is made for forms, so it would also read + and %uXXXX.
+        string plain = sent.Replace("+", "%2B", StringComparison.Ordinal).Replace("%u", "%25u", StringComparison.Ordinal);
+        string[] parts = HttpUtility.UrlDecode(plain, Encoding.Latin1).Split('/');
+        Stack<string> segments = [];
+        foreach (string part in parts.Where(static p => p is not ("" or ".")))
+        {
+            if (part == "..")
+            {
+                segments.TryPop(out _);
+            }
+            else
+            {
+                segments.Push(part);
+            }
+        }
+
+        string path = string.Concat(segments.Reverse().Select(static segment => "/" + segment));
+        return parts[^1] is "" or "." or ".." ? path + "/" : path;
+    }
+
+    /// <param name="decoded">A part of what <see cref="Decode"/> returned.</param>
+    /// <param name="isArgument">True to escape the separators of a query too.</param>
+    public static string Escape(string decoded, bool isArgument)
+    {
+        StringBuilder text = new();
+        foreach (char c in decoded)
+        {
+            if (c is <= ' ' or > '~' || Unsafe.Contains(c) || (isArgument && c is '&' or '+' or ';'))
+            {
+                text.Append(CultureInfo.InvariantCulture, $"%{(int)c:X2}");
+            }
+            else
+            {
+                text.Append(c);
+            }
+        }
+
+        return text.ToString();
+    }
+}
