@@ -100,6 +100,17 @@ internal sealed record HistoryFile(string Path, DateTimeOffset Begin)
         }
     }
 
+    /// <summary>Returns the time of each block's first record.</summary>
+    public IEnumerable<DateTimeOffset> BlockTimes()
+    {
+        using FileStream file = Open();
+        while (BlockHead.Read(file) is { } head)
+        {
+            yield return head.First;
+            file.Position += head.Bytes;
+        }
+    }
+
     /// <summary>Returns the end position and the last time of the leading blocks that meet a condition.</summary>
     public (long Bytes, DateTimeOffset Last) EndOf(Func<BlockHead, bool> condition)
     {

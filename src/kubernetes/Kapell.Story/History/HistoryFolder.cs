@@ -243,12 +243,11 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
             (files, waiting, current) = (HistoryFile.All(folder), [.. _waiting], (_file, _fileBytes));
         }
 
-        (int Index, DateTimeOffset? At)[] snapshots = [.. files.Select(static (f, i) => (i, f.Complete)).Where(s => s.Complete.HasValue)];
-        int found = Timeline.Find([.. snapshots.Select(static s => s.At!.Value)], since);
-        int first = found < 0 ? 0 : snapshots[found].Index;
+        FileRange range = FileRange.Of(files, since, until, time.GetUtcNow());
+        IEnumerable<HistoryFile> read = files.Take(range.First..(range.Last + 1));
         return
         [
-            .. files.Skip(first).Where(f => f == current.File || !(f.Begin > until && f.FirstRecord > until)).SelectMany(f => f.Blocks(
+            .. read.Where(f => f == current.File || !(f.Begin > until && f.FirstRecord > until)).SelectMany(f => f.Blocks(
                 f == current.File ? current.Bytes : long.MaxValue, head => head.First <= until && wants(head),
                 from => NoteDamage(f, from))),
             new WaitingBlock(waiting),

@@ -64,8 +64,10 @@ public sealed class HistoryFilesTests : IDisposable
         Assert.Equal((100, revision), (now.Count, now.Max(static r => r.Revision)));
     }
 
-    [Fact]
-    public void A_clock_that_was_a_year_ahead_deletes_and_hides_nothing()
+    [Theory]
+    [InlineData(365)]
+    [InlineData(-2)]
+    public void A_clock_that_was_wrong_deletes_and_hides_nothing(int daysAhead)
     {
         Up.WrongClock clock = new(_time);
         HistoryFolder history = new(_folder.FullName, Limits, clock);
@@ -83,10 +85,11 @@ public sealed class HistoryFilesTests : IDisposable
 
         WriteSnapshot(1);
         WriteSnapshot(2);
-        clock.Offset = TimeSpan.FromDays(365);
+        clock.Offset = TimeSpan.FromDays(daysAhead);
+        Assert.Equal(daysAhead < 0, history.IsSnapshotDue);
         WriteSnapshot(3);
         clock.Offset = TimeSpan.Zero;
-        Assert.True(history.IsSnapshotDue);
+        Assert.Equal(daysAhead > 0, history.IsSnapshotDue);
         WriteSnapshot(4);
         WriteSnapshot(5);
 
