@@ -136,7 +136,7 @@ internal static class BackupCommand
         if (saved.LacksClaims)
         {
             throw new UpException("the backup is saved, but lacks the files of the claims above",
-                "start their nodes, or delete the claims and volumes of removed nodes; then save again");
+                "mend what each line names, or delete the claims and volumes of removed nodes; then save again");
         }
     }
 

@@ -56,7 +56,7 @@ internal sealed class ClaimRestore(
 
         JsonObject volume = ObjectRestore.Fresh(saved.ToNode());
         volume.ObjectOrNew("spec")["claimRef"] = reference;
-        string note = isHere ? await MoveHereAsync(key.Name, volume.ObjectOrNew("spec"))
+        string note = isHere ? await TryReturnAsync(saved, stopping) ?? await MoveHereAsync(key.Name, volume.ObjectOrNew("spec"))
             : $"with its volume {key.Name}, whose storage is not in the backup and must still exist";
         await live.CreateAsync(Resources.PersistentVolumes, new ObjectKey("", ""), volume, Options, stopping);
         return note;
@@ -145,6 +145,35 @@ internal sealed class ClaimRestore(
         }, Options, stopping);
     }
 
+    /// <summary>Puts a volume's files back on the other node that had them, because its pods may be tied to that node.</summary>
+    /// <returns>Null if the volume was on this server, or its node does not answer.</returns>
+    private async Task<string?> TryReturnAsync(KubeObject saved, CancellationToken stopping)
+    {
+        if (LocalClaims.Of(saved) is not { } claim || claim.Node == node || !files.IsSaved(claim.Volume))
+        {
+            return null;
+        }
+
+        try
+        {
+            if (await nodes.LookAsync(claim, stopping) == VolumeContent.Files)
+            {
+                return $"with the files that are still on {claim.Node}";
+            }
+
+            if (!isDryRun)
+            {
+                await files.SendAsync(claim, nodes, stopping);
+            }
+
+            return $"with its files from the backup, on {claim.Node}";
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            return null; // The report then names this server as the volume's place.
+        }
+    }
+
     /// <summary>Puts a local-path volume's files on this machine, and points the volume at them.</summary>
     private async Task<string> MoveHereAsync(string name, JsonObject spec)
     {
@@ -161,6 +190,6 @@ internal sealed class ClaimRestore(
             await files.RestoreAsync(name);
         }
 
-        return "with its files from the backup";
+        return $"with its files from the backup, on {node}";
     }
 }

@@ -5,8 +5,10 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Lifecycle;
+using Kapell.Machinery;
 using Kapell.Storage;
 using Kapell.TestKit;
+using Kapell.Testing;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
@@ -52,6 +54,16 @@ public sealed class NodeVolumesTests
         await File.WriteAllTextAsync(file, "newer", None);
         await Assert.ThrowsAnyAsync<Exception>(() => files.SendAsync(claim, nodes, None));
         Assert.Equal("newer", await File.ReadAllTextAsync(file, None));
+
+        // A deleted claim returns to its node. The cluster plays the backup, and an empty one is where the claim is missing.
+        FolderTree.Delete(layout.Volumes);
+        await using TestCluster live = await TestCluster.StartAsync(new TestClusterOptions { ApiServerOnly = true }, None);
+        KubeObject space = await client.GetAsync(Resources.Namespaces, new ObjectKey("", "default"), None);
+        ClaimRestore restore = new(new BackupObjects(client, space, [], [], []), live.Client, files, nodes, "other", isDryRun: false);
+        JsonObject deleted = JsonNode.Parse("""{"metadata": {"name": "one"}, "spec": {"volumeName": "pvc-one"}}""")!.AsObject();
+        Assert.Equal("with its files from the backup, on one", await restore.PrepareAsync(deleted, None));
+        Assert.Equal("one", Assert.Single(await LocalClaims.ListAsync(live.Client, None)).Node);
+        Assert.True(rows.SequenceEqual(File.ReadAllBytes(file)));
     }
 
     private static async Task<LocalClaim> CreateVolumeAsync(KubeClient client, string node) =>
