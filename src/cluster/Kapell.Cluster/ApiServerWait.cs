@@ -9,6 +9,9 @@ namespace Kapell.Cluster;
 /// <summary>Waits for this machine's API server, and for nodes to register with it. A component that exits ends the wait.</summary>
 internal sealed class ApiServerWait(ServerRole role)
 {
+    private const string WebhookHint =
+        "; if an admission webhook is in the way, start again, and delete its configuration with kubectl while the start waits";
+
     public Polling Polling { get; } = new(role.Time, role.Options.ReadyTimeout) { Interval = Interval(role.Options) };
 
     /// <summary>The polling interval, which is shorter for test clusters.</summary>
@@ -67,7 +70,7 @@ internal sealed class ApiServerWait(ServerRole role)
     }
 
     private Task UntilAsync(string what, string component, Func<Task<string?>> attempt, CancellationToken stopping) =>
-        Polling.UntilAsync(what, "see " + Path.Combine(role.Layout.Logs, component + ".log"), () =>
+        Polling.UntilAsync(what, $"see {Path.Combine(role.Layout.Logs, component + ".log")}{WebhookHint}", () =>
         {
             role.Parts.ThrowIfEnded();
             return attempt();
