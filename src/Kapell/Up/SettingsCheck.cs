@@ -58,11 +58,33 @@ internal static class SettingsCheck
 
             if (refused.Count == open.Length)
             {
-                return refused;
+                if (await FindPairAsync(accepted, open, time) is not { } pair)
+                {
+                    return refused;
+                }
+
+                accepted.AddRange(pair);
             }
 
-            open = [.. open.Where(refused.ContainsKey)];
+            open = [.. open.Except(accepted)];
         }
+    }
+
+    /// <summary>Finds two items of a list that need each other, as oidc-issuer-url and oidc-client-id do; else null.</summary>
+    private static async Task<SettingValue[]?> FindPairAsync(List<SettingValue> accepted, SettingValue[] open, TimeProvider time)
+    {
+        foreach ((int index, SettingValue first) in open.Index())
+        {
+            foreach (SettingValue second in open.Skip(index + 1).Where(s => s.Name == first.Name))
+            {
+                if (await RefusalAsync([.. accepted, first, second], time) is null)
+                {
+                    return [first, second];
+                }
+            }
+        }
+
+        return null;
     }
 
     private static IEnumerable<SettingValue> ItemsOf(SettingValue setting, SettingFlags flags) =>

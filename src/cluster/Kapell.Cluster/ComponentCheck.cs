@@ -48,6 +48,8 @@ internal static class ComponentCheck
                 throw new FlagException($"--{own.Key}-arg: {said.ToString().Trim()}");
             }
         }
+
+        new ControlPlaneCheck(options).Run();
     }
 
     private static string? WhyUseless(ComponentFlag flag, ClusterOptions options) =>

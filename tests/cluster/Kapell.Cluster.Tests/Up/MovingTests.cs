@@ -26,7 +26,7 @@ public sealed class MovingTests : IDisposable
             flannel-backend: wireguard-native
             service-cidr: [10.43.0.0/16, 'fd02::/112']
             cluster-cidr: 10.42.0.0/16,fd01::/56
-            kube-apiserver-arg: [--oidc-client-id=it's, etcd-prefix=/a]
+            kube-apiserver-arg: [--oidc-client-id=it's, etcd-prefix=/a, 'oidc-issuer-url=https://a.example']
             kube-scheduler-arg: bind-address=0.0.0.0
             disable: [servicelb]
             """);
@@ -44,7 +44,7 @@ public sealed class MovingTests : IDisposable
         Assert.Equal(("new", "0.0.0.0", "10.43.0.0/16,fd02::/112"), (cluster.NodeName, cluster.MetricsAddress, cluster.ServiceCidr));
         Assert.Equal(["a.example", "loadbalancer", "local-path", "traefik", "kapell=traefik"],
             cluster.TlsNames.Concat(cluster.Disabled).Concat(cluster.IngressClasses));
-        Assert.Equal("it's", Assert.Single(cluster.ComponentFlags).Value);
+        Assert.Equal(["it's", "https://a.example"], cluster.ComponentFlags.Select(static flag => flag.Value));
         Assert.Equal((UnixFileMode)0b110_100_100, cluster.KubeconfigAccess?.Mode);
         Assert.EndsWith("  skip_verify = true\n", new RegistryHosts(Layout, up.Runtime, 1).Toml("docker.io"), StringComparison.Ordinal);
     }

@@ -36,6 +36,13 @@ public sealed class SettingsTests : IDisposable
     [InlineData("service-cidr: 10.96.0.0/16", "this cluster has 10.96.0.0/12")]
     [InlineData("cluster-cidr: 10.60.0.0/16", "this cluster has 10.244.0.0/16")]
     [InlineData("secure-prot: 1", "secure-prot")]
+    [InlineData("enable-admission-plugins: [AlwaysPullImage]", "\"AlwaysPullImage\" is unknown")]
+    [InlineData("apiserver-arg: {token-auth-file: /nowhere}", "/nowhere")]
+    [InlineData("apiserver-arg: {audit-policy-file: /etc/passwd}", "/etc/passwd")]
+    [InlineData("apiserver-arg: {goaway-chance: 1}", "greater than 0.02")]
+    [InlineData("controller-manager-arg: {controllers: nosuch}", "nosuch")]
+    [InlineData("scheduler-arg: {config: /nowhere}", "/nowhere")]
+    [InlineData("enable-admission-plugins: [AlwaysPullImages]", "accepted")]
     [InlineData("cluster-cidr: 10.244.0.0/15", "accepted")]
     public async Task The_settings_of_the_next_start_are_checked_against_the_cluster(string file, string verdict)
     {
@@ -45,6 +52,14 @@ public sealed class SettingsTests : IDisposable
         File.WriteAllText(Layout.ConfFile("service-cidr"), "10.96.0.0/12\n");
         File.WriteAllText(FileName, file);
         Assert.Contains(verdict, await ConfigCommand.FaultOfNextStartAsync(Layout, TimeProvider.System) ?? "accepted");
+    }
+
+    [Fact]
+    public async Task Flags_that_need_each_other_are_not_blamed_for_a_third()
+    {
+        string[] flags = ["oidc-issuer-url=https://a.example", "oidc-ca-file=/nowhere", "oidc-client-id=a"];
+        SettingValue[] items = [new("data-dir", _folder, ""), .. flags.Select(static flag => new SettingValue("apiserver-arg", flag, ""))];
+        Assert.Equal(flags[1], Assert.Single(await SettingsCheck.RefusalsAsync(items, TimeProvider.System)).Key.Text);
     }
 
     [Fact]
