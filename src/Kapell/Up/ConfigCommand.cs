@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Settings;
@@ -69,12 +71,32 @@ internal static class ConfigCommand
     {
         try
         {
-            await NextAsync(["--data-dir=" + layout.DataDir], File.Exists(layout.JoinedFile), time);
-            return null;
+            IReadOnlyList<SettingValue> next = await NextAsync(["--data-dir=" + layout.DataDir], File.Exists(layout.JoinedFile), time);
+            return next.Where(static s => s.Name is "bind-address" or "metrics-address").Select(WhyNotListenable)
+                .FirstOrDefault(static why => why is not null);
         }
         catch (Exception e) when (e is UpException or FlagException or IOException or UnauthorizedAccessException)
         {
             return (e as UpException)?.Why ?? e.Message;
+        }
+    }
+
+    private static string? WhyNotListenable(SettingValue setting)
+    {
+        if (!IPAddress.TryParse(setting.Text, out IPAddress? address) || address.Equals(IPAddress.IPv6Any))
+        {
+            return null;
+        }
+
+        try
+        {
+            using Socket probe = new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+            probe.Bind(new IPEndPoint(address, 0));
+            return null;
+        }
+        catch (SocketException e)
+        {
+            return $"{setting.From}: --{setting.Name}: this machine cannot listen on {address}: {e.Message}";
         }
     }
 

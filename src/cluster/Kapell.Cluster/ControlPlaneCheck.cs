@@ -5,6 +5,7 @@ using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Settings;
 using Kapell.Controllers;
+using Kapell.Etcd.Server.Flags;
 using Kapell.Scheduler;
 using Kapell.Scheduler.Configuration;
 
@@ -43,6 +44,11 @@ internal sealed class ControlPlaneCheck(ClusterOptions options)
     {
         switch (component)
         {
+            case "etcd":
+                EtcdFlags store = new();
+                store.Parse(_plan.Etcd(), static _ => null);
+                store.ToOptions();
+                break;
             case "apiserver":
                 ServerOptions server = ReadApiServer();
                 foreach (ComponentFlag file in files)

@@ -41,6 +41,8 @@ public sealed class SettingsTests : IDisposable
     [InlineData("apiserver-arg: {audit-policy-file: /etc/passwd}", "/etc/passwd")]
     [InlineData("apiserver-arg: {goaway-chance: 1}", "greater than 0.02")]
     [InlineData("controller-manager-arg: {controllers: nosuch}", "nosuch")]
+    [InlineData("etcd-arg: {heartbeat-interval: 5000}", "--election-timeout")]
+    [InlineData("metrics-address: 198.51.100.77", "cannot listen on 198.51.100.77")]
     [InlineData("scheduler-arg: {config: /nowhere}", "/nowhere")]
     [InlineData("enable-admission-plugins: [AlwaysPullImages]", "accepted")]
     [InlineData("cluster-cidr: 10.244.0.0/15", "accepted")]
