@@ -9,7 +9,7 @@ internal static class HelpText
         .Select(static l => l.Split(' ', StringSplitOptions.RemoveEmptyEntries)[0]);
 
     public const string All = """
-        kapell is etcd and the Kubernetes control plane in one program.
+        kapell is etcd, Kubernetes, Consul and hosted clusters in one program.
 
         Usage:
           kapell COMMAND [flags]
@@ -62,6 +62,10 @@ internal static class HelpText
           virtual-ip                                  a floating IP address for external clients, held by one server
           routes                                      the pod network between nodes
           dns                                         cluster DNS for services and pods
+          ingress                                     serves Ingresses and the Gateway API
+          loadbalancer                                gives addresses to Services of type LoadBalancer
+          local-path                                  provisions volumes as folders of a node
+          simulated-nodes                             nodes that only pretend to run pods
           story                                       keeps what changed, and earlier states of all objects
           cluster-autoscaler                          adds and removes nodes, through upstream's externalgrpc protocol
 

@@ -26,7 +26,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
         "version", "completion", "help", "consul",
         "up", "down", "images", "envtest-assets", "etcdutl", "etcd", "apiserver", "controller-manager", "scheduler", "kubelet", "proxy",
         "routes", "dns", "cluster-autoscaler", "lab", "logs", "apiserver-balancer", "story", "restore", "console", "virtual-ip", "tour",
-        "config", "tunnel", "hosting",
+        "config", "tunnel", "hosting", "ingress", "loadbalancer", "local-path", "simulated-nodes",
     ];
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kapell-fault-");
