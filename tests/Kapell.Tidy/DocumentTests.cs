@@ -14,24 +14,26 @@ public sealed partial class DocumentTests
         .Concat(Directory.EnumerateFiles(Repository.Root, "*.md"));
 
     [Fact]
-    public void Links_between_the_documents_resolve()
+    public void Links_and_their_anchors_resolve()
     {
         List<string> broken = [];
-        foreach (string file in Pages)
+        foreach (string page in Pages.Concat(Repository.Files("README.md", "src", "examples", "packaging")))
         {
-            foreach (Match link in Link().Matches(File.ReadAllText(file)))
+            foreach ((string target, string anchor) in Links(page))
             {
-                string target = link.Groups[1].Value.Split('#')[0];
-                if (target.Length > 0 && !target.Contains("://", StringComparison.Ordinal)
-                    && !Path.Exists(Path.Combine(Path.GetDirectoryName(file)!, target)))
+                if (!Path.Exists(target) || (anchor.Length > 0 && !Anchors(target).Contains(anchor)))
                 {
-                    broken.Add($"{Repository.Relative(file)} -> {target}");
+                    broken.Add($"{Repository.Relative(page)} -> {Repository.Relative(target)} {anchor}");
                 }
             }
         }
 
-        Assert.Empty(broken);
+        Assert.True(broken.Count == 0, string.Join('\n', broken));
     }
+
+    [Fact]
+    public void The_README_links_to_every_page_of_the_manual() => Assert.Empty(
+        Repository.Files("*.md", "docs").Except(Links(Path.Combine(Repository.Root, "README.md")).Select(static link => link.Target)));
 
     /// <summary>A page may leave out the beginning of a path: <c>Http/Metrics.cs</c>.</summary>
     [Fact]
@@ -56,6 +58,26 @@ public sealed partial class DocumentTests
         Assert.Empty(wrong);
     }
 
+    private static IEnumerable<(string Target, string Anchor)> Links(string page)
+    {
+        foreach (Match link in Link().Matches(CodeSpan().Replace(Prose(page), "")))
+        {
+            string[] parts = link.Groups[1].Value.Split('#');
+            if (!parts[0].Contains("://", StringComparison.Ordinal))
+            {
+                string target = parts[0].Length == 0 ? page : Path.GetFullPath(parts[0], Path.GetDirectoryName(page)!);
+                yield return (target, parts.ElementAtOrDefault(1) ?? "");
+            }
+        }
+    }
+
+    /// <summary>Returns the anchors that GitHub gives to a page's headings.</summary>
+    private static IEnumerable<string> Anchors(string page) => Prose(page).Split('\n')
+        .Where(static line => line.StartsWith('#'))
+        .Select(static heading => Punctuation().Replace(heading.TrimStart('#').Trim(), "").Replace(' ', '-').ToLowerInvariant());
+
+    private static string Prose(string page) => CodeBlock().Replace(File.ReadAllText(page), "");
+
     private static IEnumerable<string> Parents(string file)
     {
         for (string? folder = Path.GetDirectoryName(file); !string.IsNullOrEmpty(folder); folder = Path.GetDirectoryName(folder))
@@ -64,7 +86,16 @@ public sealed partial class DocumentTests
         }
     }
 
-    [GeneratedRegex(@"\]\(([^)\s]+)\)")]
+    [GeneratedRegex("^```.*?^```", RegexOptions.Multiline | RegexOptions.Singleline)]
+    private static partial Regex CodeBlock();
+
+    [GeneratedRegex("`[^`]*`")]
+    private static partial Regex CodeSpan();
+
+    [GeneratedRegex(@"[^\w -]")]
+    private static partial Regex Punctuation();
+
+    [GeneratedRegex(@"(?:\]\(| src=""| srcset="")([^)""\s]+)")]
     private static partial Regex Link();
 
     // Matches, in backticks, a path below a top-level folder or the name of a source file; paths with wildcards do not match.
