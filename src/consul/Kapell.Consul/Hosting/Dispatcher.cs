@@ -23,9 +23,9 @@ internal sealed class Dispatcher(AgentSettings settings, Router agent, ServerPoo
 
         IHeaderDictionary headers = context.Request.Headers;
         DemandDefault(call["ns"], "query parameter: \"ns\" - Namespaces");
-        DemandDefault(headers["X-Consul-Namespace"], "header: \"X-Consul-Namespace\" - Namespaces");
+        DemandDefault(headers["X-Consul-Namespace"].FirstOrDefault(), "header: \"X-Consul-Namespace\" - Namespaces");
         DemandDefault(call["partition"], "query parameter: \"partition\" - Partitions");
-        DemandDefault(headers["X-Consul-Partition"], "header: \"X-Consul-Partition\" - Partitions");
+        DemandDefault(headers["X-Consul-Partition"].FirstOrDefault(), "header: \"X-Consul-Partition\" - Partitions");
         return call with { Token = ApiPort.TokenOf(call, headers) ?? "" };
     }
 
