@@ -175,12 +175,13 @@ internal sealed class NftScript(ProxyOptions options)
             text.Append($"map {lookup.Name} {{ type {lookup.KeyType(family)} : verdict; }}\n");
         }
 
+        // TCP is refused with a reset. The kernel's redirect for a pod on the bridge uses up the rate limit of an ICMP error.
         text.Append($$"""
             map {{NftNames.ClosedIps}} { type {{Lookup.Ips.KeyType(family)}} : verdict; }
             map {{NftNames.ClosedPorts}} { type {{Lookup.Ports.KeyType(family)}} : verdict; }
             map {{NftNames.GuardedIps}} { type {{Lookup.Ips.KeyType(family)}} : verdict; }
             set {{NftNames.Hairpin}} { type {{family.AddressType}} . {{family.AddressType}}; }
-            chain refuse { reject; }
+            chain refuse { meta l4proto tcp reject with tcp reset; reject; }
             chain from_cluster {
               {{address}} vmap @{{Lookup.NearIps.Name}}
               {{onNode}} {{port}} vmap @{{Lookup.NearPorts.Name}}
