@@ -98,7 +98,7 @@ internal static class ImagesCommand
                     user.Value, entrypoint.Value),
                     output, stopping);
                 string built = ImageStore.Normalize(argument);
-                await (flags.WasSet("dir") ? target.RefreshAsync(built, stopping) : target.LoadAsync([built], output, stopping));
+                await (flags.WasSet("dir") ? target.RefreshAsync(built, output, stopping) : target.LoadAsync([built], output, stopping));
                 return 0;
             case "build" when packages.Value.Count + copies.Value.Count > 0:
                 throw new FlagException("an image needs a name: kapell images build NAME --package PACKAGE");

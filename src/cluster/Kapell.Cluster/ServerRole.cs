@@ -139,8 +139,9 @@ internal sealed class ServerRole : MachineRole
         await Parts.StepAsync("certificates", () => Task.FromResult(EnsureKeys()));
         if (Options.KeptFlags.Count > 0 && new KeptFlags(Layout) is var kept && !File.Exists(kept.Path))
         {
-            // The store is founded with these, even if this first start fails.
-            kept.Write(Options.KeptFlags.Where(static f => f.Key is "node-name" or "node-interface").ToDictionary());
+            // The store is founded with these, even if this first start fails. A named cluster is then started by its name alone.
+            bool keepsAll = File.Exists(Layout.NameFile);
+            kept.Write(Options.KeptFlags.Where(f => keepsAll || f.Key is "node-name" or "node-interface").ToDictionary());
         }
 
         // Only a socket on the wildcard address receives broadcasts. A server bound to one address cannot move, so it needs no discovery.

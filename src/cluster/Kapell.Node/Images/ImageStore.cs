@@ -10,14 +10,15 @@ internal sealed record BlobPlace(string Archive, long Offset, long Bytes, string
 /// <summary>
 /// The images in a folder of archives (OCI image layouts in tar files, as <c>kapell images build</c>, <c>skopeo copy
 /// oci-archive:</c>, <c>buildah push oci-archive:</c> and <c>docker save</c> since Docker 25 write them), indexed by reference and
-/// digest. The folder is read again when it has changed. Archives that cannot be read are reported and left out.
+/// digest. The folder is read again when it has changed. Archives that cannot be read are reported and left out. Of several
+/// archives with one tag, the one imported last has it; file times rank only those that were never imported.
 /// </summary>
 internal sealed class ImageStore(string folder, Action<string> report)
 {
     private const long IndexBytesMax = 4 << 20;
     private static readonly string[] Endings = [".tar", ".tgz", ".tar.gz", ".tar.zst", ".tar.xz", ".tar.bz2"];
     private readonly Lock _gate = new(); // guards the four fields below
-    private readonly Dictionary<string, string[]> _namesByArchive = [];
+    private readonly Dictionary<string, Dictionary<string, string>> _namesByArchive = [];
     private Dictionary<string, string> _digestByReference = new(StringComparer.Ordinal);
     private Dictionary<string, BlobPlace> _blobs = new(StringComparer.Ordinal);
     private string _seen = "";
@@ -50,8 +51,9 @@ internal sealed class ImageStore(string folder, Action<string> report)
             {
                 string suffix = repository + ":" + reference;
                 string? found = host.Length > 0
-                    ? _digestByReference.GetValueOrDefault(host + "/" + suffix)
-                    : _digestByReference.FirstOrDefault(p => p.Key.EndsWith("/" + suffix, StringComparison.Ordinal)).Value;
+                    ? Resolve(host + "/" + suffix)
+                    : _digestByReference.Keys.Where(name => name.EndsWith("/" + suffix, StringComparison.Ordinal)).Select(Resolve)
+                        .FirstOrDefault();
                 if (found is null)
                 {
                     return null;
@@ -96,9 +98,46 @@ internal sealed class ImageStore(string folder, Action<string> report)
         lock (_gate)
         {
             Refresh();
-            return _digestByReference.GetValueOrDefault(reference);
+            return Resolve(reference);
         }
     }
+
+    /// <summary>Gives a tag to the archive that was just written: into <see cref="OwnFolder"/> if there is one.</summary>
+    /// <param name="archive">The archive's file name.</param>
+    /// <param name="isForAllNodes">See <see cref="ImportRecord.IsForAllNodes"/>.</param>
+    public void RecordImport(string reference, string archive, bool isForAllNodes)
+    {
+        string? sharedId = OwnFolder is null ? Guid.NewGuid().ToString("n") : RecordIn(folder, reference)?.SharedId;
+        new ImportRecords(OwnFolder ?? folder, report).Write(reference, new ImportRecord(archive, sharedId, isForAllNodes));
+    }
+
+    /// <summary>Ranks a tag that was just pushed to the cluster of <see cref="OwnFolder"/> above the shared folder's import.</summary>
+    public void RecordPush(string reference)
+    {
+        if (OwnFolder is not null && RecordIn(folder, reference) is { } shared)
+        {
+            new ImportRecords(OwnFolder, report).Write(reference, shared with { Archive = null });
+        }
+    }
+
+    /// <summary>True if the tag was imported into the shared folder after every import into, and push to, this cluster.</summary>
+    public bool IsSharedLatest(string reference)
+    {
+        if (RecordIn(folder, reference) is not { } shared || shared.SharedId == RecordIn(OwnFolder, reference)?.SharedId)
+        {
+            return false;
+        }
+
+        lock (_gate)
+        {
+            Refresh();
+            return ImportedDigest(folder, reference) is not null;
+        }
+    }
+
+    /// <summary>The tag's records in both folders. An archive that was only copied into a folder has none.</summary>
+    public ImportRecord[] RecordsOf(string reference) =>
+        [.. new[] { RecordIn(folder, reference), RecordIn(OwnFolder, reference) }.OfType<ImportRecord>()];
 
     /// <summary>Takes a name out of every archive that has it.</summary>
     /// <returns>False if none has it.</returns>
@@ -107,8 +146,9 @@ internal sealed class ImageStore(string folder, Action<string> report)
         lock (_gate)
         {
             Refresh();
-            string[] holders = [.. _namesByArchive.Where(a => a.Value.Contains(reference)).Select(static a => a.Key)];
+            string[] holders = [.. _namesByArchive.Where(a => a.Value.ContainsKey(reference)).Select(static a => a.Key)];
             Array.ForEach(holders, archive => SavedImages.RemoveName(archive, reference));
+            new ImportRecords(folder, report).Remove(reference);
             return holders.Length > 0;
         }
     }
@@ -121,7 +161,20 @@ internal sealed class ImageStore(string folder, Action<string> report)
         return name is null ? null : Normalize(name);
     }
 
-    /// <summary>Lists the archives, the oldest first: of two with one tag, the one written last counts.</summary>
+    private ImportRecord? RecordIn(string? place, string reference) =>
+        place is null ? null : new ImportRecords(place, report).Find(reference);
+
+    /// <returns>Null if the tag was not imported into this folder, or its archive has been removed since.</returns>
+    private string? ImportedDigest(string? place, string reference) => RecordIn(place, reference) is { Archive: { } archive }
+        ? _namesByArchive.GetValueOrDefault(Path.Join(place, archive))?.GetValueOrDefault(reference) : null;
+
+    private string? Resolve(string reference)
+    {
+        string? own = IsSharedLatest(reference) ? null : ImportedDigest(OwnFolder, reference);
+        return own ?? ImportedDigest(folder, reference) ?? _digestByReference.GetValueOrDefault(reference);
+    }
+
+    /// <summary>Lists the archives, the oldest first.</summary>
     private string[] Archives() =>
     [
         .. new[] { folder, OwnFolder }.OfType<string>().Where(Directory.Exists).SelectMany(Directory.GetFiles)
@@ -147,7 +200,7 @@ internal sealed class ImageStore(string folder, Action<string> report)
             {
                 Dictionary<string, string> named = [];
                 ReadArchive(archive, named, blobs);
-                _namesByArchive[archive] = [.. named.Keys];
+                _namesByArchive[archive] = named;
                 foreach ((string name, string digest) in named)
                 {
                     references[name] = digest;

@@ -24,7 +24,8 @@ internal sealed class LocalRegistry(Func<IEnumerable<NodeRuntime>> nodes) : ISta
         {
             await role.Parts.StepAsync("registry for pushes", async () =>
             {
-                _server = new RegistryServer(images, RefreshAsync, role.Time);
+                ImageStore archives = new(role.Options.Images, role.Parts.Say) { OwnFolder = role.Layout.OwnImages };
+                _server = new RegistryServer(images, image => RefreshAsync(image, archives), role.Time);
                 await _server.StartAsync(role.Options.RegistryPort, stopping);
                 await new ApiServerWait(role).AsAdministratorAsync(
                     client => client.SetDataAsync(Announcement, Field, TextFor(images), stopping), stopping);
@@ -51,5 +52,9 @@ internal sealed class LocalRegistry(Func<IEnumerable<NodeRuntime>> nodes) : ISta
     }
 
     /// <summary>Updates the nodes that have the tag, where a pod with the policy IfNotPresent would run the old content.</summary>
-    private Task RefreshAsync(string image) => Task.WhenAll(nodes().Select(node => node.RefreshAsync(image, CancellationToken.None)));
+    private Task RefreshAsync(string image, ImageStore archives)
+    {
+        archives.RecordPush(image);
+        return Task.WhenAll(nodes().Select(node => node.RefreshAsync(image, CancellationToken.None)));
+    }
 }

@@ -90,7 +90,8 @@ internal sealed class MirrorServer(ImageStore images, FallbackImages standIns, i
     {
         string host = context.Request.Query["ns"].ToString();
         BlobPlace? place = images.FindManifest(host, repository, reference, out string digest);
-        if (PushedFor(context.Request)?.FindManifest(repository, reference) is { } pushed)
+        if (PushedFor(context.Request)?.FindManifest(repository, reference) is { } pushed
+            && !images.IsSharedLatest($"{host}/{repository}:{reference}"))
         {
             (place, digest) = pushed;
         }

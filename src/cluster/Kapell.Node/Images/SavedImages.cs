@@ -82,12 +82,7 @@ internal sealed class SavedImages : IDisposable
                     : Layout(layout, name, names));
             }
 
-            // The newest archive has the tag, and one that was copied from another machine may be dated in the future.
-            File.SetLastWriteTimeUtc(partial, Directory.GetFiles(folder).Max(File.GetLastWriteTimeUtc).AddMilliseconds(1));
-
-            // Only an import of the same set of names may replace an archive, or the archive's other images would be lost.
-            string set = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join(' ', names))))[..12];
-            DurableFile.Rename(partial, Path.Combine(folder, FileName(names.Count == 1 ? names[0] : $"{names[0]}+{set}")));
+            DurableFile.Rename(partial, Path.Combine(folder, FileName(names)));
             return names;
         }
         finally
@@ -116,11 +111,18 @@ internal sealed class SavedImages : IDisposable
             layout.Complete(kept);
         }
 
-        // The time must change for running nodes to read the archive again, but its tags must not come to hide later imports.
+        // The time must change for running nodes to read the archive again, but its tags must not come to hide newer archives.
         File.SetLastWriteTimeUtc(archive, written.AddMilliseconds(-1));
     }
 
     public static string FileName(string reference) => reference.Replace('/', '_').Replace(':', '_').Replace('@', '_') + ".tar";
+
+    /// <summary>Only an import of the same set of names may replace an archive, or the archive's other images would be lost.</summary>
+    public static string FileName(IReadOnlyList<string> names)
+    {
+        string set = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join(' ', names))))[..12];
+        return FileName(names.Count == 1 ? names[0] : $"{names[0]}+{set}");
+    }
 
     public void Dispose() => _file.Dispose();
 

@@ -43,14 +43,26 @@ internal sealed class ClusterImages(ClusterLayout layout, IMachines? machines, T
             yield return new NodeRuntime(Setting("node-name") ?? layout.DataDir, layout.ContainerdSocket, time);
         }
 
-        string socket = new ClusterLayout(ClusterLayout.ClusterDataDir).ContainerdSocket;
         foreach (Worker worker in NamedCluster.In(layout) is { } named ? Worker.Of(named) : [])
         {
-            if (machines?.ProcessOf(worker) is { } process && InstanceLock.Holder(worker.Data) is not null)
+            if (NodeOf(worker) is { } node)
             {
-                yield return new NodeRuntime(worker.Name, $"/proc/{process}/root{socket}", time);
+                yield return node;
             }
         }
+    }
+
+    /// <returns>Null if the worker does not run.</returns>
+    [SupportedOSPlatform("linux")]
+    public NodeRuntime? NodeOf(Worker worker)
+    {
+        if (machines?.ProcessOf(worker) is not { } process || InstanceLock.Holder(worker.Data) is null)
+        {
+            return null;
+        }
+
+        string socket = new ClusterLayout(ClusterLayout.ClusterDataDir).ContainerdSocket;
+        return new NodeRuntime(worker.Name, $"/proc/{process}/root{socket}", time);
     }
 
     /// <summary>Gives every node the content that was just written under these names, and names the nodes out of reach.</summary>
@@ -100,7 +112,7 @@ internal sealed class ClusterImages(ClusterLayout layout, IMachines? machines, T
         if (withPushedTags && named is not null && new SavedStates(named, time).Names.FirstOrDefault() is { } state)
         {
             throw new UpException($"the saved state \"{state}\" of {named.Name} may need any pushed tag, so nothing was removed",
-                $"kapell images rm IMAGE --name {named.Name}, then prune without --all");
+                $"kapell save {named.Name} {state} --delete; or kapell images rm IMAGE --name {named.Name}, then prune without --all");
         }
 
         NodeRuntime[] nodes = [.. Nodes()];

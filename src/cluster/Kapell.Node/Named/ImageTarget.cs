@@ -38,12 +38,14 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
         .Union(new ImageStore(FallbackImages.FolderIn(SharedFolder), warn).References)
         .Union(Clusters.SelectMany(static c => c.OwnReferences)).Order(StringComparer.Ordinal);
 
+    /// <summary>Gives all nodes, also those that start later, the images of the archive that was just written.</summary>
     public async Task LoadAsync(IReadOnlyList<string> images, TextWriter output, CancellationToken stopping)
     {
+        Record(images, isForAllNodes: true, output);
         ClusterImages[] clusters = Clusters;
         if (clusters.Length == 0)
         {
-            output.WriteLine($"not loaded: no running cluster reads {Folder}");
+            output.WriteLine($"not loaded: no running cluster reads {Folder}; one that starts loads it");
         }
 
         foreach (ClusterImages cluster in clusters)
@@ -53,8 +55,11 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
     }
 
     /// <summary>Updates only the nodes that have an older image with this tag.</summary>
-    public Task RefreshAsync(string image, CancellationToken stopping) =>
-        Task.WhenAll(Clusters.SelectMany(static c => c.Nodes()).Select(node => node.RefreshAsync(image, stopping)));
+    public Task RefreshAsync(string image, TextWriter output, CancellationToken stopping)
+    {
+        Record([image], isForAllNodes: false, output);
+        return Task.WhenAll(Clusters.SelectMany(static c => c.Nodes()).Select(node => node.RefreshAsync(image, stopping)));
+    }
 
     public async Task RemoveAsync(string image, TextWriter output, CancellationToken stopping)
     {
@@ -102,5 +107,14 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
         }
 
         await cluster.PruneAsync(withPushedTags, output, stopping);
+    }
+
+    private void Record(IReadOnlyList<string> images, bool isForAllNodes, TextWriter output)
+    {
+        ImageStore archives = new(SharedFolder, output.WriteLine) { OwnFolder = Cluster?.Layout.OwnImages };
+        foreach (string image in images)
+        {
+            archives.RecordImport(image, SavedImages.FileName(images), isForAllNodes);
+        }
     }
 }

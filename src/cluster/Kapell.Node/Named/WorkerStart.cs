@@ -8,6 +8,7 @@ using Kapell.Cluster.Objects;
 using Kapell.Component;
 using Kapell.Kubelet.Model;
 using Kapell.Machinery;
+using Kapell.Node.Images;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
 
@@ -29,6 +30,11 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
     public async Task RunAsync(CancellationToken stopping)
     {
         Worker[] workers = [.. Enumerable.Range(1, topology.Workers).Select(n => new Worker(cluster, n))];
+        if (!workers.Select(PlanFileOf).All(File.Exists))
+        {
+            server.SaveSettings(); // a new worker stays even if its join fails, so its labels, mounts and ports must stay too
+        }
+
         foreach (Worker worker in workers)
         {
             Directory.CreateDirectory(worker.Data.DataDir);
@@ -56,6 +62,9 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
         })));
     }
 
+    /// <summary>The file with the settings of the worker's last successful start.</summary>
+    private static string PlanFileOf(Worker worker) => Path.Combine(worker.Folder, "plan");
+
     private string AddressesOf(Worker worker) => cluster.NodeAddresses(Options.NodeIp, worker.Number);
 
     private Task<JoinCommandLine> InviteAsync(CancellationToken stopping)
@@ -75,11 +84,12 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
     private async Task StartAsync(Worker worker, JoinCommandLine? invitation, CancellationToken stopping)
     {
         string[] flags = FlagsOf(worker);
-        string planFile = Path.Combine(worker.Folder, "plan");
+        string planFile = PlanFileOf(worker);
         string plan = string.Join('\n', [BuildFacts.Version, Options.Images, .. flags, .. SharesOf(worker).Select(static s => s.Source)]);
         bool runs = machines.ProcessOf(worker) is not null && InstanceLock.Holder(worker.Data) is not null;
         if (runs && invitation is null && File.Exists(planFile) && await File.ReadAllTextAsync(planFile, stopping) == plan)
         {
+            await CatchUpAsync(worker, stopping);
             return; // like the server's containers, the worker has outlived the server's process
         }
 
@@ -92,6 +102,16 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
         }
 
         UnsyncedFile.WriteText(planFile, plan, DurableFile.Private);
+    }
+
+    /// <summary>Loads the imports into the shared folder, which reach no worker while its server is stopped.</summary>
+    private async Task CatchUpAsync(Worker worker, CancellationToken stopping)
+    {
+        ImageStore archives = new(Options.Images, server.Parts.Say) { OwnFolder = cluster.Layout.OwnImages };
+        if (new ClusterImages(cluster.Layout, machines, server.Time).NodeOf(worker) is { } node)
+        {
+            await NodeCatchUp.LoadImagesAsync(node, archives, new PushedImages(cluster.Layout, server.Time), server.Parts.Say, stopping);
+        }
     }
 
     private async Task RebootAsync(Worker worker, CancellationToken stopping)

@@ -88,7 +88,8 @@ public sealed class RegistryTests : IAsyncLifetime
     {
         await PushAsync("pause", "3.10", "a");
         FallbackImages standIns = new(_folder.Path, null, Assert.Fail, static (_, _) => { });
-        await using MirrorServer mirror = new(new ImageStore(_folder.Path, Assert.Fail), standIns, 0, NullLoggerFactory.Instance)
+        ImageStore archives = new(_folder.Path, Assert.Fail) { OwnFolder = _folder.PathOf("own") };
+        await using MirrorServer mirror = new(archives, standIns, 0, NullLoggerFactory.Instance)
         {
             Pushed = _images,
         };
@@ -99,6 +100,13 @@ public sealed class RegistryTests : IAsyncLifetime
         Assert.Equal(Manifest("a"), (await SendAsync("GET", $"{manifest}?ns=localhost:{_port}", 200)).Body);
         await SendAsync("GET", manifest + "?ns=registry.k8s.io", 424);
         await SendAsync("GET", manifest, 424);
+
+        // An import into the shared folder replaces the pushed tag, until the next push.
+        ImageBuilder.WritePause(_folder.PathOf("a.tar"), _tagged[0]);
+        new ImageStore(_folder.Path, Assert.Fail).RecordImport(_tagged[0], "a.tar", isForAllNodes: true);
+        Assert.NotEqual(Manifest("a"), (await SendAsync("GET", $"{manifest}?ns=localhost:{_port}", 200)).Body);
+        archives.RecordPush(_tagged[0]);
+        Assert.Equal(Manifest("a"), (await SendAsync("GET", $"{manifest}?ns=localhost:{_port}", 200)).Body);
     }
 
     [Fact]
