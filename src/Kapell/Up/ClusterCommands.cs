@@ -61,8 +61,11 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
     {
         FlagSet flags = new("kapell save NAME [STATE]",
             "Saves the objects and local volumes of a cluster of kapell up --name, for kapell reset. Pods go on meanwhile.");
-        FlagValue<bool> yes = flags.Bool("yes", false, "Replace a state of this name without asking.");
+        FlagValue<bool> yes = flags.Bool("yes", false, "Replace or delete a state without asking.");
+        FlagValue<bool> list = flags.Bool("list", false, "List the cluster's states instead.");
+        FlagValue<bool> delete = flags.Bool("delete", false, "Delete the state instead.");
         flags.Examples.Add("kapell save dev seeded");
+        flags.Examples.Add("kapell save dev seeded --delete");
         if (Parse(flags, args, hasState: true) is not (string name, string state))
         {
             return 0;
@@ -70,8 +73,28 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
 
         using IDisposable turn = await _catalog.LockAsync(name, time, CancellationToken.None);
         NamedCluster cluster = ClusterCatalog.Get(name);
-        JsonNode server = await InviteCommand.RunningAsync(cluster.Layout, CancellationToken.None);
         SavedStates states = new(cluster, time);
+        if (list.Value && delete.Value)
+        {
+            throw new FlagException("choose one of --list and --delete");
+        }
+
+        if (list.Value)
+        {
+            List(states);
+            return 0;
+        }
+
+        if (delete.Value)
+        {
+            FileInfo file = states.Get(state);
+            Confirm($"deleting loses the state \"{state}\" of {name}", yes.Value);
+            file.Delete();
+            output.WriteLine($"deleted the state \"{state}\" of {name}");
+            return 0;
+        }
+
+        JsonNode server = await InviteCommand.RunningAsync(cluster.Layout, CancellationToken.None);
         if (states.Names.Contains(state))
         {
             Confirm($"saving replaces the earlier state \"{state}\" of {name}", yes.Value);
@@ -121,6 +144,18 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
         output.WriteLine(code == 0 ? $"reset {name} to \"{state}\" in {time.GetElapsedTime(began).TotalSeconds:0.0} s"
             : $"{said}{name} is reset, but did not start\n  next: kapell up --name {name}");
         return code;
+    }
+
+    private void List(SavedStates states)
+    {
+        string[] names = [.. states.Names];
+        int width = names.Append("STATE").Max(static name => name.Length);
+        output.WriteLine($"{"STATE".PadRight(width)}  {"SAVED",-20}  SIZE");
+        foreach (string name in names)
+        {
+            FileInfo file = states.Get(name);
+            output.WriteLine($"{name.PadRight(width)}  {file.LastWriteTimeUtc:yyyy-MM-dd HH:mm:ss}Z  {file.Length >> 10} KiB");
+        }
     }
 
     /// <returns>Null after printing the help.</returns>

@@ -80,6 +80,7 @@ internal static class RestoreCommand
                 "choose an empty folder with --data-dir, or move the old one away");
         }
 
+        new VolumesLink(layout).CheckRestore();
         string phrase = Phrase(output, input);
         FormatStamp.Check(layout, BuildFacts.Version);
         using InstanceLock locked = InstanceLock.Take(layout);

@@ -98,7 +98,9 @@ public sealed class DevelopmentTests
             """);
         await station.UntilAsync("kubectl get pod imported pushed -o jsonpath={..phase}", "Succeeded Succeeded");
         Assert.Contains("saved state", await station.RunAsync("kapell images prune --all --name kind", exitCode: 1));
-        await station.RunAsync("rm -r $KAPELL_CLUSTERS/kind/states");
+        Assert.Contains("nothing was changed", await station.RunAsync("echo n | kapell save kind saved --delete", exitCode: 1));
+        Assert.Equal("STATE\nsaved", await station.RunAsync("kapell save kind --list | cut -d' ' -f1"));
+        await station.RunAsync("kapell save kind saved --delete --yes");
         await station.RunAsync("kapell images rm app:dev --name kind; kapell images prune --all --name kind");
         Assert.Equal("localhost:16002/app:dev", await station.RunAsync("kapell images list --name kind | grep 'app\\|unused'"));
         Assert.Equal("2", await station.RunAsync("kapell images list --name kind | grep -c idle"));
@@ -110,6 +112,39 @@ public sealed class DevelopmentTests
         await station.RunAsync($"umount {Foreign}; kill -9 $(cat $KAPELL_CLUSTERS/kind/kapell.pid); kapell delete kind --yes");
         Assert.Equal("mounted", await station.RunAsync("cat site/index.html"));
         await AssertAsBeforeAsync(station, before);
+    }
+
+    [Fact(Explicit = true)]
+    [Trait(Suite.Name, Suite.Slow)]
+    public async Task Failed_starts_keep_their_settings_and_a_late_worker_gets_the_imports()
+    {
+        await using Workstation station = await Workstation.StartAsync();
+
+        // A file in place of the folder of images fails the first start after the store is founded.
+        await station.RunAsync("touch file; kapell up --name dev --images file --port 8080:80 --local-volumes-dir disk", exitCode: 1);
+        Assert.Contains("127.0.0.1:8080 leads to port 80",
+            await station.RunAsync("kapell up --name dev --images /var/lib/kapell/images --ready-timeout 5m; kapell down --name dev"));
+        Assert.Contains("did not join", await station.RunAsync(
+            "kapell up --name dev --workers 1 --worker-label tier=web --worker-arg kubelet-arg=wrong=1 --ready-timeout 5m", exitCode: 1));
+
+        // The second import finds a worker that has outlived its server.
+        await station.RunAsync("""
+            kapell images import /var/lib/kapell/images/busybox.tar --as first:1
+            kapell up --name dev --worker-arg= --ready-timeout 5m
+            run() { kubectl run $1 --image=$1:1 --image-pull-policy=Never --restart=Never \
+              --overrides='{"spec": {"nodeSelector": {"tier": "web"}}}' -- true
+              kubectl wait pod/$1 --for=jsonpath={.status.phase}=Succeeded --timeout=5m; }
+            run first
+            kapell down --name dev --keep-containers
+            kapell images import /var/lib/kapell/images/busybox.tar --as second:1
+            kapell up --name dev --ready-timeout 5m
+            run second
+            """);
+
+        Assert.Contains("--local-volumes-dir", await station.RunAsync("kapell save dev", exitCode: 1));
+        Assert.Contains("--local-volumes-dir", await station.RunAsync("kapell reset dev --yes", exitCode: 1));
+        await station.RunAsync("mkdir disk/foreign $KAPELL_CLUSTERS/dev/volumes/pvc-1; kapell delete dev --yes");
+        Assert.Equal("foreign", await station.RunAsync("ls -A disk"));
     }
 
     [Fact(Explicit = true)]

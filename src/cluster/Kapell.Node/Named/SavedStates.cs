@@ -18,7 +18,8 @@ internal sealed class SavedStates(NamedCluster cluster, TimeProvider time) : ISt
     public const string DefaultName = "saved";
     private const UnixFileMode OwnerOnly = DurableFile.Private | UnixFileMode.UserExecute;
 
-    public IEnumerable<string> Names => ClusterBackup.List(Folder).Select(static f => Path.GetFileNameWithoutExtension(f.Name)).Reverse();
+    public IEnumerable<string> Names =>
+        ClusterBackup.List(Folder).Select(static f => Path.GetFileNameWithoutExtension(f.Name)).Where(ClusterCatalog.IsName).Reverse();
 
     private ClusterLayout Layout => cluster.Layout;
 
@@ -31,32 +32,31 @@ internal sealed class SavedStates(NamedCluster cluster, TimeProvider time) : ISt
     public Task<BackupFacts> SaveAsync(string state, int etcdPort, CancellationToken stopping)
     {
         string file = FileOf(state);
+        RefuseIfNotResettable();
         Directory.CreateDirectory(Folder);
         PrivateFile.SetMode(Folder, OwnerOnly); // a reset unpacks the store here
         return new ClusterBackup(Layout, time).SaveAsync(file, etcdPort, withVolumes: true, stopping);
+    }
+
+    /// <summary>The file of a state.</summary>
+    /// <exception cref="UpException">The cluster has no such state.</exception>
+    public FileInfo Get(string state)
+    {
+        if (!File.Exists(FileOf(state)))
+        {
+            throw new UpException($"{cluster.Name} has no state \"{state}\"; it has {string.Join(", ", Names.DefaultIfEmpty("none"))}",
+                $"name one that it has; kapell save {cluster.Name} STATE makes one");
+        }
+
+        return new FileInfo(FileOf(state));
     }
 
     /// <summary>Proves that a state is this cluster's, and that the cluster can go back to it.</summary>
     /// <exception cref="UpException">The cluster cannot.</exception>
     public BackupFacts Check(string state)
     {
-        if (!File.Exists(FileOf(state)))
-        {
-            throw new UpException($"{cluster.Name} has no state \"{state}\"; it has {string.Join(", ", Names.DefaultIfEmpty("none"))}",
-                $"kapell save {cluster.Name} {state}");
-        }
-
-        if (Layout.Record.Read().HasPeers())
-        {
-            throw new UpException($"{cluster.Name} has several servers, and a reset is for one", "kapell restore --help");
-        }
-
-        if (new DirectoryInfo(Layout.Volumes).LinkTarget is not null || new DirectoryInfo(Layout.Etcd).LinkTarget is not null)
-        {
-            throw new UpException($"{Layout.Volumes} or {Layout.Etcd} is a link, whose target a reset does not replace", "move it back");
-        }
-
-        (BackupFacts facts, ClusterState keys) = ClusterBackup.ReadHead(FileOf(state), BackupPhrase.Ensure(Layout));
+        RefuseIfNotResettable();
+        (BackupFacts facts, ClusterState keys) = ClusterBackup.ReadHead(Get(state).FullName, BackupPhrase.Ensure(Layout));
         if (!keys.HasKeysAndEpochOf(ClusterState.Read(Layout)))
         {
             throw new UpException($"the state \"{state}\" has other keys than {cluster.Name} has now, so its Secrets could not be read",
@@ -97,6 +97,23 @@ internal sealed class SavedStates(NamedCluster cluster, TimeProvider time) : ISt
     {
         Finish();
         return Task.CompletedTask;
+    }
+
+    private void RefuseIfNotResettable()
+    {
+        if (Layout.Record.Read().HasPeers())
+        {
+            throw new UpException($"{cluster.Name} has several servers, and saved states are for one", "kapell backup --help");
+        }
+
+        foreach (string folder in new[] { Layout.Volumes, Layout.Etcd })
+        {
+            if (new DirectoryInfo(folder).LinkTarget is { } linked)
+            {
+                throw new UpException($"{folder} leads to {linked}, and a reset replaces nothing outside the cluster's folder",
+                    $"use kapell backup; or create the cluster on that disk with {ClusterCatalog.Variable}, without --local-volumes-dir");
+            }
+        }
     }
 
     private void Finish()

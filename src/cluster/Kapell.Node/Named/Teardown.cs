@@ -15,8 +15,17 @@ internal sealed class Teardown(NamedCluster cluster, IMachines? machines, TimePr
 
     private ClusterLayout Layout => cluster.Layout;
 
+    private VolumesLink Link => new(Layout);
+
+    /// <summary>A linked folder of volumes that is not provably the cluster's own, and so stays; otherwise null.</summary>
+    private string? KeptVolumes => Link.Own is null ? Link.Current : null;
+
     /// <summary>Names the volumes, which a reset replaces too.</summary>
-    public string DescribeVolumes() => CountedNoun.Of(Count(Layout.Volumes), "local volume");
+    public string DescribeVolumes()
+    {
+        string volumes = CountedNoun.Of(KeptVolumes is null ? Count(Layout.Volumes) : 0, "local volume");
+        return Link.Own is { } own ? $"{volumes} (in {own})" : volumes;
+    }
 
     /// <summary>Names what a deletion loses.</summary>
     public string DescribeLoss()
@@ -44,6 +53,7 @@ internal sealed class Teardown(NamedCluster cluster, IMachines? machines, TimePr
 
         IEnumerable<string> ofPods = MountTable.AtOrBelow(Layout.Kubelet).Concat(MountTable.AtOrBelow(Layout.Containerd));
         RefuseMounts(MountTable.AtOrBelow(MountTable.RealPath(Layout.DataDir)).Except(ofPods));
+        RefuseMounts(Link.Own is { } own ? MountTable.AtOrBelow(own) : []);
     }
 
     /// <summary>Stops the cluster, and kills its containers and workers.</summary>
@@ -113,6 +123,12 @@ internal sealed class Teardown(NamedCluster cluster, IMachines? machines, TimePr
             }
 
             await new MergedContexts(Layout, NamedCluster.ContextOf(cluster.Name), time, output).RemoveAsync(stopping);
+            if (KeptVolumes is { } kept)
+            {
+                output.WriteLine(VisibleText.Line($"the volumes in {kept} stay: nothing proves that only {cluster.Name} has used it"));
+            }
+
+            Link.DeleteOwn();
         }
 
         catalog.Remove(cluster.Name);

@@ -67,6 +67,40 @@ public sealed class NamedClusterTests : IDisposable
     }
 
     [Theory]
+    [InlineData("created", false)]
+    [InlineData("taken over", true)]
+    [InlineData("linked by hand", true)]
+    [InlineData("of another cluster", true)]
+    public async Task Linked_volumes_are_deleted_only_by_the_cluster_that_created_their_folder(string origin, bool stay)
+    {
+        NamedCluster cluster = await CreateAsync("dev"), other = await CreateAsync("other");
+        string disk = _folder.PathOf("disk"), foreign = _folder.Write("disk/foreign", "");
+        VolumesLink link = new(cluster.Layout, disk), ofOther = new(other.Layout, disk);
+        ofOther.Ensure();
+        link.Ensure();
+        if (origin != "created")
+        {
+            File.Delete(cluster.Layout.Volumes);
+        }
+
+        if (origin == "taken over")
+        {
+            link.Ensure();
+        }
+        else if (origin != "created")
+        {
+            Directory.CreateSymbolicLink(cluster.Layout.Volumes, origin == "linked by hand" ? disk : ofOther.Current!);
+        }
+
+        string file = _folder.Write("dev/volumes/pvc-1/file", "");
+        Exception? ofRestore = Record.Exception(new VolumesLink(cluster.Layout).CheckRestore);
+        link.DeleteOwn();
+
+        Assert.Equal((stay, true), (File.Exists(file), File.Exists(foreign)));
+        Assert.Equal(origin == "of another cluster", ofRestore is UpException);
+    }
+
+    [Theory]
     [InlineData("--workers=-1")]
     [InlineData("--port=80")]
     [InlineData("--port=1:2:3")]

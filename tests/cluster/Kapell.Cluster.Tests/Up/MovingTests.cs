@@ -99,6 +99,7 @@ public sealed class MovingTests : IDisposable
         Assert.Throws<FlagException>(new VolumesLink(Layout, Path.Combine(_folder, "other")).Ensure);
         Directory.Delete(Path.Combine(_folder, "disk"), recursive: true);
         Assert.Throws<FlagException>(link.Ensure);
+        Assert.Throws<FlagException>(new VolumesLink(Layout).CheckRestore);
     }
 
     [Fact]
