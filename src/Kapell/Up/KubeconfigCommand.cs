@@ -52,7 +52,15 @@ internal static class KubeconfigCommand
         {
             UserFile file = await UserFile.OfCallerAsync(stopping);
             string context = NamedCluster.ContextOf(layout);
-            await new MergedContexts(layout, context, time, remarks).MergeAsync(file, (int)facts["securePort"]!, stopping);
+            try
+            {
+                await new MergedContexts(layout, context, time, remarks).MergeAsync(file, (int)facts["securePort"]!, stopping);
+            }
+            catch (FormatException e)
+            {
+                throw new UpException(e.Message, "correct the file, or name another in KUBECONFIG");
+            }
+
             remarks.WriteLine($"the context of {file.FullName} is {context}");
             return 0;
         }

@@ -49,7 +49,9 @@ internal sealed class KubeconfigEditor
         set
         {
             _root["current-context"] = value;
-            _lines[LineOf("current-context")] = "current-context: " + Quote(value);
+            int line = LineOf("current-context");
+            int comment = _lines[line].IndexOf(" #", StringComparison.Ordinal);
+            _lines[line] = "current-context: " + Quote(value) + (comment < 0 ? "" : _lines[line][comment..]);
         }
     }
 

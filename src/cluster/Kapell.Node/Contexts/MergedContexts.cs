@@ -33,7 +33,6 @@ internal sealed class MergedContexts(ClusterLayout layout, string name, TimeProv
     {
         JsonArray files =
             new([.. Files.Union([file]).Select(static f => new JsonObject { ["path"] = f.FullName, ["account"] = f.Account })]);
-        DurableFile.WriteText(ListFile, new JsonObject { ["files"] = files }.ToJsonString());
         await file.EditAsync(text =>
         {
             KubeconfigEditor config = new(file.FullName, text);
@@ -53,6 +52,9 @@ internal sealed class MergedContexts(ClusterLayout layout, string name, TimeProv
 
             Renew(config, port);
             config.CurrentContext = name;
+
+            // The list comes before the kubeconfig, so that a crash leaves no entry that delete would miss.
+            DurableFile.WriteText(ListFile, new JsonObject { ["files"] = files }.ToJsonString());
             return config.ToString();
         }, time, stopping);
     }

@@ -1,3 +1,4 @@
+using System.Text;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
@@ -89,6 +90,10 @@ internal sealed record UserFile(string FullName, string? Account)
                 await BreakLockOfKilledAsync();
                 await time.DelayAsync(TimeSpan.FromMilliseconds(30), stopping);
             }
+            catch (IOException) when (File.Exists(LockName))
+            {
+                throw new UpException($"another program holds {LockName}", "if no kubectl is changing the kubeconfig, remove that file");
+            }
         }
     }
 
@@ -102,17 +107,29 @@ internal sealed record UserFile(string FullName, string? Account)
         }
     }
 
+    /// <summary>Takes the lock. A full disk may refuse only the PID, and then the empty file must go, or it would block kubectl.</summary>
     private async Task CreateLockAsync()
     {
         if (Account is not null)
         {
-            await ShellAsync($"mkdir -p \"$(dirname \"$0\")\"; set -C; echo {Environment.ProcessId} >\"$0\"", LockName);
+            await ShellAsync($"""
+                mkdir -p "$(dirname "$0")"; set -C; exec >"$0"
+                if ! echo {Environment.ProcessId}; then rm -f "$0"; echo "cannot write $0" >&2; exit 1; fi
+                """, LockName);
             return;
         }
 
         Directory.CreateDirectory(Path.GetDirectoryName(FullName)!);
-        await using StreamWriter file = new(new FileStream(LockName, FileMode.CreateNew, FileAccess.Write, FileShare.ReadWrite));
-        await file.WriteAsync($"{Environment.ProcessId}");
+        await using FileStream file = new(LockName, FileMode.CreateNew, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete, 0);
+        try
+        {
+            await file.WriteAsync(Encoding.ASCII.GetBytes($"{Environment.ProcessId}"));
+        }
+        catch (IOException)
+        {
+            File.Delete(LockName);
+            throw;
+        }
     }
 
     private async Task UnlockAsync()
@@ -149,7 +166,7 @@ internal sealed record UserFile(string FullName, string? Account)
         // The length shows whether this process was killed while it wrote to the pipe.
         await ShellAsync($"""
             file=$(readlink -f "$0"); draft=$(mktemp "$file.XXXXXX"); trap 'rm -f "$draft"' EXIT
-            cat >"$draft"; [ "$(wc -c <"$draft")" -eq {System.Text.Encoding.UTF8.GetByteCount(text)} ]
+            cat >"$draft"; [ "$(wc -c <"$draft")" -eq {Encoding.UTF8.GetByteCount(text)} ]
             sync "$draft"; mv -f "$draft" "$file"
             """, FullName, text);
     }

@@ -8,6 +8,7 @@ using Kapell.Machinery.Settings;
 using Kapell.Node.Contexts;
 using Kapell.Node.Named;
 using Kapell.TestKit;
+using Microsoft.Extensions.Time.Testing;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Development;
@@ -147,7 +148,7 @@ public sealed class NamedClusterTests : IDisposable
 
     [Theory]
     [InlineData("# mine\nclusters:\n- name: a # note\n  cluster: {server: x}\n\n# next\ncontexts: []\nusers: []\ncurrent-context: \"\"\n")]
-    [InlineData("current-context: \"\"\r\nusers:\r\n    - name: work\r\nclusters: []\r\ncontexts: []\r\n")]
+    [InlineData("current-context: \"\" # none\r\nusers:\r\n    - name: work\r\nclusters: []\r\ncontexts: []\r\n")]
     [InlineData("{\n  \"clusters\": [],\n  \"contexts\": [],\n  \"users\": [],\n  \"current-context\": \"\"\n}\n")]
     public async Task A_context_is_added_renewed_and_removed_without_a_trace(string text)
     {
@@ -158,12 +159,25 @@ public sealed class NamedClusterTests : IDisposable
         await own.MergeAsync(file, 1111, Token);
         await own.RenewAsync(2222, Token);
         await Assert.ThrowsAsync<UpException>(() => namesake.MergeAsync(file, 3333, Token));
+        Assert.False(namesake.Exist);
+        File.Copy(_folder.PathOf("one/conf/kubeconfigs.json"), _folder.PathOf("two/conf/kubeconfigs.json"));
         await namesake.RemoveAsync(Token);
         Assert.Contains("127.0.0.1:2222", File.ReadAllText(target));
         Assert.Equal("kapell-dev", new KubeconfigEditor(target, File.ReadAllText(target)).CurrentContext);
 
         await own.RemoveAsync(Token);
         Assert.Equal(text, File.ReadAllText(target));
+    }
+
+    [Fact]
+    public async Task The_lock_of_another_program_is_named_and_stays()
+    {
+        string held = _folder.Write("config.lock", "");
+        FakeTimeProvider time = new() { AutoAdvanceAmount = TimeSpan.FromMinutes(1) };
+        Task editing = new UserFile(_folder.PathOf("config"), Account: null).EditAsync(static _ => "new", time, Token);
+
+        Assert.Contains(held, (await Assert.ThrowsAsync<UpException>(() => editing.WaitAsync(Wait.Deadline, Token))).Why);
+        Assert.Equal([held], Directory.GetFiles(_folder.Path));
     }
 
     [Fact]
