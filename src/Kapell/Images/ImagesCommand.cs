@@ -107,9 +107,10 @@ internal static class ImagesCommand
                 return 0;
             case "import":
                 string file = argument ?? throw new FlagException("say which file: kapell images import FILE");
-                if (namesImage && !flags.WasSet("dir") && ClusterCatalog.IsName(name.Value))
+                if (namesImage && ClusterCatalog.IsName(name.Value))
                 {
-                    Console.Error.WriteLine($"warning: there is no cluster {name.Value}, so --name renames the image; see kapell list");
+                    string why = flags.WasSet("dir") ? "--dir names the target" : $"kapell list has no cluster {name.Value}";
+                    Console.Error.WriteLine($"warning: {why}, so --name renames the image; say --as if you mean that");
                 }
 
                 IReadOnlyList<string> imported = await ImportAsync(file, folder, namesImage ? name.Value : rename.Value, output, stopping);
@@ -188,7 +189,7 @@ internal static class ImagesCommand
 
         Directory.CreateDirectory(folder);
         using PackageImage image = new(options, output);
-        await image.BuildAsync(Path.Combine(folder, SavedImages.FileName(options.Reference)), stopping);
+        await image.BuildAsync(Path.Combine(folder, SavedImages.FileNameIn(folder, [options.Reference])), stopping);
         output.WriteLine("built " + options.Reference);
     }
 
@@ -208,7 +209,11 @@ internal static class ImagesCommand
 
             return references;
         }
-        catch (Exception e) when (e is InvalidDataException or FileNotFoundException)
+        catch (IOException e) when (e is FileNotFoundException or DirectoryNotFoundException)
+        {
+            throw new UpException(e.Message, "name an archive; for an image of Docker: docker save IMAGE | kapell images import -");
+        }
+        catch (InvalidDataException e)
         {
             throw new CommandFailedException(e.Message);
         }

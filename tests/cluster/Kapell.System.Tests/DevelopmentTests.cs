@@ -149,6 +149,15 @@ public sealed class DevelopmentTests
 
     [Fact(Explicit = true)]
     [Trait(Suite.Name, Suite.Slow)]
+    public async Task An_import_explains_a_missing_archive_and_a_name_that_is_no_cluster()
+    {
+        await using Workstation station = await Workstation.StartAsync();
+        Assert.Contains("docker save", await station.RunAsync("kapell images import my/app:1", exitCode: 1));
+        Assert.Contains("renames", await station.RunAsync("kapell images import /var/lib/kapell/images/pause.tar --name dev --dir ."));
+    }
+
+    [Fact(Explicit = true)]
+    [Trait(Suite.Name, Suite.Slow)]
     public async Task Three_clusters_start_at_once_and_each_has_port_80()
     {
         await using Workstation station = await Workstation.StartAsync();
@@ -187,6 +196,15 @@ public sealed class DevelopmentTests
         Assert.Equal("nobody 600", await station.RunAsync("stat -c '%U %a' user/*"));
         Assert.Equal("node/dev-control-plane", await station.RunAsync($"{AsUser} kubectl get nodes -o name"));
         Assert.Contains("localhost:16002", await station.RunAsync($"KUBECONFIG=user/config '{tilt}' doctor | grep 'Local Registry'"));
+
+        // A merge that fails says why, and leaves no lock in kubectl's way.
+        const string Merge = "kapell kubeconfig --merge --name dev";
+        Assert.Contains("/bad: line", await station.RunAsync($"echo 'a: [' >bad; KUBECONFIG=bad {Merge}", exitCode: 1));
+        await station.RunAsync("mkdir full; mount -t tmpfs -o size=64k full full; ! cat /dev/zero >full/filling");
+        await station.RunAsync($"KUBECONFIG=full/config {Merge}", exitCode: 1);
+        await station.RunAsync($"SUDO_USER=nobody KUBECONFIG=full/config {Merge}", exitCode: 1);
+        Assert.Equal("filling", await station.RunAsync("ls -A full; umount full"));
+
         await station.RunAsync("kapell changes --kubeconfig user/config --context kapell-dev; kapell delete dev --yes");
         Assert.DoesNotContain("kapell", await station.RunAsync("cat user/config"));
     }

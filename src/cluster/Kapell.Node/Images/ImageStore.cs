@@ -102,6 +102,14 @@ internal sealed class ImageStore(string folder, Action<string> report)
         }
     }
 
+    /// <summary>The tags in the archive with this file name; none if it is missing or unreadable.</summary>
+    public string[] NamesIn(string archive)
+    {
+        string path = Path.Join(folder, archive);
+        Dictionary<string, string> named = [];
+        return File.Exists(path) && TryRead(path, named, []) ? [.. named.Keys] : [];
+    }
+
     /// <summary>Gives a tag to the archive that was just written: into <see cref="OwnFolder"/> if there is one.</summary>
     /// <param name="archive">The archive's file name.</param>
     /// <param name="isForAllNodes">See <see cref="ImportRecord.IsForAllNodes"/>.</param>
@@ -196,26 +204,34 @@ internal sealed class ImageStore(string folder, Action<string> report)
         _namesByArchive.Clear();
         foreach (string archive in archives)
         {
-            try
+            Dictionary<string, string> named = [];
+            if (TryRead(archive, named, blobs))
             {
-                Dictionary<string, string> named = [];
-                ReadArchive(archive, named, blobs);
                 _namesByArchive[archive] = named;
                 foreach ((string name, string digest) in named)
                 {
                     references[name] = digest;
                 }
             }
-            catch (Exception e) when (e is IOException or InvalidDataException or JsonException or InvalidOperationException
-                or FormatException)
-            {
-                report($"image archive {archive} cannot be read and is left out: {e.Message}");
-            }
         }
 
         _seen = seen;
         _digestByReference = references;
         _blobs = blobs;
+    }
+
+    private bool TryRead(string archive, Dictionary<string, string> references, Dictionary<string, BlobPlace> blobs)
+    {
+        try
+        {
+            ReadArchive(archive, references, blobs);
+            return true;
+        }
+        catch (Exception e) when (e is IOException or InvalidDataException or JsonException or InvalidOperationException or FormatException)
+        {
+            report($"image archive {archive} cannot be read and is left out: {e.Message}");
+            return false;
+        }
     }
 
     private static void ReadArchive(string archive, Dictionary<string, string> references, Dictionary<string, BlobPlace> blobs)

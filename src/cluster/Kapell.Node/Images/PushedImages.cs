@@ -74,6 +74,11 @@ internal sealed partial class PushedImages(ClusterLayout layout, TimeProvider ti
     /// <returns>The digest of the manifest with this full name, or null.</returns>
     public string? DigestOf(string name) => TagFileOf(name) is { } file ? Read(file) : null;
 
+    /// <summary>True if a tag leads to something that no container runs, such as a Helm chart.</summary>
+    public bool IsArtifact(string name) => DigestOf(name) is { } digest && FindBlob(digest) is { } manifest
+        && Parse(File.ReadAllBytes(manifest.Archive)).Get("config").Text("mediaType")
+            is not ("" or LayoutWriter.ConfigType or "application/vnd.docker.container.image.v1+json");
+
     /// <summary>Makes a finished upload a blob.</summary>
     /// <exception cref="RegistryException">The content has another digest.</exception>
     public async Task AddBlobAsync(FileStream upload, string digest, CancellationToken stopping)

@@ -82,7 +82,7 @@ internal sealed class SavedImages : IDisposable
                     : Layout(layout, name, names));
             }
 
-            DurableFile.Rename(partial, Path.Combine(folder, FileName(names)));
+            DurableFile.Rename(partial, Path.Combine(folder, FileNameIn(folder, names)));
             return names;
         }
         finally
@@ -117,11 +117,18 @@ internal sealed class SavedImages : IDisposable
 
     public static string FileName(string reference) => reference.Replace('/', '_').Replace(':', '_').Replace('@', '_') + ".tar";
 
-    /// <summary>Only an import of the same set of names may replace an archive, or the archive's other images would be lost.</summary>
-    public static string FileName(IReadOnlyList<string> names)
+    /// <summary>Names the archive of these images, so that it replaces none that has other images.</summary>
+    public static string FileNameIn(string folder, IReadOnlyList<string> names)
     {
+        // The images a/b:1 and a_b:1 have the same plain name. The node's log reports unreadable archives.
+        string plain = FileName(names[0]);
+        if (names.Count == 1 && new ImageStore(folder, static _ => { }).NamesIn(plain).All(names.Contains))
+        {
+            return plain;
+        }
+
         string set = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join(' ', names))))[..12];
-        return FileName(names.Count == 1 ? names[0] : $"{names[0]}+{set}");
+        return FileName($"{names[0]}+{set}");
     }
 
     public void Dispose() => _file.Dispose();

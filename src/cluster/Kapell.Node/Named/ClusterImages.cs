@@ -126,7 +126,7 @@ internal sealed class ClusterImages(ClusterLayout layout, IMachines? machines, T
 
         // A tag that was pushed again has left its running image, but the pod still names it.
         string[] asked = [.. used.SelectMany(static i => i.Tags), .. withPushedTags ? await ImagesOfWorkloadsAsync(stopping) : []];
-        string[] dropped = withPushedTags ? [.. _pushed.References.Except(asked)] : [];
+        string[] dropped = withPushedTags ? [.. _pushed.References.Except(asked).Where(name => !_pushed.IsArtifact(name))] : [];
         foreach (string image in dropped)
         {
             _pushed.Remove(image);

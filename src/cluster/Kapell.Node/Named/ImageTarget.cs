@@ -114,7 +114,7 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
         ImageStore archives = new(SharedFolder, output.WriteLine) { OwnFolder = Cluster?.Layout.OwnImages };
         foreach (string image in images)
         {
-            archives.RecordImport(image, SavedImages.FileName(images), isForAllNodes);
+            archives.RecordImport(image, SavedImages.FileNameIn(Folder, images), isForAllNodes);
         }
     }
 }

@@ -68,6 +68,24 @@ public sealed class ImportOrderTests : IDisposable
         Assert.Equal(own, _own.DigestOf(App));
     }
 
+    [Fact]
+    public async Task Images_whose_names_make_the_same_file_name_keep_an_archive_each()
+    {
+        string[] names = ["docker.io/my/a/b:1", "docker.io/my/a_b:1"];
+        Copy(_own);
+        Directory.CreateDirectory(_shared.Folder);
+        using SavedImages saved =
+            await SavedImages.OpenAsync(_folder.PathOf("own/1.tar"), _folder.Path, TestContext.Current.CancellationToken);
+        foreach (string name in names.Concat(names))
+        {
+            saved.WriteTo(_shared.Folder, name);
+            Assert.Equal([name], _shared.NamesIn(SavedImages.FileNameIn(_shared.Folder, [name])));
+        }
+
+        Assert.Equal(names, _shared.References.Order(StringComparer.Ordinal));
+        Assert.Equal(2, Directory.GetFiles(_shared.Folder).Length);
+    }
+
     private IEnumerable<string> MissedWith(params string[] digests) => NodeCatchUp.Missed(
         [.. digests.Select(static digest => new RuntimeImage("id", [App], [digest], IsInUse: false))], _own,
         new PushedImages(new ClusterLayout(_folder.Path), TimeProvider.System));

@@ -128,6 +128,18 @@ public sealed class RegistryTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_chart_is_an_artifact_and_an_image_is_not()
+    {
+        await PushAsync("app", "1", "a");
+        foreach ((string tag, string type) in new[] { ("2", LayoutWriter.ConfigType), ("3", "application/vnd.cncf.helm.config.v1+json") })
+        {
+            await SendAsync("PUT", $"/v2/app/manifests/{tag}", 201, Manifest("a").Replace("\"size", $"\"mediaType\": \"{type}\", \"size"));
+        }
+
+        Assert.Equal([false, false, true], _tagged.Select(_images.IsArtifact));
+    }
+
+    [Fact]
     public void The_archive_written_last_has_the_tag_and_removal_keeps_the_other_names()
     {
         const string App = "docker.io/library/app:1", Other = "docker.io/library/other:1";
