@@ -33,6 +33,11 @@ internal sealed class ServiceWatch
                 {
                     AddServices(queue, old, now);
                 }
+                else if (old.IsFinished() != now.IsFinished())
+                {
+                    // Upstream lists an unready pod that has ended until the next change. That is safe unless it gets traffic.
+                    AddServices(queue, old, now, service => now.IsReady() || service.Spec.Bool("publishNotReadyAddresses"));
+                }
             },
         });
     }
@@ -54,9 +59,9 @@ internal sealed class ServiceWatch
         return [.. Pods.Store.ByIndex(NamespaceIndex, service.Namespace).Where(p => match.Matches(p.Labels))];
     }
 
-    public void AddServices(WorkQueue<ObjectKey> queue, KubeObject old, KubeObject now)
+    public void AddServices(WorkQueue<ObjectKey> queue, KubeObject old, KubeObject now, Predicate<KubeObject>? only = null)
     {
-        foreach (KubeObject service in Services.Store.ByIndex(NamespaceIndex, now.Namespace))
+        foreach (KubeObject service in Services.Store.ByIndex(NamespaceIndex, now.Namespace).Where(s => only?.Invoke(s) != false))
         {
             IReadOnlyDictionary<string, string> selector = service.Spec.TextMap("selector");
             if (selector.Count > 0 && (LabelMatch.OfMap(selector).Matches(now.Labels) || LabelMatch.OfMap(selector).Matches(old.Labels)))
@@ -69,7 +74,7 @@ internal sealed class ServiceWatch
     // Most pod status updates do not affect endpoints and are ignored.
     // Kubernetes: staging/src/k8s.io/endpointslice/util/controller_utils.go podEndpointsChanged
     private static bool Matters(KubeObject old, KubeObject now) =>
-        old.IsDeleting != now.IsDeleting || old.IsReady() != now.IsReady() || old.IsFinished() != now.IsFinished()
+        old.IsDeleting != now.IsDeleting || old.IsReady() != now.IsReady()
         || old.NodeName() != now.NodeName() || old.Status.Text("podIP") != now.Status.Text("podIP")
         || old.Status.Get("podIPs").ToString() != now.Status.Get("podIPs").ToString()
         || old.Metadata.Get("labels").ToString() != now.Metadata.Get("labels").ToString();

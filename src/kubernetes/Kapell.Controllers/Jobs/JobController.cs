@@ -122,7 +122,10 @@ internal sealed class JobController : IReconciler<ObjectKey>
         else if (mayScale && !job.IsDeleting)
         {
             failure = await ScaleAsync(progress, pods, backoff.Left(now), cancellation);
-            progress.SuspensionChanged = job.Spec.Bool("suspend") != (job.Condition("Suspended").Text("status") == "True");
+
+            // A work queue Job with a success is complete, and not suspended, once the suspension has ended its last pod.
+            bool isComplete = job.Completions() is null && count.Succeeded > 0 && progress.Active.Count == 0;
+            progress.SuspensionChanged = !isComplete && job.Spec.Bool("suspend") != (job.Condition("Suspended").Text("status") == "True");
         }
 
         RequeueAfter(job, DeadlineIn(job, started, now));
