@@ -9,27 +9,14 @@ internal static class NginxPath
 {
     private const string Unsafe = "\"#%<>?\\^`{|}";
 
-    /// <summary>Returns a path without escapes, dot segments and repeated slashes. Each character stands for one byte.</summary>
+    /// <summary>Returns a path without escapes and repeated slashes. Each character stands for one byte.</summary>
     public static string Decode(string sent)
     {
         // UrlDecode is made for forms, so it would also read + and %uXXXX.
         string plain = sent.Replace("+", "%2B", StringComparison.Ordinal).Replace("%u", "%25u", StringComparison.Ordinal);
-        string[] parts = HttpUtility.UrlDecode(plain, Encoding.Latin1).Split('/');
-        Stack<string> segments = [];
-        foreach (string part in parts.Where(static p => p is not ("" or ".")))
-        {
-            if (part == "..")
-            {
-                segments.TryPop(out _);
-            }
-            else
-            {
-                segments.Push(part);
-            }
-        }
-
-        string path = string.Concat(segments.Reverse().Select(static segment => "/" + segment));
-        return parts[^1] is "" or "." or ".." ? path + "/" : path;
+        string[] segments = HttpUtility.UrlDecode(plain, Encoding.Latin1).Split('/');
+        string path = string.Concat(segments.Where(static s => s.Length > 0).Select(static segment => "/" + segment));
+        return segments[^1].Length == 0 ? path + "/" : path;
     }
 
     /// <param name="decoded">A part of what <see cref="Decode"/> returned.</param>

@@ -84,7 +84,9 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
     /// <summary>Returns the path and query for the backend, or for a route's redirect.</summary>
     public SentTarget TargetOf(HttpRequest request, SentTarget sent)
     {
+        // Decoded, a dot segment or a line's end could give the backend a path that the guards have not seen.
         if (Tuning is { Dialect: Dialect.Nginx, RewriteTarget: not null }
+            && !GuardedRoute.HasDotSegments(sent.Path) && !sent.Path.Contains("%0A", StringComparison.OrdinalIgnoreCase)
             && Pattern?.Match(NginxPath.Decode(sent.Path)) is { Success: true } decoded)
         {
             return Tuning.Rewrite(sent, decoded, isDecoded: true);
