@@ -16,12 +16,26 @@ internal readonly record struct FileRange(int First, int Last)
             return new FileRange(found < 0 ? 0 : snapshots[found].Index, files.Count - 1);
         }
 
-        // The records of a slow clock look older than those written before them, so a moment belongs to the nearest earlier block.
         (DateTimeOffset At, int File)[] blocks = [.. files.SelectMany(static (f, i) => f.BlockTimes().Select(at => (at, i)))];
-        int FileAt(DateTimeOffset moment) => blocks.Where(b => b.At <= moment).DefaultIfEmpty().Max().File;
-        int[] touched = [FileAt(since), .. blocks.Where(b => b.At > since && b.At <= until).Select(static b => b.File)];
+        int[] touched = [FileAt(blocks, since, now), .. blocks.Where(b => b.At > since && b.At <= until).Select(static b => b.File)];
         int earliest = touched.Min();
         int first = snapshots.LastOrDefault(s => s.Index <= earliest && s.At <= since).Index;
         return new FileRange(first, IsPast(until) ? touched.Max() : files.Count - 1);
+    }
+
+    /// <summary>Returns the file that was being written at a moment which the clock may have passed twice.</summary>
+    private static int FileAt((DateTimeOffset At, int File)[] blocks, DateTimeOffset moment, DateTimeOffset now)
+    {
+        int latest = Array.FindLastIndex(blocks, b => b.At <= moment);
+        if (latest < 0)
+        {
+            return 0;
+        }
+
+        // A clock that was slow passes the moment in a jump as long as its fall. One that was fast, and is set right, runs through it.
+        int nearest = Array.LastIndexOf(blocks, blocks.Where(b => b.At <= moment).Max());
+        TimeSpan fall = blocks[nearest].At - blocks[nearest..(latest + 1)].Min().At;
+        TimeSpan step = (latest + 1 < blocks.Length ? blocks[latest + 1].At : now) - blocks[latest].At;
+        return blocks[step < fall ? latest : nearest].File;
     }
 }

@@ -95,6 +95,13 @@ public sealed class HistoryFilesTests : IDisposable
 
         Assert.All((int[])[1, 2, 4, 5],
             hour => Assert.Equal(hour, Assert.Single(new Historian(history).At(Scope.All, Start.AddHours(hour))).Revision));
+
+        // The real time reaches that of the fast clock.
+        _time.Advance(TimeSpan.FromDays(364));
+        history.Add(new Historian(history).At(Scope.All, clock.GetUtcNow())[0] with { Revision = 6, At = clock.GetUtcNow() });
+        history.Flush(all: true);
+        _time.Advance(TimeSpan.FromDays(2));
+        Assert.Equal(6, Assert.Single(new Historian(history).At(Scope.All, Start.AddDays(365.5))).Revision);
     }
 
     [Fact]
