@@ -146,10 +146,10 @@ internal sealed class ClaimRestore(
     }
 
     /// <summary>Puts a volume's files back on the other node that had them, because its pods may be tied to that node.</summary>
-    /// <returns>Null if the volume was on this server, or its node does not answer.</returns>
+    /// <returns>Null if this server had the volume or has files of it, which may be newer, or its node does not answer.</returns>
     private async Task<string?> TryReturnAsync(KubeObject saved, CancellationToken stopping)
     {
-        if (LocalClaims.Of(saved) is not { } claim || claim.Node == node || !files.IsSaved(claim.Volume))
+        if (LocalClaims.Of(saved) is not { } claim || claim.Node == node || files.IsOnDisk(claim.Volume))
         {
             return null;
         }
