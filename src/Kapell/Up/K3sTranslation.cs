@@ -25,6 +25,8 @@ internal static class K3sTranslation
         {
             string fate = line switch
             {
+                { Setting: { } setting } when refused.TryGetValue(setting, out string? why) && IsAboutItsFile(setting, why) =>
+                    $"{Add(settings, setting, flags)}; a start needs its file: {why}",
                 { Setting: { } setting } when refused.TryGetValue(setting, out string? why) => "left out, as a start refuses it: " + why,
                 { Setting: { } setting } => Add(settings, setting, flags) + (line.Reason is null ? "" : "; " + line.Reason),
                 { Verdict: K3sVerdict.NotNeeded } => "not needed: " + line.Reason,
@@ -45,6 +47,10 @@ internal static class K3sTranslation
             output.WriteLine($"{name}:{value}");
         }
     }
+
+    /// <summary>Such a setting stays, or a cluster would start without a policy whose file has only not been copied yet.</summary>
+    private static bool IsAboutItsFile(SettingValue setting, string refusal) => setting.Name is "apiserver-arg" or "scheduler-arg"
+        && setting.Text.Split('=', 2) is [_, ['/', _, ..] path] && refusal.Contains(path, StringComparison.Ordinal);
 
     private static string Quote(string text) => $"'{text.Replace("'", "''", StringComparison.Ordinal)}'";
 

@@ -30,7 +30,7 @@ internal sealed class ControlPlaneCheck(ClusterOptions options)
         {
             try
             {
-                Check(own.Key, [.. own.Where(NamesFile)]);
+                Check(own.Key, [.. own.SelectMany(ItemsOf).Where(NamesFile)]);
             }
             catch (Exception e) when (e is FlagException or FormatException or SettingsException or KubeconfigException or IOException
                 or UnauthorizedAccessException)
@@ -39,6 +39,13 @@ internal sealed class ControlPlaneCheck(ClusterOptions options)
             }
         }
     }
+
+    private static IEnumerable<ComponentFlag> ItemsOf(ComponentFlag flag) => flag.Name switch
+    {
+        "service-account-key-file" => flag.Value.Split(',').Select(file => flag with { Value = file }),
+        "peer-ca-file" => [], // has no effect
+        _ => [flag],
+    };
 
     private void Check(string component, List<ComponentFlag> files)
     {

@@ -50,6 +50,13 @@ public sealed class MovingTests : IDisposable
     }
 
     [Fact]
+    public async Task A_policy_whose_file_is_missing_stays_with_the_reason()
+    {
+        Write("config.yaml", "kube-apiserver-arg: [admission-control-config-file=/nowhere]");
+        Contains(await RunAsync(0, "config", "--from-k3s", _folder), "a start needs its file", "admission-control-config-file=/nowhere'");
+    }
+
+    [Fact]
     public async Task All_problems_of_a_file_are_reported_at_once()
     {
         string file = Write("config.yaml", """

@@ -44,6 +44,7 @@ public sealed class SettingsTests : IDisposable
     [InlineData("etcd-arg: {heartbeat-interval: 5000}", "--election-timeout")]
     [InlineData("metrics-address: 198.51.100.77", "cannot listen on 198.51.100.77")]
     [InlineData("scheduler-arg: {config: /nowhere}", "/nowhere")]
+    [InlineData("apiserver-arg: {service-account-key-file: '/etc/passwd,/etc/group', peer-ca-file: /nowhere}", "accepted")]
     [InlineData("enable-admission-plugins: [AlwaysPullImages]", "accepted")]
     [InlineData("cluster-cidr: 10.244.0.0/15", "accepted")]
     public async Task The_settings_of_the_next_start_are_checked_against_the_cluster(string file, string verdict)
