@@ -205,9 +205,10 @@ internal sealed class DisruptionController : IReconciler<ObjectKey>
         }
     }
 
+    // After a scale-down the pods' deletion causes the count. Before it, they would still count as healthy and allow too many evictions.
     private void ScaleChanged(KubeObject old, KubeObject now)
     {
-        if (old.Spec.Long("replicas", 1) != now.Spec.Long("replicas", 1))
+        if (old.Spec.Long("replicas", 1) < now.Spec.Long("replicas", 1))
         {
             AddBudgetsBeside(now);
         }
