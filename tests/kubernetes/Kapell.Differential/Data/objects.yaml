@@ -544,8 +544,9 @@ spec:
 ---
 apiVersion: apiregistration.k8s.io/v1
 kind: APIService
-metadata: { name: v1.example.org }
-spec: { group: example.org, version: v1, groupPriorityMinimum: 1000, versionPriority: 10, insecureSkipTLSVerify: true, service: { name: a, namespace: a, port: 443 } }
+# The group is not that of the sample definition, whose own APIService outlives it for a moment.
+metadata: { name: v1.aggregated.example.org }
+spec: { group: aggregated.example.org, version: v1, groupPriorityMinimum: 1000, versionPriority: 10, insecureSkipTLSVerify: true, service: { name: a, namespace: a, port: 443 } }
 ---
 apiVersion: certificates.k8s.io/v1
 kind: CertificateSigningRequest
