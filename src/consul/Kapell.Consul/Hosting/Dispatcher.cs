@@ -49,7 +49,7 @@ internal sealed class Dispatcher(AgentSettings settings, Router agent, ServerPoo
         call.Path.StartsWith("agent/", StringComparison.Ordinal) ? agent.HandleAsync(Completed(call), cancellation)
         : servers.SendAsync(Completed(call), hold, cancellation);
 
-    /// <summary>There is one namespace and one partition. A call that means another must not read or delete the data of this one.</summary>
+    /// <summary>Refuses a namespace or partition other than the default, because the call would act on the default's data.</summary>
     private static void DemandDefault(string? scope, string what)
     {
         if (scope is not (null or "" or "default"))

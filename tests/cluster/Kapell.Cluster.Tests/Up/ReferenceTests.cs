@@ -108,7 +108,7 @@ public sealed partial class ReferenceTests
             text.Append('\n').Append(Row(group.Groups["title"].Value, "Default", "Meaning")).Append(Row("---", "---", "---"));
             foreach ((Capture flag, Capture meaning) in group.Groups["flag"].Captures.Zip(group.Groups["meaning"].Captures))
             {
-                // These defaults come from the machine or the environment.
+                // Defaults that depend on the machine get a fixed text, so that the page is the same everywhere.
                 string value = flag.Value.Split(' ')[0] switch
                 {
                     "--node-name" => "the hostname",
