@@ -81,12 +81,12 @@ public sealed unsafe class CheckpointSource
 
     private void WriteRecord(IBufferWriter<byte> output, RecordAddress address, uint flags)
     {
-        ReadOnlySpan<byte> bytes = _store.ReadBytes(address);
-        Span<byte> into = output.GetSpan(bytes.Length + 8);
-        BinaryPrimitives.WriteUInt32LittleEndian(into, (uint)bytes.Length | flags);
+        int length = _store.LengthOf(address);
+        Span<byte> into = output.GetSpan(length + 8);
+        BinaryPrimitives.WriteUInt32LittleEndian(into, (uint)length | flags);
         BinaryPrimitives.WriteUInt32LittleEndian(into[4..], RecordPages.SubOf(address));
-        bytes.CopyTo(into[8..]);
-        output.Advance(bytes.Length + 8);
+        _store.CopyTo(address, into[8..]);
+        output.Advance(length + 8);
     }
 
     private void WriteHeader(IBufferWriter<byte> output)
@@ -123,7 +123,7 @@ public sealed unsafe class CheckpointSource
             if (at >= 0 && !entry->Items[at].Address.IsTombstone)
             {
                 WriteRecord(output, entry->Items[at].Address, BaseFlag);
-                budget -= _store.ReadBytes(entry->Items[at].Address).Length;
+                budget -= _store.LengthOf(entry->Items[at].Address);
             }
 
             budget -= 16;
@@ -144,7 +144,7 @@ public sealed unsafe class CheckpointSource
 
             RecordAddress address = _store.Log[_position].Address;
             WriteRecord(output, address, address.IsTombstone ? TombstoneFlag : 0);
-            budget -= _store.ReadBytes(address).Length;
+            budget -= _store.LengthOf(address);
         }
 
         BinaryPrimitives.WriteUInt32LittleEndian(output.GetSpan(4), 0);

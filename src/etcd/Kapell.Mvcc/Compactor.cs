@@ -82,7 +82,7 @@ internal sealed unsafe class Compactor(RecordPages pages, KeyIndex index, Revisi
             LogItem item = log[_next];
 
             // The change's own record is still readable: only older records, or the change itself if it is a tombstone, are released below.
-            bool found = index.TryFind(KeyValueRecord.KeyOf(RecordPages.Read(item.Address)), out KeyCursor cursor);
+            bool found = index.TryFind(RecordPages.KeyOf(item.Address), out KeyCursor cursor);
             Check.That(found);
             KeyEntry* entry = index.At(cursor);
             bool buried = item.Address.IsTombstone && item.Main < _target;
@@ -138,14 +138,14 @@ internal sealed unsafe class Compactor(RecordPages pages, KeyIndex index, Revisi
 
     private void Move(RecordAddress from)
     {
-        ReadOnlySpan<byte> bytes = RecordPages.Read(from);
-        KeyValueRecord record = KeyValueRecord.Parse(bytes);
+        KeyValueRecord record = RecordPages.Parse(from);
         KeyEntry* entry = index.Find(record.Key);
         Check.That(entry != null);
         int at = KeyEntry.IndexOf(entry, new LogItem { Main = record.ModRevision, Address = from });
         RecordAddress old = entry->Items[at].Address;
-        RecordAddress moved = pages.Append(bytes.Length, RecordPages.SubOf(old), old.IsTombstone, out Span<byte> into);
-        bytes.CopyTo(into);
+        RecordAddress moved = pages.Append(RecordPages.LengthOf(old), RecordPages.SubOf(old), old.IsTombstone, out Span<byte> into);
+        RecordPages.CopyTo(old, into);
+        pages.Pack(moved);
         entry->Items[at].Address = moved;
         for (long position = log.LowerBound(record.ModRevision);
             position < log.End && log[position].Main == record.ModRevision;

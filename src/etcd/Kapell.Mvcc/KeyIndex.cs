@@ -35,7 +35,7 @@ internal sealed unsafe class KeyIndex : IDisposable
     public long Bytes { get; private set; }
 
     /// <summary>The bytes of an entry's key; valid until its newest record is released.</summary>
-    public static ReadOnlySpan<byte> Key(KeyEntry* entry) => KeyValueRecord.KeyOf(RecordPages.Read(entry->Newest.Address));
+    public static ReadOnlySpan<byte> Key(KeyEntry* entry) => RecordPages.KeyOf(entry->Newest.Address);
 
     public KeyEntry* Find(ReadOnlySpan<byte> key) => TryFind(key, out KeyCursor cursor) ? At(cursor) : null;
 

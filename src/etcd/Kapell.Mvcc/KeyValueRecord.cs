@@ -16,6 +16,8 @@ public readonly ref struct KeyValueRecord
     private const byte ValueTag = (5 << 3) | 2;
     private const byte LeaseTag = 6 << 3;
 
+    private readonly ReadOnlySpan<byte> _parsed; // Without the value if the record is packed.
+    private readonly ReadOnlySpan<byte> _value;
     private readonly int _valueFieldStart;
     private readonly int _valueFieldEnd;
 
@@ -23,9 +25,9 @@ public readonly ref struct KeyValueRecord
         ReadOnlySpan<byte> bytes, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, int valueFieldStart, int valueFieldEnd,
         long create, long mod, long version, long lease)
     {
-        Bytes = bytes;
+        _parsed = bytes;
         Key = key;
-        Value = value;
+        _value = value;
         _valueFieldStart = valueFieldStart;
         _valueFieldEnd = valueFieldEnd;
         CreateRevision = create;
@@ -34,14 +36,14 @@ public readonly ref struct KeyValueRecord
         Lease = lease;
     }
 
-    /// <summary>The whole encoded record.</summary>
-    public ReadOnlySpan<byte> Bytes { get; }
+    /// <summary>The whole encoded record. If the store has packed it, each call allocates.</summary>
+    public ReadOnlySpan<byte> Bytes => Packed == default ? _parsed : RecordPages.Read(Packed);
 
     /// <summary>The bytes of the key.</summary>
     public ReadOnlySpan<byte> Key { get; }
 
-    /// <summary>The bytes of the value; empty for a tombstone.</summary>
-    public ReadOnlySpan<byte> Value { get; }
+    /// <summary>The bytes of the value; empty for a tombstone. If the store has packed it, each call allocates.</summary>
+    public ReadOnlySpan<byte> Value => Packed == default ? _value : Parse(Bytes)._value;
 
     /// <summary>The revision at which the key was last created; zero for a tombstone.</summary>
     public long CreateRevision { get; }
@@ -56,13 +58,16 @@ public readonly ref struct KeyValueRecord
     public long Lease { get; }
 
     /// <summary>The encoded fields before the value. With <see cref="AfterValue"/> they form the record for a keys_only response.</summary>
-    public ReadOnlySpan<byte> BeforeValue => Bytes[.._valueFieldStart];
+    public ReadOnlySpan<byte> BeforeValue => _parsed[.._valueFieldStart];
 
     /// <summary>The encoded fields after the value.</summary>
-    public ReadOnlySpan<byte> AfterValue => Bytes[_valueFieldEnd..];
+    public ReadOnlySpan<byte> AfterValue => _parsed[_valueFieldEnd..];
 
     /// <summary>The encoded key field, with which every record begins.</summary>
-    public ReadOnlySpan<byte> KeyField => Bytes[..(1 + VarintSize((ulong)Key.Length) + Key.Length)];
+    public ReadOnlySpan<byte> KeyField => _parsed[..(1 + VarintSize((ulong)Key.Length) + Key.Length)];
+
+    /// <summary>The record's address if the store has packed it; otherwise the default.</summary>
+    internal RecordAddress Packed { get; init; }
 
     /// <summary>Extracts the key without parsing the rest. Only for records written by this type, whose first field is the key.</summary>
     internal static ReadOnlySpan<byte> KeyOf(ReadOnlySpan<byte> bytes)

@@ -61,14 +61,19 @@ public sealed unsafe class MvccStore : IDisposable
     /// <summary>The number of keys that exist at the current revision.</summary>
     public long LiveKeyCount => _index.LiveCount;
 
-    /// <summary>The bytes used by records and index entries, which count towards the quota.</summary>
-    public long LiveBytes => _pages.LiveBytes + _index.Bytes;
+    /// <summary>The bytes of whole records and index entries, which count towards the quota.</summary>
+    public long LiveBytes => RecordBytes + _index.Bytes;
 
-    /// <summary>The bytes allocated for record pages and index entries, including dead space.</summary>
-    public long AllocatedBytes => _pages.AllocatedBytes + _index.Bytes;
+    /// <summary>The same with the dead and the free space of the record pages.</summary>
+    public long AllocatedBytes => _pages.AllocatedBytes + SavedBytes + _index.Bytes;
+
+    /// <summary>The part of <see cref="LiveBytes"/> that takes no memory, because records are kept as deltas from similar ones.</summary>
+    public long SavedBytes => _pages.SavedBytes;
 
     /// <summary>The position in the revision log that the next change will get.</summary>
     public long LogEnd => _log.End;
+
+    private long RecordBytes => _pages.LiveBytes + SavedBytes;
 
     private uint NextSub => checked((uint)(_log.End - _firstPosition));
 
@@ -90,15 +95,21 @@ public sealed unsafe class MvccStore : IDisposable
         }
 
         long current = _restoredBytes + _grownBytes;
-        Check.That(current >= 0 && current <= _pages.LiveBytes);
-        return (current + (LiveKeyCount * IndexBytesPerKey), _pages.LiveBytes - current);
+        Check.That(current >= 0 && current <= RecordBytes);
+        return (current + (LiveKeyCount * IndexBytesPerKey), RecordBytes - current);
     }
 
     /// <summary>Parses the record at an address. The result is valid only until the store is next changed.</summary>
-    public KeyValueRecord Read(RecordAddress address) => KeyValueRecord.Parse(RecordPages.Read(address));
+    public KeyValueRecord Read(RecordAddress address) => RecordPages.Parse(address);
 
-    /// <summary>The encoded record at an address, valid only until the store is next changed.</summary>
+    /// <summary>The encoded record at an address, valid only until the store is next changed. May allocate.</summary>
     public ReadOnlySpan<byte> ReadBytes(RecordAddress address) => RecordPages.Read(address);
+
+    /// <summary>The length of the encoded record at an address.</summary>
+    public int LengthOf(RecordAddress address) => RecordPages.LengthOf(address);
+
+    /// <summary>Copies the encoded record at an address, without an allocation.</summary>
+    public void CopyTo(RecordAddress address, Span<byte> into) => RecordPages.CopyTo(address, into);
 
     /// <summary>Checks whether a revision can be read; zero or less means the current one.</summary>
     public RevisionStatus CheckRevision(long revision) =>
@@ -187,6 +198,7 @@ public sealed unsafe class MvccStore : IDisposable
         int size = KeyValueRecord.SizeOf(key.Length, value.Length, create, main, version, lease);
         RecordAddress address = _pages.Append(size, NextSub, tombstone: false, out Span<byte> into);
         KeyValueRecord.Write(into, key, value, create, main, version, lease);
+        _pages.Pack(address);
         _grownBytes += RecordPages.BytesOf(address);
         RevisionItem item = new() { Main = main, Address = address };
         if (known)
@@ -242,7 +254,7 @@ public sealed unsafe class MvccStore : IDisposable
             for (long position = _firstPosition; position < _log.End; position++)
             {
                 RecordAddress address = _log[position].Address;
-                Watchers.Publish(Read(address).Key, position, address.IsTombstone);
+                Watchers.Publish(RecordPages.KeyOf(address), position, address.IsTombstone);
             }
         }
 
@@ -446,6 +458,7 @@ public sealed unsafe class MvccStore : IDisposable
 
         RecordAddress address = _pages.Append(bytes.Length, sub, tombstone, out Span<byte> into);
         bytes.CopyTo(into);
+        _pages.Pack(address);
         RevisionItem item = new() { Main = record.ModRevision, Address = address };
         if (inLog)
         {

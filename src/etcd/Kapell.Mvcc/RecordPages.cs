@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.X86;
 using Kapell.Base;
 
@@ -5,9 +6,9 @@ namespace Kapell.Mvcc;
 
 /// <summary>
 /// Stores records in append-only pages of unmanaged memory. A page is freed when its last record is released; the compactor evacuates
-/// mostly dead pages in small steps (<see cref="FindSparse"/>, <see cref="Walk"/>). A record is its length (4 bytes, top bit set once it is
-/// dead), its sub-revision (4 bytes) and its bytes. Pages are 2 MiB-aligned and every record starts within the first 2 MiB of its page, so
-/// masking a record's address gives the page.
+/// mostly dead pages in small steps (<see cref="FindSparse"/>, <see cref="Walk"/>). A record is its length (4 bytes, whose top bits say if
+/// it is dead or packed), its sub-revision (4 bytes) and its bytes. Pages are 2 MiB-aligned and every record starts within the first 2 MiB
+/// of its page, so masking a record's address gives the page.
 /// </summary>
 /// <param name="beside">Runs a short task on another thread, to prefault new pages; null for no prefaulting.</param>
 internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : IDisposable
@@ -15,6 +16,8 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     private const int PageBytes = HugePages.Bytes;
     private const int HeaderBytes = 8;
     private const uint DeadBit = 0x8000_0000;
+    private const uint PackedBit = 0x4000_0000;
+    private const uint LengthBits = PackedBit - 1;
     private const int CacheLineBytes = 64;
 
     /// <summary>Below this size a store uses ordinary pages, because most of a huge page would be wasted.</summary>
@@ -36,6 +39,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     private readonly List<nint> _pages = [];
     private readonly Stack<int> _freeSlots = new();
     private readonly Stack<nint> _spare = new();
+    private readonly RecordPacker _packer = new();
     private readonly PagePrefaulter? _ahead = beside == null ? null : new PagePrefaulter(beside);
     private Page* _current;
     private int _readyWanted = ReadyInService;
@@ -46,6 +50,9 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
 
     /// <summary>The bytes of records that have not been released.</summary>
     public long LiveBytes { get; private set; }
+
+    /// <summary>The bytes by which those records would be longer if none were packed.</summary>
+    public long SavedBytes { get; private set; }
 
     /// <summary>The bytes allocated from the system, except for the few prefaulted pages.</summary>
     public long AllocatedBytes => _openBytes + ((long)_spare.Count * PageBytes);
@@ -59,12 +66,47 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
         _ahead?.Keep(ReadyInService);
     }
 
+    public static ReadOnlySpan<byte> KeyOf(RecordAddress address) => KeyValueRecord.KeyOf(Stored(address));
+
+    public static KeyValueRecord Parse(RecordAddress address) => IsPacked(address)
+        ? KeyValueRecord.Parse(new PackedRecord(Stored(address)).Head) with { Packed = address }
+        : KeyValueRecord.Parse(Stored(address));
+
+    /// <summary>The whole record. Allocates if it is packed.</summary>
     public static ReadOnlySpan<byte> Read(RecordAddress address)
     {
-        byte* record = address.Record;
-        uint length = *(uint*)record;
-        Check.That(length < DeadBit);
-        return new ReadOnlySpan<byte>(record + HeaderBytes, (int)length);
+        if (!IsPacked(address))
+        {
+            return Stored(address);
+        }
+
+        byte[] whole = GC.AllocateUninitializedArray<byte>(LengthOf(address));
+        CopyTo(address, whole);
+        return whole;
+    }
+
+    /// <summary>The length of the whole record.</summary>
+    public static int LengthOf(RecordAddress address) =>
+        IsPacked(address) ? new PackedRecord(Stored(address)).WholeLength : Stored(address).Length;
+
+    public static void CopyTo(RecordAddress address, Span<byte> into)
+    {
+        if (!IsPacked(address))
+        {
+            Stored(address).CopyTo(into);
+            return;
+        }
+
+        PackedRecord packed = new(Stored(address));
+        packed.Unpack(ModelAt(new ReadOnlySpan<byte>(PageOf(address), OffsetOf(address)), packed.Model), into);
+    }
+
+    /// <summary>The bytes of a whole record of the page, which may be dead.</summary>
+    public static ReadOnlySpan<byte> ModelAt(ReadOnlySpan<byte> page, int offset)
+    {
+        uint header = MemoryMarshal.Read<uint>(page[offset..]);
+        Check.That((header & PackedBit) == 0);
+        return page.Slice(offset + HeaderBytes, (int)(header & LengthBits));
     }
 
     /// <summary>Prefetches a record into the CPU cache, so the cache misses of several records overlap.</summary>
@@ -77,8 +119,8 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
         }
     }
 
-    /// <summary>The record's share of <see cref="LiveBytes"/>.</summary>
-    public static int BytesOf(RecordAddress address) => SizeOf(Read(address).Length);
+    /// <summary>The record's share of <see cref="LiveBytes"/> and <see cref="SavedBytes"/>.</summary>
+    public static int BytesOf(RecordAddress address) => SizeOf(LengthOf(address));
 
     public static uint SubOf(RecordAddress address) => *(uint*)(address.Record + 4);
 
@@ -90,7 +132,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
         {
             byte* record = (byte*)page + walk.Offset;
             uint header = *(uint*)record;
-            walk.Offset += SizeOf((int)(header & ~DeadBit));
+            walk.Offset += SizeOf((int)(header & LengthBits));
             if (header < DeadBit)
             {
                 address = new RecordAddress(record, tombstone: false);
@@ -105,7 +147,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     /// <param name="sub">The sub-revision: the index of this change within its revision.</param>
     public RecordAddress Append(int length, uint sub, bool tombstone, out Span<byte> into)
     {
-        Check.That(length > 0);
+        Check.That(length > 0 && length <= LengthBits);
         int needed = SizeOf(length);
         if (_current == null || _current->Capacity - _current->Used < needed)
         {
@@ -113,23 +155,40 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
         }
 
         byte* record = (byte*)_current + _current->Used;
-        _current->Used += needed;
-        _usedBytes += needed;
-        _current->LiveBytes += needed;
-        LiveBytes += needed;
+        Grow(needed);
         *(int*)record = length;
         *(uint*)(record + 4) = sub;
         into = new Span<byte>(record + HeaderBytes, length);
         return new RecordAddress(record, tombstone);
     }
 
+    /// <summary>Packs the record that was appended last, once its bytes are written. Its address stays the same.</summary>
+    public void Pack(RecordAddress last)
+    {
+        int length = Stored(last).Length;
+        if (length < RecordPacker.ValueBytesMin)
+        {
+            return;
+        }
+
+        int offset = OffsetOf(last);
+        Check.That(!IsPacked(last) && PageOf(last) == _current && offset + SizeOf(length) == _current->Used);
+        int packed = _packer.Pack(new ReadOnlySpan<byte>(_current, offset), offset, new Span<byte>(last.Record + HeaderBytes, length));
+        if (packed < length)
+        {
+            *(uint*)last.Record = (uint)packed | PackedBit;
+            int saved = SizeOf(length) - SizeOf(packed);
+            SavedBytes += saved;
+            Grow(-saved);
+        }
+    }
+
     public void Release(RecordAddress address)
     {
         Page* page = PageOf(address);
-        uint* header = (uint*)address.Record;
-        Check.That(*header < DeadBit);
-        int bytes = SizeOf((int)*header);
-        *header |= DeadBit;
+        int bytes = SizeOf(Stored(address).Length);
+        SavedBytes -= BytesOf(address) - bytes;
+        *(uint*)address.Record |= DeadBit;
         page->LiveBytes -= bytes;
         LiveBytes -= bytes;
         if (page->LiveBytes == 0 && page != _current)
@@ -182,12 +241,33 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
         _pages.Clear();
         _freeSlots.Clear();
         _current = null;
+        SavedBytes = 0;
     }
 
     private static Page* PageOf(RecordAddress address) => (Page*)((nuint)address.Record & ~(nuint)(PageBytes - 1));
 
+    private static int OffsetOf(RecordAddress address) => (int)((nuint)address.Record & (PageBytes - 1));
+
+    private static bool IsPacked(RecordAddress address) => (*(uint*)address.Record & PackedBit) != 0;
+
+    /// <summary>The bytes of a live record as they stand in the page.</summary>
+    private static ReadOnlySpan<byte> Stored(RecordAddress address)
+    {
+        uint header = *(uint*)address.Record;
+        Check.That(header < DeadBit);
+        return new ReadOnlySpan<byte>(address.Record + HeaderBytes, (int)(header & LengthBits));
+    }
+
     /// <summary>The size of a record with its header, rounded up to 4 bytes so that headers stay aligned.</summary>
     private static int SizeOf(int length) => (length + HeaderBytes + 3) & ~3;
+
+    private void Grow(int bytes)
+    {
+        _current->Used += bytes;
+        _usedBytes += bytes;
+        _current->LiveBytes += bytes;
+        LiveBytes += bytes;
+    }
 
     private void OpenPage(int needed)
     {
@@ -209,6 +289,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
 
         page->Slot = slot;
         _current = page;
+        _packer.BeginPage();
         if (before != null && before->LiveBytes == 0)
         {
             ClosePage(before);

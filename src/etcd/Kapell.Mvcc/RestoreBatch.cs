@@ -161,7 +161,7 @@ internal sealed class RestoreBatch(KeyIndex index, Func<Action, Task> beside)
         public ulong Head;
         public RevisionItem Item;
 
-        public readonly ReadOnlySpan<byte> Key => KeyValueRecord.KeyOf(RecordPages.Read(Item.Address));
+        public readonly ReadOnlySpan<byte> Key => RecordPages.KeyOf(Item.Address);
 
         public readonly int CompareRevision(in Change other) => Item.Main != other.Item.Main
             ? Item.Main.CompareTo(other.Item.Main)

@@ -165,6 +165,6 @@ public sealed unsafe class RevisionSource : IDisposable
     {
         KeyValueRecord record = _store.Read(address);
         sink(new RevisionKey(main, RecordPages.SubOf(address), address.IsTombstone), record);
-        return record.Bytes.Length + EntryCost;
+        return _store.LengthOf(address) + EntryCost;
     }
 }

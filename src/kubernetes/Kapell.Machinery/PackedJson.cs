@@ -1,4 +1,5 @@
 using System.Buffers;
+using Kapell.Base;
 
 namespace Kapell.Machinery;
 

@@ -87,7 +87,7 @@ internal static class ReplyEncoder
             }
             else
             {
-                writer.Nested(2, store.ReadBytes(address));
+                store.CopyTo(address, writer.Room(2, store.LengthOf(address)));
             }
         }
     }

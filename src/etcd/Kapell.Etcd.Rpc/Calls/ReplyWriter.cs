@@ -88,11 +88,14 @@ public sealed class ReplyWriter(int capacity = 256, int bytesMax = ReplyWriter.A
     }
 
     /// <summary>Writes an already encoded message as a field, even if it is empty.</summary>
-    public void Nested(int field, ReadOnlySpan<byte> encoded)
+    public void Nested(int field, ReadOnlySpan<byte> encoded) => encoded.CopyTo(Room(field, encoded.Length));
+
+    /// <summary>Adds a field of this length, and returns its bytes, which the caller must fill before the next write.</summary>
+    public Span<byte> Room(int field, int length)
     {
-        Prefix(field, encoded.Length);
-        encoded.CopyTo(_buffer.AsSpan(_at));
-        _at += encoded.Length;
+        Prefix(field, length);
+        _at += length;
+        return _buffer.AsSpan(_at - length, length);
     }
 
     /// <summary>Writes an already encoded message, given in two parts, as one field.</summary>

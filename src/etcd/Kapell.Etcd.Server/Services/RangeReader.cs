@@ -154,7 +154,7 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
         long size = EstimateMin;
         InPieces(result, i => size += request.KeysOnly
             ? store.Read(result.Records[i]).Key.Length + KeyOverhead
-            : store.ReadBytes(result.Records[i]).Length + PairOverhead);
+            : store.LengthOf(result.Records[i]) + PairOverhead);
         if (size > Array.MaxLength)
         {
             throw new RpcException(new Status(StatusCode.ResourceExhausted,
@@ -220,7 +220,7 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
             return EstimateMin;
         }
 
-        long first = request.KeysOnly ? EstimateMin : store.ReadBytes(result.Records[0]).Length + PairOverhead;
+        long first = request.KeysOnly ? EstimateMin : store.LengthOf(result.Records[0]) + PairOverhead;
         return (int)Math.Min(EstimateMin + (first * result.Records.Count), int.MaxValue);
     }
 }

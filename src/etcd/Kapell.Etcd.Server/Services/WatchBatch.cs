@@ -80,10 +80,10 @@ internal static class WatchBatch
     {
         int mark = writer.Begin(11);
         writer.Flag(1, address.IsTombstone);
-        writer.Nested(2, store.ReadBytes(address));
+        store.CopyTo(address, writer.Room(2, store.LengthOf(address)));
         if (previous is { } before)
         {
-            writer.Nested(3, store.ReadBytes(before));
+            store.CopyTo(before, writer.Room(3, store.LengthOf(before)));
         }
 
         writer.End(mark);
@@ -102,5 +102,5 @@ internal static class WatchBatch
     }
 
     private static int SizeOf(MvccStore store, RecordAddress address, RecordAddress? previous) =>
-        32 + store.ReadBytes(address).Length + (previous is { } before ? store.ReadBytes(before).Length : 0);
+        32 + store.LengthOf(address) + (previous is { } before ? store.LengthOf(before) : 0);
 }

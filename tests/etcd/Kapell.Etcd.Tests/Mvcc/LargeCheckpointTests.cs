@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using Kapell.Base;
 using Kapell.Mvcc;
 using Xunit;
 
@@ -59,11 +60,5 @@ public sealed class LargeCheckpointTests
         return store;
     }
 
-    private static byte[] Value(int of)
-    {
-        byte[] value = new byte[ValueBytes];
-        BinaryPrimitives.WriteInt32BigEndian(value, of);
-        value[^1] = (byte)of;
-        return value;
-    }
+    private static byte[] Value(int of) => new Prng((ulong)of).Fill(new byte[ValueBytes]);
 }

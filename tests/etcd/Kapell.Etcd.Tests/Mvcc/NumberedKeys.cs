@@ -1,4 +1,6 @@
 using System.Buffers.Binary;
+using System.Runtime.InteropServices;
+using Kapell.Base;
 using Kapell.Mvcc;
 using Xunit;
 
@@ -12,6 +14,17 @@ internal static class NumberedKeys
         byte[] bytes = new byte[8];
         BinaryPrimitives.WriteInt64BigEndian(bytes, number);
         return bytes;
+    }
+
+    /// <summary>Fills a value with random bytes, which the store cannot pack.</summary>
+    public static byte[] Fill(this Prng prng, byte[] value)
+    {
+        foreach (ref ulong word in MemoryMarshal.Cast<byte, ulong>(value.AsSpan()))
+        {
+            word = prng.NextUInt64();
+        }
+
+        return value;
     }
 
     public static void PutNumber(this MvccStore store, int number, byte[] value)

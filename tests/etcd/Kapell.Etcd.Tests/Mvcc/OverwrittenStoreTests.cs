@@ -17,13 +17,13 @@ public sealed class OverwrittenStoreTests
     [Fact]
     public void Memory_is_reclaimed_from_mostly_live_pages_too()
     {
-        Prng prng = new(1);
+        Prng prng = new(1), content = new(2);
         byte[] value = new byte[1000];
         int[] newest = new int[Keys];
         using MvccStore store = new();
         for (int key = 0; key < Keys; key++)
         {
-            Put(store, key, value, 0);
+            Put(store, key, content.Fill(value), 0);
         }
 
         long filled = store.AllocatedBytes;
@@ -33,7 +33,7 @@ public sealed class OverwrittenStoreTests
             {
                 int key = prng.NextInt(0, Keys);
                 newest[key] = (round * WritesARound) + i;
-                Put(store, key, value, newest[key]);
+                Put(store, key, content.Fill(value), newest[key]);
             }
 
             // The first round leaves too few dead records to be worth evacuating pages.

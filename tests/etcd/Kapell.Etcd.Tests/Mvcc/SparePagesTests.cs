@@ -29,7 +29,7 @@ public sealed class SparePagesTests
         byte[] value = new byte[1000];
         for (int key = 0; key < Keys; key++)
         {
-            store.PutNumber(key, value);
+            store.PutNumber(key, new Prng((ulong)key).Fill(value));
         }
 
         Assert.InRange(pieces, 10, int.MaxValue);
@@ -57,7 +57,7 @@ public sealed class SparePagesTests
         byte[] value = new byte[1000];
         for (int key = 0; key < Keys; key++)
         {
-            store.PutNumber(key, value);
+            store.PutNumber(key, new Prng((ulong)key).Fill(value));
         }
 
         store.BeginWrite();
@@ -71,7 +71,7 @@ public sealed class SparePagesTests
     {
         for (int i = 0; i < WritesARound; i++)
         {
-            store.PutNumber(prng.NextInt(0, Keys), value);
+            store.PutNumber(prng.NextInt(0, Keys), new Prng((ulong)store.Revision).Fill(value));
         }
 
         store.CompactWhole();

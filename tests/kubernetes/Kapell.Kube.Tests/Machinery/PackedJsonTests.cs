@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Text;
 using CsCheck;
+using Kapell.Base;
 using Kapell.Machinery;
 using Xunit;
 

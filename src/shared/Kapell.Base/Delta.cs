@@ -2,7 +2,7 @@ using System.Buffers;
 using System.Numerics;
 using System.Runtime.InteropServices;
 
-namespace Kapell.Machinery;
+namespace Kapell.Base;
 
 /// <summary>
 /// Encodes bytes as copies from a model and the literal bytes between them. A delta is a sequence of: the number of literal bytes, those
