@@ -80,8 +80,14 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
 
     private async Task JudgeDependentsAsync(NodeState owner, CancellationToken cancellation)
     {
-        foreach (string uid in owner.Dependents.Select(static d => d.Uid).Where(uid => collector.Node(uid) is { IsBeingDeleted: false }))
+        foreach (string uid in owner.Dependents.Select(static d => d.Uid))
         {
+            // A dependent that broke a cycle has released this owner. Upstream then keeps it for as long as the owner stays.
+            if (collector.Node(uid) is not { IsBeingDeleted: false } dependent || MayBeInCycle(dependent))
+            {
+                continue;
+            }
+
             try
             {
                 await ReconcileAsync(uid, cancellation);
@@ -123,7 +129,7 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
         if (states.ContainsValue(OwnerState.WaitsForDependents) && node.Dependents.Count > 0)
         {
             // An ownership cycle in foreground deletion would deadlock: break it by clearing this object's blockOwnerDeletion.
-            if (node.Dependents.Any(d => collector.Node(d.Uid) is { IsDeletingDependents: true }))
+            if (MayBeInCycle(node))
             {
                 await UnblockAsync(resource.Resource, live, cancellation);
             }
@@ -137,6 +143,8 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
             : finalizers.Contains(OwnerGraph.ForegroundFinalizer) ? "Foreground" : "Background";
         await DeleteAsync(resource.Resource, live, policy, cancellation);
     }
+
+    private bool MayBeInCycle(NodeState node) => node.Dependents.Any(d => collector.Node(d.Uid) is { IsDeletingDependents: true });
 
     private async Task<OwnerState> StateOfAsync(OwnerReference r, string ns, CancellationToken cancellation)
     {
