@@ -15,6 +15,10 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
     private static readonly (ProbeKind Kind, string Field)[] Kinds =
         [(ProbeKind.Startup, "startupProbe"), (ProbeKind.Liveness, "livenessProbe"), (ProbeKind.Readiness, "readinessProbe")];
 
+    // The first probe follows a container's start at once, when few programs listen yet. Upstream's first two come about a second and two
+    // seconds later, with its relist and the next sync. So an early failure of readiness must not cost a whole period.
+    private static readonly TimeSpan Early = TimeSpan.FromSeconds(2), EarlyPeriod = TimeSpan.FromSeconds(1);
+
     private readonly ConcurrentDictionary<string, ContainerProbes> _containers = new(StringComparer.Ordinal);
 
     /// <summary>The probe metrics of all running containers.</summary>
@@ -115,7 +119,9 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
                 }
 
                 // The period is measured from the start of one probe to the start of the next.
-                await time.DelayAsync(period - time.GetElapsedTime(begun), stop);
+                TimeSpan age = time.GetUtcNow() - target.Info.StartedAt;
+                bool failedEarly = kind == ProbeKind.Readiness && result == false && age >= TimeSpan.Zero && age < Early;
+                await time.DelayAsync((failedEarly ? EarlyPeriod : period) - time.GetElapsedTime(begun), stop);
             }
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)

@@ -15,12 +15,28 @@ public sealed class ProbeTimesTests
     {
         SteppedClock clock = new();
         TestLog log = new();
-        SlowHandlers handlers = new(clock);
+        TimedHandlers handlers = new(clock, TimeSpan.FromSeconds(4), succeeds: true);
         ProbeManager probes = new(handlers, new KubeletEvents(null, "n1", log), clock, log);
         Pod pod = PodFixtures.Simple(extra: ""","readinessProbe":{"exec":{},"periodSeconds":10,"timeoutSeconds":5}""");
         probes.Ensure(pod, pod.Containers[0], PodFixtures.Running("a"), "10.0.0.2", readyBefore: false, () => { });
         await clock.UntilAsync(() => handlers.Begun.Count == 4);
         Assert.All(handlers.Begun.Zip(handlers.Begun.Skip(1)), p => Assert.InRange((p.Second - p.First).TotalSeconds, 9.8, 10.4));
+        await probes.StopAllAsync();
+    }
+
+    [Theory]
+    [InlineData("readinessProbe", new[] { 1, 1, 10 })]
+    [InlineData("livenessProbe", new[] { 10, 10, 10 })]
+    public async Task Only_readiness_is_asked_again_soon_after_a_failure_at_the_start(string probe, int[] pauses)
+    {
+        SteppedClock clock = new();
+        TestLog log = new();
+        TimedHandlers handlers = new(clock, TimeSpan.Zero, succeeds: false);
+        ProbeManager probes = new(handlers, new KubeletEvents(null, "n1", log), clock, log);
+        Pod pod = PodFixtures.Simple(extra: $$""","{{probe}}":{"exec":{},"failureThreshold":9}""");
+        probes.Ensure(pod, pod.Containers[0], PodFixtures.Running("a") with { StartedAt = clock.GetUtcNow() }, "", false, () => { });
+        await clock.UntilAsync(() => handlers.Begun.Count == 4);
+        Assert.Equal(pauses, handlers.Begun.Zip(handlers.Begun.Skip(1), static (a, b) => (int)Math.Round((b - a).TotalSeconds)));
         await probes.StopAllAsync();
     }
 
@@ -40,7 +56,7 @@ public sealed class ProbeTimesTests
         Assert.InRange((kubelet.Clock.GetUtcNow() - asked).TotalSeconds, grace - 0.5, grace + 3);
     }
 
-    private sealed class SlowHandlers(TimeProvider time) : IHandlers
+    private sealed class TimedHandlers(TimeProvider time, TimeSpan takes, bool succeeds) : IHandlers
     {
         public List<DateTimeOffset> Begun { get; } = [];
 
@@ -49,8 +65,8 @@ public sealed class ProbeTimesTests
             CancellationToken cancellation)
         {
             Begun.Add(time.GetUtcNow());
-            await Task.Delay(TimeSpan.FromSeconds(4), time, cancellation);
-            return new HandlerResult(true, "");
+            await Task.Delay(takes, time, cancellation);
+            return new HandlerResult(succeeds, "");
         }
 
         public void Dispose()
