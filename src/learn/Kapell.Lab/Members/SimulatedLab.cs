@@ -30,6 +30,9 @@ public sealed class SimulatedLab(LabPlan plan, TimeProvider time) : ILab
 
     private string Data => Path.Combine(plan.Folder, Server);
 
+    /// <summary>A folder in which the program has the name <c>kapell</c>, whatever its own file is called.</summary>
+    private string Programs => Path.Combine(plan.Folder, "bin");
+
     private string Api => $"https://127.0.0.1:{_firstPort}";
 
     private EtcdClientOptions Store => new()
@@ -44,6 +47,7 @@ public sealed class SimulatedLab(LabPlan plan, TimeProvider time) : ILab
     /// <inheritdoc/>
     public async Task StartAsync(IProgress<string> progress, CancellationToken cancellation)
     {
+        File.CreateSymbolicLink(Path.Combine(Directory.CreateDirectory(Programs).FullName, "kapell"), plan.Executable);
         _firstPort = MemberPorts.FindRange(PortCount);
         progress.Report($"the nodes {Server} and node1 are simulated: pods are scheduled and seem to run, but no container starts");
         foreach (string name in Machines)
@@ -135,7 +139,7 @@ public sealed class SimulatedLab(LabPlan plan, TimeProvider time) : ILab
         if (name is not null)
         {
             _ = Known(name);
-            variables["PATH"] = Path.GetDirectoryName(plan.Executable)!; // a program is never a root folder
+            variables["PATH"] = Programs;
         }
 
         return new LabShell([], variables);
