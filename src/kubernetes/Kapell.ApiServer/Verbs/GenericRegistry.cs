@@ -59,7 +59,7 @@ internal sealed class GenericRegistry(
     public async Task<(StoredObject Object, bool Created)> UpdateAsync(VerbRequest request, bool createIfAbsent, Produce produce)
     {
         ResourceDefinition definition = request.Definition;
-        // The cached object may be stale, so a failure on it is retried once with the object from etcd.
+        // The cached object may be stale, so a failure on it is retried once if etcd has another.
         // Kubernetes: apiserver/pkg/storage/etcd3/store.go origStateIsCurrent
         // A dry run has no compare-and-swap that would prove the cached object current.
         StoredObject? current = request.DryRun ? null : mirror.Checked(definition)?.Get(EtcdStorage.KeyOf(request.Namespace, request.Name));
@@ -91,6 +91,8 @@ internal sealed class GenericRegistry(
                 return (await CreateAsync(request, wanted), true);
             }
 
+            StoredObject tried = current;
+            StatusException? refusal = null;
             try
             {
                 StoredObject view = current.ViewFor(definition);
@@ -116,13 +118,23 @@ internal sealed class GenericRegistry(
                     continue;
                 }
             }
-            catch (StatusException) when (stale)
+            catch (StatusException e) when (stale)
             {
-                // The failure was based on the cached object: retry below with the one from etcd.
+                refusal = e;
             }
 
+            // The refusal or the no-op was based on the cached object, and stands only if etcd has the same.
             current = await storage.GetAsync(definition, request.Namespace, request.Name, request.Cancel);
             stale = false;
+            if (current is { IsStale: false } && current.Json.AsSpan().SequenceEqual(tried.Json))
+            {
+                if (refusal is not null)
+                {
+                    throw refusal;
+                }
+
+                return (current.ViewFor(definition), false);
+            }
         }
     }
 
