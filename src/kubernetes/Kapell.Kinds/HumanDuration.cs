@@ -41,8 +41,8 @@ public static class HumanDuration
     public static string Age(JsonElement anObject, DateTimeOffset now) => Since(anObject.Get("metadata").Text("creationTimestamp"), now);
 
     /// <summary>Parses a timestamp and converts it to UTC; one without an offset is taken as UTC.</summary>
-    public static bool TryParse(string time, out DateTimeOffset value) =>
-        DateTimeOffset.TryParse(time, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal | DateTimeStyles.AdjustToUniversal,
+    public static bool TryParse(string time, out DateTimeOffset value) => KubeTime.TryParse(time, out value)
+        || DateTimeOffset.TryParse(time, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal | DateTimeStyles.AdjustToUniversal,
             out value);
 
     private static string Pair(long big, string bigUnit, long small, string smallUnit) =>

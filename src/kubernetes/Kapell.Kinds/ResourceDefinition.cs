@@ -185,6 +185,9 @@ public sealed record ResourceDefinition
     /// <summary>Builds a table row from the object and the current time: one cell per column, each a string, long or null.</summary>
     public Func<JsonElement, DateTimeOffset, object?[]>? Row { get; init; }
 
+    /// <summary>Builds the same row from unparsed JSON, for a kind whose lists are long.</summary>
+    internal Func<ReadOnlySpan<byte>, DateTimeOffset, object?[]>? RawRow { get; init; }
+
     /// <summary>Converts a stored object to this version in place, for example a core Event to events.k8s.io.</summary>
     public Action<JsonObject>? FromStorage { get; init; }
 

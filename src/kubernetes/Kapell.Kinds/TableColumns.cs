@@ -45,6 +45,23 @@ internal static class TableColumns
         object?[] cells = definition.Row is { } row && definition.Columns is not null
             ? row(obj, now)
             : [obj.Get("metadata").Text("name"), HumanDuration.Age(obj, now)];
+        return ToJson(cells);
+    }
+
+    public static JsonArray Cells(ResourceDefinition definition, ReadOnlySpan<byte> json, DateTimeOffset now)
+    {
+        if (definition.RawRow is { } row)
+        {
+            return ToJson(row(json, now));
+        }
+
+        // Only a custom column can show managedFields.
+        KubeObject whole = KubeObject.Sharing(json.ToArray());
+        return Cells(definition, definition.Custom is null ? whole.WithoutManagedFields().Root : whole.Root, now);
+    }
+
+    private static JsonArray ToJson(object?[] cells)
+    {
         JsonArray json = [];
         foreach (object? cell in cells)
         {

@@ -29,7 +29,11 @@ public readonly struct Quantity : IComparable<Quantity>, IEquatable<Quantity>
     private const int ExponentGapMax = 4096;
 
     private const int NanoExponent = -9;
+    private const int RecentLengthMax = 32;
     private static readonly BigInteger BinaryMax = long.MaxValue;
+
+    // A cluster has few distinct amounts, and parses those of a pod many times. By hash; a collision replaces the entry.
+    private static readonly Parsed?[] Recent = new Parsed?[256];
 
     private readonly BigInteger _mantissa;
     private readonly int _exponent;
@@ -83,6 +87,24 @@ public readonly struct Quantity : IComparable<Quantity>, IEquatable<Quantity>
 
     /// <summary>Parses a quantity; returns false with upstream's message in <paramref name="error"/> if it is malformed.</summary>
     public static bool TryParse(string? text, out Quantity quantity, out string error)
+    {
+        ref Parsed? slot = ref Recent[(uint)(text ?? "").GetHashCode(StringComparison.Ordinal) % Recent.Length];
+        if (slot is { } known && known.Text == text)
+        {
+            (quantity, error) = (known.Quantity, "");
+            return true;
+        }
+
+        bool isValid = TryParseNew(text, out quantity, out error);
+        if (isValid && text is { Length: <= RecentLengthMax })
+        {
+            slot = new Parsed(text, quantity);
+        }
+
+        return isValid;
+    }
+
+    private static bool TryParseNew(string? text, out Quantity quantity, out string error)
     {
         quantity = default;
         if (!QuantityText.TrySplit(text ?? "", out QuantityText.Parts parts))
@@ -334,4 +356,6 @@ public readonly struct Quantity : IComparable<Quantity>, IEquatable<Quantity>
         text = whole.ToString(CultureInfo.InvariantCulture) + QuantityText.BinarySuffix(power);
         return true;
     }
+
+    private sealed record Parsed(string Text, Quantity Quantity);
 }

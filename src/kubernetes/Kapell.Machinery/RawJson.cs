@@ -8,10 +8,11 @@ namespace Kapell.Machinery;
 
 /// <summary>
 /// A cursor over the members of an object or the items of an array in JSON that is known to be valid (<see cref="Validate"/>). It skips a
-/// value by its brackets, sixteen bytes at a time, and allocates nothing. Any other value has no members.
+/// value by its brackets, 64 bytes at a time, and allocates nothing. Any other value has no members.
 /// </summary>
 internal ref struct RawJson
 {
+    private const int Block = 64;
     private readonly ReadOnlySpan<byte> _json;
     private readonly bool _isObject;
     private int _nameEnd;
@@ -129,51 +130,76 @@ internal ref struct RawJson
 
     private static int EndOfBrackets(ReadOnlySpan<byte> json, int at)
     {
-        [MethodImpl(MethodImplOptions.AggressiveInlining)]
-        static uint Bits(Vector128<byte> block, char wanted) =>
-            Vector128.Equals(block, Vector128.Create((byte)wanted)).ExtractMostSignificantBits();
-
-        const int Block = 16;
         const byte CaseBit = 0x20; // turns a square bracket into a curly one
-        bool isInText = false;
-        for (int depth = 1; ;)
+        Span<byte> padded = stackalloc byte[Block];
+        ulong beginsInText = 0, beginsEscaped = 0;
+        for (int depth = 1; ; at += Block)
         {
-            // An escaped backslash, or an escape that crosses the block's end, is left to the loop below.
-            if (at + Block <= json.Length && Vector128.Create(json.Slice(at, Block)) is var block
-                && Bits(block, '\\') is var escapes && (escapes & ((escapes << 1) | (1 << (Block - 1)))) == 0)
+            scoped ReadOnlySpan<byte> block = json[at..];
+            if (block.Length < Block)
             {
-                // The prefix XOR of the quotes has a bit for each byte inside a string.
-                uint text = (Bits(block, '"') & ~(escapes << 1)) ^ (isInText ? 1u : 0);
-                text ^= text << 1;
-                text ^= text << 2;
-                text ^= text << 4;
-                text ^= text << 8;
-                block |= Vector128.Create(CaseBit);
-                uint opening = Bits(block, '{') & ~text;
-                for (uint closing = Bits(block, '}') & ~text; closing != 0; closing &= closing - 1)
-                {
-                    int place = BitOperations.TrailingZeroCount(closing);
-                    if (--depth + BitOperations.PopCount(opening & ((1u << place) - 1)) == 0)
-                    {
-                        return at + place + 1;
-                    }
-                }
-
-                (depth, isInText, at) = (depth + BitOperations.PopCount(opening), (text & (1 << (Block - 1))) != 0, at + Block);
-                continue;
+                block.CopyTo(padded);
+                block = padded;
             }
 
-            for (int end = at + Block; at < end; at++)
+            // The prefix XOR of the quotes has a bit for each byte inside a string.
+            ulong text = (Bits(block, '"') & ~Escaped(Bits(block, '\\'), ref beginsEscaped)) ^ beginsInText;
+            text ^= text << 1;
+            text ^= text << 2;
+            text ^= text << 4;
+            text ^= text << 8;
+            text ^= text << 16;
+            text ^= text << 32;
+            beginsInText = text >> (Block - 1);
+
+            // The closing brackets are looked at one by one only while enough of them are left to end the value.
+            ulong opening = Bits(block, '{', CaseBit) & ~text, closing = Bits(block, '}', CaseBit) & ~text;
+            for (; BitOperations.PopCount(closing) >= depth; closing &= closing - 1)
             {
-                byte next = json[at];
-                isInText ^= next == '"';
-                at += next == '\\' ? 1 : 0;
-                if (!isInText && (depth += (next | CaseBit) switch { '{' => 1, '}' => -1, _ => 0 }) == 0)
+                int place = BitOperations.TrailingZeroCount(closing);
+                ulong before = (1ul << place) - 1;
+                depth += BitOperations.PopCount(opening & before) - 1;
+                opening &= ~before;
+                if (depth == 0)
                 {
-                    return at + 1;
+                    return at + place + 1;
                 }
             }
+
+            depth += BitOperations.PopCount(opening) - BitOperations.PopCount(closing);
         }
+    }
+
+    /// <summary>Returns a bit for each byte of a block that a backslash escapes.</summary>
+    /// <param name="first">1 if the block's first byte is escaped; afterwards the same for the next block.</param>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static ulong Escaped(ulong backslashes, ref ulong first)
+    {
+        ulong escaped = first;
+        first = 0;
+        while ((backslashes &= ~escaped) != 0)
+        {
+            ulong lowest = backslashes & ~(backslashes - 1);
+            escaped |= lowest << 1;
+            first = lowest >> (Block - 1);
+            backslashes ^= lowest;
+        }
+
+        return escaped;
+    }
+
+    /// <summary>Returns a bit for each byte of a block that is the wanted one, once the ignored bits are set.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static ulong Bits(ReadOnlySpan<byte> block, char wanted, byte ignored = 0)
+    {
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
+        static ulong Quarter(ReadOnlySpan<byte> bytes, Vector128<byte> wanted, Vector128<byte> ignored) =>
+            Vector128.Equals(Vector128.Create(bytes) | ignored, wanted).ExtractMostSignificantBits();
+
+        Vector128<byte> all = Vector128.Create((byte)wanted), set = Vector128.Create(ignored);
+        block = block[..Block];
+        return Quarter(block, all, set) | (Quarter(block[16..], all, set) << 16)
+            | (Quarter(block[32..], all, set) << 32) | (Quarter(block[48..], all, set) << 48);
     }
 
     private readonly int SkipSeparators(int at)

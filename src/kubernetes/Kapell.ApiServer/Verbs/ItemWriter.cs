@@ -222,11 +222,11 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
 
     private void TableRow(IBufferWriter<byte> to, StoredObject stored)
     {
-        // Only a custom column can show managedFields.
-        byte[] json = stored.Json;
-        KubeObject shown = definition.Custom is null ? KubeObject.Sharing(json).WithoutManagedFields() : KubeObject.Sharing(json);
+        using PooledBuffer unpacked = new(stored.Packed.Length);
+        stored.Packed.WriteTo(unpacked);
+        ReadOnlySpan<byte> json = unpacked.Written.Span;
         to.Write("{\"cells\":"u8);
-        to.Write(JsonBytes.Of(TableColumns.Cells(definition, shown.Root, now())));
+        to.Write(JsonBytes.Of(TableColumns.Cells(definition, json, now())));
         if (includeObject == "Object")
         {
             to.Write(",\"object\":"u8);
@@ -241,7 +241,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
         to.Write("}"u8);
     }
 
-    private void Partial(IBufferWriter<byte> to, byte[] json)
+    private void Partial(IBufferWriter<byte> to, ReadOnlySpan<byte> json)
     {
         RawJson metadata = new(json);
         metadata.MoveTo("metadata"u8);

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text.Json;
 using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Schemas;
@@ -18,11 +17,12 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
     public void Fields(ReadOnlyMemory<byte> message, TypeSchema schema, int depth)
     {
         CheckDepth(depth);
-        Dictionary<FieldSchema, List<Occurrence>> found = [];
+        List<Occurrence>?[] found = new List<Occurrence>?[schema.Fields.Count];
         Collect(message, schema.Wire, found, depth);
-        foreach (FieldSchema field in schema.Fields)
+        for (int index = 0; index < found.Length; index++)
         {
-            if (found.TryGetValue(field, out List<Occurrence>? values) && !IsNone(field, values))
+            FieldSchema field = schema.Fields[index];
+            if (found[index] is { } values && !IsNone(field, values))
             {
                 Field(field, values, depth);
             }
@@ -39,7 +39,7 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
         field.Value.Kind is ValueKind.Time or ValueKind.MicroTime && values.All(static v => v.Bytes.Length == 0);
 
     // Fields may come in any order and more than once. Fields of inlined structs are collected with the message's own.
-    private static void Collect(ReadOnlyMemory<byte> message, WireNode node, Dictionary<FieldSchema, List<Occurrence>> found, int depth)
+    private static void Collect(ReadOnlyMemory<byte> message, WireNode node, List<Occurrence>?[] found, int depth)
     {
         CheckDepth(depth);
         WireReader reader = new(message.Span);
@@ -60,19 +60,14 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
                 WireType.Fixed32 => new Occurrence(type, reader.Fixed32(), default),
                 _ => new Occurrence(type, 0, Slice(message, reader.Bytes())),
             };
-            if (at.Field is not { } field)
+            if (at.Field is null)
             {
                 Expect(value, WireType.Bytes, "a group of fields");
                 Collect(value.Bytes, at, found, depth + 1);
                 continue;
             }
 
-            if (!found.TryGetValue(field, out List<Occurrence>? values))
-            {
-                found[field] = values = [];
-            }
-
-            values.Add(value);
+            (found[at.FieldIndex] ??= new List<Occurrence>(1)).Add(value);
         }
     }
 
@@ -85,7 +80,11 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
         {
             case ValueKind.List:
                 json.WriteStartArray(field.Name);
-                values.ForEach(v => Items(v, value.Items!, field.Name, depth));
+                foreach (Occurrence items in values)
+                {
+                    Items(items, value.Items!, field.Name, depth);
+                }
+
                 json.WriteEndArray();
                 return;
             case ValueKind.Map:
@@ -196,8 +195,8 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
             case ValueKind.Boolean: json.WriteBooleanValue(value.Number != 0); break;
             case ValueKind.Double: json.WriteNumberValue(BitConverter.UInt64BitsToDouble(value.Number)); break;
             case ValueKind.Bytes: json.WriteBase64StringValue(value.Bytes.Span); break;
-            case ValueKind.Time: json.WriteStringValue(Time(value.Bytes, "yyyy-MM-dd'T'HH:mm:ss'Z'")); break;
-            case ValueKind.MicroTime: json.WriteStringValue(Time(value.Bytes, "yyyy-MM-dd'T'HH:mm:ss.ffffff'Z'")); break;
+            case ValueKind.Time: json.WriteStringValue(KubeTime.Format(Time(value.Bytes))); break;
+            case ValueKind.MicroTime: json.WriteStringValue(KubeTime.FormatMicro(Time(value.Bytes))); break;
             case ValueKind.Quantity: json.WriteStringValue(TextField(value.Bytes, 1) is { Length: > 0 } text ? text : "0"); break;
             case ValueKind.IntOrString: IntOrString(value.Bytes); break;
             case ValueKind.Raw when schema.Type is { } type: SchemaOrElse(value.Bytes, type,
@@ -242,7 +241,7 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
         json.WriteEndArray();
     }
 
-    private static string Time(ReadOnlyMemory<byte> message, string format)
+    private static DateTimeOffset Time(ReadOnlyMemory<byte> message)
     {
         (long seconds, long nanos, _) = Numbers(message);
         if (seconds is < SecondsMin or > SecondsMax || nanos is < 0 or > 999_999_999)
@@ -250,7 +249,7 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
             throw new WireFormatException($"a time of {seconds} s and {nanos} ns is out of range");
         }
 
-        return DateTimeOffset.FromUnixTimeSeconds(seconds).AddTicks(nanos / 100).ToString(format, CultureInfo.InvariantCulture);
+        return DateTimeOffset.FromUnixTimeSeconds(seconds).AddTicks(nanos / 100);
     }
 
     private void IntOrString(ReadOnlyMemory<byte> message)

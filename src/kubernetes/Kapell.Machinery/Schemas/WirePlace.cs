@@ -35,6 +35,8 @@ internal sealed class WireNode
 
     public bool IsEmpty => _inner.Count == 0;
 
+    private WireNode?[] ByNumber => field ??= [.. Enumerable.Range(0, _inner.Keys.LastOrDefault() + 1).Select(_inner.GetValueOrDefault)];
+
     public static WireNode Of(IReadOnlyList<FieldSchema> fields)
     {
         WireNode root = new();
@@ -57,5 +59,5 @@ internal sealed class WireNode
         return root;
     }
 
-    public WireNode? Find(int number) => _inner.GetValueOrDefault(number);
+    public WireNode? Find(int number) => (uint)number < ByNumber.Length ? ByNumber[number] : null;
 }

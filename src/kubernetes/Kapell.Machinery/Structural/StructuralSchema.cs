@@ -131,8 +131,8 @@ public sealed class StructuralSchema
     /// <summary>Returns the schema of a declared property, otherwise that of additionalProperties; null if there is neither.</summary>
     public StructuralSchema? Property(string name) => Properties.GetValueOrDefault(name) ?? AdditionalProperties;
 
-    private static string[] Texts(JsonNode? node) => [.. (node as JsonArray ?? []).Select(n => n.AsText()).OfType<string>()];
+    private static string[] Texts(JsonNode? node) => node is JsonArray list ? [.. list.Select(n => n.AsText()).OfType<string>()] : [];
 
     private static StructuralSchema[] Schemas(JsonNode? node) =>
-        [.. (node as JsonArray ?? []).OfType<JsonObject>().Select(s => new StructuralSchema(s))];
+        node is JsonArray list ? [.. list.OfType<JsonObject>().Select(s => new StructuralSchema(s))] : [];
 }

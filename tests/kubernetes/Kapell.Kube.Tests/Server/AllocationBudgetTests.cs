@@ -1,9 +1,13 @@
 using System.Buffers;
 using System.Text;
 using Kapell.ApiServer.Http;
+using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
 using Kapell.ApiServer.Verbs;
+using Kapell.Kinds;
+using Kapell.Machinery.Protobuf;
+using Kapell.Machinery.Schemas;
 using Microsoft.AspNetCore.Http;
 using Xunit;
 
@@ -70,6 +74,31 @@ public sealed class AllocationBudgetTests
         Assert.InRange(sent.WrittenCount, 800_000, 1 << 20);
         Assert.InRange(pods[^1].Packed.OwnBytes, 1, 1000);
     }
+
+    [Fact]
+    public void The_row_of_a_pod_allocates_only_its_cells()
+    {
+        byte[] pod = Encoding.UTF8.GetBytes(Pod("p").Replace("nginx", new string('x', 100_000)));
+        ResourceDefinition pods = BuiltinResources.All.First(static r => r.Plural == "pods");
+        Assert.InRange(BytesOf(() => TableColumns.Cells(pods, pod, default)), 1, 1500);
+    }
+
+    [Fact]
+    public void A_pod_in_protobuf_is_decoded_within_its_budget()
+    {
+        byte[] json = Encoding.UTF8.GetBytes("""{"apiVersion":"v1","kind":"Pod",""" + Pod("p")[1..]);
+        ReadOnlyMemory<byte> message = Responses.NewEncoder().Enveloped(json);
+        TypeSchema schema = BuiltinSchemas.Set.Get("io.k8s.api.core.v1.Pod");
+        Assert.InRange(BytesOf(() => ProtobufDecoder.ToJson(message, (_, _) => schema)), 1, 4800);
+    }
+
+    /// <summary>The least that a call allocates, so without the caches that the first one fills.</summary>
+    private static long BytesOf(Action call) => Enumerable.Range(0, 5).Min(_ =>
+    {
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        call();
+        return GC.GetAllocatedBytesForCurrentThread() - before;
+    });
 
     private static string New(string objects, string name) => objects switch
     {

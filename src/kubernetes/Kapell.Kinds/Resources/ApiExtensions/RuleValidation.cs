@@ -65,10 +65,10 @@ internal sealed class RuleValidation
     }
 
     /// <param name="schema">A schema that has passed the structural validation.</param>
-    public static List<FieldError> Validate(JsonObject schema, FieldPath path)
+    public static List<FieldError> Validate(StructuralSchema schema, FieldPath path)
     {
         RuleValidation validation = new();
-        validation.Check(StructuralSchema.Read(schema), path, isObject: true, times: 1, broken: null);
+        validation.Check(schema, path, isObject: true, times: 1, broken: null);
         if (validation._total > TotalMax)
         {
             validation._errors.AddRange(

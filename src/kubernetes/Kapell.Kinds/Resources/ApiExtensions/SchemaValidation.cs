@@ -75,12 +75,12 @@ internal static class SchemaValidation
         if (errors.Count == 0)
         {
             // Compile the CEL rules only for a valid schema: otherwise they would cause misleading follow-up errors.
-            errors = RuleValidation.Validate(schema, path);
-        }
-
-        if (errors.Count == 0)
-        {
-            Defaults(errors, StructuralSchema.Read(schema), path);
+            StructuralSchema structural = StructuralSchema.Read(schema);
+            errors = RuleValidation.Validate(structural, path);
+            if (errors.Count == 0)
+            {
+                Defaults(errors, structural, path);
+            }
         }
 
         return errors.Count > FaultsMax ? errors[..FaultsMax] : errors;

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
@@ -74,7 +75,8 @@ internal static class PodResource
             ["status.nominatedNodeName"] = static o => o.Get("status").Text("nominatedNodeName"),
         },
         Columns = PodPrinter.Columns,
-        Row = PodPrinter.Row,
+        Row = static (pod, now) => PodPrinter.Row(JsonMarshal.GetRawUtf8Value(pod), now),
+        RawRow = PodPrinter.Row,
     };
 
     /// <summary>Returns the deletion grace period: 0 for a pod that is unscheduled or has terminated.</summary>
