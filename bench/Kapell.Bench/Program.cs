@@ -1,9 +1,9 @@
 using System.ComponentModel;
 using Kapell.Base;
-using Kapell.Bench.Api;
 using Kapell.Bench.Consul;
 using Kapell.Bench.Ingress;
 using Kapell.Bench.Kubernetes;
+using Kapell.Bench.Node;
 using Kapell.Bench.Scale;
 using Kapell.Bench.Scheduling;
 using Kapell.Bench.Suite;
@@ -19,7 +19,8 @@ try
 {
     return args switch
     {
-        ["apiserver", .. string[] rest] => await ApiCommand.RunAsync(rest, Console.Out, stopping.Token),
+        ["kubernetes" or "apiserver", .. string[] rest] => await KubernetesCommand.RunAsync(rest, Console.Out, stopping.Token),
+        [InsideNode.Verb, .. string[] rest] => await InsideNode.RunAsync(rest, stopping.Token),
         ["scale", .. string[] rest] => await ScaleCommand.RunAsync(rest, Console.Out, stopping.Token),
         ["consul", .. string[] rest] => await ConsulBench.RunAsync(rest, Console.Out, stopping.Token),
         ["disk", .. string[] rest] => await DiskCommand.RunAsync(rest, Console.Out, stopping.Token),

@@ -7,7 +7,8 @@ namespace Kapell.Bench.Api;
 internal sealed partial class ApiRows(ApiSubject api, string ns, int count, int clients)
 {
     public const int Listed = 2000;
-    private const int Lists = 60, Watchers = 100;
+    public const string Events = "an event for each of 100 watchers";
+    private const int Lists = 30, Watchers = 100;
     private const string Merge = "application/merge-patch+json";
     private readonly string _maps = $"/api/v1/namespaces/{ns}/configmaps", _pods = $"/api/v1/namespaces/{ns}/pods";
     private readonly string _leases = $"/apis/coordination.k8s.io/v1/namespaces/{ns}/leases";
@@ -23,7 +24,7 @@ internal sealed partial class ApiRows(ApiSubject api, string ns, int count, int 
             api.CallAsync("PATCH", $"{_maps}/o{i}?fieldManager=a&force=true", ApiObjects.ConfigMap(i, 3), "application/apply-patch+yaml"))),
         ("maps", "get, consistent", () => EachAsync(3 * count, i => api.CallAsync("GET", $"{_maps}/o{i % count}"))),
         ("maps", "get, cached", () => EachAsync(3 * count, i => api.CallAsync("GET", $"{_maps}/o{i % count}?resourceVersion=0"))),
-        ("maps", "an event for each of 100 watchers", WatchAsync),
+        ("maps", Events, WatchAsync),
         ("maps", "delete", () => EachAsync(count, i => api.CallAsync("DELETE", $"{_maps}/o{i}"))),
         ("lists", "list of 2,000, consistent", () => ListAsync("", ApiSubject.Json)),
         ("lists", "list, cached", () => ListAsync("resourceVersion=0", ApiSubject.Json)),

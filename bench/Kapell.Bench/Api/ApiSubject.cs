@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Net;
 using System.Net.Http.Headers;
@@ -17,11 +18,15 @@ internal sealed class ApiSubject(Func<string, string> programOf, Topology topolo
     private readonly List<int> _ports = SuiteCluster.FreePorts(6); // two API servers, then two ports for each store
     private readonly List<Child> _processes = [];
     private readonly HttpClient _http = NewClient(), _nodeHttp = NewClient(); // a node shares no connection with other clients
+    private readonly ConcurrentStack<HttpClient> _unused = []; // one for each concurrent call
     private readonly List<string> _servers = [];
     private uint _requests;
 
-    /// <summary>The CPU time of each process: the stores, then the API servers.</summary>
-    public TimeSpan[] CpuTimes => [.. _processes.Select(static p => ServerProcess.Sample(p.Id)!.Value.Cpu)];
+    /// <summary>True if concurrent calls share one connection, on which the server reads and answers several at once.</summary>
+    public bool SharesConnection { get; init; }
+
+    /// <summary>The usage of each process: the stores, then the API servers.</summary>
+    public ServerUsage[] Usages => [.. _processes.Select(static p => ServerProcess.Sample(p.Id)!.Value)];
 
     /// <summary>The CPU time and memory of the store and the API server.</summary>
     public ServerUsage Usage => ServerProcess.Sample([.. _processes.Select(static p => p.Id)])!.Value;
@@ -56,9 +61,7 @@ internal sealed class ApiSubject(Func<string, string> programOf, Topology topolo
     public async Task<Child> StartClientAsync(string command, string readyPath)
     {
         int port = SuiteCluster.FreePorts(1)[0];
-        Child child = Child.Start(command,
-            ["--kubeconfig", In("kubeconfig"), "--leader-elect=false", "--bind-address=127.0.0.1", $"--secure-port={port}"],
-            In($"{port}.log"));
+        Child child = StartClient(command, "--leader-elect=false", "--bind-address=127.0.0.1", $"--secure-port={port}");
         try
         {
             await WaitForAsync($"https://127.0.0.1:{port}{readyPath}", child, user: null);
@@ -71,12 +74,15 @@ internal sealed class ApiSubject(Func<string, string> programOf, Topology topolo
         }
     }
 
-    public string ProgramOf(string name) => programOf(name);
+    /// <summary>Starts a component with the administrator's kubeconfig.</summary>
+    public Child StartClient(string command, params string[] flags) =>
+        Child.Start(command, ["--kubeconfig", In("kubeconfig"), .. flags], In($"{Guid.NewGuid()}.log"));
 
     /// <param name="type">The type of the body; without a body, the accepted types.</param>
     /// <param name="user">By default a user whose rights come from RBAC, and whom priority and fairness does not exempt.</param>
     /// <exception cref="IOException">The server refused.</exception>
-    public async Task<HttpResponseMessage> OpenAsync(string method, string path, string? body, string type, string? user = "bench")
+    public async Task<HttpResponseMessage> OpenAsync(
+        string method, string path, string? body, string type, string? user = "bench", HttpClient? http = null)
     {
         string server = path[0] == '/' ? _servers[(int)(Interlocked.Increment(ref _requests) % _servers.Count)] : "";
         using HttpRequestMessage request = new(HttpMethod.Parse(method), server + path);
@@ -85,7 +91,7 @@ internal sealed class ApiSubject(Func<string, string> programOf, Topology topolo
         request.Headers.TryAddWithoutValidation("Accept", body is null ? type : Json);
         request.Headers.TryAddWithoutValidation("User-Agent", "bench");
         request.Content = body is null ? null : new StringContent(body, Encoding.UTF8, new MediaTypeHeaderValue(type));
-        HttpClient http = user == "node" ? _nodeHttp : _http;
+        http ??= user == "node" ? _nodeHttp : _http;
         HttpResponseMessage answer = await http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, cancellation);
         if (answer.IsSuccessStatusCode)
         {
@@ -101,12 +107,28 @@ internal sealed class ApiSubject(Func<string, string> programOf, Topology topolo
     /// <summary>Reads the whole answer of <see cref="OpenAsync"/>, and returns its first kilobyte.</summary>
     public async Task<string> CallAsync(string method, string path, string? body = null, string type = Json, string? user = "bench")
     {
-        using HttpResponseMessage answer = await OpenAsync(method, path, body, type, user);
-        await using Stream stream = await answer.Content.ReadAsStreamAsync(cancellation);
-        byte[] head = new byte[1024];
-        int length = await stream.ReadAtLeastAsync(head, head.Length, throwOnEndOfStream: false, cancellation);
-        await stream.CopyToAsync(Stream.Null, cancellation);
-        return Encoding.UTF8.GetString(head, 0, length);
+        HttpClient? own = null;
+        if (user == "bench" && !SharesConnection && !_unused.TryPop(out own))
+        {
+            own = NewClient();
+        }
+
+        try
+        {
+            using HttpResponseMessage answer = await OpenAsync(method, path, body, type, user, own);
+            await using Stream stream = await answer.Content.ReadAsStreamAsync(cancellation);
+            byte[] head = new byte[1024];
+            int length = await stream.ReadAtLeastAsync(head, head.Length, throwOnEndOfStream: false, cancellation);
+            await stream.CopyToAsync(Stream.Null, cancellation);
+            return Encoding.UTF8.GetString(head, 0, length);
+        }
+        finally
+        {
+            if (own is not null)
+            {
+                _unused.Push(own);
+            }
+        }
     }
 
     public async Task WaitForAsync(string path, Child? server = null, string? user = "admin")
@@ -128,8 +150,11 @@ internal sealed class ApiSubject(Func<string, string> programOf, Topology topolo
 
     public async ValueTask DisposeAsync()
     {
-        _http.Dispose();
-        _nodeHttp.Dispose();
+        foreach (HttpClient http in (HttpClient[])[_http, _nodeHttp, .. _unused])
+        {
+            http.Dispose();
+        }
+
         await StopAsync();
         Directory.Delete(_folder, recursive: true);
     }

@@ -25,6 +25,7 @@ internal static class ConsulBench
         FlagValue<int> waiters = flags.Int("waiters", 15_000, "The number of blocking queries; it must be below the limit of open files.");
         FlagValue<int> keys = flags.Int("keys", 100_000,
             "The keys of the large state, beside a tenth as many instances. Ten times the keys are measured too; 0 leaves both out.");
+        FlagValue<int> rounds = flags.Int("rounds", 5, "The runs of each program.");
         flags.Parse(args);
         if (flags.HelpWanted)
         {
@@ -37,14 +38,18 @@ internal static class ConsulBench
             .. duration.Value > TimeSpan.Zero ? await MeasureAsync(program, settings, duration.Value, waiters.Value, stopping) : [],
             .. keys.Value > 0 ? await MeasureLargeAsync(program, keys.Value, stopping) : [],
         ];
-        List<(string Name, double Value)> kapell = await FiguresAsync(ours.Value + " consul", "");
-        List<(string Name, double Value)> consul = await FiguresAsync(theirs.Value, "limits { http_max_conns_per_client = 100000 }");
-        output.WriteLine("| | Kapell | Consul | ratio |\n| --- | --- | --- | --- |");
-        foreach (((string name, double own), (_, double other)) in kapell.Zip(consul))
+        (string Program, string Settings)[] sides =
+            [(ours.Value + " consul", ""), (theirs.Value, "limits { http_max_conns_per_client = 100000 }")];
+        Comparison table = new();
+        foreach (int side in Enumerable.Range(0, rounds.Value).SelectMany(round => Comparison.Turns(sides.Length, round)))
         {
-            output.WriteLine(string.Create(CultureInfo.InvariantCulture, $"| {name} | {own:0} | {other:0} | {own / other:0.00} |"));
+            foreach ((string name, double value) in await FiguresAsync(sides[side].Program, sides[side].Settings))
+            {
+                table.Add(name, side, value);
+            }
         }
 
+        output.WriteLine(table.ToMarkdown("Consul"));
         return 0;
     }
 

@@ -40,6 +40,16 @@ internal sealed class Child : IAsyncDisposable
         }
     }
 
+    /// <exception cref="IOException">The process has failed.</exception>
+    public async Task WaitAsync(CancellationToken cancellation)
+    {
+        await _process.WaitForExitAsync(cancellation);
+        if (_process.ExitCode != 0)
+        {
+            ThrowIfEnded();
+        }
+    }
+
     public async ValueTask DisposeAsync()
     {
         _process.Kill();

@@ -1,11 +1,12 @@
 using System.Globalization;
+using System.Runtime.InteropServices;
 
 namespace Kapell.Bench.Measuring;
 
-/// <summary>A server process's CPU time so far and its resident memory, read from /proc.</summary>
+/// <summary>A server process's CPU time so far, with that of its ended children, and its resident memory.</summary>
 internal readonly record struct ServerUsage(TimeSpan Cpu, long ResidentBytes);
 
-internal static class ServerProcess
+internal static partial class ServerProcess
 {
     // USER_HZ: 100 on every Linux that .NET runs on.
     private const long TicksPerSecond = 100;
@@ -36,11 +37,29 @@ internal static class ServerProcess
         }
 
         string stat = File.ReadAllText($"/proc/{pid}/stat");
-        // The name, field 2, is in parentheses and may hold spaces; utime and stime are fields 14 and 15.
+        // The name, field 2, is in parentheses and may hold spaces; cutime and cstime are fields 16 and 17.
         string[] fields = stat[(stat.LastIndexOf(')') + 2)..].Split(' ');
-        long ticks = long.Parse(fields[11], CultureInfo.InvariantCulture) + long.Parse(fields[12], CultureInfo.InvariantCulture);
+        long ticks = long.Parse(fields[13], CultureInfo.InvariantCulture) + long.Parse(fields[14], CultureInfo.InvariantCulture);
         string resident = File.ReadLines($"/proc/{pid}/status").First(l => l.StartsWith("VmRSS:", StringComparison.Ordinal));
         long kilobytes = long.Parse(resident.Split(' ', StringSplitOptions.RemoveEmptyEntries)[1], CultureInfo.InvariantCulture);
-        return new ServerUsage(TimeSpan.FromSeconds((double)ticks / TicksPerSecond), kilobytes * 1024);
+        return new ServerUsage(OwnCpu(pid) + TimeSpan.FromSeconds((double)ticks / TicksPerSecond), kilobytes * 1024);
     }
+
+    /// <summary>Reads the process's CPU clock. The ticks of /proc are too coarse: a row may take only ten of them.</summary>
+    private static TimeSpan OwnCpu(int pid)
+    {
+        Span<long> time = stackalloc long[2];
+        if (GetCpuClock(pid, out int clock) != 0 || GetTime(clock, time) != 0)
+        {
+            throw new IOException($"process {pid} has ended");
+        }
+
+        return TimeSpan.FromSeconds(time[0]) + TimeSpan.FromTicks(time[1] / TimeSpan.NanosecondsPerTick);
+    }
+
+    [LibraryImport("libc", EntryPoint = "clock_getcpuclockid")]
+    private static partial int GetCpuClock(int pid, out int clock);
+
+    [LibraryImport("libc", EntryPoint = "clock_gettime")]
+    private static partial int GetTime(int clock, Span<long> secondsAndNanoseconds);
 }

@@ -1,4 +1,5 @@
 using Kapell.Base;
+using Kapell.Bench.Measuring;
 
 namespace Kapell.Bench.Scheduling;
 
@@ -51,7 +52,8 @@ internal static class SchedulerCommand
             }
 
             SchedulingFigures? other = commands.Length > 1 ? SchedulingFigures.MedianOf(runs[1]) : null;
-            await output.WriteLineAsync(SchedulingFigures.MedianOf(runs[0]).Line(workload.Name, nodes.Value, count, other));
+            Spread? ratio = other is null ? null : Spread.Of(runs[0].Zip(runs[1], static (a, b) => a.SchedulerCpu / b.SchedulerCpu));
+            await output.WriteLineAsync(SchedulingFigures.MedianOf(runs[0]).Line(workload.Name, nodes.Value, count, other, ratio));
         }
 
         return 0;

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.Bench.Measuring;
 
 namespace Kapell.Bench.Scheduling;
 
@@ -20,19 +21,15 @@ internal sealed record SchedulingFigures(double SchedulerCpu, double AllCpu, dou
             Of(static r => r.SchedulerCpu), Of(static r => r.AllCpu), Of(static r => r.PerSecond), Of(static r => r.Median),
             Of(static r => r.P99), Of(static r => r.Megabytes));
 
-        double Of(Func<SchedulingFigures, double> value)
-        {
-            double[] sorted = [.. runs.Select(value).Order()];
-            return (sorted[(sorted.Length - 1) / 2] + sorted[sorted.Length / 2]) / 2;
-        }
+        double Of(Func<SchedulingFigures, double> value) => Spread.Of(runs.Select(value)).Median;
     }
 
     /// <param name="other">The figures of the second scheduler; null if only one was run.</param>
-    public string Line(string workload, int nodes, int pods, SchedulingFigures? other)
+    public string Line(string workload, int nodes, int pods, SchedulingFigures? other, Spread? cpuRatio)
     {
         string Cell(Func<SchedulingFigures, double> value) =>
             other is null ? Text(value(this)) : $"{Text(value(this))} / {Text(value(other))}";
-        string ratio = other is null ? "" : string.Create(CultureInfo.InvariantCulture, $" {SchedulerCpu / other.SchedulerCpu:F2} |");
+        string ratio = cpuRatio is null ? "" : $" {cpuRatio} |";
         return string.Create(CultureInfo.InvariantCulture,
             $"| {workload} | {nodes:N0} | {pods:N0} | {Cell(static f => f.SchedulerCpu)} |{ratio} {Cell(static f => f.AllCpu)} | ")
             + $"{Cell(static f => f.Megabytes)} | {Cell(static f => f.PerSecond)} | {Cell(static f => f.Median)} | "

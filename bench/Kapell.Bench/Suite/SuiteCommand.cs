@@ -60,8 +60,8 @@ internal static class SuiteCommand
                     Load run = benchmark.Value.Length > 0
                         ? Theirs(new EtcdBenchmark(benchmark.Value), scenario, count, duration.Value, cancellation)
                         : Ours(scenario, count, duration.Value, cancellation);
-                    (SuiteFigures kapell, SuiteFigures etcd) = await MeasureAsync(a, b, rounds.Value, run);
-                    SuiteRow row = new(size, scenario, int.Parse(count, CultureInfo.InvariantCulture), kapell, etcd);
+                    (SuiteFigures kapell, SuiteFigures etcd, Spread cpuRatio) = await MeasureAsync(a, b, rounds.Value, run);
+                    SuiteRow row = new(size, scenario, int.Parse(count, CultureInfo.InvariantCulture), kapell, etcd, cpuRatio);
                     rows.Add(row);
                     table.Append(row.Line);
                     await output.WriteAsync(row.Line);
@@ -83,7 +83,8 @@ internal static class SuiteCommand
     private delegate Task<SuiteFigures> Load(SuiteCluster cluster, SuiteFigures? last);
 
     /// <summary>Runs the load alternately on both clusters, after one warm-up run on each, and returns the medians.</summary>
-    private static async Task<(SuiteFigures A, SuiteFigures B)> MeasureAsync(SuiteCluster a, SuiteCluster b, int rounds, Load run)
+    private static async Task<(SuiteFigures A, SuiteFigures B, Spread CpuRatio)> MeasureAsync(
+        SuiteCluster a, SuiteCluster b, int rounds, Load run)
     {
         (SuiteFigures ours, SuiteFigures theirs) = (await run(a, null), await run(b, null));
         (List<SuiteFigures> allOurs, List<SuiteFigures> allTheirs) = ([], []);
@@ -93,7 +94,8 @@ internal static class SuiteCommand
             allTheirs.Add(theirs = await run(b, theirs));
         }
 
-        return (SuiteFigures.Median(allOurs), SuiteFigures.Median(allTheirs));
+        Spread cpuRatio = Spread.Of(allOurs.Zip(allTheirs, static (x, y) => x.CpuMicroseconds / y.CpuMicroseconds));
+        return (SuiteFigures.Median(allOurs), SuiteFigures.Median(allTheirs), cpuRatio);
     }
 
     private static Load Ours(string scenario, string clients, TimeSpan duration, CancellationToken cancellation) => async (cluster, _) =>
@@ -149,15 +151,11 @@ internal sealed record SuiteFigures(double CpuMicroseconds, double PerSecond, do
         new(Median(runs, static r => r.CpuMicroseconds), Median(runs, static r => r.PerSecond),
             Median(runs, static r => r.P99Milliseconds));
 
-    private static double Median(List<SuiteFigures> runs, Func<SuiteFigures, double> value)
-    {
-        double[] sorted = [.. runs.Select(value).Order()];
-        return (sorted[(sorted.Length - 1) / 2] + sorted[sorted.Length / 2]) / 2;
-    }
+    private static double Median(List<SuiteFigures> runs, Func<SuiteFigures, double> value) => Spread.Of(runs.Select(value)).Median;
 }
 
 /// <summary>One row of the suite's table: both stores' figures and their ratios for one scenario and load.</summary>
-internal sealed record SuiteRow(int Members, string Scenario, int Clients, SuiteFigures Ours, SuiteFigures Theirs)
+internal sealed record SuiteRow(int Members, string Scenario, int Clients, SuiteFigures Ours, SuiteFigures Theirs, Spread CpuRatio)
 {
     public const string Head =
         "| members | operation | clients | CPU µs, Kapell / etcd | ratio | ops/s, Kapell / etcd | ratio | p99 ms, Kapell / etcd | ratio "
@@ -166,7 +164,7 @@ internal sealed record SuiteRow(int Members, string Scenario, int Clients, Suite
     public string Line => string.Create(
         CultureInfo.InvariantCulture,
         $"| {Members} | {Scenario} | {Clients} | {Ours.CpuMicroseconds:F1} / {Theirs.CpuMicroseconds:F1} | "
-            + $"{Ours.CpuMicroseconds / Theirs.CpuMicroseconds:F2} | {Ours.PerSecond:F0} / {Theirs.PerSecond:F0} | "
+            + $"{CpuRatio} | {Ours.PerSecond:F0} / {Theirs.PerSecond:F0} | "
             + $"{Ours.PerSecond / Theirs.PerSecond:F2} | {Latencies} |\n");
 
     private string Latencies => double.IsNaN(Ours.P99Milliseconds) ? "- | -" : string.Create(
