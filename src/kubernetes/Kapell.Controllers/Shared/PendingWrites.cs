@@ -23,6 +23,8 @@ internal sealed class PendingWrites(KubeClient client, Informer children)
 
     public void Changing(KubeObject owner, KubeObject child) => Add(owner, child.Key, VersionOf(child));
 
+    public bool Has(ObjectKey owner) => _byOwner.ContainsKey(owner);
+
     public void Forget(ObjectKey owner) => _byOwner.TryRemove(owner, out _);
 
     /// <summary>True if the cache lacks a write. The API server is asked only about a child that the cache shows unchanged.</summary>

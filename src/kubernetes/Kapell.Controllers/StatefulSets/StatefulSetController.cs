@@ -47,7 +47,7 @@ internal sealed class StatefulSetController : IReconciler<ObjectKey>
         _history = new RevisionHistory(_client, Resources.StatefulSets, _revisions, StatefulPods.HashLabel);
         _sets.AddHandler(InformerHandler.ForAll(s => _queue.Add(s.Key)));
         _pods.AddHandler(new InformerHandler { OnAdded = Notice, OnUpdated = PodUpdated, OnDeleted = Notice });
-        _volumeClaims.AddHandler(new InformerHandler { OnUpdated = (_, claim) => ClaimChanged(claim), OnDeleted = ClaimChanged });
+        _volumeClaims.AddHandler(InformerHandler.ForAll(ClaimChanged));
     }
 
     public string Name => "statefulset-controller";
@@ -120,13 +120,14 @@ internal sealed class StatefulSetController : IReconciler<ObjectKey>
         }
     }
 
-    // A missing pod may wait for its claim to be released or removed. The claim's name is TEMPLATE-POD.
+    // A missing pod may wait for its claim to be released or removed, and a sync for the cache to show its last write of a claim.
+    // The claim's name is TEMPLATE-POD.
     private void ClaimChanged(KubeObject claim)
     {
         foreach (KubeObject set in _sets.Store.List(claim.Namespace))
         {
             int at = claim.Name.LastIndexOf($"-{set.Name}-", StringComparison.Ordinal);
-            if (at >= 0 && _pods.Get(new ObjectKey(claim.Namespace, claim.Name[(at + 1)..])) is null)
+            if (at >= 0 && (_writer.AwaitsClaims(set.Key) || _pods.Get(new ObjectKey(claim.Namespace, claim.Name[(at + 1)..])) is null))
             {
                 _queue.Add(set.Key);
             }

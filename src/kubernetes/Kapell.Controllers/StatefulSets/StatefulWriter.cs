@@ -31,6 +31,8 @@ internal sealed class StatefulWriter
     public async Task<bool> IsCacheBehindAsync(ObjectKey set, CancellationToken cancellation) =>
         await _podWrites.IsCacheBehindAsync(set, cancellation) || await _claimWrites.IsCacheBehindAsync(set, cancellation);
 
+    public bool AwaitsClaims(ObjectKey set) => _claimWrites.Has(set);
+
     public void Forget(ObjectKey set)
     {
         _podWrites.Forget(set);
