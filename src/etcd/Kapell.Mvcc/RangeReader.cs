@@ -98,6 +98,19 @@ internal static unsafe class RangeReader
     private static void Sort(MvccStore store, SortTarget target, bool descending, List<RecordAddress> records)
     {
         int sign = descending ? -1 : 1;
+
+        // A packed value is unpacked once, not for each comparison.
+        Dictionary<RecordAddress, byte[]> unpacked = [];
+        ReadOnlySpan<byte> ValueOf(KeyValueRecord record)
+        {
+            if (record.Packed == default)
+            {
+                return record.Value;
+            }
+
+            return unpacked.TryGetValue(record.Packed, out byte[]? value) ? value : unpacked[record.Packed] = record.Value.ToArray();
+        }
+
         records.Sort((left, right) =>
         {
             KeyValueRecord a = store.Read(left);
@@ -107,7 +120,7 @@ internal static unsafe class RangeReader
                 SortTarget.Version => a.Version.CompareTo(b.Version),
                 SortTarget.Create => a.CreateRevision.CompareTo(b.CreateRevision),
                 SortTarget.Mod => a.ModRevision.CompareTo(b.ModRevision),
-                SortTarget.Value => a.Value.SequenceCompareTo(b.Value),
+                SortTarget.Value => ValueOf(a).SequenceCompareTo(ValueOf(b)),
                 _ => a.Key.SequenceCompareTo(b.Key),
             };
 

@@ -49,8 +49,14 @@ internal sealed class RecordPacker
         for (int i = 0; isWorthTrying && i < candidates.Length; i++)
         {
             int model = candidates[i];
-            bool isUntried = model != 0 && !candidates[..i].Contains(model);
-            if (isUntried && Delta.Of(RecordPages.ModelAt(page, model), whole, record.Value.Length / DeltaShare) is { } delta)
+            if (model == 0 || candidates[..i].Contains(model))
+            {
+                continue;
+            }
+
+            // After a collision the model may be far longer than the record, and indexing it would cost more than the put.
+            ReadOnlySpan<byte> bytes = RecordPages.ModelAt(page, model);
+            if (bytes.Length / 4 <= whole.Length && Delta.Of(bytes, whole, record.Value.Length / DeltaShare) is { } delta)
             {
                 _misses = 0;
                 return PackedRecord.Overwrite(whole, model, delta);
