@@ -100,13 +100,17 @@ internal sealed class ApiRound(Contenders programs, int round, int clients, bool
 
     public Task MemoryAsync(Comparison table, int pods) => OnNewAsync(async all =>
     {
-        await Task.WhenAll(all.Select(async api => await (await new ApiRows(api, "many", pods, clients).PrepareAsync()).CreatePodsAsync()));
-        await Task.Delay(Rest, cancellation);
+        (ServerUsage[] Each, long Proportional)[] sizes = await Task.WhenAll(all.Select(async api =>
+        {
+            await (await new ApiRows(api, "many", pods, clients).PrepareAsync()).CreatePodsAsync();
+            await Task.Delay(Rest, cancellation);
+            return (api.Usages, api.ProportionalBytes);
+        }));
         foreach (int side in Turns)
         {
-            table.Add($"memory with {pods:N0} pods, MB", side, all[side].Usage.ResidentBytes / 1e6);
-            table.Add(SharedOnce, side, all[side].ProportionalBytes / 1e6);
-            table.Add("the store alone, MB", side, all[side].Usages[0].ResidentBytes / 1e6);
+            table.Add($"memory with {pods:N0} pods, MB", side, sizes[side].Each.Sum(static usage => usage.ResidentBytes) / 1e6);
+            table.Add(SharedOnce, side, sizes[side].Proportional / 1e6);
+            table.Add("the store alone, MB", side, sizes[side].Each[0].ResidentBytes / 1e6);
             await all[side].StopAsync();
         }
 

@@ -26,7 +26,8 @@ internal sealed class KubeletRows(ApiSubject api, int[] agents, Action<string, d
     {
         get
         {
-            long nanoseconds = long.Parse(File.ReadAllText("/sys/fs/cgroup/cpuacct/cpuacct.usage"), CultureInfo.InvariantCulture);
+            string machine = Directory.GetDirectories("/sys/fs/cgroup", "*cpuacct*")[0];
+            long nanoseconds = long.Parse(File.ReadAllText($"{machine}/cpuacct.usage"), CultureInfo.InvariantCulture);
             return TimeSpan.FromMicroseconds(nanoseconds / 1000) - Agents.Cpu - api.Usage.Cpu - Environment.CpuUsage.TotalTime;
         }
     }

@@ -17,7 +17,7 @@ internal static class KubernetesCommand
     {
         string[] known = [.. Operations, .. Tables];
         FlagSet flags = new("Kapell.Bench kubernetes", "Prints the CPU time and memory of API server and store, and of a node.");
-        FlagValue<string> kapell = flags.String("kapell", "kapell", "the program that has all components");
+        FlagValue<string> kapell = flags.String("kapell", "artifacts/kapell", "the path of the program that has all components");
         FlagValue<string> upstream = flags.String("upstream", "", "a folder with etcd and Kubernetes' programs; empty: only Kapell runs");
         FlagValue<IReadOnlyList<string>> rows = flags.List("rows", known[..^2], "the groups of rows; as root also node and proxy");
         FlagValue<int> rounds = flags.Int("rounds", 5, "rounds, each on new servers");
