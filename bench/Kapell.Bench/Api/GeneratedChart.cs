@@ -26,10 +26,15 @@ internal sealed class GeneratedChart(int number, int revision)
         JsonObject schema = new() { ["type"] = "object", ["properties"] = new JsonObject { ["spec"] = spec } };
         return Object("apiextensions.k8s.io/v1", "CustomResourceDefinition", $"settings.{Group}", "spec", new JsonObject
         {
-            ["group"] = Group, ["scope"] = "Namespaced", ["names"] = new JsonObject { ["plural"] = "settings", ["kind"] = "Setting" },
+            ["group"] = Group,
+            ["scope"] = "Namespaced",
+            ["names"] = new JsonObject { ["plural"] = "settings", ["kind"] = "Setting" },
             ["versions"] = new JsonArray(new JsonObject
             {
-                ["name"] = "v1", ["served"] = true, ["storage"] = true, ["schema"] = new JsonObject { ["openAPIV3Schema"] = schema },
+                ["name"] = "v1",
+                ["served"] = true,
+                ["storage"] = true,
+                ["schema"] = new JsonObject { ["openAPIV3Schema"] = schema },
             }),
         });
     }
@@ -52,7 +57,8 @@ internal sealed class GeneratedChart(int number, int revision)
 
     public JsonObject Service(string part) => Object("v1", "Service", part, "spec", new JsonObject
     {
-        ["selector"] = Labels(part), ["ports"] = new JsonArray(new JsonObject { ["port"] = _random.NextInt(80, 9000) }),
+        ["selector"] = Labels(part),
+        ["ports"] = new JsonArray(new JsonObject { ["port"] = _random.NextInt(80, 9000) }),
     });
 
     public JsonObject Deployment(string part)
@@ -65,7 +71,8 @@ internal sealed class GeneratedChart(int number, int revision)
         };
         return Object("apps/v1", "Deployment", part, "spec", new JsonObject
         {
-            ["replicas"] = _random.NextInt(1, 9), ["selector"] = new JsonObject { ["matchLabels"] = Labels(part) },
+            ["replicas"] = _random.NextInt(1, 9),
+            ["selector"] = new JsonObject { ["matchLabels"] = Labels(part) },
             ["template"] = new JsonObject { ["metadata"] = new JsonObject { ["labels"] = Labels(part) }, ["spec"] = pod },
         });
     }
@@ -77,7 +84,9 @@ internal sealed class GeneratedChart(int number, int revision)
 
     private JsonObject Container() => new()
     {
-        ["name"] = Word(), ["image"] = $"{Word()}:{revision}", ["args"] = Several(0, 8, () => $"--{Word()}={Word()}"),
+        ["name"] = Word(),
+        ["image"] = $"{Word()}:{revision}",
+        ["args"] = Several(0, 8, () => $"--{Word()}={Word()}"),
         ["env"] = Several(0, 20, () => new JsonObject { ["name"] = Word().ToUpperInvariant(), ["value"] = Text(_random.NextInt(1, 6)) }),
         ["resources"] = new JsonObject { ["requests"] = new JsonObject { ["cpu"] = $"{_random.NextInt(10, 200)}m" } },
         ["livenessProbe"] = new JsonObject { ["httpGet"] = new JsonObject { ["path"] = "/" + Word(), ["port"] = 8080 } },
