@@ -40,12 +40,15 @@ internal static class ClusterScenarios
             $"ports: [{{port: {random.Pick(80, 81)}}}]");
         string Subsets() => $"{{subsets: [{Subset(1)}, {Subset(3)}]}}";
 
+        // If one change needs new slices of both families, upstream sometimes gives one an old slice's name, and fails to create it.
+        string OfOneFamily() => Subsets().Replace("2001:DB8::", "192.0.2.", StringComparison.Ordinal);
+
         return
         [
             "create Service/a " + Spec("ports: [{port: 80}]"), "create Endpoints/a " + Subsets(),
             .. random.Walk(7, () =>
             [
-                ["patch Endpoints/a " + Subsets()], ["delete Endpoints/a", "create Endpoints/a " + Subsets()],
+                ["patch Endpoints/a " + OfOneFamily()], ["delete Endpoints/a", "create Endpoints/a " + Subsets()],
                 ["patch Endpoints/a " + Metadata($"labels: {{endpointslice.kubernetes.io/skip-mirror: '{random.Flag()}'}}")],
                 ["patch Endpoints/a " + Metadata($"{random.Pick("labels", "annotations")}: {{note: n{random.Next(3)}}}")],
             ]),
