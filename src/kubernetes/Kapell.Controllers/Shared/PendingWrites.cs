@@ -18,14 +18,20 @@ internal sealed class PendingWrites(KubeClient client, Informer children)
     public static readonly ReconcileResult Wait = new(TimeSpan.FromSeconds(1));
 
     private readonly ConcurrentDictionary<ObjectKey, ConcurrentQueue<(ObjectKey Child, long? Before)>> _byOwner = new();
+    private readonly ConcurrentDictionary<ObjectKey, bool> _waiting = new();
 
     public void Creating(KubeObject owner, string name) => Add(owner, new ObjectKey(owner.Namespace, name), null);
 
     public void Changing(KubeObject owner, KubeObject child) => Add(owner, child.Key, VersionOf(child));
 
-    public bool Has(ObjectKey owner) => _byOwner.ContainsKey(owner);
+    /// <summary>True from a sync's question about the owner's writes until the cache shows them.</summary>
+    public bool IsWaiting(ObjectKey owner) => _waiting.ContainsKey(owner);
 
-    public void Forget(ObjectKey owner) => _byOwner.TryRemove(owner, out _);
+    public void Forget(ObjectKey owner)
+    {
+        _byOwner.TryRemove(owner, out _);
+        _waiting.TryRemove(owner, out _);
+    }
 
     /// <summary>True if the cache lacks a write. The API server is asked only about a child that the cache shows unchanged.</summary>
     public async Task<bool> IsCacheBehindAsync(ObjectKey owner, CancellationToken cancellation)
@@ -35,6 +41,7 @@ internal sealed class PendingWrites(KubeClient client, Informer children)
             return false;
         }
 
+        _waiting[owner] = true;
         while (writes.TryPeek(out (ObjectKey Child, long? Before) write))
         {
             long? cached = VersionOf(children.Get(write.Child));

@@ -31,7 +31,7 @@ internal sealed class StatefulWriter
     public async Task<bool> IsCacheBehindAsync(ObjectKey set, CancellationToken cancellation) =>
         await _podWrites.IsCacheBehindAsync(set, cancellation) || await _claimWrites.IsCacheBehindAsync(set, cancellation);
 
-    public bool AwaitsClaims(ObjectKey set) => _claimWrites.Has(set);
+    public bool AwaitsClaims(ObjectKey set) => _claimWrites.IsWaiting(set);
 
     public void Forget(ObjectKey set)
     {
