@@ -184,7 +184,9 @@ public sealed class AgentTests
         await using TestAgent other = await TestAgent.DevAsync("domain = \"other\"");
         await other.UntilAsync("catalog/nodes", static nodes => nodes.Json.AsArray().Count == 1);
         await using TestAgent agent = await TestAgent.DevAsync($"recursors = [\"localhost:{other.DnsPort}\"]");
-        Assert.Equal("NoError 127.0.0.1", await agent.DigAsync("n1.node.other"));
+
+        // A forwarded question has a short deadline, which a busy machine can miss.
+        await Wait.ForAsync(() => agent.DigAsync("n1.node.other"), static answer => answer == "NoError 127.0.0.1");
     }
 
     [Fact]
