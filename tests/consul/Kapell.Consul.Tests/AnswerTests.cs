@@ -72,8 +72,15 @@ public sealed partial class AnswerTests
         }
 
         string[] differences = [.. actual.Index().Where(l => l.Item != expected.ElementAtOrDefault(l.Index))
-            .Select(l => $"{actual[Math.Max(0, l.Index - 1)]}\n  file{expected.ElementAtOrDefault(l.Index)}\n  now {l.Item}")];
+            .Select(l => Describe(actual[Math.Max(0, l.Index - 1)], expected.ElementAtOrDefault(l.Index) ?? "", l.Item))];
         Assert.True(differences.Length == 0, string.Join('\n', differences));
+    }
+
+    /// <summary>Shows both answers from shortly before their first difference, because the summary of a run cuts long lines.</summary>
+    private static string Describe(string call, string expected, string actual)
+    {
+        int from = Math.Max(0, expected.AsSpan().CommonPrefixLength(actual) - 80);
+        return $"{call}\n  file {expected[from..]}\n  now  {actual[from..]}";
     }
 
     private static async Task<string> PlayAsync(TestAgent agent, string line, Dictionary<string, string> ids)
