@@ -51,10 +51,10 @@ internal sealed class ControlPlanePod(Situation now, Replica replica, PodSize li
         return text.Length == 0 ? default : JsonElement.Parse(text);
     }
 
-    /// <param name="memory">The bytes to request, if more than an idle cluster needs.</param>
-    public JsonObject Build(long memory = 0)
+    public JsonObject Build() => Build(Sizing.Least);
+
+    public JsonObject Build(PodSize requests)
     {
-        PodSize requests = Sizing.Least with { Memory = Math.Max(Sizing.Least.Memory, memory) };
         List<JsonObject> volumes =
             [Volume("data", "persistentVolumeClaim", new() { ["claimName"] = replica.Name }), Volume("tmp", "emptyDir", [])];
         JsonObject main = NewContainer(ContainerName, requests, [], MountSecrets(volumes, "backup", "nodeProvider"));

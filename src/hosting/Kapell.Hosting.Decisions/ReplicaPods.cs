@@ -10,7 +10,7 @@ internal static class ReplicaPods
     /// <summary>The rounds for which a quota may still count a pod that has just gone.</summary>
     private const int QuotaLagRounds = 5;
 
-    private const string NoRoom = "no node has room for the memory that the cluster last used, so the next pod requests less";
+    private const string NoRoom = "no node has room for its requests, so the next pod requests less";
 
     /// <summary>Deletes the pods of these replicas. Every deletion of a replica's pod goes through here.</summary>
     public static ManagerStep? Stop(Situation now, IEnumerable<Replica> replicas, string why)
@@ -140,7 +140,7 @@ internal static class ReplicaPods
         return CreatePod(now, replica);
     }
 
-    /// <summary>Tries the memory that the cluster last used, then the least requests, then the limits with which it last ran.</summary>
+    /// <summary>Tries the usual requests, then the least, then the limits with which the cluster last ran.</summary>
     private static ManagerStep? CreatePod(Situation now, Replica replica)
     {
         KubeObject cluster = now.Cluster.Object;
@@ -148,8 +148,8 @@ internal static class ReplicaPods
         // A pod without a node is gone at once, so the round that deletes it also creates the next. If a quota still counts the
         // deleted one, a later round does, after a setback.
         bool foundNoRoom = now.Facts.Outcomes.ContainsKey(IdOfStop(replica, NoRoom)) || now.Facts.Setbacks > 0;
-        long memory = foundNoRoom ? 0 : PodSize.Read(cluster.Status.Get("requests")).Memory;
-        List<JsonObject> pods = [now.PodOf(replica).Build(memory), now.PodOf(replica).Build()];
+        PodSize requests = foundNoRoom ? Sizing.Least : Sizing.OfNewPod(now);
+        List<JsonObject> pods = [now.PodOf(replica).Build(requests), now.PodOf(replica).Build()];
         if (cluster.Status.Has("limits"))
         {
             pods.Add(new ControlPlanePod(now, replica, PodSize.Read(cluster.Status.Get("limits"))).Build());

@@ -15,7 +15,13 @@ internal static class Sizing
     /// <summary>A smaller load requests no CPU. Its many resizes would crowd out the other events of the Cluster.</summary>
     private const long BusyMilliCpu = 250;
 
-    /// <summary>The requests of an idle control plane.</summary>
+    /// <summary>
+    /// The least CPU request of each of three replicas. A request is also the pod's weight: with 1m a replica starves beside a busy one,
+    /// loses its lease, and never shows the use that would raise its request.
+    /// </summary>
+    private const long ReplicaMilliCpu = 100;
+
+    /// <summary>The requests of an idle control plane, and of any for which the nodes or a quota have no more room.</summary>
     public static PodSize Least { get; } = new(1, MemoryStep);
 
     /// <summary>The store's quota in bytes, for a pod's <see cref="TenantObjects.SettingsVariable"/>.</summary>
@@ -48,6 +54,14 @@ internal static class Sizing
         return new NamespaceLimits(now.Facts.LimitRanges).Storage(largest);
     }
 
+    /// <summary>The requests of a new pod: the memory that the cluster last used, and the CPU that an idle replica needs.</summary>
+    public static PodSize OfNewPod(Situation now)
+    {
+        PodSize limits = new NamespaceLimits(now.Facts.LimitRanges).Limits(now.Cluster.Limits);
+        long lastMemory = PodSize.Read(now.Cluster.Object.Status.Get("requests")).Memory;
+        return new PodSize(CpuWithin(now, Least.MilliCpu, limits), Math.Max(Least.Memory, lastMemory));
+    }
+
     /// <summary>A request rises once the use exceeds it, and falls only when half would do, so that it does not flap.</summary>
     public static PodSize RequestsFor(Situation now, KubeObject pod, TenantUse use)
     {
@@ -59,32 +73,44 @@ internal static class Sizing
 
         PodSize present = PodSize.Of(pod, "requests");
         PodSize limits = PodSize.Of(pod, "limits");
+        if (use.MemoryBytes == 0) // the replica has reported no use yet
+        {
+            return present with { MilliCpu = Math.Max(present.MilliCpu, CpuWithin(now, Least.MilliCpu, limits)) };
+        }
+
         long idleBelow = present.MilliCpu > BusyMilliCpu ? CpuStep : BusyMilliCpu;
         long busy = use.MilliCpu < idleBelow ? 0 : Math.Min(use.MilliCpu, limits.MilliCpu);
-
-        // With all requests at their limits the pod would change its QoS class, which a resize may not do.
-        long cpu = Math.Min(Follow(present.MilliCpu, busy, CpuStep, Least.MilliCpu), Math.Max(1, limits.MilliCpu - 1));
+        long cpu = CpuWithin(now, Follow(present.MilliCpu, busy, CpuStep, Least.MilliCpu), limits);
         long memory = Follow(present.Memory, Math.Clamp(use.MemoryBytes, 0, limits.Memory), MemoryStep, Least.Memory);
         return new NamespaceLimits(now.Facts.LimitRanges).Requests(new PodSize(cpu, memory), limits);
+    }
+
+    private static long CpuWithin(Situation now, long wanted, PodSize limits)
+    {
+        long least = now.Members.Length > 1 ? ReplicaMilliCpu : Least.MilliCpu;
+
+        // With all requests at their limits the pod would change its QoS class, which a resize may not do.
+        return Math.Min(Math.Max(wanted, least), Math.Max(1, limits.MilliCpu - 1));
     }
 
     private static long SizeOf(KubeObject claim) => PodSize.Amount(claim.Spec.Get("resources", "requests"), "storage")?.Value ?? 0;
 
     private static ManagerStep? Resize(Situation now, Replica replica)
     {
-        if (!now.Facts.MayResize || replica is not { Pod: { } pod, State.Use: { MemoryBytes: > 0 } use })
+        if (!now.Facts.MayResize || replica is not { IsDown: false, Pod: { } pod })
         {
             return null;
         }
 
+        TenantUse use = replica.State?.Use ?? default;
         PodSize wanted = RequestsFor(now, pod, use);
         if (wanted == PodSize.Of(pod, "requests"))
         {
             return null;
         }
 
-        string message = $"the pod {pod.Name} requests {wanted}, because it uses {use.MilliCpu}m and {use.MemoryBytes >> 20}Mi";
-        return now.Once(new ResizePod(pod, wanted) { Event = ("Resized", message) });
+        string why = use.MemoryBytes > 0 ? $"it uses {use.MilliCpu}m and {use.MemoryBytes >> 20}Mi" : "it is one of three replicas";
+        return now.Once(new ResizePod(pod, wanted) { Event = ("Resized", $"the pod {pod.Name} requests {wanted}, because {why}") });
     }
 
     private static ManagerStep? GrowClaim(Situation now, Replica replica)

@@ -199,8 +199,7 @@ internal static class StatusReport
 
         SetText(status, "lastBackup", state.LastBackup);
         status["limits"] = PodSize.Of(pod, "limits").ToJson();
-        PodSize requests = state.Use.MemoryBytes > 0 ? Sizing.RequestsFor(now, pod, state.Use) : PodSize.Of(pod, "requests");
-        status["requests"] = requests.ToJson();
+        status["requests"] = Sizing.RequestsFor(now, pod, state.Use).ToJson();
     }
 
     /// <param name="text">Empty removes the field.</param>

@@ -361,6 +361,21 @@ public sealed class ManagerTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Each_of_three_replicas_requests_CPU_even_if_it_is_too_starved_to_report_its_use()
+    {
+        await CreateAsync("a", "{replicas: 3}");
+        KubeObject first = await FirstPodAsync();
+        Assert.Equal(100, PodSize.Of(first, "requests").MilliCpu);
+
+        await SetStatusAsync(first, new { conditions = new[] { new { type = "PodScheduled", status = "False", message = "no room" } } });
+        KubeObject least = await Wait.ForAsync(FirstPodAsync, pod => pod.Name == first.Name && pod.Uid != first.Uid);
+        Assert.Equal(Sizing.Least, PodSize.Of(least, "requests"));
+
+        await SetStatusAsync(least, new { podIP = "192.0.2.1", conditions = (object?)null }); // it runs, but does not answer
+        await Wait.ForAsync(FirstPodAsync, pod => pod.Uid == least.Uid && PodSize.Of(pod, "requests").MilliCpu == 100);
+    }
+
+    [Fact]
     public async Task No_ceiling_falls_below_what_the_store_needs()
     {
         await CreateAsync("a", "{memory: 8Gi, storageMax: 8Gi}");
