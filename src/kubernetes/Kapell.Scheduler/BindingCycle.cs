@@ -31,14 +31,16 @@ internal sealed class BindingCycle(PluginSources sources, SchedulingQueue queue,
         {
             Log.NoNode(log, pod.Key.ToString(), why);
             profile.Events.Warning(pod.Object, "FailedScheduling", why);
-            foreach (PodInfo victim in plan?.Victims ?? [])
-            {
-                await _status.EndAsync(victim.Object, pod, plan!.NodeName, profile.Events, stopping);
-            }
 
+            // As upstream, displaced pods come first: their next attempt need not wait for the victims' deletion.
             foreach (PodInfo other in plan?.Displaced ?? [])
             {
                 await _status.WithdrawPromiseAsync(other.Object, stopping);
+            }
+
+            foreach (PodInfo victim in plan?.Victims ?? [])
+            {
+                await _status.EndAsync(victim.Object, pod, plan!.NodeName, profile.Events, stopping);
             }
 
             await _status.RefuseAsync(pod.Object, why, plan?.NodeName ?? "", stopping);

@@ -43,8 +43,17 @@ internal sealed class PodStatusWriter(KubeClient client, TimeProvider time)
     }
 
     /// <summary>Clears the nominated node of a pod that was displaced by one of higher priority.</summary>
-    public Task WithdrawPromiseAsync(KubeObject pod, CancellationToken stopping) =>
-        PatchAsync(pod, new JsonObject { ["nominatedNodeName"] = null }, stopping);
+    public async Task WithdrawPromiseAsync(KubeObject pod, CancellationToken stopping)
+    {
+        try
+        {
+            await PatchAsync(pod, new JsonObject { ["nominatedNodeName"] = null }, stopping);
+        }
+        catch (StatusException e) when (e.IsGoneOrReplaced)
+        {
+            // The pod was deleted or recreated, which must not hold up the preemption.
+        }
+    }
 
     public async Task EndAsync(KubeObject victim, PodInfo by, string node, EventRecorder events, CancellationToken stopping)
     {

@@ -46,7 +46,7 @@ internal sealed class SchedulerEventHandlers(
             {
                 if (old.Status.Has("nominatedNodeName") && !pod.Status.Has("nominatedNodeName"))
                 {
-                    Withdraw(pod.Uid);
+                    NominationCleared(old, pod);
                 }
 
                 PodSeen(old, pod);
@@ -80,6 +80,16 @@ internal sealed class SchedulerEventHandlers(
         if (promises.Remove(uid) is { } pod)
         {
             queue.Notice(new ClusterChange { Gone = pod }, Now);
+        }
+    }
+
+    /// <summary>Retries a displaced pod, and those that its nomination kept out, even if the promise is already removed.</summary>
+    private void NominationCleared(KubeObject old, KubeObject pod)
+    {
+        promises.Remove(pod.Uid);
+        if (pod.Spec.Text("nodeName").Length == 0)
+        {
+            queue.Notice(new ClusterChange { Gone = new PodInfo(old).On(old.Status.Text("nominatedNodeName")) }, Now);
         }
     }
 

@@ -60,6 +60,28 @@ public sealed class SchedulerRunTests
     }
 
     [Fact]
+    public async Task A_pod_that_loses_its_nomination_preempts_elsewhere_while_its_first_victim_still_terminates()
+    {
+        await using SchedulerRun run = await SchedulerRun.StartAsync("", "a", "b");
+        foreach (int value in (int[])[1, 2, 3])
+        {
+            await run.SendAsync(HttpMethod.Post, "/apis/scheduling.k8s.io/v1/priorityclasses",
+                $$"""{"metadata":{"name":"p{{value}}"},"value":{{value}}}""");
+        }
+
+        await run.AddPodAsync("lowest", Asks("1500m", "nodeName: a, "));
+        await run.AddPodAsync("low", Asks("1500m", "nodeName: b, priorityClassName: p1, "));
+        await run.SendAsync(HttpMethod.Delete, "/api/v1/namespaces/default/pods/lowest", "{}"); // its change must cause no retry later
+        await run.AddPodAsync("middle", Asks("1500m", "priorityClassName: p2, "));
+        await run.PodAsync("middle", static p => p["status"].Text("nominatedNodeName") == "a");
+
+        await run.AddPodAsync("high", Asks("1500m", "priorityClassName: p3, "));
+        await run.PodAsync("high", static p => p["status"].Text("nominatedNodeName") == "a");
+        await run.PodAsync("middle", static p => p["status"].Text("nominatedNodeName") == "b");
+        await run.PodAsync("low", static p => p["metadata"].Text("deletionTimestamp").Length > 0);
+    }
+
+    [Fact]
     public async Task A_pod_gets_the_devices_of_its_claim_template_and_releases_them()
     {
         const string Claims = "/apis/resource.k8s.io/v1/namespaces/default/resourceclaims";
