@@ -12,7 +12,7 @@ internal static class EndpointJson
     {
         byte[] body = RequestBodies.ToJson(await RequestBodies.ReadAsync(context.Request, cancellation),
             RequestBodies.MediaType(context.Request));
-        JsonObject json = RequestBodies.ParseObject(body);
+        JsonObject json = RequestBodies.ParseTyped(body, apiVersion, kind);
         string group = apiVersion.Contains('/', StringComparison.Ordinal) ? apiVersion.Split('/')[0] : "";
         string sentKind = json.Text("kind");
         string sentVersion = json.Text("apiVersion");

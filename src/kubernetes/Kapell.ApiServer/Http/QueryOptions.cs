@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Machinery;
 using Microsoft.AspNetCore.Http;
@@ -138,25 +137,14 @@ internal sealed record ListOptions
 /// <summary>Parses the options of write requests from the query and, for deletes, from the body.</summary>
 internal static class QueryOptions
 {
-    public static long? Number(IQueryCollection query, string name)
-    {
-        string? text = query[name].FirstOrDefault();
-        if (string.IsNullOrEmpty(text))
-        {
-            return null;
-        }
-
-        return long.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long number)
-            ? number
-            : throw new StatusException(Status.BadRequest($"strconv.ParseInt: parsing \"{text}\": invalid syntax"));
-    }
+    public static long? Number(IQueryCollection query, string name) => query.First(name) is { Length: > 0 } text ? ParseNumber(text) : null;
 
     /// <exception cref="StatusException">422 for a value other than All.</exception>
     public static bool DryRun(StringValues values, string optionsKind) => values.Count > 0 && DryRun(values.AsEnumerable(), optionsKind);
 
     private static bool DryRun(IEnumerable<string?> values, string optionsKind)
     {
-        string[] given = [.. values.Where(v => !string.IsNullOrEmpty(v))!];
+        string[] given = [.. values.Select(static v => v ?? "")];
         if (given.Any(v => v != "All"))
         {
             throw new StatusException(Status.Invalid(new GroupKind("meta.k8s.io", optionsKind), "",
@@ -195,46 +183,48 @@ internal static class QueryOptions
     }
 
     /// <summary>Parses DeleteOptions from the body, or from the query if the body is empty.</summary>
+    /// <exception cref="StatusException">400 for a value of the wrong type, which must not pass for an absent one or a zero.</exception>
     /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/delete.go</remarks>
     public static (DeleteOptions Options, bool DryRun) Delete(byte[] body, IQueryCollection query)
     {
         if (body.Length == 0)
         {
-            string? orphan = query["orphanDependents"].FirstOrDefault();
-            return (new DeleteOptions
-            {
-                GracePeriodSeconds = Number(query, "gracePeriodSeconds"),
-                PropagationPolicy = query["propagationPolicy"].FirstOrDefault() is { Length: > 0 } p ? p : null,
-                OrphanDependents = orphan is null ? null : RequestInfo.IsTrue(orphan),
-            }, DryRun(query["dryRun"], "DeleteOptions"));
+            return (DeleteOfQuery(query), DryRun(query["dryRun"], "DeleteOptions"));
         }
 
-        JsonElement json;
-        try
-        {
-            json = JsonDocument.Parse(body, new JsonDocumentOptions { MaxDepth = 32 }).RootElement;
-        }
-        catch (JsonException e)
-        {
-            throw new StatusException(Status.BadRequest("couldn't get version/kind; json parse error: " + e.Message));
-        }
-
-        if (json.Text("kind") is { Length: > 0 } kind && kind != "DeleteOptions")
+        JsonObject json = RequestBodies.ParseTyped(body, "v1", "DeleteOptions");
+        if (json.Text("kind") is not ("" or "DeleteOptions"))
         {
             throw new StatusException(Status.BadRequest("decoded object cannot be converted to DeleteOptions"));
         }
 
-        JsonElement preconditions = json.Get("preconditions");
-        return (new DeleteOptions
+        JsonObject? preconditions = json.Object("preconditions");
+        DeleteOptions options = new()
         {
-            GracePeriodSeconds = json.Has("gracePeriodSeconds") ? json.Long("gracePeriodSeconds") : null,
-            PropagationPolicy = json.Has("propagationPolicy") ? json.Text("propagationPolicy") : null,
-            OrphanDependents = json.Has("orphanDependents") ? json.Bool("orphanDependents") : null,
-            Preconditions = preconditions.ValueKind == JsonValueKind.Object
-                ? new Preconditions(
-                    preconditions.Has("uid") ? preconditions.Text("uid") : null,
-                    preconditions.Has("resourceVersion") ? preconditions.Text("resourceVersion") : null)
-                : null,
-        }, DryRun(json.Items("dryRun").Select(v => v.GetString()), "DeleteOptions"));
+            GracePeriodSeconds = json["gracePeriodSeconds"].AsLong(),
+            PropagationPolicy = json["propagationPolicy"].AsText(),
+            OrphanDependents = json["orphanDependents"] is null ? null : json.Bool("orphanDependents"),
+            Preconditions = preconditions is null ? null : new(preconditions["uid"].AsText(), preconditions["resourceVersion"].AsText()),
+        };
+        return (options, DryRun((json.Array("dryRun") ?? []).Select(static value => value.AsText()), "DeleteOptions"));
     }
+
+    /// <remarks>Kubernetes: apimachinery/pkg/apis/meta/v1/conversion.go</remarks>
+    private static DeleteOptions DeleteOfQuery(IQueryCollection query)
+    {
+        string? Given(string name) => query.ContainsKey(name) ? query.First(name) : null;
+        string? Filled(string name) => query.First(name) is { Length: > 0 } value ? value : null;
+        return new DeleteOptions
+        {
+            GracePeriodSeconds = Given("gracePeriodSeconds") is { } seconds ? ParseNumber(seconds) : null,
+            PropagationPolicy = Given("propagationPolicy"),
+            OrphanDependents = Given("orphanDependents") is { } orphans ? RequestInfo.IsTrue(orphans) : null,
+            Preconditions = new Preconditions(Filled("uid"), Filled("resourceVersion")),
+        };
+    }
+
+    private static long ParseNumber(string text) =>
+        long.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long number)
+            ? number
+            : throw new StatusException(Status.BadRequest($"strconv.ParseInt: parsing \"{text}\": invalid syntax"));
 }

@@ -1,7 +1,9 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.OpenApi;
+using Kapell.Base;
 using Kapell.Machinery;
+using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Protobuf;
 using Kapell.Machinery.Schemas;
 using Microsoft.AspNetCore.Http;
@@ -117,6 +119,16 @@ internal static class RequestBodies
         }
     }
 
+    /// <summary>Decodes a body of a built-in kind that is not stored, such as an Eviction. Unknown fields are dropped.</summary>
+    /// <exception cref="StatusException">400 in upstream's words: not a JSON object, or a value of the wrong type.</exception>
+    public static JsonObject ParseTyped(byte[] json, string apiVersion, string kind)
+    {
+        TypeSchema? schema = SchemaOf(apiVersion, kind);
+        Check.That(schema is not null);
+        ObjectDecoder.Decode(json, schema, out JsonObject decoded, out _);
+        return decoded;
+    }
+
     /// <summary>Parses a JSON object from another program. For duplicate keys the last value wins, as in Go.</summary>
     /// <exception cref="JsonException">Not a JSON object, or nested too deep.</exception>
     public static JsonObject ParseForeign(ReadOnlySpan<byte> json) =>
@@ -159,7 +171,7 @@ internal static class RequestBodies
     {
         try
         {
-            Utf8JsonReader reader = new(body, new JsonReaderOptions { MaxDepth = Kapell.Machinery.Decoding.ObjectDecoder.DepthMax });
+            Utf8JsonReader reader = new(body, new JsonReaderOptions { MaxDepth = ObjectDecoder.DepthMax });
             while (reader.Read())
             {
             }

@@ -39,6 +39,7 @@ internal sealed class BindingEndpoint(IObjectStore store, ResourceDefinition pod
             throw new StatusException(Status.BadRequest("name in URL does not match name in Binding object"));
         }
 
+        ObjectMeta.EnsureNamespace(metadata, pods, info.Namespace);
         string uid = metadata.Text("uid");
         string version = metadata.Text("resourceVersion");
         Preconditions? preconditions = uid.Length + version.Length == 0

@@ -36,6 +36,7 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
             throw new StatusException(Status.BadRequest("name in URL does not match name in Eviction object"));
         }
 
+        ObjectMeta.EnsureNamespace(eviction.ObjectOrNew("metadata"), pods, info.Namespace);
         JsonObject options = eviction.Object("deleteOptions") ?? [];
         options.Remove("kind"); // the field gives the type
         if (options.Bool(Unsafe))
@@ -44,13 +45,14 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
                 FieldPath.New("deleteOptions").Child(Unsafe), true, "can not be set for pod eviction, try after removing the option")]));
         }
 
-        JsonObject? demands = options.Object("preconditions");
         (DeleteOptions deletion, bool dryRun) = QueryOptions.Delete(JsonBytes.Of(options), QueryCollection.Empty);
         dryRun |= QueryOptions.DryRun(context.Request.Query["dryRun"], "CreateOptions");
         ObjectKey key = new(info.Namespace, info.Name);
         KubeObject pod = await store.GetAsync(pods, key, cancellation) ?? throw new StatusException(Status.NotFound(Resource, info.Name));
+        string? version = deletion.Preconditions?.ResourceVersion is { Length: > 0 } demanded ? demanded : null;
+
         // Admission and the budget judge this pod, so a pod that replaces it under the same name must stay.
-        Preconditions preconditions = new(NullIfEmpty(demands.Text("uid")) ?? pod.Uid, NullIfEmpty(demands.Text("resourceVersion")));
+        Preconditions preconditions = new(deletion.Preconditions?.Uid ?? pod.Uid, version);
         deletion = deletion with { Preconditions = preconditions };
         Deletion.Validate(deletion);
         AdmissionRequest request = new()
@@ -76,8 +78,6 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
 
         await EndpointJson.WriteSuccessAsync(context, cancellation);
     }
-
-    private static string? NullIfEmpty(string text) => text.Length == 0 ? null : text;
 
     /// <summary>Decrements disruptionsAllowed of the PodDisruptionBudget that selects the pod, if there is one.</summary>
     /// <returns>True if the pod is exempt because of its state.</returns>

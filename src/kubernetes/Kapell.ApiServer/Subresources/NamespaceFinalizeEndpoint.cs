@@ -26,6 +26,12 @@ internal sealed class NamespaceFinalizeEndpoint(IObjectStore store, ResourceDefi
     public async Task HandleAsync(HttpContext context, RequestInfo info, UserInfo user, CancellationToken cancellation)
     {
         JsonObject wanted = await EndpointJson.ReadAsync(context, "v1", "Namespace", cancellation);
+        if (wanted.Object("metadata").Text("name") is { Length: > 0 } name && name != info.Name)
+        {
+            throw new StatusException(
+                Status.BadRequest($"the name of the object ({name}) does not match the name on the URL ({info.Name})"));
+        }
+
         bool dryRun = QueryOptions.DryRun(context.Request.Query["dryRun"], "UpdateOptions");
         ObjectKey key = new("", info.Name);
         KubeObject written;

@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Differential.Harness;
 using Kapell.Machinery;
@@ -159,6 +160,53 @@ public sealed class ApiTests(Servers servers) : IClassFixture<Servers>
         }
 
         _runner.Finish();
+    }
+
+    [Fact]
+    public async Task Options_of_the_wrong_type_destroy_nothing_that_upstream_keeps()
+    {
+        const string Name = "odd";
+        const string Namespaces = "/api/v1/namespaces";
+        const string Pod = """{"spec": {"nodeName": "n", "containers": [{"name": "c", "image": "i"}]}}""";
+        await servers.StartAsync();
+        await servers.EnsureAsync(Namespaces, Name);
+        await servers.EnsureAsync($"{Namespaces}/{Name}/serviceaccounts", "default");
+        int objects = 0;
+        async Task CompareAsync(string collection, string content, OddRequest request)
+        {
+            string name = $"{Name}-{++objects}";
+            await servers.EnsureAsync(collection, name, JsonNode.Parse(content)!.AsObject());
+            _runner.Check(Name, 1, $"{request}", await servers.BothAsync(client => FateAsync(client, collection, name, request)));
+        }
+
+        foreach (OddRequest request in OddRequests.OfPod().Where(static _ => Seeds.Includes(Name)))
+        {
+            await CompareAsync($"{Namespaces}/{Name}/pods", Pod, request);
+        }
+
+        foreach (OddRequest request in OddRequests.OfNamespace().Where(static _ => Seeds.Includes(Name)))
+        {
+            await CompareAsync(Namespaces, "{}", request);
+        }
+
+        _runner.Finish();
+    }
+
+    /// <summary>Sends the request, and returns whether it was accepted and how near the object is to its end afterwards.</summary>
+    private static async Task<Answer> FateAsync(ApiClient client, string collection, string name, OddRequest request)
+    {
+        byte[]? body = request.Body is null ? null : Encoding.UTF8.GetBytes(request.Body.Replace(OddRequests.Name, name));
+        Answer answer = await client.SendBytesAsync(
+            request.Method, $"{collection}/{name}{request.Suffix}", body, ApiClient.Json, ApiClient.Json);
+        Answer left = await client.GetAsync($"{collection}/{name}");
+        JsonObject fate = new()
+        {
+            ["accepted"] = $"{answer.IsSuccess}",
+            ["exists"] = $"{left.IsSuccess}",
+            ["grace"] = $"{left.Body.Object("metadata")?["deletionGracePeriodSeconds"]}",
+            ["finalizers"] = $"{left.Body.Object("metadata")?["finalizers"]} {left.Body.Object("spec")?["finalizers"]}",
+        };
+        return new Answer(200, JsonBytes.Of(fate), []);
     }
 
     private static JsonObject MergeRules(Schema field)
