@@ -109,6 +109,12 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
             return;
         }
 
+        // Upstream's client refuses to look up such a name, so its collector keeps the object.
+        if (owners.Any(static r => Names.IsPathSegment(r.Name).Count > 0))
+        {
+            return;
+        }
+
         Dictionary<string, OwnerState> states = new(StringComparer.Ordinal);
         foreach (OwnerReference r in owners)
         {
