@@ -127,6 +127,15 @@ public sealed class DecisionTests
         Assert.Equal(429, Assert.Throws<ConsulException>(() => waiters.Join("k/a", false)).Status);
     }
 
+    [Fact]
+    public void A_change_wakes_the_waiter_of_a_prefix_that_is_the_whole_key()
+    {
+        Waiters waiters = new();
+        Waiters.Topic tree = waiters.Join("k/app", isPrefix: true);
+        waiters.Wake(["k/app"]);
+        Assert.True(tree.Task.IsCompleted, "a blocking query for kv/app?recurse must return when the key app changes");
+    }
+
     [Theory]
     [InlineData(true)]
     [InlineData(false)]

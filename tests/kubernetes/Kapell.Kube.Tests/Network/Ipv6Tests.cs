@@ -97,7 +97,8 @@ public sealed class Ipv6Tests
         KubeObject pod = YamlObject.Of("{metadata: {name: p, namespace: n}, status: {podIPs: [{ip: 10.244.0.2}, {ip: \"fd00:1::2\"}]}}");
         string Rules(bool isV6) => new PolicyRules(isV6, [pod], static _ => null) { Bridge = "br" }
             .Write("t", [YamlObject.Of("{metadata: {name: x, namespace: n}, spec: {podSelector: {}}}")]);
-        Assert.Matches("(?s)fd00:1::2 : jump.*nd-neighbor-advert.* accept\n.*\"br\" ip6 daddr fe80::/10 drop.*vmap @incoming", Rules(true));
+        const string Discovery = "nd-neighbor-advert } ip6 hoplimit 255 accept\n"; // RFC 4861 fixes the hop limit
+        Assert.Matches($"(?s)fd00:1::2 : jump.*{Discovery}.*\"br\" ip6 daddr fe80::/10 drop.*vmap @incoming", Rules(true));
         Assert.DoesNotContain("ip6", Rules(false), StringComparison.Ordinal);
     }
 
