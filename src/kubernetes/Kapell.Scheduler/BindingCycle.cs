@@ -32,7 +32,7 @@ internal sealed class BindingCycle(PluginSources sources, SchedulingQueue queue,
             Log.NoNode(log, pod.Key.ToString(), why);
             profile.Events.Warning(pod.Object, "FailedScheduling", why);
 
-            // As upstream, displaced pods come first: their next attempt need not wait for the victims' deletion.
+            // Clear nominations before deleting victims, as upstream does: a displaced pod is then retried at once.
             foreach (PodInfo other in plan?.Displaced ?? [])
             {
                 await _status.WithdrawPromiseAsync(other.Object, stopping);

@@ -83,13 +83,15 @@ internal sealed class SchedulerEventHandlers(
         }
     }
 
-    /// <summary>Retries a displaced pod, and those that its nomination kept out, even if the promise is already removed.</summary>
+    /// <summary>Retries a pod that has lost its nomination, and the pods that this nomination blocked.</summary>
     private void NominationCleared(KubeObject old, KubeObject pod)
     {
         promises.Remove(pod.Uid);
         if (pod.Spec.Text("nodeName").Length == 0)
         {
-            queue.Notice(new ClusterChange { Gone = new PodInfo(old).On(old.Status.Text("nominatedNodeName")) }, Now);
+            // A nomination blocks no pod of higher priority. Retrying the preemptor would displace the others again, without end.
+            PodInfo nominated = new PodInfo(old).On(old.Status.Text("nominatedNodeName"));
+            queue.Notice(new ClusterChange { Gone = nominated }, nominated.Priority, Now);
         }
     }
 

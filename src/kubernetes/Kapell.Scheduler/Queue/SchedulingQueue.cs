@@ -178,11 +178,14 @@ public sealed class SchedulingQueue(TimeSpan backoffInitial, TimeSpan backoffMax
     }
 
     /// <summary>Requeues the unschedulable pods that the cluster change may help.</summary>
-    public void Notice(ClusterChange change, DateTimeOffset now)
+    public void Notice(ClusterChange change, DateTimeOffset now) => Notice(change, long.MaxValue, now);
+
+    /// <summary>Requeues the unschedulable pods that the cluster change may help, up to a priority.</summary>
+    internal void Notice(ClusterChange change, long priorityMax, DateTimeOffset now)
     {
+        bool MayHelp(Waiting waiting) => change.IsUnknown || waiting.Refusers?.Any(r => r.MayHelp(waiting.Pod, change)) != false;
         _moves++;
-        foreach (Waiting waiting in _refused.Where(w => change.IsUnknown || w.Refusers?.Any(r => r.MayHelp(w.Pod, change)) != false)
-            .ToArray())
+        foreach (Waiting waiting in _refused.Where(w => w.Pod.Priority <= priorityMax && MayHelp(w)).ToArray())
         {
             Release(waiting, now);
 
