@@ -103,7 +103,9 @@ internal static class ReplicaPods
 
     private static string IdOfStop(Replica replica, string why) => $"stop {replica.Name}: {why}";
 
-    private static bool IsTooLarge(Replica replica) => replica.Pod is { } pod && PodFacts.Unschedulable(pod) is not null
+    // Smaller requests help only against "Insufficient cpu" or memory, and not against an unbound claim or a cordon.
+    private static bool IsTooLarge(Replica replica) => replica.Pod is { } pod
+        && PodFacts.Unschedulable(pod)?.Contains("Insufficient", StringComparison.Ordinal) == true
         && pod.Annotations.ContainsKey(ControlPlanePod.GrownAnnotation);
 
     private static ManagerStep? Start(Situation now, Replica replica)
@@ -140,7 +142,7 @@ internal static class ReplicaPods
         return CreatePod(now, replica);
     }
 
-    /// <summary>Tries the usual requests, then the least, then the limits with which the cluster last ran.</summary>
+    /// <summary>Tries <see cref="Sizing.OfNewPod"/>, then the least requests, then the limits with which the cluster last ran.</summary>
     private static ManagerStep? CreatePod(Situation now, Replica replica)
     {
         KubeObject cluster = now.Cluster.Object;

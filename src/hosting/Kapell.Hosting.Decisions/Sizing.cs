@@ -16,12 +16,15 @@ internal static class Sizing
     private const long BusyMilliCpu = 250;
 
     /// <summary>
-    /// The least CPU request of each of three replicas. A request is also the pod's weight: with 1m a replica starves beside a busy one,
-    /// loses its lease, and never shows the use that would raise its request.
+    /// The CPU request with which each of three replicas starts. A request is also the pod's weight: with 1m a replica starves beside a
+    /// busy pod, loses its lease, and never shows the use that would raise its request.
     /// </summary>
     private const long ReplicaMilliCpu = 100;
 
-    /// <summary>The requests of an idle control plane, and of any for which the nodes or a quota have no more room.</summary>
+    /// <summary>The CPU that a quota must have left for <see cref="ReplicaMilliCpu"/>, so that the next pods can still start.</summary>
+    private const long QuotaRoomMilliCpu = 1000;
+
+    /// <summary>The requests of an idle control plane, and the fallback for a pod that a node or a quota has no room for.</summary>
     public static PodSize Least { get; } = new(1, MemoryStep);
 
     /// <summary>The store's quota in bytes, for a pod's <see cref="TenantObjects.SettingsVariable"/>.</summary>
@@ -58,8 +61,9 @@ internal static class Sizing
     public static PodSize OfNewPod(Situation now)
     {
         PodSize limits = new NamespaceLimits(now.Facts.LimitRanges).Limits(now.Cluster.Limits);
+        long cpu = now.Facts.Quotas.Any(IsShortOfCpu) ? Least.MilliCpu : IdleMilliCpu(now);
         long lastMemory = PodSize.Read(now.Cluster.Object.Status.Get("requests")).Memory;
-        return new PodSize(CpuWithin(now, Least.MilliCpu, limits), Math.Max(Least.Memory, lastMemory));
+        return new PodSize(BelowLimit(cpu, limits), Math.Max(Least.Memory, lastMemory));
     }
 
     /// <summary>A request rises once the use exceeds it, and falls only when half would do, so that it does not flap.</summary>
@@ -73,44 +77,45 @@ internal static class Sizing
 
         PodSize present = PodSize.Of(pod, "requests");
         PodSize limits = PodSize.Of(pod, "limits");
-        if (use.MemoryBytes == 0) // the replica has reported no use yet
-        {
-            return present with { MilliCpu = Math.Max(present.MilliCpu, CpuWithin(now, Least.MilliCpu, limits)) };
-        }
-
         long idleBelow = present.MilliCpu > BusyMilliCpu ? CpuStep : BusyMilliCpu;
         long busy = use.MilliCpu < idleBelow ? 0 : Math.Min(use.MilliCpu, limits.MilliCpu);
-        long cpu = CpuWithin(now, Follow(present.MilliCpu, busy, CpuStep, Least.MilliCpu), limits);
+
+        // An idle replica that started with less is not raised: its node or a quota had no room for more.
+        long leastCpu = Math.Clamp(present.MilliCpu, Least.MilliCpu, IdleMilliCpu(now));
+        long cpu = BelowLimit(Follow(present.MilliCpu, busy, CpuStep, leastCpu), limits);
         long memory = Follow(present.Memory, Math.Clamp(use.MemoryBytes, 0, limits.Memory), MemoryStep, Least.Memory);
         return new NamespaceLimits(now.Facts.LimitRanges).Requests(new PodSize(cpu, memory), limits);
     }
 
-    private static long CpuWithin(Situation now, long wanted, PodSize limits)
-    {
-        long least = now.Members.Length > 1 ? ReplicaMilliCpu : Least.MilliCpu;
+    private static long IdleMilliCpu(Situation now) => now.Cluster.Replicas > 1 ? ReplicaMilliCpu : Least.MilliCpu;
 
-        // With all requests at their limits the pod would change its QoS class, which a resize may not do.
-        return Math.Min(Math.Max(wanted, least), Math.Max(1, limits.MilliCpu - 1));
+    // With all requests at their limits the pod would change its QoS class, which a resize may not do.
+    private static long BelowLimit(long milliCpu, PodSize limits) => Math.Min(milliCpu, Math.Max(1, limits.MilliCpu - 1));
+
+    private static bool IsShortOfCpu(KubeObject quota)
+    {
+        long? Left(string resource) => PodSize.Amount(quota.Spec.Get("hard"), resource)?.MilliValue
+            - (PodSize.Amount(quota.Status.Get("used"), resource)?.MilliValue ?? 0);
+        return Left("cpu") < QuotaRoomMilliCpu || Left("requests.cpu") < QuotaRoomMilliCpu;
     }
 
     private static long SizeOf(KubeObject claim) => PodSize.Amount(claim.Spec.Get("resources", "requests"), "storage")?.Value ?? 0;
 
     private static ManagerStep? Resize(Situation now, Replica replica)
     {
-        if (!now.Facts.MayResize || replica is not { IsDown: false, Pod: { } pod })
+        if (!now.Facts.MayResize || replica is not { Pod: { } pod, State.Use: { MemoryBytes: > 0 } use })
         {
             return null;
         }
 
-        TenantUse use = replica.State?.Use ?? default;
         PodSize wanted = RequestsFor(now, pod, use);
         if (wanted == PodSize.Of(pod, "requests"))
         {
             return null;
         }
 
-        string why = use.MemoryBytes > 0 ? $"it uses {use.MilliCpu}m and {use.MemoryBytes >> 20}Mi" : "it is one of three replicas";
-        return now.Once(new ResizePod(pod, wanted) { Event = ("Resized", $"the pod {pod.Name} requests {wanted}, because {why}") });
+        string message = $"the pod {pod.Name} requests {wanted}, because it uses {use.MilliCpu}m and {use.MemoryBytes >> 20}Mi";
+        return now.Once(new ResizePod(pod, wanted) { Event = ("Resized", message) });
     }
 
     private static ManagerStep? GrowClaim(Situation now, Replica replica)

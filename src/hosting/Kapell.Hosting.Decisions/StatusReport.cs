@@ -199,7 +199,8 @@ internal static class StatusReport
 
         SetText(status, "lastBackup", state.LastBackup);
         status["limits"] = PodSize.Of(pod, "limits").ToJson();
-        status["requests"] = Sizing.RequestsFor(now, pod, state.Use).ToJson();
+        PodSize requests = state.Use.MemoryBytes > 0 ? Sizing.RequestsFor(now, pod, state.Use) : PodSize.Of(pod, "requests");
+        status["requests"] = requests.ToJson();
     }
 
     /// <param name="text">Empty removes the field.</param>

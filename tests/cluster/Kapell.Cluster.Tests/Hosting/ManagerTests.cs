@@ -352,27 +352,30 @@ public sealed class ManagerTests : IAsyncLifetime
 
         static object Unschedulable(string message) =>
             new { conditions = new[] { new { type = "PodScheduled", status = "False", message } } };
-        await SetStatusAsync(grown, Unschedulable("no room"));
+        await SetStatusAsync(grown, Unschedulable("pod has unbound immediate PersistentVolumeClaims"));
+        await UntilAsync("a", Phases.Starting, "unbound");
+        Assert.Equal(grown.Uid, (await FirstPodAsync()).Uid);
+        await SetStatusAsync(grown, Unschedulable("1 Insufficient memory"));
         KubeObject least = await Wait.ForAsync(FirstPodAsync, pod => pod.Uid != grown.Uid);
         Assert.Equal(Sizing.Least, PodSize.Of(least, "requests"));
-        await SetStatusAsync(least, Unschedulable("no nodes"));
-        await UntilAsync("a", Phases.Starting, "no nodes");
+        await SetStatusAsync(least, Unschedulable("1 Insufficient cpu"));
+        await UntilAsync("a", Phases.Starting, "Insufficient cpu");
         Assert.Equal(least.Uid, (await FirstPodAsync()).Uid);
     }
 
-    [Fact]
-    public async Task Each_of_three_replicas_requests_CPU_even_if_it_is_too_starved_to_report_its_use()
+    [Theory]
+    [InlineData("2", 100)]
+    [InlineData("200m", 1)]
+    public async Task An_idle_replica_of_three_requests_CPU_unless_a_quota_is_short_of_it(string quota, long milliCpu)
     {
+        await _cluster.ApplyAsync(
+            "apiVersion: v1\nkind: ResourceQuota\nmetadata: {name: q}\nspec: {hard: {requests.cpu: '" + quota + "'}}", None);
         await CreateAsync("a", "{replicas: 3}");
         KubeObject first = await FirstPodAsync();
-        Assert.Equal(100, PodSize.Of(first, "requests").MilliCpu);
+        Assert.Equal(milliCpu, PodSize.Of(first, "requests").MilliCpu);
 
-        await SetStatusAsync(first, new { conditions = new[] { new { type = "PodScheduled", status = "False", message = "no room" } } });
-        KubeObject least = await Wait.ForAsync(FirstPodAsync, pod => pod.Name == first.Name && pod.Uid != first.Uid);
-        Assert.Equal(Sizing.Least, PodSize.Of(least, "requests"));
-
-        await SetStatusAsync(least, new { podIP = "192.0.2.1", conditions = (object?)null }); // it runs, but does not answer
-        await Wait.ForAsync(FirstPodAsync, pod => pod.Uid == least.Uid && PodSize.Of(pod, "requests").MilliCpu == 100);
+        await using IAsyncDisposable port = await PlayAsync(first, static _ => (Healthy with { Use = new(5, 400 << 20, 0, 0) }).ToJson());
+        await Wait.ForAsync(FirstPodAsync, pod => PodSize.Of(pod, "requests") == new PodSize(milliCpu, 512 << 20));
     }
 
     [Fact]
