@@ -183,7 +183,7 @@ internal static class QueryOptions
     }
 
     /// <summary>Parses DeleteOptions from the body, or from the query if the body is empty.</summary>
-    /// <exception cref="StatusException">400 for a value of the wrong type, which must not pass for an absent one or a zero.</exception>
+    /// <exception cref="StatusException">400 for a value of the wrong type, which is never treated as absent or zero.</exception>
     /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/delete.go</remarks>
     public static (DeleteOptions Options, bool DryRun) Delete(byte[] body, IQueryCollection query)
     {

@@ -50,6 +50,7 @@ internal sealed class TokenRequestEndpoint(
         long seconds = spec["expirationSeconds"].AsLong() ?? SecondsDefault;
         Validate(seconds);
         KubeObject account = await FindAsync("serviceaccounts", info.Namespace, info.Name, cancellation);
+        CheckAccount(request.Object("metadata"), account);
         AdmissionRequest admitted = new()
         {
             Operation = AdmissionOperation.Create, Definition = resources.Find("", "serviceaccounts")!, Subresource = Subresource,
@@ -88,6 +89,25 @@ internal sealed class TokenRequestEndpoint(
             ["expirationTimestamp"] = KubeTime.Format(time.GetUtcNow().PlusSeconds(seconds)),
         };
         await EndpointJson.WriteAsync(context, StatusCodes.Status201Created, request, cancellation);
+    }
+
+    /// <summary>Refuses a request whose metadata names another account than the URL, or an earlier one of that name.</summary>
+    private void CheckAccount(JsonObject? metadata, KubeObject account)
+    {
+        foreach ((string field, string own) in ((string, string)[])[("name", account.Name), ("namespace", account.Namespace)])
+        {
+            if (metadata.Text(field) is { Length: > 0 } given && given != own)
+            {
+                throw new StatusException(Status.Invalid(new GroupKind(ApiGroup, "TokenRequest"), account.Name, [FieldError.Invalid(
+                    FieldPath.New("metadata").Child(field), given, $"must match the service account {field} if specified")]));
+            }
+        }
+
+        if (metadata.Text("uid") is { Length: > 0 } uid && uid != account.Uid)
+        {
+            throw new StatusException(Status.Conflict(Resource, account.Name,
+                $"the UID in the token request ({uid}) does not match the UID of the service account ({account.Uid})"));
+        }
     }
 
     private static void Validate(long seconds)

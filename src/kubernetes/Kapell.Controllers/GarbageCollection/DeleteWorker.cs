@@ -109,7 +109,7 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
             return;
         }
 
-        // Upstream's client refuses to look up such a name, so its collector keeps the object.
+        // Upstream's client refuses an owner's name that is no valid path segment, so its collector keeps the object.
         if (owners.Any(static r => Names.IsPathSegment(r.Name).Count > 0))
         {
             return;

@@ -163,7 +163,7 @@ public sealed class ApiTests(Servers servers) : IClassFixture<Servers>
     }
 
     [Fact]
-    public async Task Options_of_the_wrong_type_destroy_nothing_that_upstream_keeps()
+    public async Task Options_of_the_wrong_type_destroy_and_grant_no_more_than_upstream()
     {
         const string Name = "odd";
         const string Namespaces = "/api/v1/namespaces";
@@ -176,7 +176,7 @@ public sealed class ApiTests(Servers servers) : IClassFixture<Servers>
         {
             string name = $"{Name}-{++objects}";
             await servers.EnsureAsync(collection, name, JsonNode.Parse(content)!.AsObject());
-            _runner.Check(Name, 1, $"{request}", await servers.BothAsync(client => FateAsync(client, collection, name, request)));
+            _runner.Check(Name, 1, $"{request}", await servers.BothAsync(client => OutcomeAsync(client, collection, name, request)));
         }
 
         foreach (OddRequest request in OddRequests.OfPod().Where(static _ => Seeds.Includes(Name)))
@@ -189,24 +189,29 @@ public sealed class ApiTests(Servers servers) : IClassFixture<Servers>
             await CompareAsync(Namespaces, "{}", request);
         }
 
+        foreach (OddRequest request in OddRequests.OfServiceAccount().Where(static _ => Seeds.Includes(Name)))
+        {
+            await CompareAsync($"{Namespaces}/{Name}/serviceaccounts", "{}", request);
+        }
+
         _runner.Finish();
     }
 
-    /// <summary>Sends the request, and returns whether it was accepted and how near the object is to its end afterwards.</summary>
-    private static async Task<Answer> FateAsync(ApiClient client, string collection, string name, OddRequest request)
+    /// <summary>Sends the request, and returns its acceptance, and then the object's existence, grace period and finalizers.</summary>
+    private static async Task<Answer> OutcomeAsync(ApiClient client, string collection, string name, OddRequest request)
     {
         byte[]? body = request.Body is null ? null : Encoding.UTF8.GetBytes(request.Body.Replace(OddRequests.Name, name));
         Answer answer = await client.SendBytesAsync(
             request.Method, $"{collection}/{name}{request.Suffix}", body, ApiClient.Json, ApiClient.Json);
         Answer left = await client.GetAsync($"{collection}/{name}");
-        JsonObject fate = new()
+        JsonObject outcome = new()
         {
             ["accepted"] = $"{answer.IsSuccess}",
             ["exists"] = $"{left.IsSuccess}",
             ["grace"] = $"{left.Body.Object("metadata")?["deletionGracePeriodSeconds"]}",
             ["finalizers"] = $"{left.Body.Object("metadata")?["finalizers"]} {left.Body.Object("spec")?["finalizers"]}",
         };
-        return new Answer(200, JsonBytes.Of(fate), []);
+        return new Answer(200, JsonBytes.Of(outcome), []);
     }
 
     private static JsonObject MergeRules(Schema field)

@@ -7,7 +7,7 @@ namespace Kapell.Differential.Api;
 /// <param name="Body">JSON, sent exactly as written; null for none.</param>
 internal sealed record OddRequest(string Method, string Suffix, string? Body = null);
 
-/// <summary>Destructive requests with a value of each JSON type in each option, as loosely typed scripts send them.</summary>
+/// <summary>Requests that delete or grant, with a value of each JSON type in each option, as loosely typed scripts send them.</summary>
 internal static class OddRequests
 {
     /// <summary>Stands for the object's name in a body.</summary>
@@ -21,6 +21,9 @@ internal static class OddRequests
         "kind", "gracePeriodSeconds", "orphanDependents", "propagationPolicy", "dryRun", "preconditions", "preconditions.uid",
         "preconditions.resourceVersion",
     ];
+
+    private static readonly string[] TokenOptions =
+        ["metadata.name", "metadata.namespace", "metadata.uid", "spec.audiences", "spec.expirationSeconds", "spec.boundObjectRef"];
 
     public static IEnumerable<OddRequest> OfPod()
     {
@@ -54,6 +57,10 @@ internal static class OddRequests
         new("PUT", "/finalize", Named("another").ToJsonString()),
         new("PUT", "/finalize?dryRun", Named(Name).ToJsonString()),
     ];
+
+    /// <summary>An option that is misread as absent would give a token for longer, for other audiences, or for another account.</summary>
+    public static IEnumerable<OddRequest> OfServiceAccount() =>
+        TokenOptions.SelectMany(static path => Values.Select(value => new OddRequest("POST", "/token", With([], path, value))));
 
     private static JsonObject Named(string name) => new() { ["metadata"] = new JsonObject { ["name"] = name } };
 
