@@ -25,13 +25,15 @@ public sealed class KeeperClient(string name)
     {
         // A reply to "shell" always has Shell.
         LabShell shell = (await AskAsync(new LabRequest { Verb = "shell", Names = machine is null ? [] : [machine] }, cancellation)).Shell!;
-        using Process? outer = shell.Prefix.Count > 0 ? ProcessRecord.Find(_folder, KeeperName) : null;
-        if (outer is null)
+        if (shell.Prefix.Count == 0)
         {
             return shell;
         }
 
-        // The prefix is valid only in the keeper's namespaces. Their PID 1 is the only child of the recorded unshare process.
+        // The prefix is valid only in the keeper's namespaces: outside, its PID names a stranger. Their PID 1 is the only child of the
+        // recorded unshare process.
+        using Process outer = ProcessRecord.Find(_folder, KeeperName)
+            ?? throw new LabException($"the keeper of the lab {name} is not the process that it recorded", "kapell lab down, then lab up");
         string keeper = (await File.ReadAllTextAsync($"/proc/{outer.Id}/task/{outer.Id}/children", cancellation)).Split(' ')[0];
         return shell with { Prefix = ["nsenter", "--target", keeper, "--mount", "--pid", "--", .. shell.Prefix] };
     }

@@ -16,9 +16,11 @@ public static class ProcessRecord
     private static readonly TimeSpan ClockStep = TimeSpan.FromSeconds(2);
 
     /// <summary>Writes a process's id and start time to <c>NAME.pid</c> in a folder.</summary>
-    public static void Write(string folder, string name, Process process) => UnsyncedFile.WriteText(
-        Path.Combine(folder, name + Extension),
-        string.Create(CultureInfo.InvariantCulture, $"{process.Id} {process.StartTime.ToUniversalTime().Ticks}"));
+    public static void Write(string folder, string name, Process process)
+    {
+        string start = StartSinceBoot(process.Id) ?? process.StartTime.ToUniversalTime().Ticks.ToString(CultureInfo.InvariantCulture);
+        UnsyncedFile.WriteText(Path.Combine(folder, name + Extension), $"{process.Id} {start}");
+    }
 
     /// <summary>Deletes the PID file with this name, if it exists.</summary>
     public static void Delete(string folder, string name) => File.Delete(Path.Combine(folder, name + Extension));
@@ -59,7 +61,7 @@ public static class ProcessRecord
 
     private static Process? Find(string record)
     {
-        if (record.Split(' ') is not [string id, string ticks] || !int.TryParse(id, out int pid) || !long.TryParse(ticks, out long started))
+        if (record.Split(' ') is not [string id, string start] || !int.TryParse(id, out int pid))
         {
             return null;
         }
@@ -68,7 +70,7 @@ public static class ProcessRecord
         try
         {
             process = Process.GetProcessById(pid);
-            if (!IsZombie(pid) && (process.StartTime.ToUniversalTime() - new DateTime(started, DateTimeKind.Utc)).Duration() < ClockStep)
+            if (!IsZombie(pid) && HasStart(process, start))
             {
                 return process;
             }
@@ -82,17 +84,33 @@ public static class ProcessRecord
         return null;
     }
 
+    /// <param name="start">The result of <see cref="StartSinceBoot"/>; from other systems and earlier releases, a time in ticks.</param>
+    private static bool HasStart(Process process, string start) => long.TryParse(start, CultureInfo.InvariantCulture, out long ticks)
+        ? (process.StartTime.ToUniversalTime() - new DateTime(ticks, DateTimeKind.Utc)).Duration() < ClockStep
+        : start == StartSinceBoot(process.Id);
+
+    /// <summary>Returns the boot's ID and the clock ticks from the boot to the process's start; null if /proc lacks the process.</summary>
+    /// <remarks>On Linux <see cref="Process.StartTime"/> moves with each step of the clock, as after a virtual machine's pause.</remarks>
+    private static string? StartSinceBoot(int pid)
+    {
+        const int StartField = 19; // starttime, field 22 in proc(5)
+        return StatOf(pid) is { } fields ? $"{File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim()}/{fields[StartField]}" : null;
+    }
+
     /// <summary>True for a process that has exited but is not yet reaped, which .NET reports as running.</summary>
-    private static bool IsZombie(int pid)
+    private static bool IsZombie(int pid) => OperatingSystem.IsLinux() && StatOf(pid) is null or ["Z", ..];
+
+    /// <summary>Returns the fields of /proc/PID/stat that follow the process's name; null if there is no such file.</summary>
+    private static string[]? StatOf(int pid)
     {
         try
         {
-            return OperatingSystem.IsLinux() && File.ReadAllText($"/proc/{pid}/stat") is var stat
-                && stat[(stat.LastIndexOf(')') + 2)..].StartsWith('Z');
+            string stat = File.ReadAllText($"/proc/{pid}/stat");
+            return stat[(stat.LastIndexOf(')') + 2)..].Split(' ');
         }
         catch (IOException)
         {
-            return true;
+            return null;
         }
     }
 }
