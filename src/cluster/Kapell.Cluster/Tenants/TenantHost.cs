@@ -326,9 +326,11 @@ internal sealed class TenantHost : IDisposable
 
                 return [];
             case TenantState.BackupPath:
+                _replica?.RefuseIfStray();
                 await BackUpAsync(isRound: false, cancellation);
                 return [];
             case TenantState.CopyPath:
+                _replica?.RefuseIfStray();
                 await SaveAllAsync(cancellation);
                 return [];
             case TenantState.InvitePath:

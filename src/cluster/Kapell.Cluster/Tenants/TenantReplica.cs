@@ -12,6 +12,7 @@ using Kapell.Hosting;
 using Kapell.Hosting.Decisions;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
+using Kapell.Storage;
 using Kapell.Storage.Backups;
 using Microsoft.Extensions.Logging;
 
@@ -24,6 +25,7 @@ namespace Kapell.Cluster.Tenants;
 internal sealed class TenantReplica(TenantSettings settings, ServerRole role, TimeProvider time)
 {
     private const string Election = "/kapell/active", Part = "election";
+    private const string Stray = "its claim was emptied, and it founded a second store, which serves nobody; delete its claim and its pod";
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250), TimeToLive = TimeSpan.FromSeconds(7);
     private readonly TaskCompletionSource _heard = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _won = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -34,6 +36,12 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
     public TenantOrder Order { get; private set; } = new([], HasData: true, []);
 
     private ClusterLayout Layout => role.Layout;
+
+    /// <summary>
+    /// True until others have joined the store that this replica has founded. None ever does if it founded a second store, after losing
+    /// its files between their joining and the manager's record of that.
+    /// </summary>
+    private bool AwaitsOthers => File.Exists(TenantSettings.FounderFile(Layout));
 
     private IEnumerable<(int Number, IPEndPoint Port)> Others =>
         Order.Peers.Index().Where(p => p.Index != settings.Replica && p.Item is not null).Select(static p => (p.Index, p.Item!));
@@ -85,6 +93,10 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
                 PeerUrl = () => TenantSettings.UrlOf(settings.Address, settings.Ports.Peer),
             }.RunAsync(new Lifecycle.Joining(Servers, state.Epoch), stopping);
         }
+        else
+        {
+            PrivateFile.Write(TenantSettings.FounderFile(Layout), []);
+        }
     }
 
     /// <summary>Waits for the election. It is a component, so that it resigns after the controllers stop, and before the store.</summary>
@@ -106,14 +118,30 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
             return _waits;
         }
 
-        return await AskOwnAsync(cancellation) switch
+        MemberAnswer? own = await AskOwnAsync(cancellation);
+        if (own is { HasQuorum: true } && own.Members.Count(static m => !m.IsLearner) > 1 && AwaitsOthers)
+        {
+            File.Delete(TenantSettings.FounderFile(Layout));
+            DurableFile.SyncName(TenantSettings.FounderFile(Layout));
+        }
+
+        return own switch
         {
             null => "the store does not answer",
             { IsLearner: true } => "its member of the store is a learner, and does not vote yet",
             { HasQuorum: false } => "the store has no quorum",
-            var own when !Order.HasData && own.Members.Count(static m => !m.IsLearner) == 1 => "the store waits for the other replicas",
+            _ when AwaitsOthers => Order.HasData ? Stray : "the store waits for the other replicas",
             _ => "",
         };
+    }
+
+    /// <summary>Keeps a second store from gaining members, and from passing its backups off as the cluster's.</summary>
+    public void RefuseIfStray()
+    {
+        if (AwaitsOthers && Order.HasData)
+        {
+            throw new HostingException($"the first replica: {Stray}");
+        }
     }
 
     /// <summary>The answer to <see cref="TenantState.ShrinkPath"/>. It returns only once a quorum confirms that no other is left.</summary>
@@ -147,6 +175,7 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
     public JsonObject SealKeys()
     {
         _ = role.Parts.Find(Part) ?? throw new HostingException("the store has not started");
+        RefuseIfStray();
         using MemoryStream box = new();
         using (Stream plain = SealedFile.Write(box, settings.Keys.Phrase))
         {

@@ -116,6 +116,11 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
             PrivateFile.Write(TenantSettings.ForkFile(draft), []);
         }
 
+        if (settings.IsReplicated)
+        {
+            PrivateFile.Write(TenantSettings.FounderFile(draft), []);
+        }
+
         DurableFile.Rename(draft.DataDir, settings.Layout.DataDir);
     }
 

@@ -126,6 +126,9 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
     /// <summary>A marker file that exists in a fork.</summary>
     public static string ForkFile(ClusterLayout layout) => layout.ConfFile(Servers.ClusterState.HostedForkName);
 
+    /// <summary>A marker file that exists from the founding of a replicated store until its founder has seen another voter.</summary>
+    public static string FounderFile(ClusterLayout layout) => layout.ConfFile("founder");
+
     /// <summary>Gives a new data folder the CA and the recovery phrase that the manager has made.</summary>
     public void WriteKeys(ClusterLayout layout)
     {

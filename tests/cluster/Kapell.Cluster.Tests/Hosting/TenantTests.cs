@@ -157,6 +157,31 @@ public sealed class TenantTests
     }
 
     [Fact]
+    public async Task A_founder_that_nobody_has_joined_does_not_serve_when_other_replicas_have_begun_to()
+    {
+        await using HostedTenant tenant = new(more: """, "replicas": 3""");
+        using TenantClient manager = new(TimeProvider.System);
+        IPEndPoint port = new(IPAddress.Loopback, tenant.OwnPorts.State);
+        Task<Outcome> UntilReportsAsync(bool hasData, string text) => TestKit.Wait.ForAsync(
+            () => manager.AskAsync(port, tenant.Settings.Keys.Token, new TenantOrder([], hasData, []), None),
+            report => report.Refusal is null && TenantState.Read(report.Answer).NotReady.Contains(text, StringComparison.Ordinal));
+
+        tenant.Begin(hasData: false);
+        await UntilReportsAsync(hasData: false, "waits for the other replicas");
+        await UntilReportsAsync(hasData: true, "a second store");
+        await tenant.StopAsync();
+        tenant.Begin(hasData: true);
+
+        Assert.True(TenantState.Read((await UntilReportsAsync(hasData: true, "a second store")).Answer).IsStandby);
+        foreach (string path in (string[])[TenantState.KeysPath, TenantState.BackupPath, TenantState.CopyPath])
+        {
+            await TestKit.Wait.ForAsync(
+                () => Assert.ThrowsAsync<HostingException>(() => manager.CallAsync(port, tenant.Settings.Keys.Token, path, [], None)),
+                static refusal => refusal.Message.Contains("a second store", StringComparison.Ordinal));
+        }
+    }
+
+    [Fact]
     public async Task A_full_store_is_reported_and_takes_writes_again_with_more_memory()
     {
         await using HostedTenant tenant = new();

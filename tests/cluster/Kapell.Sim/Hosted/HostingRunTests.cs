@@ -11,6 +11,10 @@ public sealed class HostingRunTests
     public void No_edit_at_any_time_makes_the_manager_lose_a_write_or_share_keys() =>
         Assert.True(Enumerable.Range(1, Seeds).Sum(static seed => HostingRun.Of((ulong)seed)) >= 10 * Seeds);
 
+    [Fact]
+    public void A_first_replica_that_loses_its_files_before_the_cluster_is_Ready_serves_no_second_store() =>
+        Assert.True(HostingRun.Of(1798659881390782) > 0);
+
     [Theory]
     [InlineData(HostingBreakage.OverlooksDeletedClaims, "destroys the last copy")]
     [InlineData(HostingBreakage.OverlooksNeighbours, "has the keys of another cluster")]

@@ -17,6 +17,9 @@ internal sealed class HostedStore
 
     public string? Leader { get; set; }
 
+    /// <summary>True from the founding by one of three replicas until another one votes.</summary>
+    public bool AwaitsOthers { get; set; }
+
     public int Writes { get; set; }
 }
 
@@ -39,8 +42,7 @@ internal sealed class ModelReplicas(ModelApi api)
     public bool HasQuorum(HostedStore store, string? without = null) =>
         2 * store.Voters.Count(name => name != without && StoreOf(name) == store && Follows(name)) > store.Voters.Count();
 
-    public bool Works(string replica) => Follows(replica) && StoreOf(replica) is { } store && store.Voters.Contains(replica)
-        && HasQuorum(store);
+    public bool Works(string replica) => Votes(replica) && !StoreOf(replica)!.AwaitsOthers;
 
     /// <summary>The last working replica is the active one, so that a removal of members takes it away.</summary>
     public string? ActiveOf(HostedCluster cluster) => cluster.ReplicaNames.LastOrDefault(r => Works(r) && cluster.Owns(Running(r)!));
@@ -65,12 +67,13 @@ internal sealed class ModelReplicas(ModelApi api)
         foreach (HostedStore store in _disks.Values.Distinct().Where(s => s.Members.Count > 1 && HasQuorum(s) && happens()))
         {
             // On a busy machine, a living leader can lose its lead too.
-            if (store.Leader is null || !Works(store.Leader) || !happens())
+            if (store.Leader is null || !Votes(store.Leader) || !happens())
             {
-                store.Leader = store.Voters.Last(Works);
+                store.Leader = store.Voters.Last(Votes);
             }
 
             KeepVoters(store);
+            store.AwaitsOthers &= store.Voters.Count() == 1;
         }
     }
 
@@ -120,6 +123,9 @@ internal sealed class ModelReplicas(ModelApi api)
 
     private static bool IsAlone(KubeObject pod) => ControlPlanePod.SettingsOf(pod).Long("replicas") == 1;
 
+    private bool Votes(string replica) => Follows(replica) && StoreOf(replica) is { } store && store.Voters.Contains(replica)
+        && HasQuorum(store);
+
     /// <summary>Models <c>VoterKeeper</c>: three members have three voters, and two have one, which is the leader.</summary>
     private void KeepVoters(HostedStore store)
     {
@@ -146,18 +152,20 @@ internal sealed class ModelReplicas(ModelApi api)
             return null;
         }
 
+        HostedStore Found(int writes) => new() { Writes = writes, AwaitsOthers = !IsAlone(pod) };
         if (pod.Spec.Has("initContainers") && !keys.HasData)
         {
-            return StoreOf(settings.Get("from").Text("volume")) is { } source ? new HostedStore { Writes = source.Writes } : null;
+            return StoreOf(settings.Get("from").Text("volume")) is { } source ? Found(source.Writes) : null;
         }
 
         bool hasData = keys.HasData || ControlPlanePod.ContainerOf(pod).Items("command").Last().ToString() == "--has-data=true";
         if (!hasData && pod.Name == volume)
         {
-            return new HostedStore();
+            return Found(writes: 0);
         }
 
         string[] peers = IsAlone(pod) ? [] : [volume, volume + "-1", volume + "-2"];
-        return Array.Find(peers, peer => Works(peer) && !IsAlone(Running(peer)!)) is { } admitting ? StoreOf(admitting) : null;
+        bool Admits(string peer) => (keys.HasData ? Works(peer) : Votes(peer)) && !IsAlone(Running(peer)!);
+        return Array.Find(peers, Admits) is { } admitting ? StoreOf(admitting) : null;
     }
 }
