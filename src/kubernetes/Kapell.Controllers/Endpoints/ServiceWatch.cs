@@ -71,10 +71,10 @@ internal sealed class ServiceWatch
         }
     }
 
-    // Most pod status updates do not affect endpoints and are ignored.
+    // Most pod status updates do not affect endpoints and are ignored. Every update of a terminating pod counts, as upstream.
     // Kubernetes: staging/src/k8s.io/endpointslice/util/controller_utils.go podEndpointsChanged
     private static bool Matters(KubeObject old, KubeObject now) =>
-        old.IsDeleting != now.IsDeleting || old.IsReady() != now.IsReady()
+        old.IsDeleting || now.IsDeleting || old.IsReady() != now.IsReady()
         || old.NodeName() != now.NodeName() || old.Status.Text("podIP") != now.Status.Text("podIP")
         || old.Status.Get("podIPs").ToString() != now.Status.Get("podIPs").ToString()
         || old.Metadata.Get("labels").ToString() != now.Metadata.Get("labels").ToString();

@@ -65,12 +65,11 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
         IReadOnlyList<string> blocking = collector.Blocking(node.Identity.Uid);
         if (blocking.Count == 0)
         {
-            // An owner that outlives this finalizer looks alive again, and would keep the dependents that do not block.
-            if (live.Metadata.Items("finalizers").Count() > 1 || live.Metadata.Long("deletionGracePeriodSeconds") > 0)
-            {
-                await JudgeDependentsAsync(node, cancellation);
-            }
-
+            // An owner that outlives this finalizer looks alive again, and would keep the dependents that do not block. One that goes
+            // would turn their deletion into one in the background, which matters only to those that are owners too.
+            bool stays = live.Metadata.Items("finalizers").Count() > 1 || live.Metadata.Long("deletionGracePeriodSeconds") > 0;
+            IEnumerable<string> dependents = node.Dependents.Select(static d => d.Uid);
+            await JudgeDependentsAsync(dependents.Where(uid => stays || collector.Node(uid) is { Dependents.Count: > 0 }), cancellation);
             await RemoveFinalizerAsync(client, resource.Resource, live, OwnerGraph.ForegroundFinalizer, cancellation);
             return;
         }
@@ -78,9 +77,9 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
         collector.EnqueueDelete(blocking.Where(uid => collector.Node(uid) is { IsDeletingDependents: false }));
     }
 
-    private async Task JudgeDependentsAsync(NodeState owner, CancellationToken cancellation)
+    private async Task JudgeDependentsAsync(IEnumerable<string> uids, CancellationToken cancellation)
     {
-        foreach (string uid in owner.Dependents.Select(static d => d.Uid))
+        foreach (string uid in uids)
         {
             // A dependent that broke a cycle has released this owner. Upstream then keeps it for as long as the owner stays.
             if (collector.Node(uid) is not { IsBeingDeleted: false } dependent || MayBeInCycle(dependent))
