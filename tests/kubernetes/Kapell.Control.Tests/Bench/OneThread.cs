@@ -13,7 +13,7 @@ internal sealed class OneThread : SynchronizationContext, Kapell.Client.ISimulat
     private int _resting; // pool threads that have been blocked for BusyMax
 
     /// <summary>Set for a test that must be reproducible: the pool then runs only while this queue is empty.</summary>
-    public PoolTurns? Turns { get; init; }
+    public PoolTurns? Turns { get; set; }
 
     public override void Post(SendOrPostCallback d, object? state)
     {

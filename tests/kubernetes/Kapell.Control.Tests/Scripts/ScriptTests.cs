@@ -9,14 +9,32 @@ namespace Kapell.Control.Tests.Scripts;
 /// </summary>
 public sealed class ScriptTests
 {
+    private static readonly string[] SocketWords = ["http", "serve", "probe", "program", "until", "provider"];
+
     public static TheoryData<string> Names => [.. Approved.Names("Scripts")];
 
     [Theory]
     [MemberData(nameof(Names))]
-    public void Script(string name)
+    public async Task Script(string name)
     {
         string[] lines = [.. Approved.Read("Scripts/" + name).Split('\n').Where(static l => l.Length > 0 && l[0] != ' ')];
-        Approved.Check("Scripts/" + name, Run(lines, lines.Contains("server beta") ? SharedServer.WithBeta() : SharedServer.Usual()));
+        SharedServer server = lines.Contains("server beta") ? SharedServer.WithBeta() : SharedServer.Usual();
+        bool usesSockets = lines.Any(static line => SocketWords.Contains(Flow.Split(line).Word));
+        Approved.Check("Scripts/" + name, usesSockets ? Run(lines, server) : await PoolTurns.RunAsync(t => RunInTurns(lines, server, t)));
+    }
+
+    /// <summary>With a free pool, chance decides whether a sync finds its cache behind, and so when the next one happens.</summary>
+    private static string RunInTurns(string[] lines, SharedServer server, PoolTurns turns)
+    {
+        server.Loop.Turns = turns;
+        try
+        {
+            return Run(lines, server);
+        }
+        finally
+        {
+            server.Loop.Turns = null;
+        }
     }
 
     private static string Run(string[] lines, SharedServer server)
