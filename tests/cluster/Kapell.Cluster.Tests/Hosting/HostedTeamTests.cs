@@ -65,7 +65,12 @@ public sealed class HostedTeamTests
             (await alice.GetAsync(Resources.Pods, new("default", "web"), None)).Spec.Items("containers").Single().Text("imagePullPolicy")));
         await FailsAsync("\"alice\" cannot list", () => alice.ListAsync(Resources.Secrets, "default", None));
         string direct = kubeconfig.Replace($"a.team.{Domain}:{host.Port}", $"127.0.0.1:{host.Pods.Running.Single().Ports.Api}");
-        await SucceedsAsync(async () => Assert.Contains("web", await host.KapellAsync("changes", direct), StringComparison.Ordinal));
+        await SucceedsAsync(async () =>
+        {
+            // The history may begin after the cluster is Ready, and so after the pod's creation.
+            await admin.AnnotateAsync(Resources.Pods, new("default", "web"), "a.example/edit", $"{Guid.NewGuid()}", None);
+            Assert.Contains("web", await host.KapellAsync("changes", direct), StringComparison.Ordinal);
+        });
 
         object claims = new { iss = issuerUrl, aud = "a", sub = "bob", groups = "system:masters", exp = 4_000_000_000 };
         using KubeClient bob =
