@@ -47,8 +47,8 @@ internal sealed class TenantHost : IDisposable
     {
         (_settings, _time, _egress) = (settings, time, new TenantEgress(settings, time));
         _external = settings.Spec.Has(ExternalGroups.Field) ? new ExternalGroups(settings, _egress) : null;
-        Duty backup = new("backup", "BackupFailed", BackupKeeper.RoundEvery, stopping => BackUpAsync(isRound: true, stopping));
-        Duty copy = new("bucket", "BackupCopyFailed", BackupKeeper.RoundEvery, stopping => CopyAsync(isRound: true, stopping));
+        Duty backup = BackupDuty("backup", "BackupFailed", stopping => BackUpAsync(isRound: true, stopping));
+        Duty copy = BackupDuty("bucket", "BackupCopyFailed", stopping => CopyAsync(isRound: true, stopping));
         _access = new TenantAccess(settings, _egress);
         _meter = new UseMeter(Layout, time);
         EmbeddingHooks hooks = new() { ConnectToIssuer = _access.ConnectToIssuerAsync, RevocationOf = _access.RevocationCheck() };
@@ -259,6 +259,10 @@ internal sealed class TenantHost : IDisposable
                 startsAgain: true);
         }
     }
+
+    /// <summary>A restore takes the latest backup of any replica, so a store that has never served makes none.</summary>
+    private Duty BackupDuty(string name, string reason, Func<CancellationToken, Task> round) =>
+        new(name, reason, BackupKeeper.RoundEvery, stopping => _replica is { AwaitsOthers: true } ? Task.CompletedTask : round(stopping));
 
     private async Task BackUpAsync(bool isRound, CancellationToken stopping)
     {

@@ -25,7 +25,8 @@ namespace Kapell.Cluster.Tenants;
 internal sealed class TenantReplica(TenantSettings settings, ServerRole role, TimeProvider time)
 {
     private const string Election = "/kapell/active", Part = "election";
-    private const string Stray = "its claim was emptied, and it founded a second store, which serves nobody; delete its claim and its pod";
+    private const string Stray = "nobody has joined the store that it founded, so it does not serve; "
+        + "if another replica serves, delete this one's claim and pod, and otherwise create the Cluster anew";
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250), TimeToLive = TimeSpan.FromSeconds(7);
     private readonly TaskCompletionSource _heard = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _won = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -35,13 +36,13 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
 
     public TenantOrder Order { get; private set; } = new([], HasData: true, []);
 
-    private ClusterLayout Layout => role.Layout;
-
     /// <summary>
-    /// True until others have joined the store that this replica has founded. None ever does if it founded a second store, after losing
-    /// its files between their joining and the manager's record of that.
+    /// True until another member votes in the store that this replica has founded. That may be a second store: the replica can lose its
+    /// files after the others have joined, and before the manager has recorded that the cluster has data.
     /// </summary>
-    private bool AwaitsOthers => File.Exists(TenantSettings.FounderFile(Layout));
+    public bool AwaitsOthers => File.Exists(TenantSettings.FounderFile(Layout));
+
+    private ClusterLayout Layout => role.Layout;
 
     private IEnumerable<(int Number, IPEndPoint Port)> Others =>
         Order.Peers.Index().Where(p => p.Index != settings.Replica && p.Item is not null).Select(static p => (p.Index, p.Item!));
@@ -77,6 +78,7 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
         }
         else if (settings.Replica > 0 || hasData || Order.HasData)
         {
+            File.Delete(TenantSettings.FounderFile(Layout)); // left by a start that ended before the founding
             ClusterState state = await FetchKeysAsync(stopping);
             state.Write(Layout, new Dictionary<string, string>());
             ClusterOptions shared = TenantSettings.In(Layout, role.Options);

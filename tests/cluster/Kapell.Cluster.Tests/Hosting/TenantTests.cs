@@ -168,16 +168,20 @@ public sealed class TenantTests
 
         tenant.Begin(hasData: false);
         await UntilReportsAsync(hasData: false, "waits for the other replicas");
-        await UntilReportsAsync(hasData: true, "a second store");
+        await UntilReportsAsync(hasData: true, "nobody has joined");
         await tenant.StopAsync();
         tenant.Begin(hasData: true);
 
-        Assert.True(TenantState.Read((await UntilReportsAsync(hasData: true, "a second store")).Answer).IsStandby);
+        await UntilReportsAsync(hasData: true, "nobody has joined");
+        DateTimeOffset afterRound = TimeProvider.System.GetUtcNow() + (1.3 * Backups.BackupKeeper.RoundEvery);
+        await TestKit.Wait.UntilAsync(() => TimeProvider.System.GetUtcNow() > afterRound);
+        TenantState state = TenantState.Read((await UntilReportsAsync(hasData: true, "nobody has joined")).Answer);
+        Assert.Equal((true, ""), (state.IsStandby, state.LastBackup));
         foreach (string path in (string[])[TenantState.KeysPath, TenantState.BackupPath, TenantState.CopyPath])
         {
             await TestKit.Wait.ForAsync(
                 () => Assert.ThrowsAsync<HostingException>(() => manager.CallAsync(port, tenant.Settings.Keys.Token, path, [], None)),
-                static refusal => refusal.Message.Contains("a second store", StringComparison.Ordinal));
+                static refusal => refusal.Message.Contains("nobody has joined", StringComparison.Ordinal));
         }
     }
 
