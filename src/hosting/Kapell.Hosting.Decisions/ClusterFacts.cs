@@ -55,6 +55,9 @@ internal sealed record ClusterFacts(HostedCluster Cluster, HostingSettings Setti
     /// <summary>The number of consecutive rounds that have ended with an obstacle.</summary>
     public int Setbacks { get; init; }
 
+    /// <summary>True if one of those rounds has stopped a pod that no node had room for.</summary>
+    public bool LackedRoom { get; init; }
+
     /// <summary>The objects that a decision reads by name.</summary>
     public static IEnumerable<(ObjectKind Kind, string Name)> NamesOf(HostedCluster cluster)
     {

@@ -101,6 +101,10 @@ internal static class ReplicaPods
         return null;
     }
 
+    /// <summary>The <see cref="ClusterFacts.LackedRoom"/> of the round after this one.</summary>
+    public static bool StillLacksRoom(ClusterFacts facts, EndRound end) => end.IsBlocked
+        && (facts.LackedRoom || facts.Outcomes.Keys.Any(static id => id.EndsWith(NoRoom, StringComparison.Ordinal)));
+
     private static string IdOfStop(Replica replica, string why) => $"stop {replica.Name}: {why}";
 
     // Smaller requests help only against "Insufficient cpu" or memory, and not against an unbound claim or a cordon.
@@ -149,7 +153,7 @@ internal static class ReplicaPods
 
         // A pod without a node is gone at once, so the round that deletes it also creates the next. If a quota still counts the
         // deleted one, a later round does, after a setback.
-        bool foundNoRoom = now.Facts.Outcomes.ContainsKey(IdOfStop(replica, NoRoom)) || now.Facts.Setbacks > 0;
+        bool foundNoRoom = now.Facts.Outcomes.ContainsKey(IdOfStop(replica, NoRoom)) || now.Facts.LackedRoom;
         PodSize requests = foundNoRoom ? Sizing.Least : Sizing.OfNewPod(now);
         List<JsonObject> pods = [now.PodOf(replica).Build(requests), now.PodOf(replica).Build()];
         if (cluster.Status.Has("limits"))

@@ -93,6 +93,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
             if (step is EndRound end)
             {
                 memory.Setbacks = end.IsBlocked ? memory.Setbacks + 1 : 0;
+                memory.LackedRoom = ReplicaPods.StillLacksRoom(facts, end);
                 return end.NextIn;
             }
 
@@ -171,6 +172,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
             Reports = reports.Keys.Zip(outcomes, KeyValuePair.Create).ToImmutableDictionary(),
             HasUpgradeTurn = memory.HasUpgradeTurn,
             Setbacks = memory.Setbacks,
+            LackedRoom = memory.LackedRoom,
             MayResize = memory.ResizeRefusedAt is not { } refused || _time.GetElapsedTime(refused) > ResizePause,
         };
     }

@@ -35,6 +35,8 @@ internal sealed class RoundMemory
 
     public int Setbacks { get; set; }
 
+    public bool LackedRoom { get; set; }
+
     /// <summary>The timestamp of the last refused resize.</summary>
     public long? ResizeRefusedAt { get; set; }
 }

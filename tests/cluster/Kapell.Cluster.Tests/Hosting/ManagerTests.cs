@@ -363,6 +363,15 @@ public sealed class ManagerTests : IAsyncLifetime
         Assert.Equal(least.Uid, (await FirstPodAsync()).Uid);
     }
 
+    [Fact]
+    public async Task An_obstacle_other_than_a_full_node_leaves_a_replica_its_CPU()
+    {
+        await CreateAsync("a", "{replicas: 3, priorityClassName: late}");
+        await UntilAsync("a", Phases.Failed, "no PriorityClass");
+        await _cluster.ApplyAsync("apiVersion: scheduling.k8s.io/v1\nkind: PriorityClass\nmetadata: {name: late}\nvalue: 1", None);
+        Assert.Equal(100, PodSize.Of(await FirstPodAsync(), "requests").MilliCpu);
+    }
+
     [Theory]
     [InlineData("2", 100)]
     [InlineData("200m", 1)]
