@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json.Nodes;
+using Grpc.Core;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
@@ -72,7 +73,7 @@ internal sealed class ClusterHost : IAsyncDisposable
             await extension.PrepareAsync(stopping);
         }
 
-        await NoteEndingAsync(_role.StartAsync(_duties, stopping));
+        await NoteEndingAsync(_role.StartAsync(_duties, stopping), stopping);
         if (Nodes.PreparingImages is { } images)
         {
             await _role.Parts.StepAsync("images", () => images); // or the first pod's pull fails, and backs off for ten seconds
@@ -141,7 +142,7 @@ internal sealed class ClusterHost : IAsyncDisposable
         }
 
         Task stopped = Task.WhenAny(Task.Delay(Timeout.InfiniteTimeSpan, _time, stopping));
-        await NoteEndingAsync(await Task.WhenAny(_duties.Ended, _upgrading.Task, stopped));
+        await NoteEndingAsync(await Task.WhenAny(_duties.Ended, _upgrading.Task, stopped), stopping);
     }
 
     /// <summary>Issues a kubeconfig for any user and groups. The server must have started.</summary>
@@ -168,7 +169,7 @@ internal sealed class ClusterHost : IAsyncDisposable
         }
     }
 
-    private async Task NoteEndingAsync(Task work)
+    private async Task NoteEndingAsync(Task work, CancellationToken stopping)
     {
         try
         {
@@ -178,6 +179,10 @@ internal sealed class ClusterHost : IAsyncDisposable
         {
             _stopsPods = e.Ends == Ending.HostAndPods;
             throw;
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.Cancelled && stopping.IsCancellationRequested)
+        {
+            throw new OperationCanceledException("the machine stops", e, stopping);
         }
     }
 
