@@ -61,9 +61,16 @@ public sealed class RestoredStoreTests
     {
         await using TestServer server = await TestServer.StartAsync();
         long backup = await AddAsync(server, "kept");
-        await AddAsync(server, "lost");
-        long last = await AddAsync(server, "lost-too");
-        Assert.Equal(3, NamesOf(await server.Get(Maps)).Length);
+
+        // A new server may still aggregate its roles. If those few writes reached the lost revision, it would be a present one again.
+        const int LostWrites = 100;
+        long last = backup;
+        for (int i = 0; i < LostWrites; i++)
+        {
+            last = await AddAsync(server, $"lost-{i}");
+        }
+
+        Assert.Equal(1 + LostWrites, NamesOf(await server.Get(Maps)).Length);
         await using TestSocket open = await server.OpenSocket($"{Maps}?watch=1&resourceVersion={last}");
         server.Store.Restart(backup);
         Assert.Contains("\"code\":410", await WhileTimePassesAsync(server, open.ReadAsync()), StringComparison.Ordinal);
