@@ -46,7 +46,9 @@ public sealed class HostingSoakTests
         Task UntilAsync(string condition) => Wait.ForAsync(
             () => server.RunAsync($"if {condition}; then echo yes; else sleep 5; kapell cluster list; fi"),
             static said => said == "yes\n", within: LoadMax, what: condition);
-        const string IsSmall = "kubectl get cluster shop -ojsonpath={.status.requests.memory} | grep -qxE '(64|128|192|256)Mi'";
+
+        // An emptied cluster needs at most 256Mi, and a request falls only when half of it would do.
+        const string IsSmall = "kubectl get cluster shop -ojsonpath={.status.requests.memory} | grep -qxE '(64|128|192|256|320|384|448)Mi'";
         await CreateAsync(server, "memory: 4Gi, storageMax: 8Gi, nodeGroups: [{name: a, kind: Simulated, max: 250}]");
         await using TestProcess writer = StartWriter(server);
 
