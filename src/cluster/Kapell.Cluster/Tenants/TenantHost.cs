@@ -2,6 +2,7 @@ using System.Net;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Grpc.Core;
 using Kapell.ApiServer;
 using Kapell.ApiServer.Http;
 using Kapell.Autoscaler;
@@ -129,7 +130,8 @@ internal sealed class TenantHost : IDisposable
         {
             await ServeAsync(hasData, stopping);
         }
-        catch (OperationCanceledException) when (stopping.IsCancellationRequested && !_isActive)
+        catch (Exception e) when (stopping.IsCancellationRequested && !_isActive
+            && e is OperationCanceledException or RpcException { StatusCode: StatusCode.Cancelled })
         {
             // A standby is stopped within its start.
         }
