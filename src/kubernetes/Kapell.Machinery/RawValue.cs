@@ -16,18 +16,6 @@ internal readonly ref struct RawValue(ReadOnlySpan<byte> json)
 
     public RawValue Get(scoped ReadOnlySpan<byte> name) => new(RawJson.From(_json, name));
 
-    /// <summary>Gets two members in one scan.</summary>
-    public void Get(scoped ReadOnlySpan<byte> firstName, out RawValue first, scoped ReadOnlySpan<byte> secondName, out RawValue second)
-    {
-        first = second = default;
-        for (RawJson member = new(_json); !(first.Exists && second.Exists) && member.MoveNext();)
-        {
-            ReadOnlySpan<byte> name = member.Name;
-            first = name.SequenceEqual(firstName) ? new RawValue(_json[member.ValueStart..]) : first;
-            second = name.SequenceEqual(secondName) ? new RawValue(_json[member.ValueStart..]) : second;
-        }
-    }
-
     public string AsText() => RawJson.Text(_json);
 
     public string Text(scoped ReadOnlySpan<byte> name) => RawJson.Text(RawJson.From(_json, name));
