@@ -18,16 +18,14 @@ internal sealed class CustomRules
     private readonly Dictionary<StructuralSchema, Rule[]> _rules = [];
     private readonly HashSet<StructuralSchema> _withTransitions = []; // schemas with a transition rule at or below them
 
-    public CustomRules(StructuralSchema root) => Compile(root, root.AsObject());
-
-    private CustomRules(StructuralSchema schema, StructuralSchema seen) => Compile(schema, seen);
+    public CustomRules(StructuralSchema schema, bool isRoot = true) => Compile(schema, isRoot);
 
     public bool IsEmpty => _rules.Count == 0;
 
     /// <summary>Runs the rules of a schema on its default: as a new value, and as an unchanged one for the transition rules.</summary>
     public static List<FieldError> CheckDefault(StructuralSchema schema, FieldPath path, bool isRoot)
     {
-        CustomRules rules = new(schema, isRoot || schema.IsEmbedded ? schema.AsObject() : schema);
+        CustomRules rules = new(schema, isRoot);
         List<FieldError> errors = [];
         long left = CostMax;
         rules.Walk(schema.Default, null, isUnchanged: false, schema, path, errors, ref left);
@@ -52,11 +50,11 @@ internal sealed class CustomRules
         return errors;
     }
 
-    /// <param name="seen">The schema of <c>self</c> as the rules see it.</param>
-    private void Compile(StructuralSchema schema, StructuralSchema seen)
+    private void Compile(StructuralSchema schema, bool isRoot)
     {
         if (schema.Json["x-kubernetes-validations"] is JsonArray { Count: > 0 } rules)
         {
+            StructuralSchema seen = isRoot || schema.IsEmbedded ? schema.AsObject() : schema; // a copy of the whole schema
             _rules[schema] = [.. rules.OfType<JsonObject>().Select(r => new Rule(r, Compile(r.Text("rule"), seen),
                 r.Text("messageExpression") is { Length: > 0 } message ? Compile(message, seen) : null,
                 r.Text("rule").Contains("oldSelf", StringComparison.Ordinal)))];
@@ -66,7 +64,7 @@ internal sealed class CustomRules
         foreach (StructuralSchema child in schema.Properties.Values.Append(schema.Items).Append(schema.AdditionalProperties)
             .OfType<StructuralSchema>())
         {
-            Compile(child, child.IsEmbedded ? child.AsObject() : child);
+            Compile(child, isRoot: false);
             hasTransitions |= _withTransitions.Contains(child);
         }
 

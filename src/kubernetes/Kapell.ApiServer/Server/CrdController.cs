@@ -148,6 +148,11 @@ internal sealed class CrdController(IObjectStore store, CatalogueSource catalogu
             // Serve the resource before writing Established: a client that waits for that condition creates objects at once.
             JsonObject soon = crd.DeepClone().AsObject();
             DefinitionNames.Settle(soon, others, time.GetUtcNow());
+            if (JsonNode.DeepEquals(soon["status"], crd["status"]))
+            {
+                return; // an attempt to update would read the whole definition from the store, and compare it
+            }
+
             _known[name] = soon;
             Serve();
             KubeObject settled = await store.UpdateAsync(Definitions, new ObjectKey("", name),

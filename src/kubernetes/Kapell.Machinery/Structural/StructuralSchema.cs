@@ -11,7 +11,7 @@ namespace Kapell.Machinery.Structural;
 public sealed class StructuralSchema
 {
     private static readonly Dictionary<string, StructuralSchema> NoProperties = [];
-    private readonly Lazy<Regex?> _pattern;
+    private readonly Lazy<Regex>? _pattern;
 
     private StructuralSchema(JsonObject json)
     {
@@ -38,7 +38,7 @@ public sealed class StructuralSchema
         AnyOf = Schemas(json["anyOf"]);
         OneOf = Schemas(json["oneOf"]);
         Not = json["not"] is JsonObject not ? new StructuralSchema(not) : null;
-        _pattern = new(() => json.Text("pattern") is { Length: > 0 } pattern ? GoRegex.Compile(pattern) : null);
+        _pattern = json.Text("pattern") is { Length: > 0 } pattern ? CompileLater(pattern) : null;
     }
 
     /// <summary>The schema as declared, for OpenAPI documents and for keywords that have no property here.</summary>
@@ -103,7 +103,7 @@ public sealed class StructuralSchema
 
     /// <summary>The compiled <c>pattern</c> of a string; null if absent.</summary>
     /// <exception cref="ArgumentException">The pattern is invalid; CRD validation reports this.</exception>
-    public Regex? Pattern => _pattern.Value;
+    public Regex? Pattern => _pattern?.Value;
 
     /// <summary>Reads a schema from a copy of the JSON, so that the caller may modify the original.</summary>
     public static StructuralSchema Read(JsonObject json) => new((JsonObject)json.DeepClone());
@@ -130,6 +130,8 @@ public sealed class StructuralSchema
 
     /// <summary>Returns the schema of a declared property, otherwise that of additionalProperties; null if there is neither.</summary>
     public StructuralSchema? Property(string name) => Properties.GetValueOrDefault(name) ?? AdditionalProperties;
+
+    private static Lazy<Regex> CompileLater(string pattern) => new(() => GoRegex.Compile(pattern));
 
     private static string[] Texts(JsonNode? node) => node is JsonArray list ? [.. list.Select(n => n.AsText()).OfType<string>()] : [];
 

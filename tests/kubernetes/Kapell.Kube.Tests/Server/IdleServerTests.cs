@@ -10,6 +10,21 @@ public sealed class IdleServerTests
     private const string Definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
     [Fact]
+    public async Task A_definition_whose_names_are_settled_is_not_read_from_the_store_again()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        await EstablishAsync(server, "first");
+        await EstablishAsync(server, "second"); // the controller takes events in order, so it is done with the first
+        int reads = 0;
+        server.Store.Before = call => Interlocked.Add(ref reads, call.StartsWith("read:") && call.EndsWith("firsts.example.com") ? 1 : 0);
+
+        (await server.Patch($"{Definitions}/firsts.example.com", "application/merge-patch+json", """{"metadata":{"labels":{"a":"b"}}}"""))
+            .Is(200);
+        await EstablishAsync(server, "third");
+        Assert.Equal(0, reads);
+    }
+
+    [Fact]
     public async Task Deleted_definitions_leave_no_work()
     {
         await using TestServer server = await TestServer.StartAsync();
@@ -82,6 +97,17 @@ public sealed class IdleServerTests
             return (now + wait).TotalMilliseconds % 60_000;
         }).Distinct()];
         Assert.NotEqual(Assert.Single(Moments(40_000)), Assert.Single(Moments(40_002)));
+    }
+
+    private static async Task EstablishAsync(TestServer server, string name)
+    {
+        (await server.Post(Definitions, $$$"""
+            {"metadata":{"name":"{{{name}}}s.example.com"},"spec":{"group":"example.com","scope":"Cluster",
+             "names":{"plural":"{{{name}}}s","kind":"K{{{name}}}"},
+             "versions":[{"name":"v1","served":true,"storage":true,"schema":{"openAPIV3Schema":{"type":"object"} } }]} }
+            """)).Is(201);
+        await server.Until(() => server.Get($"{Definitions}/{name}s.example.com"),
+            static a => Task.FromResult(a.Text.Contains("InitialNamesAccepted")));
     }
 
     /// <summary>Counts the store requests during one minute of the server's clock.</summary>
