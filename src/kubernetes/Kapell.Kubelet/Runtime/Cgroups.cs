@@ -67,13 +67,11 @@ internal sealed class CgroupsV1(string mount) : ICgroups
     {
         foreach (string hierarchy in Hierarchies())
         {
-            string folder = hierarchy;
-            foreach (string part in path.Split('/', StringSplitOptions.RemoveEmptyEntries))
+            string folder = hierarchy + path;
+            Directory.CreateDirectory(folder);
+            if (File.Exists(Path.Combine(hierarchy, "cpuset.cpus")))
             {
-                string parent = folder;
-                folder = Path.Combine(folder, part);
-                Directory.CreateDirectory(folder);
-                InheritCpuset(parent, folder);
+                InheritCpuset(hierarchy, path);
             }
 
             Write(folder, "cpu.shares", limits.CpuShares);
@@ -108,15 +106,22 @@ internal sealed class CgroupsV1(string mount) : ICgroups
         : [];
 
     // A new cpuset accepts no process until its cpuset.cpus and cpuset.mems are set: copy them from the parent.
-    private static void InheritCpuset(string parent, string folder)
+    private static void InheritCpuset(string hierarchy, string path)
     {
-        foreach (string file in (ReadOnlySpan<string>)["cpuset.cpus", "cpuset.mems"])
+        string parent = hierarchy;
+        foreach (string part in path.Split('/', StringSplitOptions.RemoveEmptyEntries))
         {
-            string own = Path.Combine(folder, file);
-            if (File.Exists(own) && File.ReadAllText(own).Trim().Length == 0)
+            string folder = Path.Combine(parent, part);
+            foreach (string file in (ReadOnlySpan<string>)["cpuset.cpus", "cpuset.mems"])
             {
-                UnsyncedFile.WriteText(own, File.ReadAllText(Path.Combine(parent, file)));
+                string own = Path.Combine(folder, file);
+                if (File.Exists(own) && File.ReadAllText(own).Trim().Length == 0)
+                {
+                    UnsyncedFile.WriteText(own, File.ReadAllText(Path.Combine(parent, file)));
+                }
             }
+
+            parent = folder;
         }
     }
 
