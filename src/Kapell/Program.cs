@@ -266,7 +266,8 @@ internal static class Program
         using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
         using PosixSignalRegistration terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
         ulong seed = NewSeed();
-        if (component == Components.Scheduler || component == Components.ControllerManager) // no client waits during their pauses
+        ComponentMain[] withoutWaitingClients = [Components.Scheduler, Components.ControllerManager, Components.Kubelet, Components.Proxy];
+        if (withoutWaitingClients.Contains(component))
         {
             _ = new MemoryRelease(MachineClock.Current, static () => 0).RunAsync(stopping.Token);
         }

@@ -47,7 +47,7 @@ internal sealed class MemoryRelease(TimeProvider time, Func<long> forgetOldChang
                 }
                 else if (IsQuiet && _allocated - _allocatedAtSweep > YoungBytes)
                 {
-                    // Otherwise gen 0 grows to the size of the CPU cache, which can be 32 MiB or more, before it is collected.
+                    // Otherwise gen 0 grows to its whole budget before it is collected.
                     GC.Collect(0, GCCollectionMode.Forced, blocking: true);
                     _allocatedAtSweep = _allocated;
                 }
