@@ -6,7 +6,7 @@ namespace Kapell.Bench.Api;
 /// <summary>One round of each table about API server and store. It starts new servers, and measures the sides in turn.</summary>
 internal sealed class ApiRound(Contenders programs, int round, int clients, bool sharesConnection, CancellationToken cancellation)
 {
-    private const string SharedOnce = "the same with shared pages counted once, MB";
+    public const string SharedOnce = "the same with shared pages counted once, MB";
 
     /// <summary>The wait before memory is read, in which both runtimes may return what they no longer need.</summary>
     private static readonly TimeSpan Rest = TimeSpan.FromSeconds(35);

@@ -25,6 +25,8 @@ internal sealed class ApiSubject(Func<string, string> programOf, Topology topolo
     /// <summary>True if concurrent calls share one connection, on which the server reads and answers several at once.</summary>
     public bool SharesConnection { get; init; }
 
+    public string StoreUrl => $"http://127.0.0.1:{_ports[2]}";
+
     /// <summary>The usage of each process: the stores, then the API servers.</summary>
     public ServerUsage[] Usages => [.. _processes.Select(static p => ServerProcess.Sample(p.Id)!.Value)];
 
@@ -44,7 +46,8 @@ internal sealed class ApiSubject(Func<string, string> programOf, Topology topolo
             stores.Add("--etcd-servers-overrides=coordination.k8s.io/leases#" + await StartStoreAsync(_ports[4], _ports[5]));
         }
 
-        foreach (int port in _ports.Take(topology == Topology.SecondServer ? 2 : 1))
+        int servers = topology switch { Topology.StoreAlone => 0, Topology.SecondServer => 2, _ => 1 };
+        foreach (int port in _ports.Take(servers))
         {
             await StartServerAsync(port, stores);
         }

@@ -1,6 +1,6 @@
 namespace Kapell.Bench.Api;
 
-/// <summary>The processes that an <see cref="ApiSubject"/> runs beside its store and its API server.</summary>
+/// <summary>The processes of an <see cref="ApiSubject"/>. The plain one has a store and an API server.</summary>
 internal enum Topology
 {
     Plain,
@@ -10,4 +10,7 @@ internal enum Topology
 
     /// <summary>A second store, which holds the Leases.</summary>
     SecondStore,
+
+    /// <summary>No API server.</summary>
+    StoreAlone,
 }

@@ -50,6 +50,7 @@ internal sealed class KubeletRows(ApiSubject api, int[] agents, Action<string, d
         report("idle with them: kubelet and proxy, % of a core", 100 * (Agents.Cpu - own) / Idle);
         report("idle with them: the runtime, % of a core", 100 * (Runtime - runtime) / Idle);
         report("memory of kubelet and proxy then, MB", Agents.ResidentBytes / 1e6);
+        report(ApiRound.SharedOnce, agents.Sum(ServerProcess.ProportionalBytes) / 1e6);
         await MeasureAsync("their deletion", DeleteAllAsync);
     }
 

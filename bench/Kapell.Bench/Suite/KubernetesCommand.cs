@@ -11,7 +11,7 @@ namespace Kapell.Bench.Suite;
 internal static class KubernetesCommand
 {
     private static readonly string[] Operations = ["maps", "lists", "pods", "leases", "custom"];
-    private static readonly string[] Tables = ["mix", "memory", "idle", "storm", "spread", "node", "proxy"];
+    private static readonly string[] Tables = ["mix", "memory", "store", "idle", "storm", "spread", "node", "proxy"];
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TextWriter output, CancellationToken cancellation)
     {
@@ -74,6 +74,7 @@ internal static class KubernetesCommand
                 {
                     "mix" => RoundOf(round).MixAsync(table),
                     "memory" => RoundOf(round).MemoryAsync(table, pods.Value),
+                    "store" => new LargeStore(programs, cancellation).RunAsync(table, round),
                     "idle" => RoundOf(round).IdleAsync(table),
                     "storm" => RoundOf(round).StormAsync(table),
                     "spread" => RoundOf(round).SpreadAsync(table, count.Value),
