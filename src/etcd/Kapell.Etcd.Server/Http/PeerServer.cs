@@ -197,6 +197,9 @@ internal sealed class PeerServer : IAsyncDisposable
         context.Response.Headers[PeerProtocol.TakesHeader] = PeerProtocol.TakesRenewals;
         await using Stream stream = await upgrade.UpgradeAsync();
 
+        // A member that has missed the entry of its removal learns of it only when its next connection is refused.
+        using CancellationTokenRegistration removal = _transport.RemovalOf(from).Register(context.Abort);
+
         // Read the connection's pipe directly: the upgraded stream would add a copy and three state machines per read.
         PeerCounts? counts = _transport.CountsOf(from);
         PipeReader reader = context.Features.GetRequiredFeature<IConnectionTransportFeature>().Transport.Input;

@@ -9,8 +9,11 @@ namespace Kapell.Etcd.Server.Peers;
 /// <summary>The streams to all other members, kept in step with the membership.</summary>
 internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
 {
+    /// <summary>The time for a removed member to apply its own removal, and to answer the client that asked for it.</summary>
+    private static readonly TimeSpan RemovalGrace = TimeSpan.FromSeconds(2);
     private readonly PeerContext _context;
     private readonly SnapshotSender _snapshots;
+    private readonly ConcurrentDictionary<ulong, CancellationTokenSource> _removals = new();
     private readonly ConcurrentDictionary<ulong, Peer> _peers = new();
     private readonly ConcurrentBag<Task> _closing = [];
     private readonly Lock _meeting = new(); // Guards peer creation: both lanes of a member connect concurrently.
@@ -26,6 +29,9 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     public IReadOnlySet<ulong> Removed => _removed;
 
     public PeerContext Context => _context;
+
+    /// <summary>Returns a token that is cancelled soon after the member's removal.</summary>
+    public CancellationToken RemovalOf(MemberId member) => RemovalSource(member.Value).Token;
 
     public bool IsConnected(ulong member) => ConnectedFor(member) is not null;
 
@@ -114,6 +120,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         // Drop only peers that were explicitly removed: during log replay, current members may not be in the list yet.
         foreach (ulong id in removed)
         {
+            RemovalSource(id).CancelAfter(RemovalGrace);
             if (_peers.TryRemove(id, out Peer? gone))
             {
                 _closing.Add(gone.DisposeAsync().AsTask());
@@ -129,6 +136,9 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
             Meet(from.Value, urls).Said = urls;
         }
     }
+
+    private CancellationTokenSource RemovalSource(ulong member) =>
+        _removals.GetOrAdd(member, _ => new CancellationTokenSource(Timeout.InfiniteTimeSpan, _context.Time));
 
     private Peer Meet(ulong id, IReadOnlyList<string> urls)
     {
