@@ -68,9 +68,10 @@ internal sealed class ResourceFlags
         Require(!_enforce.Value.Contains("none") || _enforce.Value.Count == 1, "--enforce-node-allocatable: none must stand alone");
         Require(_cpuPolicy.Value == "none" || reserved.GetValueOrDefault("cpu") > 0,
             "--cpu-manager-policy=static needs reserved CPU, or the shared pool could become empty: set --reserved-cpus");
+        string root = ("/" + _root.Value.TrimStart('/')).TrimEnd('/'); // as upstream, a relative path begins at the hierarchy's root
         return options with
         {
-            SystemdCgroups = _driver.Value == "systemd", CgroupRoot = _root.Value.TrimEnd('/'), CpuQuota = _quota.Value,
+            SystemdCgroups = _driver.Value == "systemd", CgroupRoot = root, CpuQuota = _quota.Value,
             OomKillsOneProcess = _oneProcess.Value, Reserved = reserved, LimitsPods = _enforce.Value.Contains("pods"),
             ReservedCgroups = [.. Enforced("system-reserved", _systemCgroup.Value, system),
                 .. Enforced("kube-reserved", _kubeCgroup.Value, kube)],

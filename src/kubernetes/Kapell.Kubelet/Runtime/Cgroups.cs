@@ -67,7 +67,7 @@ internal sealed class CgroupsV1(string mount) : ICgroups
     {
         foreach (string hierarchy in Hierarchies())
         {
-            string folder = hierarchy + path;
+            string folder = Path.Join(hierarchy, path);
             Directory.CreateDirectory(folder);
             if (File.Exists(Path.Combine(hierarchy, "cpuset.cpus")))
             {

@@ -149,6 +149,13 @@ public sealed partial class KubeletConfigTests : IDisposable
         mebibytes << 20, NodeObject.Allocatable(Read("", flags.Split(' ')),
             new MachineInfo { MemoryBytes = 1000 << 20, Cpus = 1, StorageBytes = 1, OomScoreMin = 0 }, "memory"));
 
+    [Theory]
+    [InlineData("/", "")]
+    [InlineData("/a/b/", "/a/b")]
+    [InlineData("a", "/a")]
+    public void The_cgroup_root_begins_at_the_hierarchy(string given, string root) =>
+        Assert.Equal(root, Read("", "--cgroup-root=" + given).CgroupRoot);
+
     [Fact]
     public void The_machine_is_checked_as_the_flags_demand()
     {
