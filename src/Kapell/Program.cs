@@ -266,8 +266,10 @@ internal static class Program
         using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
         using PosixSignalRegistration terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
         ulong seed = NewSeed();
-        ComponentMain[] withoutWaitingClients = [Components.Scheduler, Components.ControllerManager, Components.Kubelet, Components.Proxy];
-        if (withoutWaitingClients.Contains(component))
+
+        // Scheduler and controllers have no clients. Kubelet and proxy have small heaps, and the pods' traffic does not pass through them.
+        ComponentMain[] mayPause = [Components.Scheduler, Components.ControllerManager, Components.Kubelet, Components.Proxy];
+        if (mayPause.Contains(component))
         {
             _ = new MemoryRelease(MachineClock.Current, static () => 0).RunAsync(stopping.Token);
         }
