@@ -9,7 +9,7 @@ internal sealed class ApiRound(Contenders programs, int round, int clients, bool
     public const string SharedOnce = "the same with shared pages counted once, MB";
 
     /// <summary>The wait before memory is read, in which both runtimes may return what they no longer need.</summary>
-    private static readonly TimeSpan Rest = TimeSpan.FromSeconds(35);
+    public static readonly TimeSpan Rest = TimeSpan.FromSeconds(35);
 
     private IEnumerable<int> Turns => Comparison.Turns(programs.Sides, round);
 

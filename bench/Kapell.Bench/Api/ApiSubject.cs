@@ -35,6 +35,8 @@ internal sealed class ApiSubject(Func<string, string> programOf, Topology topolo
 
     public long ProportionalBytes => _processes.Sum(static p => ServerProcess.ProportionalBytes(p.Id));
 
+    public long AnonymousBytes => _processes.Sum(static p => ServerProcess.AnonymousBytes(p.Id));
+
     /// <summary>Kills the running processes, starts them on the same data, and waits until the API server is ready.</summary>
     public async Task StartAsync()
     {

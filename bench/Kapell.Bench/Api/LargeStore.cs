@@ -1,94 +1,84 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
-using System.Text;
 using Google.Protobuf;
-using Grpc.Core;
 using Grpc.Net.Client;
 using Kapell.Base;
+using Kapell.Bench.Light;
 using Kapell.Bench.Measuring;
 using Kapell.Etcd.Protocol;
 
 namespace Kapell.Bench.Api;
 
 /// <summary>
-/// Writes 2 GB to a store, kills it and starts it again. Half of the values are versions of pods. The others are random, as encrypted and
-/// compressed values are.
+/// Writes 2 GB to a store, kills it and starts it again. Half of the values differ in a tenth of their bytes, as a Deployment's pods do.
+/// The others are random, as encrypted and compressed values are.
 /// </summary>
+/// <remarks>Each value is a put of its own. etcd limits its log in memory by entries, so batches would multiply its memory.</remarks>
 internal sealed class LargeStore(Contenders programs, CancellationToken cancellation)
 {
-    private const int Values = 500_000, ValueBytes = 4000, Keys = 100_000, ValuesPerCall = 100;
-    private static readonly TimeSpan CallMax = TimeSpan.FromMinutes(2);
+    private const int Values = 500_000, ValueBytes = 4000, Keys = 100_000, Clients = 100;
+    private static readonly TimeSpan StepMax = TimeSpan.FromMinutes(20);
 
     public async Task RunAsync(Comparison table, int round)
     {
         foreach (int side in Comparison.Turns(programs.Sides, round))
         {
-            await using ApiSubject subject = new(name => programs.CommandOf(side, name), Topology.StoreAlone, cancellation);
-            await subject.StartAsync();
-            long revision = await FillAsync(subject.StoreUrl);
-            table.Add("write 2 GB, CPU s", side, subject.Usage.Cpu.TotalSeconds);
-            table.Add("memory then, MB", side, subject.Usage.ResidentBytes / 1e6);
-
-            await subject.StopAsync();
-            long began = Stopwatch.GetTimestamp();
-            await subject.StartAsync();
-            await CheckAsync(subject.StoreUrl, revision);
-            table.Add("start after a kill, s", side, Stopwatch.GetElapsedTime(began).TotalSeconds);
-            table.Add("memory at that moment, MB", side, subject.Usage.ResidentBytes / 1e6);
+            await MeasureAsync(table, side);
         }
     }
 
-    private static ByteString ValueOf(int number, Prng random)
+    private static ByteString ValueOf(int number)
     {
-        byte[] value = new byte[ValueBytes];
-        if (number % 2 == 0)
+        ulong[] words = new ulong[ValueBytes / sizeof(ulong)];
+        Prng own = new((ulong)number), common = new(ulong.MaxValue);
+        int ownWords = number % 2 == 0 ? words.Length / 10 : words.Length;
+        for (int i = 0; i < words.Length; i++)
         {
-            string pod = ApiObjects.Pod(number % Keys) + random.NextUInt64() + ApiObjects.Running;
-            Encoding.UTF8.GetBytes(pod.PadRight(ValueBytes), value);
-        }
-        else
-        {
-            foreach (ref ulong word in MemoryMarshal.Cast<byte, ulong>(value.AsSpan()))
-            {
-                word = random.NextUInt64();
-            }
+            words[i] = (i < ownWords ? own : common).NextUInt64();
         }
 
-        return UnsafeByteOperations.UnsafeWrap(value);
+        return ByteString.CopyFrom(MemoryMarshal.AsBytes(words.AsSpan()));
     }
 
-    private CallOptions Limited() => new(deadline: DateTime.UtcNow + CallMax, cancellationToken: cancellation);
-
-    /// <returns>The revision of the last write.</returns>
-    private async Task<long> FillAsync(string url)
+    private async Task MeasureAsync(Comparison table, int side)
     {
-        using GrpcChannel channel = GrpcChannel.ForAddress(url);
-        KV.KVClient store = new(channel);
-        Prng random = new(1);
-        long revision = 0;
-        foreach (int[] numbers in Enumerable.Range(0, Values).Chunk(ValuesPerCall))
-        {
-            TxnRequest puts = new();
-            foreach (int number in numbers)
-            {
-                PutRequest put = new() { Key = ByteString.CopyFromUtf8($"/large/{number % Keys:D6}"), Value = ValueOf(number, random) };
-                puts.Success.Add(new RequestOp { RequestPut = put });
-            }
+        await using ApiSubject subject = new(name => programs.CommandOf(side, name), Topology.StoreAlone, cancellation);
+        await subject.StartAsync();
+        await FillAsync(subject.StoreUrl).WaitAsync(StepMax, cancellation);
+        table.Add("write 2 GB, CPU s", side, subject.Usage.Cpu.TotalSeconds);
+        table.Add("memory right after that, MB", side, subject.Usage.ResidentBytes / 1e6);
+        table.Add("the same without mapped files, MB", side, subject.AnonymousBytes / 1e6);
 
-            revision = (await store.TxnAsync(puts, Limited())).Header.Revision;
-        }
-
-        return revision;
+        await subject.StopAsync();
+        long began = Stopwatch.GetTimestamp();
+        await subject.StartAsync();
+        await CheckAsync(subject.StoreUrl).WaitAsync(StepMax, cancellation);
+        table.Add("start after a kill, s", side, Stopwatch.GetElapsedTime(began).TotalSeconds);
+        table.Add("memory at that moment, MB", side, subject.Usage.ResidentBytes / 1e6);
+        table.Add("that without mapped files, MB", side, subject.AnonymousBytes / 1e6);
     }
 
-    private async Task CheckAsync(string url, long revision)
+    private async Task FillAsync(string url)
+    {
+        using LightInvoker connection = new(new Uri(url));
+        KV.KVClient store = new(connection);
+        ParallelOptions parallel = new() { MaxDegreeOfParallelism = Clients, CancellationToken = cancellation };
+        await Parallel.ForAsync(0, Values, parallel, async (number, token) =>
+        {
+            PutRequest put = new() { Key = ByteString.CopyFromUtf8($"/large/{number % Keys:D6}"), Value = ValueOf(number) };
+            await store.PutAsync(put, cancellationToken: token);
+        });
+    }
+
+    private async Task CheckAsync(string url)
     {
         using GrpcChannel channel = GrpcChannel.ForAddress(url);
         RangeRequest all = new() { Key = ByteString.CopyFromUtf8("/"), RangeEnd = ByteString.CopyFromUtf8("0"), CountOnly = true };
-        RangeResponse found = await new KV.KVClient(channel).RangeAsync(all, Limited());
-        if (found.Count != Keys || found.Header.Revision != revision)
+        RangeResponse found = await new KV.KVClient(channel).RangeAsync(all, cancellationToken: cancellation);
+        long writes = found.Header.Revision - 1;
+        if (found.Count != Keys || writes != Values)
         {
-            throw new IOException($"the store came back with {found.Count} of {Keys} keys, revision {found.Header.Revision} of {revision}");
+            throw new IOException($"the store came back with {found.Count} of {Keys} keys, and {writes} of {Values} writes");
         }
     }
 }

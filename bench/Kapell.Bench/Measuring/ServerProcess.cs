@@ -24,9 +24,10 @@ internal static partial class ServerProcess
     }
 
     /// <summary>The memory of a process, in which a page that it shares with others counts only by its share (PSS).</summary>
-    public static long ProportionalBytes(int pid) => 1024 * long.Parse(File.ReadLines($"/proc/{pid}/smaps_rollup")
-        .First(static l => l.StartsWith("Pss:", StringComparison.Ordinal)).Split(' ', StringSplitOptions.RemoveEmptyEntries)[1],
-        CultureInfo.InvariantCulture);
+    public static long ProportionalBytes(int pid) => Bytes($"/proc/{pid}/smaps_rollup", "Pss:");
+
+    /// <summary>The resident memory of a process without its mapped files, which the kernel can reclaim.</summary>
+    public static long AnonymousBytes(int pid) => Bytes($"/proc/{pid}/status", "RssAnon:");
 
     /// <summary>Reads the usage of one process; null for process ID 0. Throws if the process does not exist.</summary>
     public static ServerUsage? Sample(int pid)
@@ -40,9 +41,14 @@ internal static partial class ServerProcess
         // The name, field 2, is in parentheses and may hold spaces; cutime and cstime are fields 16 and 17.
         string[] fields = stat[(stat.LastIndexOf(')') + 2)..].Split(' ');
         long ticks = long.Parse(fields[13], CultureInfo.InvariantCulture) + long.Parse(fields[14], CultureInfo.InvariantCulture);
-        string resident = File.ReadLines($"/proc/{pid}/status").First(l => l.StartsWith("VmRSS:", StringComparison.Ordinal));
-        long kilobytes = long.Parse(resident.Split(' ', StringSplitOptions.RemoveEmptyEntries)[1], CultureInfo.InvariantCulture);
-        return new ServerUsage(OwnCpu(pid) + TimeSpan.FromSeconds((double)ticks / TicksPerSecond), kilobytes * 1024);
+        return new ServerUsage(OwnCpu(pid) + TimeSpan.FromSeconds((double)ticks / TicksPerSecond), Bytes($"/proc/{pid}/status", "VmRSS:"));
+    }
+
+    /// <summary>Reads a size from a file of /proc, whose lines are like <c>VmRSS:  1234 kB</c>.</summary>
+    private static long Bytes(string file, string label)
+    {
+        string line = File.ReadLines(file).First(l => l.StartsWith(label, StringComparison.Ordinal));
+        return 1024 * long.Parse(line[label.Length..^"kB".Length], CultureInfo.InvariantCulture);
     }
 
     /// <summary>Reads the process's CPU clock. The ticks of /proc are too coarse: a row may take only ten of them.</summary>

@@ -44,7 +44,7 @@ internal sealed class KubeletRows(ApiSubject api, int[] agents, Action<string, d
         await DeleteAllAsync();
 
         await MeasureAsync($"{Many} pods to Ready", () => StartAsync(Many, ready: Many));
-        await Task.Delay(Idle / 4, cancellation); // for the last reports of the start
+        await Task.Delay(ApiRound.Rest, cancellation);
         (TimeSpan own, TimeSpan runtime) = (Agents.Cpu, Runtime);
         await Task.Delay(Idle, cancellation);
         report("idle with them: kubelet and proxy, % of a core", 100 * (Agents.Cpu - own) / Idle);
