@@ -164,6 +164,13 @@ internal static class ReplicaPods
         Outcome? first = null;
         foreach ((int attempt, JsonObject pod) in pods.Index().DistinctBy(static p => p.Item.ToJsonString()))
         {
+            // Another obstacle may end between two attempts, and an idle replica would then keep the least requests for good.
+            bool hasOnlyLessRequests = attempt == 1;
+            if (hasOnlyLessRequests && !IsOfResources(first?.Refusal))
+            {
+                continue;
+            }
+
             string message = $"started the pod {replica.Name}, with at most {PodSize.Of(KubeObject.From(pod), "limits")}";
             CreateObject creation = new(ObjectKind.Pod, pod, attempt) { Event = ("PodStarted", message) };
             if (now.OutcomeOf(creation) is not { Refusal: { } refusal } outcome)
@@ -183,6 +190,9 @@ internal static class ReplicaPods
         Check.That(first?.Refusal is not null);
         return now.Block(first.Refusal);
     }
+
+    private static bool IsOfResources(string? refusal) =>
+        ((string[])["quota", "cpu", "memory"]).Any(word => refusal?.Contains(word, StringComparison.OrdinalIgnoreCase) == true);
 
     /// <summary>Makes sure that the source's backups hold all that it has acknowledged.</summary>
     private static ManagerStep? PrepareSource(Situation now)
