@@ -164,7 +164,8 @@ internal static class ReplicaPods
         Outcome? first = null;
         foreach ((int attempt, JsonObject pod) in pods.Index().DistinctBy(static p => p.Item.ToJsonString()))
         {
-            // Another obstacle may end between two attempts, and an idle replica would then keep the least requests for good.
+            // Smaller requests help only against a refusal about resources. Any other cause, such as a missing PriorityClass, may go
+            // away between two attempts, and the requests of an idle replica are never raised again.
             bool hasOnlyLessRequests = attempt == 1;
             if (hasOnlyLessRequests && !IsOfResources(first?.Refusal))
             {
