@@ -146,54 +146,62 @@ internal static class ReplicaPods
         return CreatePod(now, replica);
     }
 
-    /// <summary>Tries <see cref="Sizing.OfNewPod"/>, then the least requests, then the limits with which the cluster last ran.</summary>
     private static ManagerStep? CreatePod(Situation now, Replica replica)
     {
-        KubeObject cluster = now.Cluster.Object;
-
-        // A pod without a node is gone at once, so the round that deletes it also creates the next. If a quota still counts the
-        // deleted one, a later round does, after a setback.
-        bool foundNoRoom = now.Facts.Outcomes.ContainsKey(IdOfStop(replica, NoRoom)) || now.Facts.LackedRoom;
-        PodSize requests = foundNoRoom ? Sizing.Least : Sizing.OfNewPod(now);
-        List<JsonObject> pods = [now.PodOf(replica).Build(requests), now.PodOf(replica).Build()];
-        if (cluster.Status.Has("limits"))
+        string? firstRefusal = null;
+        foreach (ManagerStep attempt in Attempts(now, replica))
         {
-            pods.Add(new ControlPlanePod(now, replica, PodSize.Read(cluster.Status.Get("limits"))).Build());
-        }
-
-        Outcome? first = null;
-        foreach ((int attempt, JsonObject pod) in pods.Index().DistinctBy(static p => p.Item.ToJsonString()))
-        {
-            // Smaller requests help only against a refusal about resources. Any other cause, such as a missing PriorityClass, may go
-            // away between two attempts, and the requests of an idle replica are never raised again.
-            bool hasOnlyLessRequests = attempt == 1;
-            if (hasOnlyLessRequests && !IsOfResources(first?.Refusal))
+            Outcome? outcome = now.OutcomeOf(attempt);
+            if (outcome is null || (outcome.Refusal is null && attempt is CreateObject))
             {
-                continue;
+                return now.Once(attempt);
             }
 
-            string message = $"started the pod {replica.Name}, with at most {PodSize.Of(KubeObject.From(pod), "limits")}";
-            CreateObject creation = new(ObjectKind.Pod, pod, attempt) { Event = ("PodStarted", message) };
-            if (now.OutcomeOf(creation) is not { Refusal: { } refusal } outcome)
-            {
-                return now.Once(creation);
-            }
-
-            bool mayLag = now.HasData && RestartCheck.IsOfQuota(refusal) && now.Facts.Setbacks < QuotaLagRounds;
-            if (outcome.IsPassing || mayLag)
+            bool mayLag = now.HasData && RestartCheck.IsOfQuota(outcome.Refusal) && now.Facts.Setbacks < QuotaLagRounds;
+            if (outcome.Refusal is { } refusal && (outcome.IsPassing || mayLag))
             {
                 return now.Block(refusal, isPassing: true);
             }
 
-            first ??= outcome;
+            firstRefusal ??= outcome.Refusal;
         }
 
-        Check.That(first?.Refusal is not null);
-        return now.Block(first.Refusal);
+        Check.That(firstRefusal is not null);
+        return now.Block(firstRefusal);
     }
 
-    private static bool IsOfResources(string? refusal) =>
-        ((string[])["quota", "cpu", "memory"]).Any(word => refusal?.Contains(word, StringComparison.OrdinalIgnoreCase) == true);
+    /// <summary>Tries <see cref="Sizing.OfNewPod"/>, then the least requests, then the limits with which the cluster last ran.</summary>
+    private static IEnumerable<ManagerStep> Attempts(Situation now, Replica replica)
+    {
+        // A pod without a node is gone at once, so the round that deletes it also creates the next. If a quota still counts the
+        // deleted one, a later round does, after a setback.
+        bool foundNoRoom = now.Facts.Outcomes.ContainsKey(IdOfStop(replica, NoRoom)) || now.Facts.LackedRoom;
+        JsonObject wanted = now.PodOf(replica).Build(foundNoRoom ? Sizing.Least : Sizing.OfNewPod(now));
+        List<JsonObject> pods = [wanted, now.PodOf(replica).Build()];
+        if (now.Cluster.Object.Status.Has("limits"))
+        {
+            pods.Add(new ControlPlanePod(now, replica, PodSize.Read(now.Cluster.Object.Status.Get("limits"))).Build());
+        }
+
+        int attempts = 0;
+        CreateObject Creation(JsonObject pod) => new(ObjectKind.Pod, pod, attempts++)
+        {
+            Event = ("PodStarted", $"started the pod {replica.Name}, with at most {PodSize.Of(KubeObject.From(pod), "limits")}"),
+        };
+
+        yield return Creation(wanted);
+        foreach (JsonObject smaller in pods.DistinctBy(static pod => pod.ToJsonString()).Skip(1))
+        {
+            DryRunPod trial = new(smaller, PodSize.Of(KubeObject.From(smaller), "limits"));
+            yield return trial;
+            if (now.HasSucceeded(trial))
+            {
+                // The obstacle may have ended instead, such as a missing PriorityClass, and an idle replica's requests never rise again.
+                yield return Creation(wanted);
+                yield return Creation(smaller);
+            }
+        }
+    }
 
     /// <summary>Makes sure that the source's backups hold all that it has acknowledged.</summary>
     private static ManagerStep? PrepareSource(Situation now)
