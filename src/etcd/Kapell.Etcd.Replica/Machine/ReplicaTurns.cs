@@ -127,6 +127,7 @@ public sealed class ReplicaTurns : IReplicaWaiters
             _installing = null;
             _duties.Own(() => _replica.Install(install.Head, install.Store));
             _duties.Installed(install.Head);
+            ReportMembers();
         }
 
         Recorder?.Persisted(number);
@@ -241,14 +242,19 @@ public sealed class ReplicaTurns : IReplicaWaiters
         if (ready.Committed.Count > 0)
         {
             _duties.Apply(ready.Committed);
-            if (_replica.MembershipVersion != _knownMembership)
-            {
-                _knownMembership = _replica.MembershipVersion;
-                _duties.MembersChanged();
-            }
+            ReportMembers();
         }
 
         EndReads();
+    }
+
+    private void ReportMembers()
+    {
+        if (_replica.MembershipVersion != _knownMembership)
+        {
+            _knownMembership = _replica.MembershipVersion;
+            _duties.MembersChanged();
+        }
     }
 
     private void EndReads()

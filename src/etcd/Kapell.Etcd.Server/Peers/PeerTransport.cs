@@ -109,6 +109,11 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
 
     public void Know(ulong self, IReadOnlyCollection<Member> members, IReadOnlyCollection<ulong> removed)
     {
+        foreach (ulong id in removed.Except(_removed))
+        {
+            RemovalSource(id).CancelAfter(RemovalGrace);
+        }
+
         _removed = removed.ToHashSet();
         foreach (Member member in members.Where(m => m.ID != self))
         {
@@ -120,7 +125,6 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
         // Drop only peers that were explicitly removed: during log replay, current members may not be in the list yet.
         foreach (ulong id in removed)
         {
-            RemovalSource(id).CancelAfter(RemovalGrace);
             if (_peers.TryRemove(id, out Peer? gone))
             {
                 _closing.Add(gone.DisposeAsync().AsTask());

@@ -37,6 +37,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
     private LogIndex _lastCheckpoint;
     private CheckpointJob? _checkpoint;
     private ulong _nextRequest;
+    private ulong _reportedMembership;
     private bool _removed;
 
     public MemberProcess(Simulation sim, SimMember member)
@@ -63,6 +64,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         _loaded = ReplicaLoader.Load(_disk, _settings, _prng.Split(), sim.AdjustRaft);
         Turns = new ReplicaTurns(Replica, this, this, this, firstRead: sim.Breakage.ReadsCountFromOne ? 1 : _prng.NextUInt64());
         _lastCheckpoint = Replica.AppliedPosition.Index;
+        _reportedMembership = Replica.MembershipVersion;
 
         // The real clock feeds only measurements here, so the run stays deterministic.
         _receiver = new SnapshotReceiver(
@@ -128,6 +130,10 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
             Replica.SetTime(LeaseClock());
             input();
             Turns.Work();
+            if (!Ended && _reportedMembership != Replica.MembershipVersion)
+            {
+                throw _sim.Fail($"member {Number} has not told its transport of a change of the members");
+            }
         }
         catch (IOException)
         {
@@ -272,7 +278,11 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         }
     }
 
-    void IReplicaDuties.MembersChanged() => _removed |= Replica.Applier.Members.Removed.Contains((ulong)Number);
+    void IReplicaDuties.MembersChanged()
+    {
+        _reportedMembership = Replica.MembershipVersion;
+        _removed |= Replica.Applier.Members.Removed.Contains((ulong)Number);
+    }
 
     private long LeaseClock() =>
         NowMilliseconds + (Replica.Raft.Role == Role.Leader ? _sim.EventQueue.Now / 1000 * _sim.Breakage.LeaseClockPercent / 100 : 0);

@@ -36,7 +36,7 @@ public sealed class RemovedPeerTests : IDisposable
             flags, TimeProvider.System, 1, NullLoggerFactory.Instance, TextWriter.Null, listening.SetResult, stopping.Token);
         try
         {
-            await listening.Task.WaitAsync(Wait.Deadline);
+            Assert.Same(listening.Task, await Task.WhenAny(listening.Task, member).WaitAsync(Wait.Deadline));
             JsonNode added = await CallAsync("add", new JsonObject
             {
                 ["peerURLs"] = new JsonArray($"http://127.0.0.1:{Ports.Next()}"),
