@@ -57,7 +57,8 @@ public sealed class EndingObstacleTests
 
     private ClusterFacts NewRound()
     {
-        ClusterFacts facts = new(_api.Clusters[0], new("https://192.0.2.9:7443", "image", "1"), _api.Now) { IsFresh = true, IsAwake = true };
+        HostingSettings settings = new("https://192.0.2.9:7443", "image", "1");
+        ClusterFacts facts = new(_api.Clusters[0], settings, _api.Now) { IsFresh = true, IsAwake = true };
         foreach ((ObjectKind kind, string name) in ClusterFacts.NamesOf(facts.Cluster))
         {
             facts = facts.With(kind, name, _api.Find(kind, name));
