@@ -127,7 +127,6 @@ public sealed class ReplicaTurns : IReplicaWaiters
             _installing = null;
             _duties.Own(() => _replica.Install(install.Head, install.Store));
             _duties.Installed(install.Head);
-            ReportMembers();
         }
 
         Recorder?.Persisted(number);
@@ -167,6 +166,7 @@ public sealed class ReplicaTurns : IReplicaWaiters
     /// <summary>Processes every pending <see cref="Ready"/>: sends, persists, applies and completes requests.</summary>
     public void Work()
     {
+        ReportMembers(); // those of a snapshot that was installed since the last call
         CampaignIfAlone();
         while (_replica.Raft.HasReady)
         {

@@ -109,6 +109,7 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
 
     public void Know(ulong self, IReadOnlyCollection<Member> members, IReadOnlyCollection<ulong> removed)
     {
+        // Only new removals, because CancelAfter restarts a running timer.
         foreach (ulong id in removed.Except(_removed))
         {
             RemovalSource(id).CancelAfter(RemovalGrace);
