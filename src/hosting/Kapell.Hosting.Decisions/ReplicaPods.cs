@@ -196,7 +196,8 @@ internal static class ReplicaPods
             yield return trial;
             if (now.HasSucceeded(trial))
             {
-                // The obstacle may have ended instead, such as a missing PriorityClass, and an idle replica's requests never rise again.
+                // The dry run may have passed only because an obstacle has ended, such as a missing PriorityClass. So try the wanted
+                // pod again first: the requests of an idle replica are never raised.
                 yield return Creation(wanted);
                 yield return Creation(smaller);
             }

@@ -9,6 +9,7 @@ namespace Kapell.Sim.Hosted;
 public sealed class EndingObstacleTests
 {
     private const int StepsMax = 200;
+    private static readonly PodSize Former = new(1000, 512 << 20);
     private readonly ModelApi _api = new();
 
     [Theory]
@@ -16,10 +17,10 @@ public sealed class EndingObstacleTests
     [InlineData(2)]
     [InlineData(3)]
     [InlineData(4)]
-    public void An_obstacle_that_ends_between_two_attempts_leaves_a_replica_its_CPU(int refusals)
+    public void An_obstacle_that_ends_between_two_attempts_leaves_a_replica_its_requests_and_limits(int refusals)
     {
         KubeObject pod = FirstPod(_ => refusals-- > 0 ? "the webhook for cpu and memory is down" : null);
-        Assert.Equal(100, PodSize.Of(pod, "requests").MilliCpu);
+        Assert.Equal((100, 1L << 30), (PodSize.Of(pod, "requests").MilliCpu, PodSize.Of(pod, "limits").Memory));
     }
 
     [Fact]
@@ -29,10 +30,18 @@ public sealed class EndingObstacleTests
         Assert.Equal(Sizing.Least, PodSize.Of(pod, "requests"));
     }
 
+    [Fact]
+    public void A_lasting_refusal_of_new_limits_gives_the_former_ones()
+    {
+        KubeObject pod = FirstPod(static asked => PodSize.Of(asked, "limits").Memory > Former.Memory ? "too large" : null);
+        Assert.Equal(Former, PodSize.Of(pod, "limits"));
+    }
+
     private KubeObject FirstPod(Func<KubeObject, string?> refusalOf)
     {
         JsonObject spec = new() { ["replicas"] = 3, ["cpu"] = 1, ["memory"] = "1Gi", ["storage"] = "2Gi" };
-        _api.Create(ObjectKind.Cluster, new JsonObject { ["metadata"] = new JsonObject { ["name"] = "a" }, ["spec"] = spec });
+        JsonObject metadata = new() { ["name"] = "a" }, status = new() { ["limits"] = Former.ToJson() };
+        _api.Create(ObjectKind.Cluster, new JsonObject { ["metadata"] = metadata, ["spec"] = spec, ["status"] = status });
         ClusterFacts facts = NewRound();
         for (int steps = 0; steps < StepsMax && !_api.All(ObjectKind.Pod).Any(); steps++)
         {
