@@ -1,5 +1,6 @@
 using Kapell.Etcd.Client;
 using Kapell.Testing;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
@@ -29,7 +30,7 @@ public class StoreMemberTests
     {
         await using FakeMember cut = await FakeMember.StartAsync(cutOff: true);
         await using FakeMember whole = await FakeMember.StartAsync();
-        await using EtcdClient client = new(new EtcdClientOptions { Endpoints = [cut.Url, whole.Url] }, TimeProvider.System);
+        await using EtcdClient client = new(new EtcdClientOptions { Endpoints = [cut.Url, whole.Url] }, new PatientTime());
         Assert.Equal(3, (await client.RangeAsync(Range, TestContext.Current.CancellationToken)).Count);
         await client.RangeAsync(Range, TestContext.Current.CancellationToken);
         Assert.Equal((1, 2), (cut.Calls, whole.Calls));
@@ -40,7 +41,7 @@ public class StoreMemberTests
     {
         await using FakeMember cut = await FakeMember.StartAsync(cutOff: true);
         await using FakeMember whole = await FakeMember.StartAsync();
-        await using EtcdClient client = new(new EtcdClientOptions { Endpoints = [cut.Url, whole.Url] }, TimeProvider.System);
+        await using EtcdClient client = new(new EtcdClientOptions { Endpoints = [cut.Url, whole.Url] }, new PatientTime());
         EtcdException failure = await Assert.ThrowsAsync<EtcdException>(
             () => client.TxnAsync(Write, TestContext.Current.CancellationToken));
         Assert.Equal((EtcdErrorKind.Timeout, "etcdserver: request timed out"), (failure.Kind, failure.Message));
@@ -53,7 +54,7 @@ public class StoreMemberTests
     public async Task A_write_that_found_no_connection_goes_elsewhere()
     {
         await using FakeMember whole = await FakeMember.StartAsync();
-        await using EtcdClient client = new(new EtcdClientOptions { Endpoints = ["http://127.0.0.1:1", whole.Url] }, TimeProvider.System);
+        await using EtcdClient client = new(new EtcdClientOptions { Endpoints = ["http://127.0.0.1:1", whole.Url] }, new PatientTime());
         Assert.True((await client.TxnAsync(Write, TestContext.Current.CancellationToken)).Succeeded);
         Assert.Equal(1, whole.Calls);
     }
@@ -63,7 +64,7 @@ public class StoreMemberTests
     {
         await using FakeMember first = await FakeMember.StartAsync();
         await using FakeMember second = await FakeMember.StartAsync();
-        await using EtcdClient client = new(new EtcdClientOptions { Endpoints = [first.Url, second.Url] }, TimeProvider.System);
+        await using EtcdClient client = new(new EtcdClientOptions { Endpoints = [first.Url, second.Url] }, new PatientTime());
         await using IEtcdWatch watch = client.Watch("a"u8.ToArray(), 0, progressNotify: true);
         await using IAsyncEnumerator<EtcdWatchBatch> batches = watch.ReadAllAsync(TestContext.Current.CancellationToken)
             .GetAsyncEnumerator();
@@ -72,5 +73,15 @@ public class StoreMemberTests
         first.CutOff();
         Assert.True(await batches.MoveNextAsync());
         Assert.Equal((1, 1), (first.Calls, second.Calls));
+    }
+
+    /// <summary>
+    /// Real time whose timers of a second or more last until the test's deadline. On a busy machine the client would otherwise probe a slow
+    /// member, which counts as a call, or leave it.
+    /// </summary>
+    private sealed class PatientTime : TimeProvider
+    {
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
+            base.CreateTimer(callback, state, dueTime < TimeSpan.FromSeconds(1) ? dueTime : Wait.Deadline, period);
     }
 }
