@@ -19,14 +19,17 @@ public sealed class BackendClientTests
     [Fact]
     public async Task Requests_share_a_connection()
     {
-        await using TestServer server = await StartAsync(Ok);
+        // Checks of availability run beside the requests, any number of times. They get this answer too, so they close no connection.
+        const string Document = """{"kind":"APIResourceList","groupVersion":"wardle.example.com/v1alpha1","resources":[]}""";
+        await using TestServer server = await StartAsync($"HTTP/1.1 200 OK\r\nContent-Length: {Document.Length}\r\n\r\n{Document}");
+        server.Backends.Documents.Clear();
         int before = server.Backends.Connections.Count;
         for (int i = 0; i < 20; i++)
         {
             (await server.Get(Flunders)).Is(200);
         }
 
-        Assert.InRange(server.Backends.Connections.Count - before, 0, 9); // checks of availability close theirs
+        Assert.InRange(server.Backends.Connections.Count - before, 0, 9);
     }
 
     [Fact]
