@@ -22,22 +22,12 @@ internal sealed class RecordPacker
     private const int MissesMax = 32;
     private const int TrialEvery = 17;
 
-    /// <summary>The misses for which the model of a length keeps its slot after a record was packed against it.</summary>
-    private const int MissesAfterUse = 4;
-
-    private const int Slots = 1024;
-
     // The page offsets of whole records, by hash; zero for none. Any model gives a correct delta, so a collision costs only memory.
-    private readonly int[] _models = new int[Slots];
-    private readonly int[] _missesLeft = new int[Slots];
+    private readonly int[] _models = new int[1024];
     private long _misses;
 
     /// <summary>Forgets all models. Must be called whenever another page becomes the current one.</summary>
-    public void BeginPage()
-    {
-        Array.Clear(_models);
-        Array.Clear(_missesLeft);
-    }
+    public void BeginPage() => Array.Clear(_models);
 
     /// <summary>Packs a whole record in place if the page has a similar one, and returns its new length.</summary>
     /// <param name="page">The current page.</param>
@@ -53,8 +43,8 @@ internal sealed class RecordPacker
         // The candidates: a sibling (web-x2k4p is like web-*), an older version of the key, and any record of about this length.
         ReadOnlySpan<byte> stem = record.Key[..Math.Max(0, record.Key.LastIndexOfAny("-./"u8))];
         int size = whole.Length / LengthStep;
-        int ofStem = SlotOf(stem, size), ofKey = SlotOf(record.Key, size / 4), ofLength = SlotOf([], size);
-        ReadOnlySpan<int> candidates = [_models[ofStem], _models[ofKey], _models[ofLength]];
+        ReadOnlySpan<int> slots = [SlotOf(stem, size), SlotOf(record.Key, size / 4), SlotOf([], size)];
+        ReadOnlySpan<int> candidates = [_models[slots[0]], _models[slots[1]], _models[slots[2]]];
         bool isWorthTrying = _misses < MissesMax || _misses % TrialEvery == 0;
         for (int i = 0; isWorthTrying && i < candidates.Length; i++)
         {
@@ -69,27 +59,18 @@ internal sealed class RecordPacker
             if (bytes.Length / 4 <= whole.Length && Delta.Of(bytes, whole, record.Value.Length / DeltaShare) is { } delta)
             {
                 _misses = 0;
-                if (model == _models[ofLength])
-                {
-                    _missesLeft[ofLength] = MissesAfterUse;
-                }
-
                 return PackedRecord.Overwrite(whole, model, delta);
             }
         }
 
         _misses++;
-        _models[ofStem] = _models[ofKey] = offset;
-        if (--_missesLeft[ofLength] < 0)
+        foreach (int slot in slots)
         {
-            // A new model survives one miss or none, by chance. With a fixed number, a periodic mix of values could leave a random
-            // one in the slot whenever a similar one arrives.
-            _models[ofLength] = offset;
-            _missesLeft[ofLength] = (int)(Crc32C.Append((uint)offset, record.Key) % 2);
+            _models[slot] = offset;
         }
 
         return whole.Length;
     }
 
-    private static int SlotOf(ReadOnlySpan<byte> name, int size) => (int)(Crc32C.Append((uint)size, name) % Slots);
+    private int SlotOf(ReadOnlySpan<byte> name, int size) => (int)(Crc32C.Append((uint)size, name) % _models.Length);
 }

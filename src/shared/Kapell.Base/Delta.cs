@@ -13,7 +13,6 @@ internal static class Delta
 {
     private const int Window = 16; // the bytes that a hash covers
     private const int Stride = 8; // the distance between the model's indexed windows
-    private const int LongLiteral = 128;
     private const int StepBytesMax = 15; // three varints
 
     /// <returns>The delta that turns the model into the target; null if it would be longer than <paramref name="bytesMax"/>.</returns>
@@ -73,8 +72,6 @@ internal static class Delta
                 from = index[Hash(target[at..]) & (index.Length - 1)];
                 if (Word(model[from..]) != Word(target[at..]) || Word(model[(from + 8)..]) != Word(target[(at + 8)..]))
                 {
-                    // In a long stretch without a copy, probe only every seventh byte. A copy is extended backwards when it is found.
-                    at += at - done > LongLiteral ? Stride - 2 : 0;
                     continue;
                 }
             }

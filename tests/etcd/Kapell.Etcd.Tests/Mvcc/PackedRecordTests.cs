@@ -76,39 +76,6 @@ public sealed class PackedRecordTests
         Assert.InRange(similar.LiveBytes - similar.SavedBytes, 1, similar.LiveBytes / 6);
     }
 
-    [Theory]
-    [InlineData("sr")]
-    [InlineData("rs")]
-    [InlineData("ssrr")]
-    public void Random_values_between_similar_ones_do_not_keep_those_from_packing(string pattern)
-    {
-        const int Puts = 6000, Bytes = 4000;
-        Prng prng = new(1);
-        using MvccStore store = new();
-        byte[] pod = Random(prng, Bytes);
-        for (int i = 0; i < Puts; i++)
-        {
-            Put(store, $"/mixed/{i:D5}", pattern[i % pattern.Length] == 's' ? Edited(prng, pod) : Random(prng, Bytes), 0);
-        }
-
-        Assert.InRange(store.SavedBytes, Puts / 2 * Bytes * 8 / 10, Puts / 2 * Bytes);
-    }
-
-    [Fact]
-    public void A_value_that_drifts_away_from_its_model_becomes_the_next_model_at_once()
-    {
-        Prng prng = new(1);
-        using MvccStore store = new();
-        byte[] value = Random(prng, 4000);
-        for (int i = 0; i < 3000; i++)
-        {
-            Random(prng, 125).CopyTo(value, i * 125 % value.Length);
-            Put(store, "/slices/web", value, 0);
-        }
-
-        Assert.InRange(store.LiveBytes - store.SavedBytes, 1, store.LiveBytes / 3);
-    }
-
     [Fact]
     public void A_packed_record_is_compared_and_sent_without_an_allocation()
     {
