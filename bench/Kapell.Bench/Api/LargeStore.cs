@@ -11,7 +11,7 @@ namespace Kapell.Bench.Api;
 
 /// <summary>
 /// Writes 2 GB to a store, kills it and starts it again. Half of the values differ in a tenth of their bytes, as a Deployment's pods do.
-/// The other half of the values are random, as encrypted and compressed values are.
+/// Every second value consists of random bytes, like an encrypted or compressed one.
 /// </summary>
 /// <remarks>Each value is a put of its own. etcd limits its log in memory by entries, so batches would multiply its memory.</remarks>
 internal sealed class LargeStore(Contenders programs, CancellationToken cancellation)
