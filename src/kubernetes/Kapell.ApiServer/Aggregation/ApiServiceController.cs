@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Globalization;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
@@ -28,6 +29,7 @@ internal sealed class ApiServiceController(
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
     private volatile ImmutableDictionary<(string Group,
         string Version), AggregatedApi> _apis = ImmutableDictionary<(string, string), AggregatedApi>.Empty;
+    private long _listed; // the revision of the last look's list
 
     /// <summary>The aggregated API that serves the path; null if the path is served locally.</summary>
     public AggregatedApi? Find(string path)
@@ -47,7 +49,7 @@ internal sealed class ApiServiceController(
         ObjectList list = await store.ListAsync(Services, "", stopping);
         await using IAsyncEnumerator<ObjectEvent> changes = store.WatchAsync(Services, "", list.ResourceVersion, own.Token)
             .GetAsyncEnumerator(own.Token);
-        Task<bool> change = changes.MoveNextAsync().AsTask();
+        Task<bool> change = NextUnseenAsync(changes);
         TimeSpan next = FirstPeriod;
         ResourceSet? registered = null; // the kinds at the last look; null once an APIService has changed
         try
@@ -71,7 +73,7 @@ internal sealed class ApiServiceController(
                         return;
                     }
 
-                    change = changes.MoveNextAsync().AsTask();
+                    change = NextUnseenAsync(changes);
                 }
             }
         }
@@ -82,9 +84,25 @@ internal sealed class ApiServiceController(
         }
     }
 
+    /// <summary>Waits for a change that came after the last look, since each look checks every aggregated server.</summary>
+    /// <returns>False if the watch has ended.</returns>
+    private async Task<bool> NextUnseenAsync(IAsyncEnumerator<ObjectEvent> changes)
+    {
+        while (await changes.MoveNextAsync())
+        {
+            if (long.Parse(changes.Current.ResourceVersion, CultureInfo.InvariantCulture) > Volatile.Read(ref _listed))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
     private async Task LookAsync(CancellationToken stopping)
     {
         ObjectList list = await store.ListAsync(Services, "", stopping);
+        Volatile.Write(ref _listed, long.Parse(list.ResourceVersion, CultureInfo.InvariantCulture));
         await KeepOwnAsync(list.Items, stopping);
         ImmutableDictionary<(string,
             string), AggregatedApi>.Builder found = ImmutableDictionary.CreateBuilder<(string, string), AggregatedApi>();

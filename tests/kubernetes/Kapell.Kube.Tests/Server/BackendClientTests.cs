@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using Kapell.TestKit;
 using Xunit;
 
@@ -30,6 +31,33 @@ public sealed class BackendClientTests
         }
 
         Assert.InRange(server.Backends.Connections.Count - before, 0, 9);
+    }
+
+    [Fact]
+    public async Task Changes_that_come_during_a_check_of_availability_share_the_next_one()
+    {
+        const string Discovery = "/apis/wardle.example.com/v1alpha1";
+        const string Service = "/apis/apiregistration.k8s.io/v1/apiservices/v1alpha1.wardle.example.com";
+        await using TestServer server = await StartAsync(answer: "");
+        server.Backends.Documents.Remove(Discovery, out JsonObject? document); // the next check gets no answer
+        int before = Checks();
+        for (int i = 0; i < 30; i++)
+        {
+            string label = $$"""{ "metadata": { "labels": { "round": "{{i}}" } } }""";
+            (await server.Patch(Service, "application/merge-patch+json", label)).Is(200);
+        }
+
+        server.Backends.Documents[Discovery] = document!;
+        server.Time.Advance(TimeSpan.FromSeconds(5)); // the check gives up
+        await Wait.UntilAsync(() => Checks() > before);
+        for (int i = 0; i < 100; i++)
+        {
+            (await server.Get(Service)).Is(200); // leaves time for needless checks
+        }
+
+        Assert.InRange(Checks() - before, 1, 9);
+
+        int Checks() => server.Backends.Requests.Count(static r => r.Line.Contains(Discovery + " ", StringComparison.Ordinal));
     }
 
     [Fact]
