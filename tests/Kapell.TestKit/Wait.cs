@@ -7,6 +7,7 @@ namespace Kapell.TestKit;
 public static class Wait
 {
     private const int PauseMaxMilliseconds = 250;
+    private const int RestMaxMilliseconds = 2000;
 
     /// <summary>
     /// The default deadline. Only a failing test waits this long, so it leaves room for a very busy machine. A test of how long something
@@ -33,7 +34,7 @@ public static class Wait
         Func<string?>? state = null,
         int paceMilliseconds = 1,
         [CallerArgumentExpression(nameof(holds))] string what = "") =>
-        PollAsync(holds, static isSo => isSo, _ => state?.Invoke() ?? "false", Deadline, what, async _ =>
+        PollAsync(holds, static isSo => isSo, _ => state?.Invoke() ?? "false", Deadline, what, async (_, _) =>
         {
             step();
             await Task.Delay(paceMilliseconds);
@@ -64,17 +65,19 @@ public static class Wait
         }
     }
 
-    private static Task BackOffAsync(long elapsedMilliseconds) =>
-        Task.Delay((int)Math.Clamp(elapsedMilliseconds / 20, 5, PauseMaxMilliseconds));
+    /// <summary>Pauses longer after a slow read. Reads that start a process would take the processors from what they wait for.</summary>
+    private static Task BackOffAsync(long elapsedMilliseconds, long readMilliseconds) => Task.Delay((int)Math.Max(
+        Math.Clamp(elapsedMilliseconds / 20, 5, PauseMaxMilliseconds), Math.Min(3 * readMilliseconds, RestMaxMilliseconds)));
 
     private static async Task<T> PollAsync<T>(
-        Func<Task<T>> read, Func<T, bool> holds, Func<T, string?>? describe, TimeSpan deadline, string what, Func<long, Task> pause)
+        Func<Task<T>> read, Func<T, bool> holds, Func<T, string?>? describe, TimeSpan deadline, string what, Func<long, long, Task> pause)
     {
         Stopwatch watch = Stopwatch.StartNew();
         while (true)
         {
             // The last read begins after the deadline, so a stalled test process does not fail on an old state.
             bool isLast = watch.Elapsed >= deadline;
+            long began = watch.ElapsedMilliseconds;
             T state = await read().WaitAsync(deadline + Deadline);
             if (holds(state))
             {
@@ -87,7 +90,7 @@ public static class Wait
                 throw new TimeoutException($"Timed out after {deadline.TotalSeconds} s waiting for: {what}\nLast state: {last ?? "null"}");
             }
 
-            await pause(watch.ElapsedMilliseconds);
+            await pause(watch.ElapsedMilliseconds, watch.ElapsedMilliseconds - began);
         }
     }
 }
