@@ -54,10 +54,11 @@ internal sealed record Script(string Ending, string Program, params string[] Arg
     {
         long seconds = (long)RunLimit.Shorten(Limit).TotalSeconds;
 
-        // timeout signals the script's whole process group.
+        // timeout signals the script's whole process group. Linux shares the processors among sessions and labs, so without a session
+        // of its own the script would share the weight of one lab with all other tests.
         await using TestProcess process = TestProcess.Start(
-            "timeout",
-            ["--kill-after=30", $"{seconds}", Program, .. Arguments],
+            "setsid",
+            ["timeout", "--kill-after=30", $"{seconds}", Program, .. Arguments],
             Variables(),
             Checkout.Root,
             TestContext.Current.TestMethod?.MethodName);

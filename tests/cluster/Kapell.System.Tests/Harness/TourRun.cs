@@ -10,10 +10,10 @@ internal static class TourRun
         Programs.Require("kubectl", "etcdctl", "containerd");
         limit = RunLimit.Shorten(limit);
 
-        // The SIGTERM of timeout lets a hung tour remove its lab.
+        // The SIGTERM of timeout lets a hung tour remove its lab. The session gives it a share of the processors, as a script has.
         await using TestProcess tour = TestProcess.Start(
-            "timeout",
-            [$"{limit.TotalSeconds}", Programs.Kapell, "tour", "--no-questions", "--lang", language, .. arguments],
+            "setsid",
+            ["timeout", $"{limit.TotalSeconds}", Programs.Kapell, "tour", "--no-questions", "--lang", language, .. arguments],
             new Dictionary<string, string?> { ["KAPELL_LAB"] = $"tour-{language}", ["SUDO_USER"] = null },
             Checkout.Root,
             "tour");
