@@ -4,6 +4,7 @@ namespace Kapell.SystemTests;
 
 /// <summary>The main job: <c>kapell up</c> with real containers, driven by kubectl.</summary>
 [Trait(Suite.Name, Suite.Slow)]
+[Trait(Suite.Stage, Suite.Background)]
 public sealed class FirstLightTests
 {
     [Fact(Explicit = true)]

@@ -9,8 +9,7 @@ namespace Kapell.SystemTests;
 public sealed class PackageTests
 {
     [Fact(Explicit = true)]
-    public Task The_packages_of_the_last_commit_and_the_quickstart_work_outside_the_checkout() =>
-        (Script.Named("packages") with { Limit = TimeSpan.FromMinutes(30) }).RunAsync();
+    public Task The_packages_of_the_last_commit_and_the_quickstart_work_outside_the_checkout() => Script.Named("packages").RunAsync();
 
     [Fact(Explicit = true)]
     public Task The_images_of_the_operators_are_built() => Script.Named("operators", "--images").RunAsync();

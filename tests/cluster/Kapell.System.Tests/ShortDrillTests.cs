@@ -8,6 +8,5 @@ namespace Kapell.SystemTests;
 public sealed class ShortDrillTests
 {
     [Fact(Explicit = true)]
-    public Task A_cluster_survives_thirteen_disasters_in_a_row() =>
-        (Script.Named("bad-days", "--short") with { Limit = TimeSpan.FromMinutes(30) }).RunAsync();
+    public Task A_cluster_survives_thirteen_disasters_in_a_row() => Script.Named("bad-days", "--short").RunAsync();
 }

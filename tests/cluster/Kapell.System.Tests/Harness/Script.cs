@@ -9,7 +9,7 @@ internal sealed record Script(string Ending, string Program, params string[] Arg
 {
     private const int LinesAfterFailure = 8;
 
-    public static TimeSpan DefaultLimit { get; } = TimeSpan.FromMinutes(20);
+    public static TimeSpan DefaultLimit { get; } = TimeSpan.FromMinutes(30);
 
     /// <summary>The time after which the script gets SIGTERM. It then has 30 s to clean up.</summary>
     public TimeSpan Limit { get; init; } = DefaultLimit;
