@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Numerics;
 using Kapell.Base;
 
 namespace Kapell.Machinery;
@@ -43,7 +44,7 @@ internal readonly struct PackedJson
         }
 
         ReadOnlySpan<char> stem = name[..Math.Max(0, name.LastIndexOfAny('-', '.', '/'))];
-        WeakReference<byte[]> ofFamily = Slot(string.GetHashCode(stem), json.Length), ofAll = Slot(0, json.Length);
+        WeakReference<byte[]> ofFamily = Slot(stem, json.Length), ofAll = Slot("", json.Length);
         if (ofFamily.TryGetTarget(out byte[]? sibling) && Delta.Of(sibling, json, json.Length / DeltaShare) is { } delta)
         {
             return new PackedJson(sibling, delta, json.Length);
@@ -90,6 +91,15 @@ internal readonly struct PackedJson
 
     public void WriteTo(IBufferWriter<byte> to) => to.Advance(CopyTo(to.GetSpan(Length)).Length);
 
-    private static WeakReference<byte[]> Slot(int family, int length) =>
-        Models[(uint)HashCode.Combine(family, length / LengthStep) % Models.Length] ??= new WeakReference<byte[]>(null!);
+    // The hash has no random seed, unlike a string's, so the same objects take the same memory in every process.
+    private static WeakReference<byte[]> Slot(ReadOnlySpan<char> family, int length)
+    {
+        uint hash = (uint)(length / LengthStep);
+        foreach (char letter in family)
+        {
+            hash = BitOperations.Crc32C(hash, (ushort)letter);
+        }
+
+        return Models[hash % Models.Length] ??= new WeakReference<byte[]>(null!);
+    }
 }
