@@ -49,6 +49,7 @@ internal sealed class ApiServiceController(
         ObjectList list = await store.ListAsync(Services, "", stopping);
         await using IAsyncEnumerator<ObjectEvent> changes = store.WatchAsync(Services, "", list.ResourceVersion, own.Token)
             .GetAsyncEnumerator(own.Token);
+        _listed = 0; // a former run may have seen higher revisions, before a restore of the store
         Task<bool> change = NextUnseenAsync(changes);
         TimeSpan next = FirstPeriod;
         ResourceSet? registered = null; // the kinds at the last look; null once an APIService has changed
@@ -84,7 +85,7 @@ internal sealed class ApiServiceController(
         }
     }
 
-    /// <summary>Waits for a change that came after the last look, since each look checks every aggregated server.</summary>
+    /// <summary>Waits for a change that came after the last look's list, since each look checks every aggregated server.</summary>
     /// <returns>False if the watch has ended.</returns>
     private async Task<bool> NextUnseenAsync(IAsyncEnumerator<ObjectEvent> changes)
     {

@@ -43,8 +43,7 @@ public sealed class BackendClientTests
         int before = Checks();
         for (int i = 0; i < 30; i++)
         {
-            string label = $$"""{ "metadata": { "labels": { "round": "{{i}}" } } }""";
-            (await server.Patch(Service, "application/merge-patch+json", label)).Is(200);
+            (await LabelAsync(i)).Is(200);
         }
 
         server.Backends.Documents[Discovery] = document!;
@@ -55,7 +54,13 @@ public sealed class BackendClientTests
             (await server.Get(Service)).Is(200); // leaves time for needless checks
         }
 
-        Assert.InRange(Checks() - before, 1, 9);
+        int after = Checks();
+        Assert.InRange(after - before, 1, 9);
+        (await LabelAsync(30)).Is(200);
+        await Wait.UntilAsync(() => Checks() > after); // a later change still gets its check
+
+        Task<TestAnswer> LabelAsync(int round) =>
+            server.Patch(Service, "application/merge-patch+json", $$"""{ "metadata": { "labels": { "round": "{{round}}" } } }""");
 
         int Checks() => server.Backends.Requests.Count(static r => r.Line.Contains(Discovery + " ", StringComparison.Ordinal));
     }
