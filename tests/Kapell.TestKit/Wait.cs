@@ -7,7 +7,7 @@ namespace Kapell.TestKit;
 public static class Wait
 {
     private const int PauseMaxMilliseconds = 250;
-    private const int RestMaxMilliseconds = 2000;
+    private const int SlowReadPauseMaxMilliseconds = 2000;
 
     /// <summary>
     /// The default deadline. Only a failing test waits this long, so it leaves room for a very busy machine. A test of how long something
@@ -65,9 +65,9 @@ public static class Wait
         }
     }
 
-    /// <summary>Pauses longer after a slow read. Reads that start a process would take the processors from what they wait for.</summary>
+    /// <summary>Pauses longer after a slow read. Reads that start a process compete for CPU with the system under test.</summary>
     private static Task BackOffAsync(long elapsedMilliseconds, long readMilliseconds) => Task.Delay((int)Math.Max(
-        Math.Clamp(elapsedMilliseconds / 20, 5, PauseMaxMilliseconds), Math.Min(3 * readMilliseconds, RestMaxMilliseconds)));
+        Math.Clamp(elapsedMilliseconds / 20, 5, PauseMaxMilliseconds), Math.Min(3 * readMilliseconds, SlowReadPauseMaxMilliseconds)));
 
     private static async Task<T> PollAsync<T>(
         Func<Task<T>> read, Func<T, bool> holds, Func<T, string?>? describe, TimeSpan deadline, string what, Func<long, long, Task> pause)

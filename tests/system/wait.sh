@@ -1,8 +1,8 @@
 # The one wait of the shell tests.
 
 # within SECONDS COMMAND...: repeats the command, in this shell, until it succeeds. After the deadline it prints the command's last output,
-# leaves that in `last_output`, and fails. The pause is three times what the attempt took, from 0.3 to 2 s, so that attempts do not take the
-# processors from what they wait for.
+# leaves that in `last_output`, and fails. The pause is three times what the attempt took, from 0.3 to 2 s, because attempts compete for CPU
+# with the system under test.
 within() {
   local wait_deadline=$((SECONDS + $1)) wait_log wait_began wait_tenths; shift
   wait_log=$(mktemp)

@@ -96,7 +96,7 @@ public sealed class HostingSoakTests
             await client.UntilAsync("test -s /tmp/acknowledged");
             await lab.LabAsync("kill", victim);
             Stopwatch outage = Stopwatch.StartNew();
-            await client.UntilAsync($"{Inside} --request-timeout=2s get --raw /api/v1/namespaces");
+            await client.RunAsync($"until {Inside} --request-timeout=2s get --raw /api/v1/namespaces; do sleep 0.2; done");
             TestContext.Current.TestOutputHelper?.WriteLine($"without {victim}, the cluster answered after {outage.Elapsed}");
             Assert.InRange(outage.Elapsed.TotalSeconds, 0, 15);
             await HasAllWritesAsync(client);

@@ -54,8 +54,8 @@ internal sealed record Script(string Ending, string Program, params string[] Arg
     {
         long seconds = (long)RunLimit.Shorten(Limit).TotalSeconds;
 
-        // timeout signals the script's whole process group. Linux shares the processors among sessions and labs, so without a session
-        // of its own the script would share the weight of one lab with all other tests.
+        // timeout signals the script's whole process group. With autogroups, Linux gives a session as much CPU as a lab's control group.
+        // Without setsid, all scripts would share one such part.
         await using TestProcess process = TestProcess.Start(
             "setsid",
             ["timeout", "--kill-after=30", $"{seconds}", Program, .. Arguments],

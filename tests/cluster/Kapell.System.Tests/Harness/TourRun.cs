@@ -10,7 +10,7 @@ internal static class TourRun
         Programs.Require("kubectl", "etcdctl", "containerd");
         limit = RunLimit.Shorten(limit);
 
-        // The SIGTERM of timeout lets a hung tour remove its lab. The session gives it a share of the processors, as a script has.
+        // The SIGTERM of timeout lets a hung tour remove its lab. Script.ExecuteAsync has the reason for setsid.
         await using TestProcess tour = TestProcess.Start(
             "setsid",
             ["timeout", $"{limit.TotalSeconds}", Programs.Kapell, "tour", "--no-questions", "--lang", language, .. arguments],
