@@ -137,14 +137,19 @@ public sealed class DecisionTests
     }
 
     [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public void The_last_voter_waits_for_a_joining_server_only_while_that_one_answers(bool isHeard)
+    [InlineData(true, 0, false)]
+    [InlineData(false, 0, false)] // added since the leader's last tick
+    [InlineData(false, 3, true)]
+    public void The_last_voter_waits_for_a_joining_server_until_that_one_is_silent(bool isHeard, int silentSeconds, bool mayStop)
     {
         Member leaving = new("a", "a", "192.0.2.1", 8301, 8300, "a", MemberStatus.Left);
         MemberView voter = new(1, "a", "http://192.0.2.1:8300", Votes: true) { IsHeard = true };
-        MemberView joining = new(2, "", "http://192.0.2.2:8300", Votes: false) { IsHeard = isHeard };
+        MemberView joining = new(2, "", "http://192.0.2.2:8300", Votes: false)
+        {
+            IsHeard = isHeard,
+            Silence = TimeSpan.FromSeconds(silentSeconds),
+        };
         Facts facts = new(new MembershipView(1, 1, 1, [voter, joining]), [leaving], AutopilotSettings.Default, "http");
-        Assert.Equal(!isHeard, Autopilot.MayStop(facts, leaving));
+        Assert.Equal(mayStop, Autopilot.MayStop(facts, leaving));
     }
 }

@@ -15,6 +15,9 @@ internal static class Autopilot
     private static readonly TimeSpan RetiredLife = TimeSpan.FromHours(1);
     private static readonly TimeSpan UnstartedLife = TimeSpan.FromMinutes(1);
 
+    // The leader learns who responds only at its ticks, so a live member is unheard for a while after its addition or an election.
+    private static readonly TimeSpan SuccessorSilenceMax = TimeSpan.FromSeconds(3);
+
     /// <returns>Null if nothing is to be done now.</returns>
     public static Step? Next(Facts facts)
     {
@@ -31,7 +34,8 @@ internal static class Autopilot
     public static bool MayStop(Facts facts, Member agent)
     {
         MemberView? voter = facts.Voters.FirstOrDefault(m => m.Name == agent.StoreMember);
-        bool isLast = !facts.Store.Members.Any(m => m != voter && (m.Votes || facts.IsAlive(m) || (m.IsHeard && !facts.HasLeft(m))));
+        bool MayTakeOver(MemberView member) => !facts.HasLeft(member) && (member.IsHeard || member.Silence < SuccessorSilenceMax);
+        bool isLast = !facts.Store.Members.Any(m => m != voter && (m.Votes || MayTakeOver(m)));
         return !facts.Store.IsChanging && (voter is null || isLast);
     }
 
