@@ -54,8 +54,8 @@ internal sealed record Script(string Ending, string Program, params string[] Arg
     {
         long seconds = (long)RunLimit.Shorten(Limit).TotalSeconds;
 
-        // timeout signals the script's whole process group. With autogroups, Linux gives a session as much CPU as a lab's control group.
-        // Without setsid, all scripts would share one such part.
+        // timeout signals the script's whole process group. setsid puts the script into its own scheduler autogroup, which has the
+        // CPU weight of a lab's control group. Otherwise all scripts together would have the weight of one lab.
         await using TestProcess process = TestProcess.Start(
             "setsid",
             ["timeout", "--kill-after=30", $"{seconds}", Program, .. Arguments],
