@@ -26,8 +26,19 @@ public static class ManagedFields
     internal static void OnUpdate(JsonObject? old, JsonObject @new, string manager, string apiVersion, string subresource,
         DateTimeOffset now, TypeSchema schema, FieldFilter filter)
     {
-        ManagerEntries entries = ManagerEntries.Decode(old, @new, subresource, schema);
+        ManagerId self = ManagerId.Of(manager, false, apiVersion, subresource);
         JsonObject? metadata = @new.Object("metadata");
+        if (old is null && !schema.IsCustom && metadata?.ContainsKey("managedFields") == false)
+        {
+            if (CreatedFields.Of(@new, schema, filter) is { } fields)
+            {
+                metadata["managedFields"] = new JsonArray(ManagerEntries.Item(self, apiVersion, KubeTime.Format(now), fields));
+            }
+
+            return;
+        }
+
+        ManagerEntries entries = ManagerEntries.Decode(old, @new, subresource, schema);
         if (old is not null && entries.All.Count == 0)
         {
             // An existing object without managedFields stays untracked until its first apply.
@@ -37,7 +48,7 @@ public static class ManagedFields
 
         TypedPlace root = new(schema.OpenValue, null);
         WholeValueOwners.Expand(entries, old, root);
-        Update(entries, old ?? [], @new, ManagerId.Of(manager, false, apiVersion, subresource), apiVersion, now, schema, filter);
+        Update(entries, old ?? [], @new, self, apiVersion, now, schema, filter);
         WholeValueOwners.Exempt(entries, @new, root);
         entries.WriteTo(@new);
     }

@@ -93,26 +93,8 @@ internal sealed class ManagerEntries
         Array.Sort(sorted, InUpstreamsOrder);
         foreach ((ManagerId id, ManagerEntry entry) in sorted)
         {
-            JsonObject item = new()
-            {
-                ["manager"] = id.Manager,
-                ["operation"] = id.Applied ? "Apply" : "Update",
-                ["apiVersion"] = entry.ApiVersion,
-            };
-            if (entry.Time is not null)
-            {
-                item["time"] = entry.Time;
-            }
-
-            item["fieldsType"] = "FieldsV1";
-            item["fieldsV1"] = (entry.Read is { } read && read.Set == entry.Set ? read.Canonical
-                : FieldsText.Of(entry.Set.ToJson())).ToNode();
-            if (id.Subresource.Length > 0)
-            {
-                item["subresource"] = id.Subresource;
-            }
-
-            list.Add((JsonNode)item);
+            FieldsText fields = entry.Read is { } read && read.Set == entry.Set ? read.Canonical : FieldsText.Of(entry.Set.ToJson());
+            list.Add((JsonNode)Item(id, entry.ApiVersion, entry.Time, fields));
         }
 
         if (list.Count > 0)
@@ -123,6 +105,30 @@ internal sealed class ManagerEntries
         {
             obj.Object("metadata")?.Remove("managedFields");
         }
+    }
+
+    /// <summary>Returns one item of managedFields.</summary>
+    public static JsonObject Item(ManagerId id, string apiVersion, string? time, FieldsText fields)
+    {
+        JsonObject item = new()
+        {
+            ["manager"] = id.Manager,
+            ["operation"] = id.Applied ? "Apply" : "Update",
+            ["apiVersion"] = apiVersion,
+        };
+        if (time is not null)
+        {
+            item["time"] = time;
+        }
+
+        item["fieldsType"] = "FieldsV1";
+        item["fieldsV1"] = fields.ToNode();
+        if (id.Subresource.Length > 0)
+        {
+            item["subresource"] = id.Subresource;
+        }
+
+        return item;
     }
 
     /// <summary>Returns, for each other manager, the changed paths that it owns.</summary>
