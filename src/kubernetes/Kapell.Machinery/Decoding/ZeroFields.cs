@@ -1,4 +1,3 @@
-using System.Runtime.Intrinsics;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Machinery.Schemas;
@@ -20,8 +19,9 @@ internal static class ZeroFields
         _ => false,
     };
 
-    /// <summary>True if a valid JSON value has such a zero at any depth. Allocates nothing.</summary>
-    public static bool AreIn(ReadOnlySpan<byte> json, ValueSchema schema) => MayHaveZero(json) && LengthWithoutZeros(json, schema) < 0;
+    /// <summary>True if a valid JSON value has such a zero at any depth.</summary>
+    public static bool AreIn(ReadOnlySpan<byte> json, ValueSchema schema) =>
+        ZeroSearch.MayFind(json, schema) && LengthWithoutZeros(json, schema) < 0;
 
     /// <returns>True if a field was dropped.</returns>
     public static bool Drop(JsonNode? node, ValueSchema schema)
@@ -82,30 +82,7 @@ internal static class ZeroFields
         return member.Start + 1;
     }
 
-    /// <summary>False if no colon or white space is followed by <c>fa</c>, by two quotes, or by a 0 that ends a value.</summary>
-    private static bool MayHaveZero(ReadOnlySpan<byte> json)
-    {
-        static Vector128<byte> Is(Vector128<byte> block, char wanted) => Vector128.Equals(block, Vector128.Create((byte)wanted));
-        static Vector128<byte> IsBlank(Vector128<byte> block) => Vector128.LessThanOrEqual(block, Vector128.Create((byte)' '));
-
-        const int Block = 16, Ahead = 2;
-        int last = json.Length - Block - Ahead;
-        for (int next = 0; last >= 0 && next < last + Block; next += Block)
-        {
-            ReadOnlySpan<byte> piece = json.Slice(Math.Min(next, last), Block + Ahead);
-            Vector128<byte> a = Vector128.Create(piece), b = Vector128.Create(piece[1..]), c = Vector128.Create(piece[Ahead..]);
-            Vector128<byte> zero = (Is(b, 'f') & Is(c, 'a')) | (Is(b, '"') & Is(c, '"'))
-                | (Is(b, '0') & (Is(c, ',') | Is(c, '}') | IsBlank(c)));
-            if (((Is(a, ':') | IsBlank(a)) & zero) != Vector128<byte>.Zero)
-            {
-                return true;
-            }
-        }
-
-        return last < 0;
-    }
-
-    private static bool Omits(FieldSchema field) => field is
+    public static bool Omits(FieldSchema field) => field is
     {
         Wire: { ByPointer: false, ZeroShown: false },
         Value.Kind: ValueKind.Text or ValueKind.Bytes or ValueKind.Boolean or ValueKind.Int32 or ValueKind.Int64,
