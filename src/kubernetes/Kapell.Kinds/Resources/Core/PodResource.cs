@@ -112,14 +112,15 @@ internal static class PodResource
         pod["status"] = status;
     }
 
-    /// <summary>Computes the QoS class from a copy of only the resources, which is much smaller than the pod.</summary>
     private static QosClass QosOf(JsonObject pod)
     {
-        static JsonObject ResourcesOf(JsonObject? owner) => new() { ["resources"] = owner?["resources"]?.DeepClone() };
         JsonObject? spec = pod.Object("spec");
-        JsonObject slim = ResourcesOf(spec);
-        slim["containers"] = new JsonArray([.. spec.Items("containers").Concat(spec.Items("initContainers")).Select(ResourcesOf)]);
-        return QosClasses.Of(KubeObject.From(slim).Root);
+        JsonObject? own = spec.Object("resources");
+        bool hasOwn = own.Object("requests") is { Count: > 0 } || own.Object("limits") is { Count: > 0 };
+        JsonObject?[] all = hasOwn ? [own]
+            : [.. spec.Items("containers").Concat(spec.Items("initContainers")).Select(static c => c.Object("resources"))];
+        return QosClasses.Of(all, static (resources, list, name) =>
+            Quantities.TryGet(resources.Object(list), name, out Quantity amount) ? amount : null);
     }
 
     private static void PrepareForUpdate(JsonObject updated, JsonObject old, RequestFacts facts)
