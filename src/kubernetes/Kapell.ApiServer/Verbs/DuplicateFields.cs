@@ -9,12 +9,22 @@ internal static class DuplicateFields
     /// <summary>The maximum number of duplicates reported for one body.</summary>
     private const int ReportedMax = 100;
 
-    /// <param name="json">JSON that was already parsed once, so that its depth is known to be bounded.</param>
+    /// <exception cref="JsonException">The JSON is malformed or too deep.</exception>
+    /// <exception cref="InvalidOperationException">A name is not valid Unicode.</exception>
     public static List<string> In(byte[] json)
     {
         List<string> found = [];
-        using JsonDocument document = JsonDocument.Parse(json, new JsonDocumentOptions { MaxDepth = JsonDepth.Inner });
-        Walk(document.RootElement, "", found);
+        try
+        {
+            // Most bodies have no duplicate, and need no paths.
+            JsonDocument.Parse(json, new JsonDocumentOptions { MaxDepth = JsonDepth.Inner, AllowDuplicateProperties = false }).Dispose();
+        }
+        catch (JsonException)
+        {
+            using JsonDocument document = JsonDocument.Parse(json, new JsonDocumentOptions { MaxDepth = JsonDepth.Inner });
+            Walk(document.RootElement, "", found);
+        }
+
         return found;
     }
 

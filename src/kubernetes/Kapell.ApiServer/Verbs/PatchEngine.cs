@@ -22,9 +22,8 @@ internal sealed class PatchEngine(Decoder decoder)
     {
         if (type != PatchType.Apply)
         {
-            Check(type, body);
             string prefix = type == PatchType.Json ? "json patch " : "";
-            return new Patch(type, body, force, null, [.. DuplicateFields.In(body).Select(d => prefix + d)]);
+            return new Patch(type, body, force, null, [.. Check(type, body).Select(d => prefix + d)]);
         }
 
         request.FieldsAreTracked = true;
@@ -150,32 +149,37 @@ internal sealed class PatchEngine(Decoder decoder)
 
     /// <summary>Refuses a malformed patch, independently of the target object.</summary>
     /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/patch.go validateAndTranscodePatch, then each patcher's decoding</remarks>
-    private static void Check(PatchType type, byte[] body)
+    /// <returns>The patch's duplicate fields.</returns>
+    private static List<string> Check(PatchType type, byte[] body)
     {
-        JsonValueKind kind;
+        List<string> duplicates;
         try
         {
-            using JsonDocument document = JsonDocument.Parse(body, new JsonDocumentOptions { MaxDepth = JsonDepth.Inner });
-            kind = document.RootElement.ValueKind;
+            duplicates = DuplicateFields.In(body);
         }
-        catch (JsonException)
+        catch (Exception e) when (e is JsonException or InvalidOperationException)
         {
             throw new StatusException(Status.BadRequest("invalid JSON patch"));
         }
 
-        bool fits = kind == (type == PatchType.Json ? JsonValueKind.Array : JsonValueKind.Object) || kind == JsonValueKind.Null;
+        Utf8JsonReader reader = new(body);
+        reader.Read();
+        JsonTokenType first = reader.TokenType;
+        bool fits = first == (type == PatchType.Json ? JsonTokenType.StartArray : JsonTokenType.StartObject) || first == JsonTokenType.Null;
         if (!fits)
         {
-            string given = kind switch
+            string given = first switch
             {
-                JsonValueKind.Object => "object", JsonValueKind.Array => "array", JsonValueKind.String => "string",
-                JsonValueKind.Number => "number",
+                JsonTokenType.StartObject => "object", JsonTokenType.StartArray => "array", JsonTokenType.String => "string",
+                JsonTokenType.Number => "number",
                 _ => "bool",
             };
             string wanted = type == PatchType.Json ? "[]handlers.jsonPatchOp" : "map[string]interface {}";
             string prefix = type == PatchType.Strategic ? "" : "error decoding patch: ";
             throw new StatusException(Status.BadRequest($"{prefix}json: cannot unmarshal {given} into Go value of type {wanted}"));
         }
+
+        return duplicates;
     }
 
     /// <summary>Converts YAML to JSON. Text that begins like JSON may be YAML in flow style, so all of it is checked.</summary>

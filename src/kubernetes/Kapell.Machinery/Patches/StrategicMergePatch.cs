@@ -22,7 +22,7 @@ public static class StrategicMergePatch
     /// <summary>Parses a UTF-8 strategic merge patch and returns a patched copy of the target.</summary>
     /// <exception cref="StatusException">BadRequest: the patch is not an object or has an invalid directive.</exception>
     public static JsonObject Apply(JsonObject target, ReadOnlyMemory<byte> patch, TypeSchema schema) =>
-        Apply(target, PatchBody.Object(patch), schema);
+        Merge((JsonObject)target.DeepClone(), PatchBody.Object(patch), schema.OpenValue);
 
     /// <summary>Returns a patched copy of the target; neither input is modified.</summary>
     public static JsonObject Apply(JsonObject target, JsonObject patch, TypeSchema schema) =>
