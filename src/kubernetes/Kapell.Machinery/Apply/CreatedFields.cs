@@ -43,7 +43,7 @@ internal static class CreatedFields
     }
 
     /// <summary>
-    /// Writes a value with a placeholder for most strings. Lists are kept, because their strings may be keys of items. Zeros are kept,
+    /// Writes a value with a dash instead of most strings. Lists are kept, because their strings may be keys of items. Zeros are kept,
     /// because a field that Go always writes has no owner while it is zero.
     /// </summary>
     private static void WriteOutline(JsonNode? node, Utf8JsonWriter writer)
