@@ -10,12 +10,19 @@ using Kapell.Machinery;
 
 namespace Kapell.Controllers.Quotas;
 
+/// <summary>A work queue item: a quota to recount.</summary>
+/// <param name="MayRelease">False if the usage may only rise. A count misses the objects that are charged, but not yet stored.</param>
+internal readonly record struct QuotaWork(ObjectKey Key, bool MayRelease)
+{
+    public override string ToString() => Key.ToString();
+}
+
 /// <summary>
 /// Recomputes the usage of ResourceQuotas. Admission only adds usage; this controller releases the usage of deleted objects and computes
 /// the initial usage of a new quota.
 /// </summary>
 /// <remarks>Kubernetes: pkg/controller/resourcequota</remarks>
-internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
+internal sealed class ResourceQuotaController : IReconciler<QuotaWork>
 {
     private const string NamespaceIndex = "namespace";
     private static readonly TimeSpan RecountAddedAfter = TimeSpan.FromSeconds(1);
@@ -29,7 +36,7 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
     private readonly KubeClient _client;
     private readonly InformerFactory _informers;
     private readonly Informer _quotas;
-    private readonly WorkQueue<ObjectKey> _queue;
+    private readonly WorkQueue<QuotaWork> _queue;
     private readonly TimeProvider _time;
     private readonly TimeSpan _recountEvery;
     private readonly Dictionary<GroupResource, Informer> _counted = []; // used by the one worker only
@@ -41,23 +48,23 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
         _informers = context.Informers;
         _time = context.Time;
         _recountEvery = context.Options.QuotaSyncPeriod;
-        _queue = context.Queue();
+        _queue = new WorkQueue<QuotaWork>(context.Time);
         _quotas = context.Informers.For(Quotas);
         _quotas.AddIndex(NamespaceIndex, q => [q.Namespace]);
         // Status updates are ignored: admission has just charged an object that the caches may not show yet.
         _quotas.AddHandler(new InformerHandler
         {
-            OnAdded = q => _queue.Add(q.Key),
+            OnAdded = q => _queue.Add(new QuotaWork(q.Key, MayRelease: true)),
             OnUpdated = (old, now) =>
             {
                 if (old.Spec.GetRawText() != now.Spec.GetRawText())
                 {
-                    _queue.Add(now.Key);
+                    _queue.Add(new QuotaWork(now.Key, MayRelease: true));
                 }
             },
             OnDeleted = q =>
             {
-                _queue.Add(q.Key); // the informers for this quota's resources may now be unused
+                _queue.Add(new QuotaWork(q.Key, MayRelease: true)); // the informers for this quota's resources may now be unused
                 Recount(q);
             },
         });
@@ -73,11 +80,12 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
     public static IController Create(ControllerContext context)
     {
         ResourceQuotaController c = new(context);
-        return new QueueController<ObjectKey>(c, c._queue, 1, [c._quotas, .. c._counted.Values], context.LogFor(c.Name));
+        return new QueueController<QuotaWork>(c, c._queue, 1, [c._quotas, .. c._counted.Values], context.LogFor(c.Name));
     }
 
-    public async Task<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken cancellation)
+    public async Task<ReconcileResult> ReconcileAsync(QuotaWork work, CancellationToken cancellation)
     {
+        ObjectKey key = work.Key;
         ForgetUnnamed();
         if (_quotas.Get(key) is not { } quota)
         {
@@ -110,6 +118,11 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
             await AddDevicesAsync(used, key.Namespace, cancellation);
         }
 
+        if (!work.MayRelease)
+        {
+            KeepCharges(used, quota);
+        }
+
         JsonObject status = new() { ["hard"] = Texts(hard), ["used"] = Texts(used) };
         if (!JsonNode.DeepEquals(Documents.Canonical(status), Documents.Canonical(quota.Status.Object())))
         {
@@ -118,7 +131,18 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
             await _client.UpdateStatusAsync(Quotas, key, changed, cancellation);
         }
 
-        return ReconcileResult.After(_recountEvery);
+        return work.MayRelease ? ReconcileResult.After(_recountEvery) : ReconcileResult.Done;
+    }
+
+    private static void KeepCharges(Dictionary<string, Quantity> used, KubeObject quota)
+    {
+        foreach ((string line, Quantity charged) in PodAmounts.Read(quota.Status.Get("used")))
+        {
+            if (used.TryGetValue(line, out Quantity counted) && charged > counted)
+            {
+                used[line] = charged;
+            }
+        }
     }
 
     /// <summary>Adds the devices of the namespace's ResourceClaims to the usage of the extended resources that they provide.</summary>
@@ -184,7 +208,7 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
         informer.AddHandler(new InformerHandler
         {
             // Admission has already charged the object, but a recount from a stale cache may have removed that charge again.
-            OnAdded = o => Recount(o, RecountAddedAfter),
+            OnAdded = o => Recount(o, RecountAddedAfter, mayRelease: false),
             OnDeleted = Recount,
             OnUpdated = (old, now) =>
             {
@@ -202,13 +226,13 @@ internal sealed class ResourceQuotaController : IReconciler<ObjectKey>
         QuotaUsage.Of(resource, o, _time.GetUtcNow()).Select(static u => $"{u.Key}={u.Value}")
             .Concat(_quotas.Store.ByIndex(NamespaceIndex, o.Namespace).Where(q => QuotaUsage.InScope(q, resource, o)).Select(q => q.Uid));
 
-    private void Recount(KubeObject o) => Recount(o, TimeSpan.Zero);
+    private void Recount(KubeObject o) => Recount(o, TimeSpan.Zero, mayRelease: true);
 
-    private void Recount(KubeObject o, TimeSpan after)
+    private void Recount(KubeObject o, TimeSpan after, bool mayRelease)
     {
         foreach (KubeObject quota in _quotas.Store.ByIndex(NamespaceIndex, o.Namespace))
         {
-            _queue.AddAfter(quota.Key, after);
+            _queue.AddAfter(new QuotaWork(quota.Key, mayRelease), after);
         }
     }
 
