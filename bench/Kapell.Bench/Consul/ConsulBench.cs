@@ -25,6 +25,7 @@ internal static class ConsulBench
         FlagValue<int> keys = flags.Int("keys", 100_000,
             "The keys of the large state, beside a tenth as many instances. Ten times the keys are measured too; 0 leaves both out.");
         FlagValue<int> rounds = flags.Int("rounds", 5, "The runs of each program.");
+        FlagValue<string> write = ResultsPage.AddFlag(flags);
         flags.Parse(args);
         if (flags.HelpWanted)
         {
@@ -48,7 +49,7 @@ internal static class ConsulBench
             }
         }
 
-        output.WriteLine(table.ToMarkdown("Consul"));
+        new ResultsPage(write.Value, output).Write("consul", table.ToMarkdown("Consul"));
         return 0;
     }
 
@@ -132,7 +133,7 @@ internal static class ConsulBench
             }
 
             figures.Add(("memory of a waiting query, bytes", (double)(await SettledAsync(server.Id, stopping) - before) / waiters));
-            figures.Add(($"put of another key beside {waiters} waiting queries, µs", await CpuAsync(PutNextAsync)));
+            figures.Add(($"put of another key beside {waiters:N0} waiting queries, µs", await CpuAsync(PutNextAsync)));
             Task<int>[] answers = [.. waiting.Select(socket => socket.ReceiveAsync(new byte[16], stopping).AsTask())];
             long began = answers.Any(static a => a.IsCompleted) ? throw new IOException("a blocking query returned early")
                 : Stopwatch.GetTimestamp();

@@ -40,9 +40,9 @@ internal sealed class LargeState(Func<Child> start, HttpClient http, int instanc
 
         return
         [
-            ($"memory after writing {keys} keys and {instances} instances, MB", filled / 1e6),
-            ($"restart with {keys} keys, ms", restart.TotalMilliseconds),
-            ($"memory after the restart with {keys} keys, MB", resident / 1e6),
+            ($"memory after writing {keys:N0} keys and {instances:N0} instances, MB", filled / 1e6),
+            ($"restart with {keys:N0} keys, ms", restart.TotalMilliseconds),
+            ($"memory after the restart with {keys:N0} keys, MB", resident / 1e6),
         ];
     }
 

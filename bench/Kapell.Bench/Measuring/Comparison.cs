@@ -14,6 +14,8 @@ internal sealed class Comparison
     /// <summary>The sides in the order of a round. The order alternates, so that neither always finds the warmer machine.</summary>
     public static IEnumerable<int> Turns(int sides, int round) => Enumerable.Range(round, sides).Select(turn => turn % sides);
 
+    public static string Line(string[] cells) => "|" + string.Concat(cells.Select(static cell => cell.Length > 0 ? $" {cell} |" : " |"));
+
     public void Add(string row, int side, double figure)
     {
         _rows.TryAdd(row, [[], []]);
@@ -32,8 +34,6 @@ internal sealed class Comparison
 
         return string.Join('\n', lines);
     }
-
-    private static string Line(string[] cells) => "|" + string.Concat(cells.Select(static cell => cell.Length > 0 ? $" {cell} |" : " |"));
 
     private static string MedianText(List<double> figures)
     {

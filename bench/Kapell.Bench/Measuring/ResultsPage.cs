@@ -1,14 +1,19 @@
+using Kapell.Base;
+
 namespace Kapell.Bench.Measuring;
 
 /// <summary>Prints tables, and replaces them in a Markdown page, where each follows a line <c>&lt;!-- table: NAME --&gt;</c>.</summary>
-/// <param name="path">The page; null only prints.</param>
-internal sealed class ResultsPage(string? path, TextWriter output)
+/// <param name="path">The page; empty only prints.</param>
+internal sealed class ResultsPage(string path, TextWriter output)
 {
+    public static FlagValue<string> AddFlag(FlagSet flags) =>
+        flags.String("write", "", "a page whose tables are replaced, such as docs/benchmarks.md");
+
     /// <exception cref="IOException">The page lacks the table's line.</exception>
     public void Write(string name, string table)
     {
         output.WriteLine(table + "\n");
-        if (path is null)
+        if (path.Length == 0)
         {
             return;
         }

@@ -11,5 +11,7 @@ internal readonly record struct Spread(double Median, double Least, double Most)
         return new Spread((sorted[(sorted.Length - 1) / 2] + sorted[sorted.Length / 2]) / 2, sorted[0], sorted[^1]);
     }
 
-    public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Median:F2} ({Least:F2} to {Most:F2})");
+    public override string ToString() => $"{Text(Median)} ({Text(Least)} to {Text(Most)})";
+
+    private string Text(double figure) => figure.ToString(Median < 0.02 ? "F3" : "F2", CultureInfo.InvariantCulture);
 }

@@ -22,6 +22,7 @@ internal static class SchedulerCommand
         FlagValue<string> versus = flags.String("versus", "", "command of a second scheduler to compare with");
         FlagValue<int> rounds = flags.Int("rounds", 1, "runs of each scheduler");
         FlagValue<string> kapell = flags.String("kapell", "kapell", "the program that has the store and the API server");
+        FlagValue<string> write = ResultsPage.AddFlag(flags);
         flags.Examples.Add("Kapell.Bench scheduler --workload SchedulingBasic,TopologySpreading --nodes 5000 --versus kube-scheduler");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -37,7 +38,8 @@ internal static class SchedulerCommand
 
         Workload[] chosen = names.Value is ["all"] ? [.. Workloads.All] : [.. names.Value.Select(Named)];
         string[] commands = versus.Value.Length > 0 ? [scheduler.Value, versus.Value] : [scheduler.Value];
-        await output.WriteLineAsync(SchedulingFigures.Head(commands.Length > 1));
+        List<string> table = [SchedulingFigures.Head(commands.Length > 1)];
+        await output.WriteLineAsync(table[0]);
         foreach (Workload workload in chosen)
         {
             int count = Math.Max(1, Math.Min(pods.Value, (int)(workload.RoomPerNode * nodes.Value)));
@@ -53,9 +55,11 @@ internal static class SchedulerCommand
 
             SchedulingFigures? other = commands.Length > 1 ? SchedulingFigures.MedianOf(runs[1]) : null;
             Spread? ratio = other is null ? null : Spread.Of(runs[0].Zip(runs[1], static (a, b) => a.SchedulerCpu / b.SchedulerCpu));
-            await output.WriteLineAsync(SchedulingFigures.MedianOf(runs[0]).Line(workload.Name, nodes.Value, count, other, ratio));
+            table.Add(SchedulingFigures.MedianOf(runs[0]).Line(workload.Name, nodes.Value, count, other, ratio));
+            await output.WriteLineAsync(table[^1]);
         }
 
+        new ResultsPage(write.Value, TextWriter.Null).Write("scheduler", string.Join('\n', table));
         return 0;
     }
 

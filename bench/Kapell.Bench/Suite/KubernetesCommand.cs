@@ -26,7 +26,7 @@ internal static class KubernetesCommand
         FlagValue<IReadOnlyList<string>> clients = flags.List("clients", ["10", "1", "100"], "clients at once; the first is for all rows");
         FlagValue<bool> shared = flags.Bool("one-connection", false, "let all clients share a connection");
         FlagValue<string> images = flags.String("images", "/var/lib/kapell/images", "the folder of kapell images build, for the node");
-        FlagValue<string> write = flags.String("write", "", "a page whose tables are replaced, such as docs/benchmarks.md");
+        FlagValue<string> write = ResultsPage.AddFlag(flags);
         FlagValue<string> chart = flags.String("chart", "", "an SVG file for the chart of the operations");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -47,7 +47,7 @@ internal static class KubernetesCommand
         }
 
         Contenders programs = new(kapell.Value, upstream.Value);
-        ResultsPage page = new(write.Value.Length > 0 ? write.Value : null, output);
+        ResultsPage page = new(write.Value, output);
         ApiRound RoundOf(int round) => new(programs, round, clientCounts[0], shared.Value, cancellation);
         if (rows.Value.Intersect(Operations).Any())
         {

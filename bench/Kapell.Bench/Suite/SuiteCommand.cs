@@ -24,10 +24,11 @@ internal static class SuiteCommand
         FlagValue<IReadOnlyList<string>> clients = flags.List("clients", ["1", "100", "1000"], "numbers of concurrent operations");
         FlagValue<IReadOnlyList<string>> scenarios = flags.List("scenarios", ["put", "range", "range-serial", "txn", "lease", "watch"],
             "names of scenarios");
-        FlagValue<int> rounds = flags.Int("rounds", 3, "runs of each store, in turn");
+        FlagValue<int> rounds = flags.Int("rounds", 5, "runs of each store, in turn");
         FlagValue<TimeSpan> duration = flags.Duration("duration", TimeSpan.FromSeconds(3), "length of a run");
         FlagValue<string> folder = flags.String("out", "", "folder for the table and the charts");
         FlagValue<string> benchmark = flags.String("benchmark", "", "path of etcd's benchmark tool; empty: use the built-in load");
+        FlagValue<string> write = ResultsPage.AddFlag(flags);
         flags.Examples.Add("Kapell.Bench suite --benchmark ./benchmark --clients 100,1000 --scenarios put,range");
         flags.Examples.Add("Kapell.Bench suite --kapell \"./kapell etcd\" --etcd etcd --out /tmp/suite");
         flags.Parse(args);
@@ -69,6 +70,7 @@ internal static class SuiteCommand
             }
         }
 
+        new ResultsPage(write.Value, TextWriter.Null).Write("etcd", CpuTable(rows));
         if (folder.Value.Length > 0)
         {
             Directory.CreateDirectory(folder.Value);
@@ -118,6 +120,16 @@ internal static class SuiteCommand
             return benchmark.RunAsync(cluster, scenario, count, EtcdBenchmark.TotalFor(scenario, count, last, duration), cancellation);
         };
 
+    /// <summary>One line for each scenario, and one column for each size of cluster and number of clients.</summary>
+    private static string CpuTable(List<SuiteRow> rows)
+    {
+        string[] loads = [.. rows.Select(static r => r.Load).Distinct()];
+        string head = Comparison.Line(["CPU µs, Kapell / etcd: ratio", .. loads]);
+        IEnumerable<string> lines = rows.GroupBy(static r => r.Scenario)
+            .Select(static scenario => Comparison.Line([scenario.Key, .. scenario.Select(static r => r.CpuCell)]));
+        return string.Join('\n', [head, Comparison.Line(["---", .. loads.Select(static _ => "---:")]), .. lines]);
+    }
+
     private static void WriteCharts(string folder, List<SuiteRow> rows)
     {
         foreach (IGrouping<int, SuiteRow> size in rows.GroupBy(static r => r.Members))
@@ -166,6 +178,12 @@ internal sealed record SuiteRow(int Members, string Scenario, int Clients, Suite
         $"| {Members} | {Scenario} | {Clients} | {Ours.CpuMicroseconds:F1} / {Theirs.CpuMicroseconds:F1} | "
             + $"{CpuRatio} | {Ours.PerSecond:F0} / {Theirs.PerSecond:F0} | "
             + $"{Ours.PerSecond / Theirs.PerSecond:F2} | {Latencies} |\n");
+
+    public string Load => string.Create(
+        CultureInfo.InvariantCulture, $"{Members} member{(Members == 1 ? "" : "s")}, {Clients:N0} client{(Clients == 1 ? "" : "s")}");
+
+    public string CpuCell =>
+        string.Create(CultureInfo.InvariantCulture, $"{Ours.CpuMicroseconds:F1} / {Theirs.CpuMicroseconds:F1}: {CpuRatio}");
 
     private string Latencies => double.IsNaN(Ours.P99Milliseconds) ? "- | -" : string.Create(
         CultureInfo.InvariantCulture,
