@@ -11,8 +11,9 @@ using Kapell.Machinery;
 namespace Kapell.Controllers.Quotas;
 
 /// <summary>A work queue item: a quota to recount.</summary>
-/// <param name="MayRelease">False if the usage may only rise. A count misses the objects that are charged, but not yet stored.</param>
-internal readonly record struct QuotaWork(ObjectKey Key, bool MayRelease)
+/// <param name="MayRelease">False if the usage may only rise, because a count misses objects that are charged but not yet stored.</param>
+/// <param name="OldVersion">A resourceVersion of the quota so old that each create charged in it has ended.</param>
+internal readonly record struct QuotaWork(ObjectKey Key, bool MayRelease, string? OldVersion = null)
 {
     public override string ToString() => Key.ToString();
 }
@@ -26,6 +27,7 @@ internal sealed class ResourceQuotaController : IReconciler<QuotaWork>
 {
     private const string NamespaceIndex = "namespace";
     private static readonly TimeSpan RecountAddedAfter = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan CreateMax = TimeSpan.FromMinutes(1); // the API server's default --request-timeout
     private static readonly GroupVersionResource Quotas = new("", "v1", "resourcequotas");
     private static readonly GroupVersionResource DeviceClaims = new("resource.k8s.io", "v1", "resourceclaims");
     private static readonly GroupVersionResource DeviceClasses = new("resource.k8s.io", "v1", "deviceclasses");
@@ -118,9 +120,10 @@ internal sealed class ResourceQuotaController : IReconciler<QuotaWork>
             await AddDevicesAsync(used, key.Namespace, cancellation);
         }
 
-        if (!work.MayRelease)
+        if (!work.MayRelease && quota.ResourceVersion != work.OldVersion && KeepCharges(used, quota))
         {
-            KeepCharges(used, quota);
+            // The surplus is a create in progress, or was left by one that died. A minute without further charges tells which.
+            _queue.AddAfter(work with { OldVersion = quota.ResourceVersion }, CreateMax);
         }
 
         JsonObject status = new() { ["hard"] = Texts(hard), ["used"] = Texts(used) };
@@ -131,18 +134,24 @@ internal sealed class ResourceQuotaController : IReconciler<QuotaWork>
             await _client.UpdateStatusAsync(Quotas, key, changed, cancellation);
         }
 
+        // Only the releasing item of a quota repeats, so that each quota has one periodic recount.
         return work.MayRelease ? ReconcileResult.After(_recountEvery) : ReconcileResult.Done;
     }
 
-    private static void KeepCharges(Dictionary<string, Quantity> used, KubeObject quota)
+    /// <summary>Raises each count to the usage in the quota's status, and returns true if any was lower.</summary>
+    private static bool KeepCharges(Dictionary<string, Quantity> used, KubeObject quota)
     {
+        bool hasSurplus = false;
         foreach ((string line, Quantity charged) in PodAmounts.Read(quota.Status.Get("used")))
         {
             if (used.TryGetValue(line, out Quantity counted) && charged > counted)
             {
                 used[line] = charged;
+                hasSurplus = true;
             }
         }
+
+        return hasSurplus;
     }
 
     /// <summary>Adds the devices of the namespace's ResourceClaims to the usage of the extended resources that they provide.</summary>

@@ -4,19 +4,39 @@ using Xunit;
 
 namespace Kapell.Control.Tests.Controllers;
 
-public sealed class QuotaRecountTests
+/// <summary>Each test begins with one ConfigMap, and with the charge for a second one that is not stored.</summary>
+public sealed class QuotaRecountTests : IDisposable
 {
-    [Fact]
-    public void An_addition_does_not_release_the_charge_of_a_slow_create()
-    {
-        using FakeCluster cluster = new(ResourceQuotaController.Create);
-        cluster.Create("{apiVersion: v1, kind: ResourceQuota, metadata: {name: q}, spec: {hard: {configmaps: '2'}}}");
-        cluster.Pass(TimeSpan.FromSeconds(2));
-        cluster.Create("{apiVersion: v1, kind: ConfigMap, metadata: {name: first}}");
+    private readonly FakeCluster _cluster = new(ResourceQuotaController.Create);
 
-        // Admission has charged a second ConfigMap, which is not stored yet.
-        cluster.SetStatus("resourcequotas/q", "{used: {configmaps: '2'}}");
-        cluster.Pass(TimeSpan.FromSeconds(2));
-        Assert.Equal(403, cluster.TryCreate("{apiVersion: v1, kind: ConfigMap, metadata: {name: third}}").Code);
+    public QuotaRecountTests()
+    {
+        _cluster.Create("{apiVersion: v1, kind: ResourceQuota, metadata: {name: q}, spec: {hard: {configmaps: '3'}}}");
+        _cluster.Pass(TimeSpan.FromSeconds(2));
+        _cluster.Create("{apiVersion: v1, kind: ConfigMap, metadata: {name: first}}");
+        _cluster.SetStatus("resourcequotas/q", "{used: {configmaps: '2'}}");
+    }
+
+    public void Dispose() => _cluster.Dispose();
+
+    [Fact]
+    public void The_charge_is_kept_while_its_create_may_be_running() => Assert.Equal("2", UsedAfter(seconds: 55));
+
+    [Fact]
+    public void The_charge_is_released_after_the_time_limit_of_a_request() => Assert.Equal("1", UsedAfter(seconds: 65));
+
+    [Fact]
+    public void A_further_charge_delays_the_release()
+    {
+        _cluster.Pass(TimeSpan.FromSeconds(55));
+        _cluster.SetStatus("resourcequotas/q", "{used: {configmaps: '3'}}");
+        Assert.Equal("3", UsedAfter(seconds: 55));
+        Assert.Equal("1", UsedAfter(seconds: 15));
+    }
+
+    private string? UsedAfter(int seconds)
+    {
+        _cluster.Pass(TimeSpan.FromSeconds(seconds));
+        return _cluster.Get("resourcequotas/q").Status.GetProperty("used").GetProperty("configmaps").GetString();
     }
 }
