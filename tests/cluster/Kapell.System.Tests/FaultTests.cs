@@ -12,8 +12,9 @@ public sealed class FaultTests
     public Task The_control_plane_converges_after_kills() =>
         Script.Chaos("--seconds", "20", "--seed", "2", "--namespaces", "3").RunAsync();
 
+    /// <summary>Chromium aborts its requests whenever an address of its network changes, as when another test starts a pod.</summary>
     [Fact(Explicit = true)]
-    public Task The_console_shows_faults_in_a_browser() => Script.Named("console").RunAsync();
+    public Task The_console_shows_faults_in_a_browser() => Script.Named("console").RunIsolatedAsync();
 
     [Fact(Explicit = true)]
     public Task Consul_survives_faults_and_serves_a_cluster() =>

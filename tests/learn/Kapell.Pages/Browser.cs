@@ -28,6 +28,9 @@ internal sealed class Browser : IAsyncDisposable
         _process.BeginOutputReadLine();
     }
 
+    /// <summary>The requests that Chromium has aborted because an address of this machine changed, as when a pod starts.</summary>
+    public int AbortedRequests { get; private set; }
+
     public static async Task<Browser> StartAsync()
     {
         string program = Programs.FirstOrDefault(static p => (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':')
@@ -54,10 +57,11 @@ internal sealed class Browser : IAsyncDisposable
         await browser._socket.ConnectAsync(new Uri(address), CancellationToken.None);
         await browser.DoAsync("Page.enable", []);
         await browser.DoAsync("Runtime.enable", []);
+        await browser.DoAsync("Log.enable", []);
         return browser;
     }
 
-    /// <summary>Sends one DevTools command and returns its result. Events that arrive in the meantime are skipped.</summary>
+    /// <summary>Sends one DevTools command and returns its result. Events in the meantime only count aborted requests.</summary>
     public async Task<JsonObject> DoAsync(string method, JsonObject parameters)
     {
         int id = ++_lastId;
@@ -80,6 +84,11 @@ internal sealed class Browser : IAsyncDisposable
             {
                 return answer["error"] is { } error ? throw new InvalidOperationException($"{method}: {error["message"]}")
                     : answer["result"]!.AsObject();
+            }
+
+            if (answer["params"]?["entry"]?["text"]?.ToString().Contains("ERR_NETWORK_CHANGED", StringComparison.Ordinal) == true)
+            {
+                AbortedRequests++;
             }
         }
     }

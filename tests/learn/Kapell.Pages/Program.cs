@@ -11,7 +11,7 @@ using Kapell.Pages;
 //   unnamed (roles of the controls without an accessible name, or "none")
 //   mark WORD (echoes WORD, which shows that all earlier commands have finished)
 //   quit
-const int PictureQuality = 55;
+const int PictureQuality = 55, LoadsMax = 100;
 await using Browser browser = await Browser.StartAsync();
 Console.WriteLine("ready");
 while (Console.ReadLine() is { } line and not "quit")
@@ -42,10 +42,21 @@ while (Console.ReadLine() is { } line and not "quit")
     }
 }
 
+// A page that lacks an aborted script stays blank, so it is loaded again.
 async Task<string> OpenAsync(string url)
 {
-    await browser.DoAsync("Page.navigate", new JsonObject { ["url"] = url });
-    return await WaitAsync(["60000", "document.readyState === 'complete' && location.href !== 'about:blank'"]);
+    for (int load = 0; load < LoadsMax; load++)
+    {
+        int abortedBefore = browser.AbortedRequests;
+        JsonObject navigation = await browser.DoAsync("Page.navigate", new JsonObject { ["url"] = url });
+        string loaded = await WaitAsync(["60000", "document.readyState === 'complete' && location.href !== 'about:blank'"]);
+        if (browser.AbortedRequests == abortedBefore && navigation["errorText"]?.ToString() != "net::ERR_NETWORK_CHANGED")
+        {
+            return loaded;
+        }
+    }
+
+    return "failed: the addresses of this machine changed during each load";
 }
 
 async Task<string> ShowAsync(string[] how)
