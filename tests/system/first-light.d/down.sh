@@ -34,7 +34,7 @@ check "its folder can be removed" rm -rf "$left"
 before=$left left="$left with blanks"
 check "a cluster in a folder with blanks: up" quit_up
 KUBECONFIG="$left/kubeconfig" kubectl run web --image=nginx >/dev/null
-KUBECONFIG=$left/kubeconfig reaches "a cluster in a folder with blanks: a pod with a secret runs" wait --for=condition=Ready pod/web
+KUBECONFIG=$left/kubeconfig kubectl_waits "a cluster in a folder with blanks: a pod with a secret runs" wait --for=condition=Ready pod/web
 "$kapell" down --now --data-dir "$left" >/dev/null
 want "a cluster in a folder with blanks leaves no mount" "^0$" grep -c 'kapell-left.*040with' /proc/mounts
 rm -rf "$left"; left=$before-next
@@ -65,7 +65,7 @@ mkdir "$left" "$left-other"
 export -f quit_up
 kapell=$kapell left=$left images=$images unshare --mount --net --propagation private bash -c '
   mount -t tmpfs tmpfs /run && mount --bind "$left-other" "$left" && ip link set lo up && quit_up
-  KUBECONFIG=$left/kubeconfig kubectl run other --image=nginx && KUBECONFIG=$left/kubeconfig kubectl wait --for=condition=Ready pod/other --timeout=8m
+  KUBECONFIG=$left/kubeconfig kubectl run other --image=nginx && KUBECONFIG=$left/kubeconfig kubectl wait --for=condition=Ready pod/other --timeout=180s
   touch "$left/runs"; while [ ! -e "$left/end" ]; do sleep 0.2; done
   pgrep -fc "containerd-shim.*/$(printf %s "$left" | sha256sum | cut -c1-8)/" >"$left/shims"
   "$kapell" down --now --data-dir "$left"' >"$left-other.log" 2>&1 & elsewhere=$!

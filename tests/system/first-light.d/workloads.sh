@@ -90,27 +90,27 @@ apply <<<'{"apiVersion":"v1","kind":"Secret","metadata":{"name":"brief","annotat
 kubectl delete serviceaccount brief >/dev/null
 eventually "a token secret goes with its account" 10 bash -c '! kubectl get secret brief'
 
-reaches "daemon set" rollout status ds/ds
+kubectl_waits "daemon set" rollout status ds/ds
 kubectl set env ds/ds A=1 >/dev/null
-reaches "daemon set rolls" rollout status ds/ds
+kubectl_waits "daemon set rolls" rollout status ds/ds
 want "with a history" "^2 " kubectl rollout history ds/ds
 check "and back" kubectl rollout undo ds/ds
-reaches "daemon set is back" rollout status ds/ds
+kubectl_waits "daemon set is back" rollout status ds/ds
 soon "without the change" 10 "^$" bash -c 'kubectl get pods -l app=ds -o jsonpath="{.items[0].spec.containers[0].env}"'
 kubectl patch ds ds --type merge -p '{"spec":{"updateStrategy":{"type":"RollingUpdate","rollingUpdate":{"maxSurge":1,"maxUnavailable":0}}}}' >/dev/null
 check "daemon set restarts with surge" kubectl rollout restart ds/ds
-reaches "and gets there" rollout status ds/ds
+kubectl_waits "and gets there" rollout status ds/ds
 kubectl patch ds ds --type merge -p '{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}' >/dev/null
 kubectl set env ds/ds B=1 >/dev/null
 soon "on delete nothing moves by itself" 5 "1 +1 +1 +0 +1" kubectl get ds ds
 kubectl delete pod -l app=ds >/dev/null
 soon "but by a deletion" 15 "1 +1 +1 +1 +1" kubectl get ds ds
 
-reaches "stateful set" rollout status sts/db
+kubectl_waits "stateful set" rollout status sts/db
 want "in order" "^db-0 db-1 db-2$" bash -c 'kubectl get pods -l app=db --sort-by=.metadata.creationTimestamp -o jsonpath="{.items[*].metadata.name}"'
 kubectl patch sts db --type merge -p '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":2}}}}' >/dev/null
 kubectl rollout restart sts/db >/dev/null
-reaches "stateful set rolls to its partition" rollout status sts/db
+kubectl_waits "stateful set rolls to its partition" rollout status sts/db
 want "and no further" "^(db-[a-z0-9]+) \\1 db-[a-z0-9]+$" bash -c "kubectl get pods -l app=db --sort-by=.metadata.name -o jsonpath='{.items[*].metadata.labels.controller-revision-hash}'"
 soon "the status names both" 10 "^db-[a-z0-9]+ db-[a-z0-9]+ 2 1$" field sts db '.status.currentRevision} {.status.updateRevision} {.status.currentReplicas} {.status.updatedReplicas'
 want "its revisions" "^2 " kubectl rollout history sts/db

@@ -107,7 +107,7 @@ check "a failed init container is retried while the others wait" within 120 retr
 restarts='.status.phase} {.status.containerStatuses[0].restartCount'
 policies() { prints "Running 1" field pod always "$restarts" && prints "Succeeded 1" field pod on-failure "$restarts" && prints 0 status once fails restartCount; }
 check "each restart policy" within 120 policies
-reaches "a job completes after a restart in place" wait --for=condition=Complete job/again
+kubectl_waits "a job completes after a restart in place" wait --for=condition=Complete job/again
 check "a failed pod is deleted" kubectl delete pod once --timeout=60s
 
 heard() { local log path; log=$(kubectl logs server); for path in "$@"; do [[ $log == *"url:/$path"* ]] || return 1; done; }

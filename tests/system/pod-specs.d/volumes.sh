@@ -113,5 +113,5 @@ volumes= mounts=
     pod many-$i "nodeName: node1, volumes: [$volumes], containers: [$(busybox a "exec sleep 3600" "volumeMounts: [$mounts]")]" "labels: {many: maps}"
   done
 } | apply
-reaches "five pods with fifty ConfigMap volumes each" wait --for=condition=Ready pod -l many
+kubectl_waits "five pods with fifty ConfigMap volumes each" wait --for=condition=Ready pod -l many
 kubectl -n default delete configmap/fixed secret/fixed >/dev/null
