@@ -1,4 +1,5 @@
 using System.ComponentModel;
+using Grpc.Core;
 using Kapell.Base;
 using Kapell.Bench.Consul;
 using Kapell.Bench.Ingress;
@@ -44,7 +45,7 @@ catch (Exception e) when (e is IOException or Win32Exception or StatusException)
     Console.Error.WriteLine($"Error: {e.Message}");
     return 1;
 }
-catch (OperationCanceledException) when (stopping.IsCancellationRequested)
+catch (Exception e) when (e is OperationCanceledException or RpcException && stopping.IsCancellationRequested)
 {
     return 130;
 }

@@ -33,6 +33,11 @@ internal static class ConsulBench
             return 0;
         }
 
+        if (rounds.Value < 1 || (duration.Value <= TimeSpan.Zero && keys.Value <= 0))
+        {
+            throw new FlagException("nothing would be measured: --rounds, and one of --duration and --keys, must be above zero");
+        }
+
         async Task<List<(string Name, double Value)>> FiguresAsync(string program, string settings) =>
         [
             .. duration.Value > TimeSpan.Zero ? await MeasureAsync(program, settings, duration.Value, waiters.Value, stopping) : [],
@@ -100,6 +105,8 @@ internal static class ConsulBench
                     $$$"""{"Node":"n{{{i}}}","Address":"192.0.2.{{{i + 1}}}","Service":{"Service":"web"},"Check":{"Name":"c","ServiceID":"web","Status":"passing"}}""");
             }
 
+            // The reads need these keys, which a short load of puts may not reach.
+            await Task.WhenAll(Enumerable.Range(0, Clients).Select(client => PutAsync($"kv/k/{client}", "".PadRight(256))));
             long turn = 0;
             UdpClient[] sockets = [.. Enumerable.Range(0, Clients).Select(_ => new UdpClient("127.0.0.1", ports[1]))];
             Task PutNextAsync(int client) => PutAsync($"kv/k/{Interlocked.Increment(ref turn) % Keys}", $"{turn}".PadRight(256));

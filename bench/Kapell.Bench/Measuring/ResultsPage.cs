@@ -7,7 +7,7 @@ namespace Kapell.Bench.Measuring;
 internal sealed class ResultsPage(string path, TextWriter output)
 {
     public static FlagValue<string> AddFlag(FlagSet flags) =>
-        flags.String("write", "", "a page whose tables are replaced, such as docs/benchmarks.md");
+        flags.String("write", "", "a page such as docs/benchmarks.md; each measured table replaces the whole one there");
 
     /// <exception cref="IOException">The page lacks the table's line.</exception>
     public void Write(string name, string table)

@@ -38,6 +38,11 @@ internal static class SuiteCommand
             return 0;
         }
 
+        if (rounds.Value < 1)
+        {
+            throw new FlagException("--rounds must be above zero");
+        }
+
         if (benchmark.Value.Length > 0 && !File.Exists(benchmark.Value))
         {
             throw new FlagException(
@@ -49,11 +54,9 @@ internal static class SuiteCommand
         await output.WriteAsync(SuiteRow.Head);
         foreach (int size in members.Value.Select(static m => int.Parse(m, CultureInfo.InvariantCulture)))
         {
-            string work = Directory.CreateTempSubdirectory("kapell-suite-").FullName;
-            await using SuiteCluster a = await SuiteCluster.StartAsync("Kapell", ours.Value, [], size, Path.Combine(work, "a"),
+            await using SuiteCluster a = await SuiteCluster.StartAsync("Kapell", ours.Value, [], size, NewFolder(), cancellation);
+            await using SuiteCluster b = await SuiteCluster.StartAsync("etcd", theirs.Value, ["--log-level", "error"], size, NewFolder(),
                 cancellation);
-            await using SuiteCluster b = await SuiteCluster.StartAsync("etcd", theirs.Value, ["--log-level", "error"], size,
-                Path.Combine(work, "b"), cancellation);
             foreach (string scenario in scenarios.Value)
             {
                 foreach (string count in clients.Value)
@@ -70,7 +73,6 @@ internal static class SuiteCommand
             }
         }
 
-        new ResultsPage(write.Value, TextWriter.Null).Write("etcd", CpuTable(rows));
         if (folder.Value.Length > 0)
         {
             Directory.CreateDirectory(folder.Value);
@@ -78,11 +80,14 @@ internal static class SuiteCommand
             WriteCharts(folder.Value, rows);
         }
 
+        new ResultsPage(write.Value, TextWriter.Null).Write("etcd", CpuTable(rows));
         return 0;
     }
 
     /// <param name="last">The figures of the previous run; null for the first.</param>
     private delegate Task<SuiteFigures> Load(SuiteCluster cluster, SuiteFigures? last);
+
+    private static string NewFolder() => Directory.CreateTempSubdirectory("kapell-suite-").FullName;
 
     /// <summary>Runs the load alternately on both clusters, after one warm-up run on each, and returns the medians.</summary>
     private static async Task<(SuiteFigures A, SuiteFigures B, Spread CpuRatio)> MeasureAsync(
