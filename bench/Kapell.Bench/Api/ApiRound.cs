@@ -23,6 +23,7 @@ internal sealed class ApiRound(Contenders programs, int round, int clients, bool
         foreach ((int concurrent, Comparison table) in tables)
         {
             ApiRows[] rows = await Task.WhenAll(all.Select(api => new ApiRows(api, $"by-{concurrent}", count, concurrent).PrepareAsync()));
+            await Task.WhenAll(rows.Select(static side => side.ConnectAsync()));
             foreach ((int row, (string group, string name, _)) in rows[0].All.Index())
             {
                 bool isRepetition = concurrent != clients && (group == "lists" || name == ApiRows.Events); // these always have one client
@@ -142,7 +143,6 @@ internal sealed class ApiRound(Contenders programs, int round, int clients, bool
         }
     });
 
-    /// <summary>Runs the rows once, which also opens the connection of each client.</summary>
     private static async Task WarmUpAsync(ApiSubject api, IEnumerable<string> groups, int count, int clients)
     {
         await api.CallAsync("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", ApiObjects.Definition);
