@@ -51,7 +51,7 @@ internal sealed partial class ApiRows(ApiSubject api, string ns, int count, int 
         return this;
     }
 
-    /// <summary>Opens the connection of each client, so that no row pays for handshakes. An idle one is closed after a minute.</summary>
+    /// <summary>Opens the connection of each client. Those of the warm-up may have been closed as idle.</summary>
     public Task ConnectAsync() => Task.WhenAll(Enumerable.Range(0, clients).Select(_ => api.CallAsync("GET", _maps)));
 
     public Task<int> CreateMapsAsync() => EachAsync(count, i => api.CallAsync("POST", _maps, ApiObjects.ConfigMap(i)));

@@ -12,7 +12,7 @@ public sealed class FaultTests
     public Task The_control_plane_converges_after_kills() =>
         Script.Chaos("--seconds", "20", "--seed", "2", "--namespaces", "3").RunAsync();
 
-    /// <summary>Chromium aborts its requests whenever an address of its network changes, as when another test starts a pod.</summary>
+    /// <summary>Has a network of its own, because Chromium aborts its requests when another test's pod adds an address.</summary>
     [Fact(Explicit = true)]
     public Task The_console_shows_faults_in_a_browser() => Script.Named("console").RunIsolatedAsync();
 

@@ -122,7 +122,7 @@ internal sealed class ResourceQuotaController : IReconciler<QuotaWork>
 
         if (!work.MayRelease && quota.ResourceVersion != work.OldVersion && KeepCharges(used, quota))
         {
-            // The surplus is a create in progress, or was left by one that died. A minute without further charges tells which.
+            // The surplus may be a create in progress. If the quota is unchanged after a minute, that create has died.
             _queue.AddAfter(work with { OldVersion = quota.ResourceVersion }, CreateMax);
         }
 
