@@ -66,7 +66,7 @@ public sealed partial class ConformanceTableTests
     [GeneratedRegex(@"\[(?:Fact|Theory)\b.*?public (?:async )?(?:Task|void) (\w+)\(", RegexOptions.Singleline)]
     private static partial Regex TestMethod();
 
-    [GeneratedRegex(@"^\s*(?:check|want|soon|eventually) ""([^""]+)""", RegexOptions.Multiline)]
+    [GeneratedRegex(@"^\s*(?:check|want|soon|eventually|kubectl_waits) ""([^""]+)""", RegexOptions.Multiline)]
     private static partial Regex Check();
 
     [GeneratedRegex("`([^`]+)`")]
