@@ -2,8 +2,8 @@ using System.Net;
 using System.Net.NetworkInformation;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
-using Kapell.Network.Addresses;
 using Kapell.Node.Runtime;
+using Kapell.Traffic.Addresses;
 
 namespace Kapell.Cli.Up;
 

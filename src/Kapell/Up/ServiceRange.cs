@@ -5,8 +5,8 @@ using System.Net.Sockets;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
-using Kapell.Network.Addresses;
 using Kapell.Storage;
+using Kapell.Traffic.Addresses;
 
 namespace Kapell.Cli.Up;
 

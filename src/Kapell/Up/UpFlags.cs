@@ -7,10 +7,10 @@ using Kapell.Cluster.Settings;
 using Kapell.Hosting;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
-using Kapell.Network.Annotations;
-using Kapell.Network.Ingress;
 using Kapell.Node.Images;
 using Kapell.Node.Runtime;
+using Kapell.Traffic.Annotations;
+using Kapell.Traffic.Ingress;
 
 namespace Kapell.Cli.Up;
 

@@ -3,7 +3,7 @@ using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cluster.Moving;
 using Kapell.Machinery;
-using Kapell.Network.Annotations;
+using Kapell.Traffic.Annotations;
 
 namespace Kapell.Cli.Why;
 

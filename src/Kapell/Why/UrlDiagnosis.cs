@@ -1,9 +1,9 @@
 using System.Security.Cryptography.X509Certificates;
 using Kapell.Client;
 using Kapell.Machinery;
-using Kapell.Network.Gateways;
-using Kapell.Network.Ingress;
 using Kapell.Story.Diagnosis;
+using Kapell.Traffic.Gateways;
+using Kapell.Traffic.Ingress;
 
 namespace Kapell.Cli.Why;
 

@@ -2,9 +2,9 @@ using System.Text.Json;
 using Kapell.ApiServer.Registry;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Machinery;
-using Kapell.Network.Annotations;
-using Kapell.Network.Ingress;
 using Kapell.Network.Policies;
+using Kapell.Traffic.Annotations;
+using Kapell.Traffic.Ingress;
 
 namespace Kapell.Cluster.Moving;
 

@@ -6,7 +6,7 @@ using Kapell.Client;
 using Kapell.Cluster.Manifests;
 using Kapell.Machinery;
 using Kapell.Machinery.Settings;
-using Kapell.Network.Ingress;
+using Kapell.Traffic.Ingress;
 
 namespace Kapell.Cluster.Moving;
 

@@ -1,6 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Component.Pki;
-using Kapell.Network.Annotations;
+using Kapell.Traffic.Annotations;
 
 namespace Kapell.Cluster.Objects;
 

@@ -11,6 +11,7 @@ using Kapell.Hosting;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
 using Kapell.Network.Ingress;
+using Kapell.Traffic.Ingress;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cluster.Tenants;

@@ -5,10 +5,11 @@ using Kapell.Client;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Component;
-using Kapell.Network.Addresses;
-using Kapell.Network.Annotations;
 using Kapell.Network.ApiServers;
-using Kapell.Network.Gateways;
+using Kapell.Traffic.Addresses;
+using Kapell.Traffic.Annotations;
+using Kapell.Traffic.Gateways;
+using Kapell.Traffic.Ingress;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Ingress;

@@ -6,10 +6,11 @@ using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
 using Kapell.Machinery;
-using Kapell.Network.Annotations;
 using Kapell.Network.ApiServers;
-using Kapell.Network.Gateways;
 using Kapell.Network.LoadBalancer;
+using Kapell.Traffic.Annotations;
+using Kapell.Traffic.Gateways;
+using Kapell.Traffic.Ingress;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Ingress;

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Text.Json.Nodes;
 using Kapell.Machinery;
-using Kapell.Network.Addresses;
+using Kapell.Traffic.Addresses;
 
 namespace Kapell.Network.Policies;
 

@@ -4,7 +4,7 @@ using System.Text;
 using System.Text.Json;
 using Kapell.Core.Services;
 using Kapell.Machinery;
-using Kapell.Network.Addresses;
+using Kapell.Traffic.Addresses;
 
 namespace Kapell.Network.Proxy;
 

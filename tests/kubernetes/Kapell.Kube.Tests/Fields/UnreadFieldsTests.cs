@@ -82,7 +82,7 @@ public sealed partial class UnreadFieldsTests
     [Fact]
     public void Every_field_of_workload_and_network_kinds_is_read_or_has_a_reason()
     {
-        HashSet<string> names = NamesInSource([.. Acting, "Kapell.Network"]);
+        HashSet<string> names = NamesInSource([.. Acting, "Kapell.Network", "Kapell.Traffic"]);
         List<string> unread = [];
         foreach (string kind in OtherKinds)
         {

@@ -1,5 +1,5 @@
 using System.Text.RegularExpressions;
-using Kapell.Network.Gateways;
+using Kapell.Traffic.Gateways;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Gateways;

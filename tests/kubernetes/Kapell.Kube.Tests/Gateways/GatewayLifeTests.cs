@@ -1,7 +1,7 @@
 using System.Net;
 using Kapell.Client;
 using Kapell.Machinery;
-using Kapell.Network.Gateways;
+using Kapell.Traffic.Gateways;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Gateways;

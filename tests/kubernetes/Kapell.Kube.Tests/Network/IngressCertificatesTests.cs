@@ -3,8 +3,8 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Kapell.Machinery;
-using Kapell.Network.Gateways;
-using Kapell.Network.Ingress;
+using Kapell.Traffic.Gateways;
+using Kapell.Traffic.Ingress;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Network;

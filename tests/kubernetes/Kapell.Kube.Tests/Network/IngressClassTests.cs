@@ -4,9 +4,9 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Kapell.Machinery;
-using Kapell.Network.Annotations;
-using Kapell.Network.Ingress;
-using Kapell.Network.Steps;
+using Kapell.Traffic.Annotations;
+using Kapell.Traffic.Ingress;
+using Kapell.Traffic.Steps;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Network;

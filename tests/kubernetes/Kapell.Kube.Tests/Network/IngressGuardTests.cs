@@ -1,8 +1,8 @@
 using System.Net;
 using System.Text;
 using Kapell.Machinery;
-using Kapell.Network.Ingress;
-using Kapell.Network.Steps;
+using Kapell.Traffic.Ingress;
+using Kapell.Traffic.Steps;
 using Microsoft.AspNetCore.Http;
 using Xunit;
 

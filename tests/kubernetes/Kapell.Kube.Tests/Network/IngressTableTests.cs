@@ -1,6 +1,6 @@
 using System.Net;
 using Kapell.Machinery;
-using Kapell.Network.Ingress;
+using Kapell.Traffic.Ingress;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Network;

@@ -3,7 +3,7 @@ using System.Net.Sockets;
 using System.Text;
 using Kapell.Base;
 using Kapell.Machinery;
-using Kapell.Network.Ingress;
+using Kapell.Traffic.Ingress;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Xunit;

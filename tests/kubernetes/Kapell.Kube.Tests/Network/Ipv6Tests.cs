@@ -1,12 +1,12 @@
 using System.Net;
 using System.Text.Json;
 using Kapell.Machinery;
-using Kapell.Network.Addresses;
 using Kapell.Network.ApiServers;
 using Kapell.Network.Firewalls;
 using Kapell.Network.Policies;
 using Kapell.Network.Proxy;
 using Kapell.Network.Routes;
+using Kapell.Traffic.Addresses;
 using Microsoft.AspNetCore.Http;
 using Xunit;
 

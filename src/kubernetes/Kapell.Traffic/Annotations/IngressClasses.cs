@@ -1,0 +1,43 @@
+using Kapell.Machinery;
+
+namespace Kapell.Traffic.Annotations;
+
+/// <summary>The controller whose defaults an Ingress gets, and whose annotations count. Kapell's own class reads those of both.</summary>
+internal enum Dialect
+{
+    Kapell,
+    Nginx,
+    Traefik,
+}
+
+/// <summary>The classes of other controllers that the ingress serves: the value of <c>--ingress-class</c>.</summary>
+/// <param name="items">Each without a <see cref="FaultOf"/>.</param>
+internal sealed class IngressClasses(IEnumerable<string> items)
+{
+    public const string Own = "kapell", Controller = "kapell.io/ingress";
+    public const string Help = "More classes that the built-in ingress serves, each with that controller's defaults: nginx, traefik, "
+        + "NAME=nginx or NAME=traefik. Remove that controller first.";
+
+    private readonly Dictionary<string, Dialect> _dialects = items.Select(static item => item.Split('='))
+        .DistinctBy(static halves => halves[0])
+        .ToDictionary(static halves => halves[0], static halves => Enum.Parse<Dialect>(halves[^1], ignoreCase: true));
+
+    public bool HasTraefik => _dialects.ContainsValue(Dialect.Traefik);
+
+    public static string? FaultOf(string item) => item.Split('=') is ["nginx" or "traefik"] or [not "", "nginx" or "traefik"]
+        ? null : "must be nginx, traefik, NAME=nginx or NAME=traefik";
+
+    /// <returns>Null if neither the field nor the older annotation names a class.</returns>
+    public static string? NameOf(KubeObject ingress) => ingress.Spec.Text("ingressClassName") is { Length: > 0 } name
+        ? name : ingress.Annotations.GetValueOrDefault("kubernetes.io/ingress.class");
+
+    /// <summary>Tells the author of an Ingress how its class gets served.</summary>
+    public static string Advice(string name)
+    {
+        string value = FaultOf(name) is null ? name : $"{name}=nginx (or {name}=traefik)";
+        return $"start each server with --ingress-class {value}, use the class {Own}, or install a controller for it";
+    }
+
+    /// <returns>Null if the flag does not name the class.</returns>
+    public Dialect? Find(string? name) => name is not null && _dialects.TryGetValue(name, out Dialect dialect) ? dialect : null;
+}

@@ -1,0 +1,141 @@
+using System.Collections.Concurrent;
+using System.Net.Security;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using System.Text.Json;
+using Kapell.Machinery;
+using Kapell.Traffic.Gateways;
+
+namespace Kapell.Traffic.Ingress;
+
+/// <summary>
+/// Selects the TLS certificate for a host from the Secrets that Ingresses name. Other hosts get a self-signed default certificate, as with
+/// ingress-nginx.
+/// </summary>
+internal sealed class IngressCertificates(TimeProvider time) : IDisposable
+{
+    private readonly ConcurrentDictionary<string, SslStreamCertificateContext?> _read = []; // key: Secret uid and version
+    private readonly Lazy<SslStreamCertificateContext> _other = new(() => Make(time.GetUtcNow()));
+    private volatile Dictionary<string, (SslStreamCertificateContext Certificate, KubeObject Ingress)> _hosts = [], _subjects = [];
+
+    /// <param name="ingresses">The Ingresses, oldest first. If several name a host, the oldest one's certificate is served.</param>
+    /// <param name="plan">Says which hosts of the Ingresses are refused.</param>
+    /// <returns>Ingresses whose certificate for a host is not served, with the reason.</returns>
+    public IReadOnlyList<(KubeObject Ingress, string Message)> Take(
+        IEnumerable<KubeObject> ingresses, Func<ObjectKey, KubeObject?> secrets, GatewayPlan? plan = null)
+    {
+        Dictionary<string, (SslStreamCertificateContext Certificate, KubeObject Ingress)> hosts = new(StringComparer.OrdinalIgnoreCase);
+        List<(SslStreamCertificateContext Certificate, KubeObject Ingress)> all = [];
+        List<(KubeObject, string)> refused = [];
+        HashSet<string> named = new(StringComparer.Ordinal);
+        foreach (KubeObject ingress in ingresses)
+        {
+            foreach (JsonElement tls in ingress.Spec.Items("tls"))
+            {
+                if (secrets(new ObjectKey(ingress.Namespace, tls.Text("secretName"))) is { } secret
+                    && Read(secret, named) is { } certificate)
+                {
+                    all.Add((certificate, ingress));
+                    foreach (string host in tls.Items("hosts").Select(static h => h.ToString())
+                        .Where(h => plan?.RefusedHosts.ContainsKey((ingress, h)) != true))
+                    {
+                        if (!hosts.TryAdd(host, (certificate, ingress)) && hosts[host].Certificate != certificate)
+                        {
+                            refused.Add((ingress, $"the certificate for {host} comes from the older ingress {hosts[host].Ingress.Key}"));
+                        }
+                    }
+                }
+            }
+        }
+
+        (_hosts, _subjects) = (hosts, BySubject(all));
+        foreach (string unused in _read.Keys.Except(named))
+        {
+            // A handshake may still use the certificate, so the garbage collector releases it.
+            _read.TryRemove(unused, out _);
+        }
+
+        return refused;
+    }
+
+    /// <param name="otherwise">Replaces the default certificate.</param>
+    /// <param name="plan">Keeps a wildcard's certificate from the hosts of other tenants' Gateways.</param>
+    public SslStreamCertificateContext For(string host, SslStreamCertificateContext? otherwise = null, GatewayPlan? plan = null)
+    {
+        List<string> names = Hostnames.Covering(host);
+        var (hosts, subjects) = (_hosts, _subjects);
+        bool Admits(KubeObject ingress) => plan?.Admits(ingress.Namespace, names) != false;
+        if (hosts.TryGetValue(host, out var found) || (hosts.TryGetValue(names[1], out found) && Admits(found.Ingress)))
+        {
+            return found.Certificate;
+        }
+
+        bool isSubject = subjects.TryGetValue(host, out found) || subjects.TryGetValue(names[1], out found);
+        return otherwise ?? (isSubject && Admits(found.Ingress) ? found.Certificate : _other.Value);
+    }
+
+    public void Dispose()
+    {
+        foreach (SslStreamCertificateContext? certificate in _read.Values)
+        {
+            certificate?.TargetCertificate.Dispose();
+        }
+
+        if (_other.IsValueCreated)
+        {
+            _other.Value.TargetCertificate.Dispose();
+        }
+    }
+
+    /// <summary>Indexes certificates by the names in them, for hosts that no <c>tls.hosts</c> lists. A host's own Ingress wins.</summary>
+    private static Dictionary<string, (SslStreamCertificateContext, KubeObject)> BySubject(
+        List<(SslStreamCertificateContext Certificate, KubeObject Ingress)> all)
+    {
+        Dictionary<string, (SslStreamCertificateContext, KubeObject)> subjects = new(StringComparer.OrdinalIgnoreCase);
+        foreach ((SslStreamCertificateContext certificate, KubeObject ingress) in all)
+        {
+            string[] names = NamesIn(certificate.TargetCertificate);
+            foreach (string host in ingress.Spec.Items("rules").Select(static rule => rule.Text("host")))
+            {
+                if (Hostnames.Covering(host).Take(2).Intersect(names, StringComparer.OrdinalIgnoreCase).Any())
+                {
+                    subjects.TryAdd(host, (certificate, ingress));
+                }
+            }
+        }
+
+        foreach ((SslStreamCertificateContext certificate, KubeObject ingress) in all)
+        {
+            Array.ForEach(NamesIn(certificate.TargetCertificate), name => subjects.TryAdd(name, (certificate, ingress)));
+        }
+
+        return subjects;
+    }
+
+    private static string[] NamesIn(X509Certificate2 certificate)
+    {
+        try
+        {
+            return [.. certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>().SelectMany(static e => e.EnumerateDnsNames())
+                .Where(static name => name.Length > 0)];
+        }
+        catch (CryptographicException)
+        {
+            return []; // A certificate with a malformed extension serves only the hosts that its Ingress lists.
+        }
+    }
+
+    private SslStreamCertificateContext? Read(KubeObject secret, HashSet<string> named)
+    {
+        string key = secret.Uid + " " + secret.ResourceVersion;
+        named.Add(key);
+        return _read.GetOrAdd(key, _ => SecretCertificate.Parse(secret));
+    }
+
+    private static SslStreamCertificateContext Make(DateTimeOffset now)
+    {
+        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        CertificateRequest request = new("CN=Kapell Ingress Default Certificate", key, HashAlgorithmName.SHA256);
+        return SslStreamCertificateContext.Create(request.CreateSelfSigned(now.AddDays(-1), now.AddYears(10)), null, offline: true);
+    }
+}

@@ -1,0 +1,83 @@
+using System.Net;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using Yarp.ReverseProxy.Forwarder;
+
+namespace Kapell.Traffic.Ingress;
+
+/// <summary>
+/// Sends copies of requests to a route's mirrors, after the response. A mirror must not slow the route down, so a copy is dropped if its
+/// body is large or too many copies are unanswered, and answers and errors are ignored.
+/// </summary>
+internal sealed class RequestMirror(BackendClients clients, TimeProvider time)
+{
+    private const int BodyBytesMax = 1 << 20, PendingMax = 256;
+    private const double GoldenRatio = 0.6180339887498949;
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(10);
+    private long _turn;
+    private int _pending;
+
+    /// <summary>Runs <paramref name="forward"/>, then starts the copies.</summary>
+    public async Task AroundAsync(HttpContext context, IngressBackend backend, HttpTransformer transformer, Func<Task> forward)
+    {
+        bool hasBody = context.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody != false;
+        await using Recording body = new(context.Request.Body);
+        context.Request.Body = body;
+        await forward();
+        long turn = Interlocked.Increment(ref _turn);
+        foreach ((IngressBackend mirror, double share) in backend.Mirrors)
+        {
+            if (turn * GoldenRatio % 1 < share && mirror.Endpoints.Count > 0 && (!hasBody || body.IsComplete) && _pending < PendingMax)
+            {
+                EndPoint endpoint = mirror.Endpoints[(int)(turn % mirror.Endpoints.Count)];
+                HttpRequestMessage copy = new()
+                {
+                    Method = HttpMethod.Parse(context.Request.Method),
+                    Content = hasBody ? new ByteArrayContent(body.ToArray()) : null,
+                    Version = mirror.Transport.IsHttp2 ? HttpVersion.Version20 : HttpVersion.Version11,
+                    VersionPolicy = HttpVersionPolicy.RequestVersionExact,
+                };
+                await transformer.TransformRequestAsync(context, copy, mirror.ServerOf(endpoint), CancellationToken.None);
+                _ = SendAsync(clients.For(mirror, endpoint), copy);
+            }
+        }
+    }
+
+    private async Task SendAsync(HttpMessageInvoker client, HttpRequestMessage copy)
+    {
+        Interlocked.Increment(ref _pending);
+        using CancellationTokenSource late = new(Timeout, time);
+        try
+        {
+            (await client.SendAsync(copy, late.Token)).Dispose();
+        }
+        catch (Exception e) when (e is HttpRequestException or OperationCanceledException)
+        {
+            // The Gateway API requires that a mirror's answer is ignored.
+        }
+        finally
+        {
+            Interlocked.Decrement(ref _pending);
+            copy.Dispose();
+        }
+    }
+
+    /// <summary>Keeps the bytes that are read from a request's body.</summary>
+    private sealed class Recording(Stream body) : MemoryStream
+    {
+        private bool _isTooLong;
+
+        public bool IsComplete { get; private set; }
+
+        public override bool CanSeek => false;
+
+        public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+        {
+            int count = await body.ReadAsync(buffer, cancellationToken);
+            _isTooLong |= Length + count > BodyBytesMax;
+            Write(buffer.Span[..(_isTooLong ? 0 : count)]);
+            IsComplete = count == 0 && !buffer.IsEmpty && !_isTooLong;
+            return count;
+        }
+    }
+}
