@@ -32,13 +32,13 @@ internal sealed class PolledSockets(TimeProvider time, bool isShared = false) : 
         Thread.CurrentThread.IsThreadPoolThread ? ConfigureAwaitOptions.None : ConfigureAwaitOptions.ForceYielding);
 
     /// <summary>Makes Kestrel use these sockets. Call after adding Kestrel's services, because the last transport wins.</summary>
-    public void AddTo(IServiceCollection services)
+    /// <param name="closing">Closes the listeners before Kestrel stops, in a way that leaves them usable for another process.</param>
+    public void AddTo(IServiceCollection services, CancellationToken closing = default)
     {
         TcpKeepAlive.AddTo(services);
         if (Platform.IsLinux)
         {
-            services.Configure<SocketTransportOptions>(static options => options.Backlog = Backlog);
-            services.AddSingleton<IConnectionListenerFactory>(NewTransport);
+            AddTransport(services, closing);
         }
     }
 
@@ -79,8 +79,12 @@ internal sealed class PolledSockets(TimeProvider time, bool isShared = false) : 
     }
 
     [SupportedOSPlatform("linux")]
-    private Transport NewTransport(IServiceProvider services) =>
-        new(this, services.GetRequiredService<IOptions<SocketTransportOptions>>().Value, time);
+    private void AddTransport(IServiceCollection services, CancellationToken closing)
+    {
+        services.Configure<SocketTransportOptions>(static options => options.Backlog = Backlog);
+        services.AddSingleton<IConnectionListenerFactory>(
+            all => new Transport(this, all.GetRequiredService<IOptions<SocketTransportOptions>>().Value, time, closing));
+    }
 
     private static void BeginConnecting(Socket socket, IPEndPoint address)
     {
@@ -117,15 +121,19 @@ internal sealed class PolledSockets(TimeProvider time, bool isShared = false) : 
     }
 
     [SupportedOSPlatform("linux")]
-    private sealed class Transport(PolledSockets sockets, SocketTransportOptions options, TimeProvider time) : IConnectionListenerFactory
+    private sealed class Transport(PolledSockets sockets, SocketTransportOptions options, TimeProvider time, CancellationToken closing)
+        : IConnectionListenerFactory
     {
         public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
-            new(new Listener(LoopTransport.Listen(endpoint, options), sockets, time));
+            new(new Listener(LoopTransport.Listen(endpoint, options), sockets, time, closing));
     }
 
     [SupportedOSPlatform("linux")]
-    private sealed class Listener(Socket listening, PolledSockets sockets, TimeProvider time) : IConnectionListener
+    private sealed class Listener(Socket listening, PolledSockets sockets, TimeProvider time, CancellationToken closing)
+        : IConnectionListener
     {
+        private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
         public EndPoint EndPoint { get; } = listening.LocalEndPoint!;
 
         public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default)
@@ -135,22 +143,26 @@ internal sealed class PolledSockets(TimeProvider time, bool isShared = false) : 
                 Socket? socket = null;
                 try
                 {
-                    socket = await Acceptor.NextAsync(listening, time, cancellationToken);
+                    socket = await Acceptor.NextAsync(listening, time, closing.CanBeCanceled ? closing : cancellationToken);
                     return new PolledConnection(socket, sockets.NextLoop(), time);
                 }
                 catch (Exception e) when (e is SocketException or IOException)
                 {
                     socket?.Dispose(); // the client has already left, or no descriptor is free for a new loop
                 }
-                catch (ObjectDisposedException)
+                catch (Exception e) when (e is ObjectDisposedException || closing.IsCancellationRequested)
                 {
                     socket?.Dispose();
+                    listening.Dispose();
+                    _closed.TrySetResult();
                     return null;
                 }
             }
         }
 
-        public ValueTask UnbindAsync(CancellationToken cancellationToken = default) => DisposeAsync();
+        // Disposing a socket during an accept shuts it down for every process that shares it.
+        public ValueTask UnbindAsync(CancellationToken cancellationToken = default) =>
+            closing.IsCancellationRequested ? new ValueTask(_closed.Task) : DisposeAsync();
 
         public ValueTask DisposeAsync()
         {

@@ -1,0 +1,271 @@
+using System.Buffers.Binary;
+using System.Net;
+using System.Runtime.InteropServices;
+using Kapell.Base;
+
+namespace Kapell.Transport.Traffic;
+
+/// <summary>
+/// Shares a server's memory and descriptors between visitors. A client, a site and a tenant may each hold only a multiple of what is
+/// still free (the dynamic thresholds of switches' buffers), so no flood takes all, and a newcomer always finds room. Thread-safe.
+/// </summary>
+/// <param name="socketsMax">The descriptors for visitors. Each lease counts as at least one.</param>
+internal sealed class TrafficBudget(long bytesMax, long socketsMax)
+{
+    /// <summary>The multiples of the free bytes. Each exceeds the one within it by more than <see cref="Established"/>.</summary>
+    private const double OfClientAtSite = 1, OfSite = 2, OfTenant = 4, OfClient = 3, OfIdle = 3;
+
+    /// <summary>Raises the shares for work in progress, so that new requests are refused before a transfer is cut.</summary>
+    private const double Established = 1.5;
+
+    private readonly Lock _gate = new(); // guards the following fields, and all accounts and leases
+    private readonly Dictionary<Key, Account> _accounts = [];
+    private readonly LinkedList<Lease> _idle = new(); // oldest first
+    private long _used, _idleBytes, _refusals;
+
+    public long BytesMax => bytesMax;
+
+    public long UsedBytes => Volatile.Read(ref _used);
+
+    /// <summary>The connections, requests and buffers that were refused or evicted so far.</summary>
+    public long Refusals => Volatile.Read(ref _refusals);
+
+    /// <summary>Creates a budget with half of this process's descriptors, which leaves the rest to pooled connections.</summary>
+    public static TrafficBudget Of(long bytesMax)
+    {
+        const string Label = "Max open files";
+        string? line = Platform.IsLinux
+            ? File.ReadLines("/proc/self/limits").FirstOrDefault(static l => l.StartsWith(Label, StringComparison.Ordinal)) : null;
+        bool isLimited = long.TryParse(line?[Label.Length..].TrimStart().Split(' ')[0], out long files);
+        return new TrafficBudget(bytesMax, isLimited ? files / 2 : long.MaxValue);
+    }
+
+    /// <summary>Identifies a client: by its IPv4 address, or by its IPv6 network of 64 bits, in which it can choose any address.</summary>
+    public static ulong ClientOf(IPAddress? address)
+    {
+        Span<byte> bytes = stackalloc byte[16];
+        if (address is null || !address.TryWriteBytes(bytes, out int length))
+        {
+            return 0;
+        }
+
+        return length == 4 || address.IsIPv4MappedToIPv6
+            ? BinaryPrimitives.ReadUInt32BigEndian(bytes[(length - 4)..]) : BinaryPrimitives.ReadUInt64BigEndian(bytes);
+    }
+
+    /// <summary>Admits a connection, which is idle until <see cref="Lease.Enter"/>. Returns null if there is no room.</summary>
+    /// <param name="evict">Closes the connection. It is called while the connection is idle, to make room for a newer one.</param>
+    public Lease? TryConnect(IPAddress? address, long bytes, Action evict)
+    {
+        ulong client = ClientOf(address);
+        return TryAdmit([new(OfClient, client, ""), new(OfClientAtSite, client, "")], bytes, evict);
+    }
+
+    /// <summary>Admits a request or a relay. Returns null if there is no room.</summary>
+    /// <param name="site">Unique among the sites of all tenants, and not empty.</param>
+    public Lease? TryBegin(IPAddress? address, string tenant, string site, long bytes)
+    {
+        ulong client = ClientOf(address);
+        return TryAdmit([new(OfClient, client, ""), new(OfClientAtSite, client, site), new(OfSite, 0, site), new(OfTenant, 0, tenant)],
+            bytes, evict: null);
+    }
+
+    private Lease? TryAdmit(ReadOnlySpan<Key> keys, long bytes, Action? evict)
+    {
+        Account[] accounts = new Account[keys.Length];
+        Lease lease = new(this, accounts, evict);
+        lock (_gate)
+        {
+            for (int i = 0; i < keys.Length; i++)
+            {
+                accounts[i] = CollectionsMarshal.GetValueRefOrAddDefault(_accounts, keys[i], out _) ??= new Account(keys[i]);
+                accounts[i].Leases++;
+            }
+
+            SetIdle(lease, evict is not null);
+        }
+
+        if (TryCharge(lease, Math.Max(bytes, bytesMax / socketsMax), priority: 1))
+        {
+            return lease;
+        }
+
+        lease.Dispose();
+        return null;
+    }
+
+    private bool TryCharge(Lease lease, long bytes, double priority)
+    {
+        while (true)
+        {
+            Lease? victim;
+            lock (_gate)
+            {
+                if (lease.HasEnded)
+                {
+                    return false;
+                }
+
+                long free = bytesMax - _used - bytes;
+                Account? full = FirstFull(lease, bytes, free * priority);
+                bool hasManyIdle = _idleBytes > OfIdle * free;
+                if (full is null && !hasManyIdle)
+                {
+                    Add(lease, bytes);
+                    return true;
+                }
+
+                // A client that is over its share loses its own idle connections, and never those of others.
+                _refusals++;
+                bool isClientFull = full is not null && (full == lease.Client || lease.Evict is not null);
+                victim = hasManyIdle ? _idle.First?.Value : null;
+                victim ??= isClientFull ? lease.Client.Idle.First?.Value : null;
+                if (victim is null || victim == lease)
+                {
+                    return false;
+                }
+
+                End(victim);
+            }
+
+            victim.Evict?.Invoke();
+        }
+    }
+
+    private static Account? FirstFull(Lease lease, long bytes, double free)
+    {
+        foreach (Account account in lease.Accounts)
+        {
+            if (account.Bytes + bytes > account.Key.Share * free)
+            {
+                return account;
+            }
+        }
+
+        return null;
+    }
+
+    private void Add(Lease lease, long bytes)
+    {
+        _used += bytes;
+        _idleBytes += lease.IsIdle ? bytes : 0;
+        lease.Bytes += bytes;
+        foreach (Account account in lease.Accounts)
+        {
+            account.Bytes += bytes;
+        }
+
+        Check.That(lease.Bytes >= 0 && _used <= bytesMax);
+    }
+
+    private void SetIdle(Lease lease, bool isIdle)
+    {
+        if (lease.IsIdle == isIdle || lease.HasEnded)
+        {
+            return;
+        }
+
+        lease.IsIdle = isIdle;
+        if (isIdle)
+        {
+            _idleBytes += lease.Bytes;
+            _idle.AddLast(lease.AmongAll);
+            lease.Client.Idle.AddLast(lease.AmongClients);
+        }
+        else
+        {
+            _idleBytes -= lease.Bytes;
+            _idle.Remove(lease.AmongAll);
+            lease.Client.Idle.Remove(lease.AmongClients);
+        }
+    }
+
+    private void End(Lease lease)
+    {
+        if (lease.HasEnded)
+        {
+            return;
+        }
+
+        SetIdle(lease, false);
+        Add(lease, -lease.Bytes);
+        lease.HasEnded = true;
+        foreach (Account account in lease.Accounts)
+        {
+            if (--account.Leases == 0)
+            {
+                _accounts.Remove(account.Key);
+            }
+        }
+    }
+
+    /// <param name="Share">The account's multiple of the free bytes, which also tells the kinds of accounts apart.</param>
+    internal readonly record struct Key(double Share, ulong Client, string Name);
+
+    internal sealed class Account(Key key)
+    {
+        public Key Key => key;
+
+        public long Bytes { get; set; }
+
+        public int Leases { get; set; }
+
+        /// <summary>A client's idle connections, oldest first.</summary>
+        public LinkedList<Lease> Idle => field ??= new();
+    }
+
+    /// <summary>The bytes that one connection or request holds. Its internal members belong to the budget.</summary>
+    internal sealed class Lease(TrafficBudget budget, Account[] accounts, Action? evict) : IDisposable
+    {
+        private int _requests;
+
+        /// <summary>True for a connection without a request in progress.</summary>
+        public bool IsIdle { get; internal set; }
+
+        internal Account[] Accounts => accounts;
+
+        internal Account Client => accounts[0];
+
+        internal Action? Evict => evict;
+
+        internal long Bytes { get; set; }
+
+        internal bool HasEnded { get; set; }
+
+        internal LinkedListNode<Lease> AmongAll => field ??= new(this);
+
+        internal LinkedListNode<Lease> AmongClients => field ??= new(this);
+
+        public bool TryGrow(long bytes) => budget.TryCharge(this, bytes, IsIdle ? 1 : Established);
+
+        public void Shrink(long bytes)
+        {
+            lock (budget._gate)
+            {
+                budget.Add(this, HasEnded ? 0 : -bytes);
+            }
+        }
+
+        /// <summary>Protects a connection from eviction until the matching <see cref="Leave"/>.</summary>
+        public void Enter() => Count(1);
+
+        public void Leave() => Count(-1);
+
+        public void Dispose()
+        {
+            lock (budget._gate)
+            {
+                budget.End(this);
+            }
+        }
+
+        private void Count(int requests)
+        {
+            lock (budget._gate)
+            {
+                _requests += requests;
+                budget.SetIdle(this, _requests == 0);
+            }
+        }
+    }
+}
