@@ -26,7 +26,9 @@ internal sealed class ControlPlanePod(Situation now, Replica replica, PodSize li
     {
         get
         {
-            JsonObject settings = Settings(limits);
+            bool rotatesInPlace = replica.Pod is not null && !now.LacksRevocation(replica);
+            long generation = rotatesInPlace ? Math.Min(replica.FirstGeneration, now.Keys.Generation) : now.Keys.Generation;
+            JsonObject settings = Settings(limits, generation);
             if (Cluster.Placement is { Count: > 0 } placement)
             {
                 settings["placement"] = placement;
@@ -112,7 +114,7 @@ internal sealed class ControlPlanePod(Situation now, Replica replica, PodSize li
         return new JsonObject { ["preferredDuringSchedulingIgnoredDuringExecution"] = new JsonArray(weighted) };
     }
 
-    private JsonObject Settings(PodSize size)
+    private JsonObject Settings(PodSize size, long generation)
     {
         JsonObject settings = Cluster.SpecFields(Fields);
         settings["replicas"] = replica.Number == 0 ? now.Members.Length : 3;
@@ -134,9 +136,9 @@ internal sealed class ControlPlanePod(Situation now, Replica replica, PodSize li
             settings["formerDnsNames"] = Texts(former);
         }
 
-        if (now.Keys.Generation > 0)
+        if (generation > 0)
         {
-            settings["credentialsGeneration"] = now.Keys.Generation;
+            settings["credentialsGeneration"] = generation;
         }
 
         return settings;
@@ -163,7 +165,7 @@ internal sealed class ControlPlanePod(Situation now, Replica replica, PodSize li
         container["command"] = Texts("kapell", "cluster", verb, now.HasData || IsSeeded ? "--has-data=true" : "--has-data=false");
         container["env"] = new JsonArray(
         [
-            Variable(SettingsVariable, Settings(bounds.Limits(limits)).ToJsonString()),
+            Variable(SettingsVariable, Settings(bounds.Limits(limits), now.Keys.Generation).ToJsonString()),
             Variable(ReplicaVariable, $"{replica.Number}"),
             Variable(AddressVariable, "fieldRef", new() { ["fieldPath"] = "status.podIP" }),
 

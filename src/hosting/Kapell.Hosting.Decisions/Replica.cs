@@ -32,6 +32,9 @@ internal sealed record Replica(string Name, KubeObject? Pod, TenantState? State,
     /// <summary>True if the pod was started as a store's only member, which no other can join.</summary>
     public bool RunsAlone => Pod is not null && ControlPlanePod.SettingsOf(Pod).Long("replicas") == 1;
 
+    /// <summary>The generation of the kubeconfigs with which the pod was created.</summary>
+    public long FirstGeneration => Pod is null ? 0 : ControlPlanePod.SettingsOf(Pod).Long("credentialsGeneration");
+
     public string Version => Pod?.Annotations.GetValueOrDefault(TenantObjects.VersionAnnotation) ?? "";
 
     public string SettingsHash => Pod?.Annotations.GetValueOrDefault(TenantObjects.SettingsAnnotation) ?? "";

@@ -85,9 +85,21 @@ internal sealed class Situation
 
     public string[] FormerDnsNames => [.. Cluster.DnsNames.Except([Facts.Settings.DnsNameOf(Cluster)]).Order(StringComparer.Ordinal)];
 
-    /// <summary>True if the replica's pod was started before the last rotation of the kubeconfigs.</summary>
-    public bool LacksRevocation(Replica replica) =>
-        replica.Pod is { } pod && ControlPlanePod.SettingsOf(pod).Long("credentialsGeneration") < Keys.Generation;
+    /// <summary>True if a member will take the last rotation of the kubeconfigs with its next order.</summary>
+    public bool AwaitsRevocation => HasKeys && Members.Any(r => r.State?.Generation < Keys.Generation);
+
+    /// <summary>True if the replica's pod needs a restart for the last rotation of the kubeconfigs.</summary>
+    public bool LacksRevocation(Replica replica)
+    {
+        if (replica.Pod is null || replica.FirstGeneration >= Keys.Generation)
+        {
+            return false;
+        }
+
+        // For a pod that is silent now, the status tells that all members have confirmed the rotation.
+        bool isConfirmed = Cluster.Object.Status.Long("credentialsGeneration") >= Keys.Generation;
+        return replica.State is { } state ? state.Generation is null : !isConfirmed;
+    }
 
     public ControlPlanePod PodOf(Replica replica) => new(this, replica, Cluster.Limits);
 

@@ -87,7 +87,7 @@ internal static class StatusReport
             };
         }
 
-        if (!now.Active.Works || now.Members.Length > 1 || now.ChangesReplicas || now.Cluster.HasNodePods)
+        if (!now.Active.Works || now.Members.Length > 1 || now.ChangesReplicas || now.Cluster.HasNodePods || now.AwaitsRevocation)
         {
             return Shortly;
         }
@@ -187,7 +187,7 @@ internal static class StatusReport
             status["version"] = active.Version;
         }
 
-        if (now.Keys.Generation > 0 && now.OfFormerRelease is null && !now.Members.Any(now.LacksRevocation))
+        if (now.Keys.Generation > 0 && now.OfFormerRelease is null && !now.Members.Any(now.LacksRevocation) && !now.AwaitsRevocation)
         {
             status["credentialsGeneration"] = now.Keys.Generation;
         }

@@ -26,11 +26,15 @@ internal sealed record TenantOrder(IReadOnlyList<IPEndPoint?> Peers, bool HasDat
     /// <summary>The host names outside the cluster's own domain that lead to its ingress.</summary>
     public IReadOnlyList<string> Hosts { get; init; } = [];
 
+    /// <summary>See <see cref="TenantKeys.Generation"/>.</summary>
+    public long Generation { get; init; }
+
     public static TenantOrder Read(JsonElement json) => new(
         [.. json.Items("peers").Select(static p => IPEndPoint.TryParse(p.ToString(), out IPEndPoint? peer) ? peer : null)],
         json.Bool("hasData"), [.. json.Items("nodes").Select(static n => n.ToString())])
     {
         IsOfRouter = json.Bool("ofRouter"),
+        Generation = json.Long("generation"),
         Spec = json.Text("spec"),
         Router = IPEndPoint.TryParse(json.Text("router"), out IPEndPoint? router) ? router : null,
         Hosts = [.. json.Items("hosts").Select(static host => host.ToString())],
@@ -43,6 +47,7 @@ internal sealed record TenantOrder(IReadOnlyList<IPEndPoint?> Peers, bool HasDat
         ["hasData"] = HasData,
         ["nodes"] = TenantObjects.Texts(Nodes),
         ["ofRouter"] = IsOfRouter,
+        ["generation"] = Generation,
         ["spec"] = Spec,
         ["router"] = $"{Router}",
         ["hosts"] = TenantObjects.Texts(Hosts),

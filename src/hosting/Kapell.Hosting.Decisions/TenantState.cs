@@ -49,10 +49,17 @@ internal sealed record TenantState(string NotReady, string Faults, string LastBa
     /// <summary>True for a replica that runs only its member of the store.</summary>
     public bool IsStandby { get; init; }
 
+    /// <summary>
+    /// The generation of the kubeconfigs that the pod accepts. Null for a pod of an earlier release, which learns of a rotation only by a
+    /// restart, and takes no visitor's address from a router.
+    /// </summary>
+    public long? Generation { get; init; }
+
     public static TenantState Read(JsonElement json) => new(json.Text("notReady"), json.Text("faults"), TimeOf(json.Text("lastBackup")),
         TimeOf(json.Text("wakeAt")), [.. json.Items("nodes").Select(static n => n.ToString())])
     {
         IsStandby = json.Bool("standby"),
+        Generation = json.Has("generation") ? json.Long("generation") : null,
         Volumes = [.. json.Items("volumes").Select(NodeVolume.Read)],
         IsFormerRelease = !json.Has("storeBytes"),
         Use = new TenantUse(json.Long("milliCpu"), json.Long("memoryBytes"), json.Long("storeBytes"), json.Long("diskBytes")),
@@ -65,6 +72,7 @@ internal sealed record TenantState(string NotReady, string Faults, string LastBa
         ["lastBackup"] = LastBackup,
         ["wakeAt"] = WakeAt,
         ["standby"] = IsStandby,
+        ["generation"] = Generation,
         ["nodes"] = TenantObjects.Texts(Nodes),
         ["volumes"] = new JsonArray([.. Volumes.Select(static volume => volume.ToJson())]),
         ["milliCpu"] = Use.MilliCpu,

@@ -26,6 +26,12 @@ internal sealed class TenantAccess(TenantSettings settings, TenantEgress egress)
         ("serviceAccountTokenMaxHours", "service-account-max-token-expiration", "h"),
     ];
 
+    private long _generation = Math.Max(settings.Spec.Long("credentialsGeneration"), SavedGeneration(settings));
+    private CancellationTokenSource _rotated = new();
+
+    /// <summary>The generation of the kubeconfigs that are accepted; 0 before the first rotation.</summary>
+    public long Generation => Volatile.Read(ref _generation);
+
     /// <summary>The reason why OIDC tokens cannot be checked; null if none is known.</summary>
     public string? Fault { get; private set; }
 
@@ -58,20 +64,31 @@ internal sealed class TenantAccess(TenantSettings settings, TenantEgress egress)
         }
     }
 
-    /// <summary>Returns the check that refuses kubeconfigs from before the last rotation; null if there was none.</summary>
-    public Func<CertificateSubject, string?>? RevocationCheck()
+    /// <summary>Refuses the kubeconfigs from before the last rotation.</summary>
+    public string? RevocationOf(CertificateSubject subject)
     {
-        long generation = settings.Spec.Long("credentialsGeneration");
-        string current = $"{TenantKeys.GenerationGroup}{generation}";
-        string? FaultOf(CertificateSubject subject)
+        long generation = Generation;
+        bool isRevoked = generation > 0 && IsOfKubeconfig(subject)
+            && !subject.Organizations.Contains($"{TenantKeys.GenerationGroup}{generation}");
+        return isRevoked ? "this kubeconfig was revoked; ask for a new one" : null;
+    }
+
+    /// <summary>Returns a token that the next rotation cancels, unless the certificate is a node's or a component's.</summary>
+    public CancellationToken WhenRevoked(CertificateSubject subject) => IsOfKubeconfig(subject) ? _rotated.Token : default;
+
+    /// <summary>Rotates without a restart, which would interrupt the applications. Calls must not overlap.</summary>
+    public void Rotate(long generation)
+    {
+        if (generation <= Generation)
         {
-            // An administrator's certificate of the former release names no generation.
-            bool isOfKubeconfig = subject.Organizations.Any(static group =>
-                group == ClusterUsers.Administrators || group.StartsWith(TenantKeys.GenerationGroup, StringComparison.Ordinal));
-            return isOfKubeconfig && !subject.Organizations.Contains(current) ? "this kubeconfig was revoked; ask for a new one" : null;
+            return;
         }
 
-        return generation > 0 ? FaultOf : null;
+        // A container that restarts has the pod's first settings again.
+        Directory.CreateDirectory(settings.Layout.Conf);
+        PrivateFile.Write(GenerationFile(settings), Encoding.ASCII.GetBytes($"{generation}"));
+        Volatile.Write(ref _generation, generation);
+        Interlocked.Exchange(ref _rotated, new CancellationTokenSource()).Cancel();
     }
 
     public async ValueTask<Stream> ConnectToIssuerAsync(SocketsHttpConnectionContext context, CancellationToken cancellation)
@@ -88,6 +105,15 @@ internal sealed class TenantAccess(TenantSettings settings, TenantEgress egress)
             throw;
         }
     }
+
+    private static string GenerationFile(TenantSettings settings) => settings.Layout.ConfFile("credentials-generation");
+
+    private static long SavedGeneration(TenantSettings settings) =>
+        File.Exists(GenerationFile(settings)) ? long.Parse(File.ReadAllText(GenerationFile(settings))) : 0;
+
+    // An administrator's certificate of the former release names no generation.
+    private static bool IsOfKubeconfig(CertificateSubject subject) => subject.Organizations.Any(static group =>
+        group == ClusterUsers.Administrators || group.StartsWith(TenantKeys.GenerationGroup, StringComparison.Ordinal));
 
     private static bool HasCertificates(string pem)
     {

@@ -52,7 +52,12 @@ internal sealed class TenantHost : IDisposable
         Duty copy = BackupDuty("bucket", "BackupCopyFailed", stopping => CopyAsync(isRound: true, stopping));
         _access = new TenantAccess(settings, _egress);
         _meter = new UseMeter(Layout, time);
-        EmbeddingHooks hooks = new() { ConnectToIssuer = _access.ConnectToIssuerAsync, RevocationOf = _access.RevocationCheck() };
+        EmbeddingHooks hooks = new()
+        {
+            ConnectToIssuer = _access.ConnectToIssuerAsync,
+            RevocationOf = _access.RevocationOf,
+            WhenRevoked = _access.WhenRevoked,
+        };
         _role = new ServerRole(_access.Apply(settings.Serving), new NoNodes(settings.Serving.BindAddress), time, output)
         {
             Backups = Bucket.Length > 0 ? [backup, copy] : [backup],
@@ -222,6 +227,7 @@ internal sealed class TenantHost : IDisposable
             }
 
             _hasHeardManager = true;
+            _access.Rotate(order.Generation);
             if (!_isActive)
             {
                 _groups.Remember(order.Nodes);
@@ -406,6 +412,7 @@ internal sealed class TenantHost : IDisposable
         return new TenantState(notReady, string.Join('\n', faults), Format(backup), Format(wake), _groups.Nodes)
         {
             IsStandby = isStandby,
+            Generation = _access.Generation,
             Volumes = volumes,
             Use = _meter.Read(storeBytes),
         };

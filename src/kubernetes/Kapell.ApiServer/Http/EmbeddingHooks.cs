@@ -12,6 +12,9 @@ internal sealed class EmbeddingHooks
     /// <summary>Returns the reason why a valid client certificate is refused, or null.</summary>
     public Func<CertificateSubject, string?>? RevocationOf { get; init; }
 
+    /// <summary>Returns the token that closes the connections of a client certificate, and so its watches and streams.</summary>
+    public Func<CertificateSubject, CancellationToken>? WhenRevoked { get; init; }
+
     /// <summary>The server's way to nodes, pods and Services. The server sets it when it starts.</summary>
     public IBackendNetwork? Network { get; set; }
 }

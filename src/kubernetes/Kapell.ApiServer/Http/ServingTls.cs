@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Security;
 using Kapell.Component.Access;
 using Kapell.Component.Ports;
+using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Http;
@@ -24,9 +25,19 @@ internal static class ServingTls
         {
             if (clients.Wanted)
             {
-                ClientHandshake.Ask(handshake, (shown, chain) => connection.Features.Set(clients.Judge(shown, chain)));
+                ClientHandshake.Ask(handshake, (shown, chain) => Admit(connection, clients.Judge(shown, chain), options.Hooks));
             }
         });
+    }
+
+    private static void Admit(ConnectionContext connection, CallerCertificate caller, EmbeddingHooks? hooks)
+    {
+        connection.Features.Set(caller);
+        if (caller.Fault is null && hooks?.WhenRevoked is { } whenRevoked)
+        {
+            CancellationTokenRegistration revocation = whenRevoked(caller.Subject).Register(connection.Abort);
+            connection.ConnectionClosed.Register(() => revocation.Unregister());
+        }
     }
 
     // Kubernetes: apiserver/pkg/server/options MaybeDefaultWithSelfSignedCerts
