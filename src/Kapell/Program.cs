@@ -22,6 +22,7 @@ using Kapell.Etcd.Server.Commands;
 using Kapell.Lab.Processes;
 using Kapell.Node.Images;
 using Kapell.Node.Runtime;
+using Kapell.Node.Traffic;
 using Kapell.S3;
 using Kapell.WebConsole;
 using Microsoft.Extensions.Logging;
@@ -147,6 +148,12 @@ internal static class Program
                     : throw new UpException("rolling upgrades need Linux", "kapell down, and kapell up with the new program");
             case "upgrade-guard" when Platform.IsLinux:
                 return await UpgradeGuard.RunAsync(args, MachineClock.Current, output);
+            case "traffic" when Platform.IsLinux:
+                using (ConsoleLogs logs = new(LogLevel.Information, MachineClock.Current))
+                {
+                    return await RunUntilInterruptedAsync(new TrafficCommand(args, MachineClock.Current, logs, output).RunAsync);
+                }
+
             case "status":
                 return await StatusCommand.RunAsync(args, MachineClock.Current, output);
             case "config":

@@ -4,6 +4,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Lifecycle;
 using Kapell.Node.Named;
 using Kapell.Node.Runtime;
+using Kapell.Node.Traffic;
 
 namespace Kapell.Cli.Up;
 
@@ -15,7 +16,8 @@ internal static class DownCommand
         FlagSet flags = new("kapell down",
             "Stops the cluster of a data folder and its containers. The data stays: kapell up brings everything back.");
         DataDirFlag dataDir = new(flags, "The cluster's folder.");
-        FlagValue<bool> keep = flags.Bool("keep-containers", false, "Leave the containers running; the next kapell up takes them over.");
+        FlagValue<bool> keep = flags.Bool("keep-containers", false,
+            "Leave the containers and the ingress running; the next kapell up takes them over.");
         FlagValue<bool> now = flags.Bool("now", false, "Kill the containers at once, without preStop hooks and grace periods.");
         FlagValue<TimeSpan> grace = flags.Duration("grace-max", TimeSpan.Zero, "The longest grace period of a pod; 0 gives each its own.");
         FlagValue<bool> force = flags.Bool("force", false, "Stop this server even if the store loses its quorum.");
@@ -73,6 +75,7 @@ internal static class DownCommand
             }
 
             new DnsStandby(layout).Stop();
+            await TrafficKeeper.StopAllAsync(layout, time, CancellationToken.None);
             int stopped = await NodeCleaner.StopContainersAsync(layout, time, output, CancellationToken.None);
             output.WriteLine($"{CountedNoun.Of(stopped, "pod")} stopped");
         }

@@ -68,7 +68,7 @@ internal static class LogsCommand
             throw new UpException($"there is no part \"{part}\"", "choose one of " + string.Join(", ", parts));
         }
 
-        return parts.Where(p => part is null || p == part)
+        return parts.Where(p => part is null ? p != "access" : p == part)
             .Select(p => new LogFile(Path.Combine(layout.Logs, p + ".log"), part is null ? p : ""));
     }
 

@@ -6,9 +6,11 @@ using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Kubelet;
+using Kapell.Lab.Processes;
 using Kapell.Network.Proxy;
 using Kapell.Node.Images;
 using Kapell.Node.Runtime;
+using Kapell.Node.Traffic;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cli.Up;
@@ -44,6 +46,8 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
     public bool WantsKubectl { get; init; }
 
     public string? KubectlHint => NodePackages.KubectlHint();
+
+    public TrafficProcesses? Traffic => field ??= TrafficProcess.Of(options, MachineClock.Current);
 
     public int MirrorPort => _mirror?.Port ?? 0;
 
@@ -133,6 +137,8 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
 
     public async Task StopPodsAsync()
     {
+        await TrafficKeeper.StopAllAsync(_layout, time, CancellationToken.None);
+
         // Pods outlive kapell and containerd, so there may be some before this process has started either.
         if (_containerd is not null
             || (Directory.Exists(_layout.RunDir) && await (_containerd = new(_layout, time)).StartAgainAsync(CancellationToken.None)))

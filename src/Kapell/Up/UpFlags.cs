@@ -7,6 +7,7 @@ using Kapell.Cluster.Settings;
 using Kapell.Hosting;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
+using Kapell.Network.Ingress;
 using Kapell.Node.Images;
 using Kapell.Node.Runtime;
 using Kapell.Traffic.Annotations;
@@ -22,7 +23,8 @@ internal sealed class UpFlags
     private readonly FlagValue<string> _cluster, _service, _disable, _virtualIp, _simulated, _apply, _hostingImage, _hostingDomain;
     private readonly FlagValue<string> _kubeconfigMode, _kubeconfigGroup;
     private readonly FlagValue<int> _voters, _etcd, _peer, _secure, _hostingPort;
-    private readonly FlagValue<bool> _backupVolumes, _seccomp;
+    private readonly FlagValue<bool> _backupVolumes, _seccomp, _accessLog;
+    private readonly IngressFlags _ingress;
     private readonly FlagValue<IReadOnlyList<string>> _plugins, _runtime, _names, _classes, _proxies;
 
     public UpFlags()
@@ -71,6 +73,8 @@ internal sealed class UpFlags
         flags.Group("Ingress");
         _classes = flags.List("ingress-class", [], IngressClasses.Help, IngressClasses.FaultOf);
         _proxies = flags.List("ingress-trusted-proxies", [], TrustedProxies.Help, TrustedProxies.FaultOf);
+        _ingress = new IngressFlags(flags, "ingress-", usualMetricsAddress: "127.0.0.1:10266");
+        _accessLog = flags.Bool("ingress-access-log", false, "Write a line of JSON for each request to DIR/log/access.log.");
         flags.Group("Guards");
         _plugins = flags.List("enable-admission-plugins", [],
             "Admission plugins to enable in addition to the default ones: AlwaysPullImages, DenyServiceExternalIPs, EventRateLimit, " +
@@ -170,6 +174,11 @@ internal sealed class UpFlags
             KubeconfigAccess = KubeconfigAccess.Parse(_kubeconfigMode.Value, _kubeconfigGroup.Value),
             IngressClasses = _classes.Value,
             TrustedProxies = _proxies.Value,
+            IngressAddresses = _ingress.Addresses,
+            IngressPublished = _ingress.Published,
+            IngressMetricsAddress = _ingress.ReadMetricsAddress(),
+            IngressMemoryBytes = _ingress.ReadMemoryBytes(),
+            IngressAccessLog = _accessLog.Value,
             ApplyFolder = _apply.Value,
             Consul = _consul.Value && disabled.Contains("dns")
                 ? throw new FlagException("--consul needs the DNS server, which --disable names") : _consul.Value,

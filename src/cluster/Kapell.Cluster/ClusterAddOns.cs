@@ -5,6 +5,7 @@ using Kapell.Cluster.Manifests;
 using Kapell.Cluster.Objects;
 using Kapell.Component.Pki;
 using Kapell.Hosting;
+using Kapell.Network.Ingress;
 
 namespace Kapell.Cluster;
 
@@ -13,8 +14,15 @@ namespace Kapell.Cluster;
 internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout, ComponentSupervisor parts, ApiServerWait server,
     Func<ComponentPlan> plan, TimeProvider time)
 {
+    public TrafficProcesses? Traffic { get; init; }
+
     public async Task<string> StartNetworkAsync(string gateway, CancellationToken stopping)
     {
+        if (Traffic is not null)
+        {
+            await Traffic.StopUnusedAsync(options, stopping);
+        }
+
         if (options.Runs("proxy"))
         {
             // Network policies need rights that upstream's role system:node-proxier lacks.
@@ -46,7 +54,10 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
         if (options.Runs("ingress"))
         {
             await server.UntilAsync(c => ClusterIngress.EnsureAsync(c, options.IngressClasses, stopping), stopping);
-            parts.Start("ingress", Components.Ingress, () => plan().Ingress(), startsAgain: true);
+            parts.Start("ingress",
+                (args, clock, seed, logs, said, ending) =>
+                    IngressCommand.RunAsync(null, Traffic?.Ingress, args, clock, seed, logs, said, ending),
+                () => plan().Ingress(), startsAgain: true);
         }
 
         if (!options.Runs("dns"))
@@ -96,7 +107,9 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
             .ApplyAsync(ManifestFiles.Parse(Encoding.UTF8.GetBytes(HostingManifest.Definitions), "hosting"), "", stopping), stopping);
         await server.UntilAsync(c => AccessBindings.EnsureAsync(c, HostingManifest.Role, HostingManifest.Role, "User", ClusterUsers.Hosting,
             stopping), stopping);
-        parts.Start("hosting", Components.Hosting, () => plan().Hosting(), startsAgain: true);
+        parts.Start("hosting",
+            (args, clock, seed, logs, said, ending) => HostingCommand.RunAsync(Traffic?.Router, args, clock, seed, logs, said, ending),
+            () => plan().Hosting(), startsAgain: true);
         return $"at {plan().HostingAddress}, from {options.HostingImage}";
     }
 

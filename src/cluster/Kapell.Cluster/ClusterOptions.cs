@@ -32,6 +32,19 @@ internal sealed record ClusterOptions
     /// <summary>The classes of other controllers that the ingress serves, each as <c>CONTROLLER</c> or <c>NAME=CONTROLLER</c>.</summary>
     public IReadOnlyList<string> IngressClasses { get; init; } = [];
 
+    /// <summary>The addresses on which the ingress listens; empty for the usual ones.</summary>
+    public IReadOnlyList<string> IngressAddresses { get; init; } = [];
+
+    /// <summary>The addresses in the status of Ingresses; empty for those of the servers.</summary>
+    public IReadOnlyList<string> IngressPublished { get; init; } = [];
+
+    public string? IngressMetricsAddress { get; init; }
+
+    /// <summary>The heap of each traffic process; null for the default.</summary>
+    public long? IngressMemoryBytes { get; init; }
+
+    public bool IngressAccessLog { get; init; }
+
     /// <summary>The CIDRs of the proxies in front of the ingress.</summary>
     public IReadOnlyList<string> TrustedProxies { get; init; } = [];
 

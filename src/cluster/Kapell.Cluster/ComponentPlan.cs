@@ -233,6 +233,10 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         [$"--kubeconfig={Kubeconfig("ingress")}", $"--node-ip={nodeAddress}", .. IngressAddress,
             "--beside-other-servers", $"--beside-load-balancer={(options.Runs("loadbalancer") ? "true" : "false")}",
             $"--ingress-class={string.Join(',', options.IngressClasses)}", $"--trusted-proxies={string.Join(',', options.TrustedProxies)}",
+            $"--addresses={string.Join(',', options.IngressAddresses)}",
+            $"--publish-addresses={string.Join(',', options.IngressPublished)}",
+            $"--metrics-address={options.IngressMetricsAddress}", $"--memory={options.IngressMemoryBytes}",
+            $"--node-name={options.NodeName}", $"--cluster-ranges={podNetwork},{options.ServiceCidr}",
             $"--reserved-ports={string.Join(',', OwnPorts.Where(static p => p > 0))}"];
 
     /// <summary>This server's configured ports. A balancer that starts later prefers the port after the API server's.</summary>

@@ -11,6 +11,9 @@ internal interface IClusterNodes : IAsyncDisposable
     /// <summary>The port of the local image registry; 0 without one.</summary>
     int MirrorPort { get; }
 
+    /// <summary>Null if visitors are served in this process, as in a test.</summary>
+    TrafficProcesses? Traffic => null;
+
     /// <summary>How to install kubectl; null if the machine has it.</summary>
     string? KubectlHint => null;
 

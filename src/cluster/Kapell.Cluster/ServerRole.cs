@@ -46,7 +46,9 @@ internal sealed class ServerRole : MachineRole
     public ClusterCertificates Certificates =>
         new(Options, Layout, Plan.NodeAddress, [.. _nodes.LocalNodes.Skip(1).Select(static s => s.Name)], Time);
 
-    public override IEnumerable<(string Flag, int Port)> Ports => Options.Ports;
+    // The router of an earlier start may still have its port.
+    public override IEnumerable<(string Flag, int Port)> Ports =>
+        Options.Ports.Where(port => port.Flag != "--hosting-port" || _nodes.Traffic?.Router.HasTable != true);
 
     public override IEnumerable<Duty> Duties => Postponed.Duties.Concat(Standby is null ? OwnDuties : []);
 
@@ -73,6 +75,11 @@ internal sealed class ServerRole : MachineRole
                 {
                     RetryAfter = 2 * ManifestFolder.Every,
                 };
+            }
+
+            if (_nodes.Traffic is { } traffic)
+            {
+                yield return new("traffic", "TrafficNotServed", Period, traffic.CheckAsync);
             }
 
             if (Options.ShareKubeconfig is { } share)
@@ -185,7 +192,7 @@ internal sealed class ServerRole : MachineRole
             await TakeNodeAsync(isNetworkKnown, network, runtime.Value, stopping);
         }
 
-        ClusterAddOns addOns = new(Options, Layout, Parts, Server, () => Plan, Time);
+        ClusterAddOns addOns = new(Options, Layout, Parts, Server, () => Plan, Time) { Traffic = _nodes.Traffic };
         if (Options.HasNoNode)
         {
             await Parts.StepAsync("no node", () => addOns.PrepareWorkersAsync(stopping));
@@ -213,6 +220,11 @@ internal sealed class ServerRole : MachineRole
     {
         (facts["etcdPort"], facts["securePort"], facts["serviceCidr"]) = (Options.EtcdPort, Options.SecurePort, Options.ServiceCidr);
         facts["backupVolumes"] = Options.BackupVolumes;
+        if (_nodes.Traffic is not null)
+        {
+            facts[TrafficProcesses.ReadyField] = true;
+        }
+
         (facts["disabled"], facts["seccompDefault"]) = (new JsonArray([.. Options.Disabled.Select(static d => (JsonNode)d)]),
             Options.SeccompDefault);
         facts["noNode"] = Options.HasNoNode;

@@ -1,4 +1,3 @@
-using System.Net;
 using System.Net.Sockets;
 using Kapell.Base;
 using Kapell.Client;
@@ -7,7 +6,7 @@ using Kapell.Machinery;
 namespace Kapell.Hosting;
 
 /// <summary>Listens on the ports that are allotted to clusters. A port that is taken back closes with its connections.</summary>
-internal sealed class AllottedPorts(ClusterCache cache, ClusterRouter router, IPAddress address, TimeProvider time)
+internal sealed class AllottedPorts(IRouterDirectory cache, ClusterRouter router, Func<int, Socket> listen, TimeProvider time)
 {
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(2);
 
@@ -43,14 +42,14 @@ internal sealed class AllottedPorts(ClusterCache cache, ClusterRouter router, IP
 
         try
         {
-            using Socket listener = ClusterRouter.Listen(address, port);
-            cache.PortFaults.TryRemove(port, out _);
+            using Socket listener = listen(port);
+            cache.NotePort(port, null);
             Destination service = new(cluster, $"{port}");
             await Supervisor.RunAsync([running => router.RunAsync(listener, service, running), WhileAllottedAsync], stopping);
         }
         catch (IOException e)
         {
-            cache.PortFaults[port] = "the router's " + e.Message;
+            cache.NotePort(port, "the router's " + e.Message);
         }
     }
 }

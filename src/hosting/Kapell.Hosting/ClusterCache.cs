@@ -9,7 +9,7 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Hosting;
 
 /// <summary>The cached objects of all hosted clusters, and their doors. They stay usable while the API server is down.</summary>
-internal sealed class ClusterCache
+internal sealed class ClusterCache : IRouterDirectory
 {
     private const string ClusterIndex = "cluster", VolumeIndex = "volume";
     private readonly Lock _gate = new(); // guards _tenants and _allotments
@@ -49,6 +49,14 @@ internal sealed class ClusterCache
 
     /// <summary>Raised when a connection enters an unused door, or waits at one.</summary>
     public event Action<ObjectKey>? Entered;
+
+    /// <summary>Raised when a door leads elsewhere, or the allotments may have changed.</summary>
+    public event Action? Rerouted;
+
+    public IEnumerable<ObjectKey> Clusters => _clusters.List().Select(static cluster => cluster.Key);
+
+    public IEnumerable<KubeObject> AllottingNamespaces =>
+        _namespaces.List().Where(static n => n.Annotations.ContainsKey(Allotments.Annotation));
 
     public InformerFactory Informers { get; }
 
@@ -103,11 +111,29 @@ internal sealed class ClusterCache
             _tenants[key] = tenant ??= new Tenant(found.Uid, new Door(isAwake: false, () => Changed?.Invoke(key), _time)
             {
                 Entered = () => Entered?.Invoke(key),
+                Rerouted = () => Rerouted?.Invoke(),
             });
             tenant.Token = TenantKeys.Find(Get(ObjectKind.Secret, cluster.Named(cluster.Volume)))?.Token ?? tenant.Token;
             return (cluster, tenant);
         }
     }
+
+    public RoutedCluster? Route(ObjectKey key)
+    {
+        if (Find(key) is not (HostedCluster cluster, Tenant tenant))
+        {
+            return null;
+        }
+
+        bool hasEnded = cluster.Object.IsDeleting && PodsOf(cluster).All(static pod => pod is null);
+        return new RoutedCluster(tenant, [.. cluster.DnsNames], cluster.Object.Spec.Bool("expose"), hasEnded);
+    }
+
+    public IPEndPoint Reach(IPAddress pod, int port) => Settings.Reach(pod, port);
+
+    public void NoteRefusal(Tenant tenant) => tenant.Door.Refused();
+
+    public void NotePort(int port, string? fault) => PortFaults[port] = fault ?? "";
 
     public ClusterFacts FactsOf(HostedCluster cluster)
     {
@@ -146,6 +172,7 @@ internal sealed class ClusterCache
             NodePods.Of(facts).Where(static p => !p.IsDeleting).Select(static p => p.Labels[TenantObjects.NodeLabel]);
         return new TenantOrder([.. PodsOf(cluster).Select(PortOf)], cluster.HasServed || keys is { HasData: true }, [.. nodes])
         {
+            Generation = keys?.Generation ?? 0,
             Spec = keys?.Spec ?? "",
             Router = Settings.Addresses is [var address, ..] ? new IPEndPoint(address, new Uri(Settings.Endpoint).Port) : null,
             Hosts = [.. Allotments.HostsOf(cluster.Object.Key)],
@@ -162,6 +189,7 @@ internal sealed class ClusterCache
             _allotments = null;
         }
 
+        Rerouted?.Invoke();
         Announce(_clusters.Store.List(space.Name));
     }
 

@@ -6,6 +6,7 @@ using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
 using Kapell.Transport.Relays;
 using Kapell.Transport.Sockets;
+using Kapell.Transport.Traffic;
 
 namespace Kapell.Hosting;
 
@@ -17,35 +18,63 @@ internal sealed record Destination(ObjectKey Cluster, string? Application)
 }
 
 /// <summary>Relays connections to hosted clusters unread, after the cluster has woken.</summary>
-internal sealed class ClusterRouter(ClusterCache cache, TimeProvider time)
+internal sealed class ClusterRouter(IRouterDirectory cache, TrafficBudget budget, TimeProvider time)
 {
+    /// <summary>The memory of a socket with its tasks and timers.</summary>
+    private const int SocketBytes = 8 << 10;
+
     private static readonly TimeSpan HelloMax = TimeSpan.FromSeconds(10), WakeMax = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan ConnectMax = TimeSpan.FromSeconds(2), HalfClosedMax = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan RetryAfter = TimeSpan.FromMilliseconds(50);
 
+    /// <summary>Closes the listeners, and leaves the connections.</summary>
+    public CancellationToken Closing { get; init; }
+
     /// <param name="destination">Null for the port of all clusters, where each connection's <see cref="Greeting"/> names one.</param>
     public async Task RunAsync(Socket listener, Destination? destination, CancellationToken stopping)
     {
-        while (true)
+        using CancellationTokenSource accepting = CancellationTokenSource.CreateLinkedTokenSource(Closing, stopping);
+        try
         {
-            _ = ServeAsync(await Acceptor.NextAsync(listener, time, stopping), destination, stopping); // handles its own errors
+            while (true)
+            {
+                _ = ServeAsync(await Acceptor.NextAsync(listener, time, accepting.Token), destination, stopping); // handles its own errors
+            }
+        }
+        catch (OperationCanceledException) when (Closing.IsCancellationRequested)
+        {
+            listener.Dispose();
+            await Task.Delay(Timeout.InfiniteTimeSpan, time, stopping);
         }
     }
+
+    public static IPAddress AllAddresses => Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any;
 
     /// <exception cref="IOException">The port cannot be used.</exception>
     public static Socket Listen(IPAddress address, int port)
     {
-        Socket listener = new(SocketType.Stream, ProtocolType.Tcp);
+        if (port is < 0 or > IPEndPoint.MaxPort)
+        {
+            throw new IOException($"port {port} cannot be used: a port is a number up to {IPEndPoint.MaxPort}");
+        }
+
+        return Listen(new IPEndPoint(address, port), BoundSocket.Create);
+    }
+
+    /// <inheritdoc cref="Listen(IPAddress, int)"/>
+    public static Socket Listen(IPEndPoint address, Func<IPEndPoint, Socket> bind)
+    {
+        Socket? listener = null;
         try
         {
-            listener.Bind(new IPEndPoint(address, port));
+            listener = bind(address);
             listener.Listen(4096);
             return listener;
         }
-        catch (Exception e) when (e is SocketException or ArgumentOutOfRangeException)
+        catch (SocketException e)
         {
-            listener.Dispose();
-            throw new IOException($"port {port} cannot be used: {e.Message}", e);
+            listener?.Dispose();
+            throw new IOException($"port {address.Port} cannot be used: {e.Message}", e);
         }
     }
 
@@ -59,7 +88,7 @@ internal sealed class ClusterRouter(ClusterCache cache, TimeProvider time)
     private Destination? DestinationOf(Greeting greeting)
     {
         // A former domain may lie within the present one, where its names look like those of a cluster that does not exist.
-        if (cache.Allotments.Find(greeting.Host) is not (ObjectKey cluster, bool isApi) || cache.Find(cluster) is null)
+        if (cache.Allotments.Find(greeting.Host) is not (ObjectKey cluster, bool isApi) || cache.Route(cluster) is null)
         {
             return greeting.IsHttp ? null : InFormerDomain(greeting.Host);
         }
@@ -74,33 +103,32 @@ internal sealed class ClusterRouter(ClusterCache cache, TimeProvider time)
 
     private Destination? InFormerDomain(string host)
     {
-        if (host.Split('.') is not [var name, var space, ..] || cache.Find(new ObjectKey(space, name))?.Cluster is not { } cluster)
+        if (host.Split('.') is not [var name, var space, ..] || cache.Route(new ObjectKey(space, name)) is not { } cluster)
         {
             return null;
         }
 
-        return cluster.DnsNames.Contains(host) ? new Destination(cluster.Object.Key, null) : null;
+        return cluster.DnsNames.Contains(host) ? new Destination(new ObjectKey(space, name), null) : null;
     }
 
-    private Tenant? TenantOf(Destination destination)
-    {
-        if (cache.Find(destination.Cluster) is not (HostedCluster cluster, Tenant tenant))
-        {
-            return null;
-        }
-
-        bool hasEnded = cluster.Object.IsDeleting && cache.PodsOf(cluster).All(static pod => pod is null);
-        return !hasEnded && (destination.Application is null || cluster.Object.Spec.Bool("expose")) ? tenant : null;
-    }
+    private Tenant? TenantOf(Destination destination) =>
+        cache.Route(destination.Cluster) is { HasEnded: false } cluster && (destination.Application is null || cluster.IsExposed)
+            ? cluster.Tenant : null;
 
     private async Task ServeAsync(Socket client, Destination? destination, CancellationToken stopping)
     {
         using CancellationTokenSource late = new(HelloMax, time);
         using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping, late.Token);
-        Door? entered = null;
         try
         {
             await using NetworkStream front = Open(client);
+            IPEndPoint visitor = (IPEndPoint)client.RemoteEndPoint!;
+            using TrafficBudget.Lease? connection = budget.TryConnect(visitor.Address, SocketBytes + Greeting.BytesMax, client.Dispose);
+            if (connection is null)
+            {
+                return;
+            }
+
             Greeting? greeting = null;
             if (destination is null)
             {
@@ -111,49 +139,65 @@ internal sealed class ClusterRouter(ClusterCache cache, TimeProvider time)
             if (destination is null || TenantOf(destination) is not { } tenant)
             {
                 await front.WriteAsync(greeting?.Refusal ?? [], ending.Token);
+                return;
             }
-            else if (tenant.Door.TryEnter(isOfApplication: destination.Application is not null) is { } asleep)
+
+            connection.Enter();
+            bool isOfApplication = destination.Application is not null;
+            string site = isOfApplication ? tenant.Uid + " applications" : tenant.Uid;
+            ulong id = TrafficBudget.ClientOf(visitor.Address);
+            using TrafficBudget.Lease? buffers = budget.TryBegin(visitor.Address, tenant.Uid, site, SocketBytes);
+            if (buffers is null || tenant.Door.TryEnter(isOfApplication, id) is not { } asleep)
             {
-                entered = tenant.Door;
+                return;
+            }
+
+            try
+            {
                 late.CancelAfter(WakeMax);
-                Task relay = RelayAsync(front, greeting?.Unsent ?? [], tenant, destination.Application, late, ending.Token);
-                await Task.WhenAny(relay, asleep);
+                Relay relay = new(front, visitor, greeting?.Unsent ?? [], destination.Application, buffers);
+                Task relaying = RelayAsync(relay, tenant, late, ending.Token);
+                await Task.WhenAny(relaying, asleep);
                 await ending.CancelAsync();
-                await relay;
+                await relaying;
+            }
+            finally
+            {
+                tenant.Door.Leave(id);
             }
         }
-        catch (Exception e) when (e is SocketException or IOException or OperationCanceledException)
+        catch (Exception e) when (e is SocketException or IOException or OperationCanceledException or ObjectDisposedException)
         {
             // TLS has no way to report this but the end of the connection. The Cluster's status says why it does not wake.
         }
         finally
         {
-            entered?.Leave();
             client.Dispose();
         }
     }
 
-    private async Task RelayAsync(NetworkStream front, byte[] hello, Tenant tenant, string? application, CancellationTokenSource late,
-        CancellationToken ending)
+    private async Task RelayAsync(Relay relay, Tenant tenant, CancellationTokenSource late, CancellationToken ending)
     {
-        int port = application is null ? TenantState.ApiPort : TenantState.EgressPort;
-        (Socket pod, Task replaced) = await ConnectAsync(tenant.Door, port, ending);
+        int port = relay.Application is null ? TenantState.ApiPort : TenantState.EgressPort;
+        (Socket pod, Task replaced) = await ConnectAsync(tenant, port, ending);
         await using NetworkStream back = Open(pod);
         late.CancelAfter(Timeout.InfiniteTimeSpan);
-        if (application is not null)
+        if (relay.Application is not null)
         {
-            await back.WriteAsync(TunnelProtocol.Line($"{tenant.Token} {application}"), ending);
+            await back.WriteAsync(TunnelProtocol.Line(tenant.Pass.LineFor(relay.Application, relay.Visitor)), ending);
         }
 
-        await back.WriteAsync(hello, ending);
-        Task relay = ByteRelay.RunAsync(front, back, HalfClosedMax, time, ending);
-        await Task.WhenAny(replaced, relay);
+        await back.WriteAsync(relay.Hello, ending);
+        RelayEnd Metered(NetworkStream socket) => new(new MeteredStream(socket, relay.Buffers), socket);
+        Task copying = ByteRelay.RunAsync(Metered(relay.Front), Metered(back), HalfClosedMax, time, ending);
+        await Task.WhenAny(replaced, copying);
         await late.CancelAsync();
-        await relay;
+        await copying;
     }
 
-    private async Task<(Socket Pod, Task Replaced)> ConnectAsync(Door door, int port, CancellationToken ending)
+    private async Task<(Socket Pod, Task Replaced)> ConnectAsync(Tenant tenant, int port, CancellationToken ending)
     {
+        Door door = tenant.Door;
         while (true)
         {
             IPAddress pod = await door.WaitForAddressAsync(ending);
@@ -161,15 +205,18 @@ internal sealed class ClusterRouter(ClusterCache cache, TimeProvider time)
             using CancellationTokenSource silent = new(ConnectMax, time);
             try
             {
-                await socket.ConnectAsync(cache.Settings.Reach(pod, port), silent.Token);
+                await socket.ConnectAsync(cache.Reach(pod, port), silent.Token);
                 return (socket, door.WhenReplaced(pod));
             }
             catch (Exception e) when (e is SocketException or OperationCanceledException)
             {
                 socket.Dispose();
-                door.Refused();
+                cache.NoteRefusal(tenant);
                 await time.DelayAsync(RetryAfter, ending);
             }
         }
     }
+
+    /// <param name="Hello">The bytes that were read to find the cluster.</param>
+    private sealed record Relay(NetworkStream Front, IPEndPoint Visitor, byte[] Hello, string? Application, TrafficBudget.Lease Buffers);
 }

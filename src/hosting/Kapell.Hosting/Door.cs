@@ -1,4 +1,5 @@
 using System.Net;
+using Kapell.Transport.Traffic;
 
 namespace Kapell.Hosting;
 
@@ -10,17 +11,32 @@ namespace Kapell.Hosting;
 internal sealed class Door(bool isAwake, Action changed, TimeProvider time)
 {
     public const int ConnectionsMax = 2000;
+
+    /// <summary>A client may have this many connections for each place that is still free, so that no client takes the last ones.</summary>
+    private const int ShareOfClient = 9;
+
     private static readonly TimeSpan LongAgo = TimeSpan.FromDays(365);
     private readonly Lock _gate = new(); // guards all fields
+    private readonly Dictionary<ulong, int> _byClient = [];
     private TaskCompletionSource<IPAddress> _open = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private TaskCompletionSource _asleep = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private (IPAddress? Address, TaskCompletionSource Replaced) _last = (null, new());
     private volatile bool _isAwake = isAwake;
     private long? _lastUse = time.GetTimestamp(); // null if only an upgrade has woken the cluster
     private int _connections, _waiters;
+    private long _lastCut;
 
     /// <summary>Is called when the first connection enters, and when one has to wait.</summary>
     public Action? Entered { get; init; }
+
+    /// <summary>Is called when the last connection leaves, or one that may have waited.</summary>
+    public Action? Left { get; init; }
+
+    /// <summary>Is called when <see cref="Served"/> or <see cref="LastCut"/> may have changed.</summary>
+    public Action? Rerouted { get; init; }
+
+    /// <summary>Identifies the last sleep that ended connections; 0 before the first.</summary>
+    public long LastCut => Volatile.Read(ref _lastCut);
 
     public bool IsAwake => _isAwake;
 
@@ -52,17 +68,21 @@ internal sealed class Door(bool isAwake, Action changed, TimeProvider time)
     public Task<IPAddress> Address => Volatile.Read(ref _open).Task;
 
     /// <summary>Counts a connection, and wakes the cluster. Call <see cref="Leave"/> after a success.</summary>
+    /// <param name="client">See <see cref="TrafficBudget.ClientOf"/>.</param>
     /// <returns>A task that completes when the cluster is put to sleep; null at the limit of connections.</returns>
-    public Task? TryEnter(bool isOfApplication = false)
+    public Task? TryEnter(bool isOfApplication = false, ulong client = 0)
     {
         lock (_gate)
         {
             // A busy application must leave room for the nodes and for kubectl.
-            if (_connections >= (isOfApplication ? ConnectionsMax * 3 / 4 : ConnectionsMax))
+            int free = (isOfApplication ? ConnectionsMax * 3 / 4 : ConnectionsMax) - _connections;
+            int own = _byClient.GetValueOrDefault(client);
+            if (own >= ShareOfClient * free)
             {
                 return null;
             }
 
+            _byClient[client] = own + 1;
             if (++_connections == 1)
             {
                 Entered?.Invoke();
@@ -102,11 +122,20 @@ internal sealed class Door(bool isAwake, Action changed, TimeProvider time)
         }
     }
 
-    public void Leave()
+    public void Leave(ulong client = 0)
     {
         lock (_gate)
         {
             (_connections, _lastUse) = (_connections - 1, time.GetTimestamp());
+            if (--_byClient[client] == 0)
+            {
+                _byClient.Remove(client);
+            }
+
+            if (_connections == 0 || Served is null)
+            {
+                Left?.Invoke();
+            }
         }
     }
 
@@ -144,6 +173,7 @@ internal sealed class Door(bool isAwake, Action changed, TimeProvider time)
             if (IdleFor >= idle)
             {
                 _isAwake = false;
+                _lastCut = _connections > 0 ? time.GetUtcNow().UtcTicks : _lastCut;
                 Serve(null);
                 _asleep.SetResult();
                 _asleep = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -166,6 +196,8 @@ internal sealed class Door(bool isAwake, Action changed, TimeProvider time)
                 _last.Replaced.SetResult();
                 _last = (address, new(TaskCreationOptions.RunContinuationsAsynchronously));
             }
+
+            Rerouted?.Invoke();
         }
     }
 

@@ -24,7 +24,7 @@ internal sealed class EgressRelay(Func<string, CancellationToken, Task<string>> 
     private readonly ConcurrentDictionary<(string Pod, IPEndPoint Port), bool> _served = new();
 
     /// <summary>Copies both directions until one ends.</summary>
-    public static Task CopyAsync(Stream client, Stream server, TimeProvider time, CancellationToken stopping) =>
+    private static Task CopyAsync(Stream client, Stream server, TimeProvider time, CancellationToken stopping) =>
         ByteRelay.RunAsync(client, server, TimeSpan.Zero, time, stopping);
 
     /// <summary>Offers connections to a pod while it runs. A second call for it returns at once.</summary>

@@ -9,7 +9,7 @@ namespace Kapell.Hosting;
 /// <param name="Unsent">The bytes that were read, and belong to the cluster.</param>
 internal sealed record Greeting(string Host, bool IsHttp, byte[] Unsent)
 {
-    private const int BytesMax = 32 << 10;
+    public const int BytesMax = 32 << 10;
     private const byte Handshake = 22;
 
     /// <summary>The answer for an unknown host: 404, or the TLS alert unrecognized_name, which says more than "EOF".</summary>

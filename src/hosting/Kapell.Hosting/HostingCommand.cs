@@ -1,5 +1,3 @@
-using System.Net;
-using System.Net.Sockets;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Client.Election;
@@ -7,6 +5,7 @@ using Kapell.Component;
 using Kapell.Component.Settings;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
+using Kapell.Transport.Traffic;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Hosting;
@@ -14,7 +13,12 @@ namespace Kapell.Hosting;
 /// <summary><c>kapell hosting</c>: the manager of hosted clusters, which is their controller and their router.</summary>
 internal static class HostingCommand
 {
-    public static async Task<int> RunAsync(
+    public static Task<int> RunAsync(
+        IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping) =>
+        RunAsync(null, args, time, seed, logs, output, stopping);
+
+    /// <param name="router">See <see cref="HostingService.Router"/>.</param>
+    public static async Task<int> RunAsync(ITrafficProcess? router,
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("kapell hosting",
@@ -42,8 +46,8 @@ internal static class HostingCommand
             LeaderElectionOptions election = new() { Name = HostingSettings.App, Identity = identity.Value };
             Prng random = new(seed);
             ILogger log = logs.CreateLogger("Kapell.Client.Election");
-            await new HostingService(client, settings, time, logs).RunAsync(
-                () => ClusterRouter.Listen(Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any, port.Value),
+            await new HostingService(client, settings, time, logs) { Router = router }.RunAsync(
+                () => ClusterRouter.Listen(ClusterRouter.AllAddresses, port.Value),
                 (manage, running) => new LeaderElector(client, election, time, random.Split(), log).RunAsync(manage, running),
                 stopping);
         });

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Kapell.Client;
 using Kapell.Component;
 using Kapell.Hosting.Decisions;
+using Kapell.Transport.Traffic;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Hosting;
@@ -17,6 +18,9 @@ internal sealed class HostingService(KubeClient client, HostingSettings settings
     /// <summary>Waits for the leadership, and runs the manager until that is lost.</summary>
     public delegate Task Campaign(Func<CancellationToken, Task> manage, CancellationToken stopping);
 
+    /// <summary>The process that carries the connections; null for this one.</summary>
+    public ITrafficProcess? Router { get; init; }
+
     /// <param name="listen">Opens the router's port. It is called once the Clusters are known, so an open port means readiness.</param>
     public Task RunAsync(Func<Socket> listen, Campaign campaign, CancellationToken stopping) =>
         ComponentCommand.RunPartsAsync(stopping, _cache.Informers.RunAsync, running => ServeAsync(listen, campaign, running));
@@ -25,11 +29,8 @@ internal sealed class HostingService(KubeClient client, HostingSettings settings
     {
         await _cache.Informers.WaitForSyncAsync(stopping);
         await ResolveAsync(stopping);
-        using Socket listener = listen();
         using TenantClient tenants = new(time);
         RouteFinder routes = new(client, _cache, tenants, time, _log);
-        ClusterRouter router = new(_cache, time);
-        AllottedPorts ports = new(_cache, router, ((IPEndPoint)listener.LocalEndPoint!).Address, time);
 
         async Task ManageAsync(CancellationToken leading)
         {
@@ -47,8 +48,23 @@ internal sealed class HostingService(KubeClient client, HostingSettings settings
             }
         }
 
-        await ComponentCommand.RunPartsAsync(stopping, routes.RunAsync, running => router.RunAsync(listener, null, running), ports.RunAsync,
-            FollowEndpointAsync, CampaignAsync);
+        await ComponentCommand.RunPartsAsync(stopping, routes.RunAsync, running => RouteAsync(listen, running), FollowEndpointAsync,
+            CampaignAsync);
+    }
+
+    private async Task RouteAsync(Func<Socket> listen, CancellationToken stopping)
+    {
+        if (Router is not null)
+        {
+            await new RouterLink(_cache, Router, time, _log).RunAsync(stopping);
+            return;
+        }
+
+        using Socket listener = listen();
+        IPAddress address = ((IPEndPoint)listener.LocalEndPoint!).Address;
+        ClusterRouter router = new(_cache, TrafficBudget.Of(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 2), time);
+        AllottedPorts ports = new(_cache, router, port => ClusterRouter.Listen(address, port), time);
+        await ComponentCommand.RunPartsAsync(stopping, running => router.RunAsync(listener, null, running), ports.RunAsync);
     }
 
     private async Task FollowEndpointAsync(CancellationToken stopping)

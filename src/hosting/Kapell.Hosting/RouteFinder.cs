@@ -88,6 +88,7 @@ internal sealed class RouteFinder(KubeClient client, ClusterCache cache, TenantC
             if (stillRuns && report.Refusal is null && TenantState.Read(report.Answer) is { IsStandby: false } active
                 && (active.NotReady.Length == 0 || tenant.Door.Served is null))
             {
+                tenant.Pass = active.Generation is null ? new RouterPass(tenant.Token, NamesVisitor: false) : RouterPass.Of(tenant.Token);
                 tenant.Door.Serve(PodFacts.AddressOf(pod));
             }
         }

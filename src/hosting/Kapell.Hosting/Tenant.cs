@@ -13,6 +13,9 @@ internal sealed class Tenant(string uid, Door door)
     /// <summary>The last known <see cref="TenantKeys.Token"/>; empty before the Secret was seen.</summary>
     public string Token { get; set; } = "";
 
+    /// <summary>The credential for the pod that the door leads to.</summary>
+    public RouterPass Pass { get; set; } = new("", NamesVisitor: false);
+
     /// <summary>The UIDs of the pods whose answer the router waits for.</summary>
     public ConcurrentDictionary<string, bool> Probes { get; } = new();
 

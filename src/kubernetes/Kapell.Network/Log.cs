@@ -21,9 +21,6 @@ internal static partial class Log
     [LoggerMessage(5, LogLevel.Information, "names in {Domain} are answered on {Address}")]
     public static partial void DnsServes(ILogger log, string domain, string address);
 
-    [LoggerMessage(7, LogLevel.Information, "ingresses are served on {Address}")]
-    public static partial void IngressServes(ILogger log, System.Net.IPEndPoint address);
-
     [LoggerMessage(8, LogLevel.Warning, "{Why}")]
     public static partial void IngressWaits(ILogger log, string why);
 
@@ -83,7 +80,8 @@ internal static partial class Log
     [LoggerMessage(31, LogLevel.Information, "{Resource} are no longer watched for the Gateway API")]
     public static partial void GatewayKindEnded(ILogger log, string resource);
 
-    [LoggerMessage(32, LogLevel.Warning, "Ingresses are served without Gateways for now: the Gateway API's objects could not be read yet")]
+    [LoggerMessage(32, LogLevel.Warning,
+        "Gateways, Middlewares or NetworkPolicies could not be read yet: Ingresses are served, except for the routes that need those")]
     public static partial void GatewaysLate(ILogger log);
 
     [LoggerMessage(170, LogLevel.Warning, "--oom-score-adj was not applied: {Why} Lowering the score takes CAP_SYS_RESOURCE")]

@@ -13,7 +13,7 @@ internal static class ClusterIngress
     private static readonly string[] Rules =
     [
         "read networking.k8s.io ingresses,ingressclasses", "update networking.k8s.io ingresses/status", "read core services,secrets",
-        "read discovery.k8s.io endpointslices",
+        "read discovery.k8s.io endpointslices", "create,update discovery.k8s.io endpointslices", "read networking.k8s.io networkpolicies",
         "create,patch,update core,events.k8s.io events",
         "read apiextensions.k8s.io customresourcedefinitions", "read core namespaces,configmaps", "read traefik.io middlewares",
         "read gateway.networking.k8s.io gatewayclasses,gateways,httproutes,grpcroutes,tlsroutes,referencegrants,backendtlspolicies",

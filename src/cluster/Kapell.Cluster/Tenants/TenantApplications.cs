@@ -12,6 +12,8 @@ using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
 using Kapell.Network.Ingress;
 using Kapell.Traffic.Ingress;
+using Kapell.Transport.Relays;
+using Kapell.Transport.Traffic;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Cluster.Tenants;
@@ -24,7 +26,9 @@ internal sealed class TenantApplications(TenantSettings settings, ServerRole rol
 {
     public const string Part = "applications";
     private const string Condition = "kapell.io/Exposed";
+    private const int RelayBytes = 8 << 10;
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(2), ConnectMax = TimeSpan.FromSeconds(10);
+    private readonly TrafficBudget _relays = TrafficBudget.Of(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 8);
     private readonly TaskCompletionSource _started = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile TenantOrder? _order;
     private volatile Dictionary<int, IPAddress> _services = [];
@@ -54,20 +58,33 @@ internal sealed class TenantApplications(TenantSettings settings, ServerRole rol
                 $"--http-port={settings.IngressPorts.Http}", $"--https-port={settings.IngressPorts.Https}"];
             IngressTunnel tunnel = new(DialAsync, router.Port, WhyNotRouted);
             await ComponentCommand.RunPartsAsync(running, ending => FollowServicesAsync(client, services, router, ending),
-                ending => IngressCommand.RunAsync(tunnel, flags, time, seed, logs, output, ending));
+                ending => IngressCommand.RunAsync(tunnel, null, flags, time, seed, logs, output, ending));
         });
         return 0;
     }
 
     /// <param name="target">See <see cref="Destination.Application"/>.</param>
-    public async Task RelayAsync(string target, Stream client)
+    /// <param name="visitor">Null if the router does not say.</param>
+    public async Task RelayAsync(string target, IPEndPoint? visitor, Stream client)
     {
+        using TrafficBudget.Lease? buffers = _relays.TryBegin(visitor?.Address, Part, target, RelayBytes);
+        if (buffers is null)
+        {
+            return;
+        }
+
         using CancellationTokenSource late = new(ConnectMax, time);
         try
         {
             await _started.Task.WaitAsync(late.Token);
             await using Stream server = await ConnectAsync(target, late.Token);
-            await EgressRelay.CopyAsync(client, server, time, CancellationToken.None);
+            if (target is Destination.Http or Destination.Https)
+            {
+                await server.WriteAsync(ProxyProtocol.HeaderFor(visitor), late.Token);
+            }
+
+            RelayEnd Metered(Stream stream) => new(new MeteredStream(stream, buffers), stream);
+            await ByteRelay.RunAsync(Metered(client), Metered(server), TimeSpan.Zero, time, CancellationToken.None);
         }
         catch (Exception e) when (e is SocketException or IOException or OperationCanceledException)
         {

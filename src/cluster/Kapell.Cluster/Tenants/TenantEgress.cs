@@ -12,7 +12,7 @@ namespace Kapell.Cluster.Tenants;
 
 /// <summary>
 /// The pod's end of <see cref="EgressRelay"/>: its way to buckets, node providers and the OIDC issuer. Webhooks and proxies do not get it.
-/// A router's connection for an application comes to the same port, with its target after the token.
+/// A router's connection for an application comes to the same port, with the line of a <see cref="RouterPass"/>.
 /// </summary>
 internal sealed class TenantEgress : IDisposable
 {
@@ -32,7 +32,7 @@ internal sealed class TenantEgress : IDisposable
     }
 
     /// <summary>Relays a connection to a <see cref="Destination.Application"/>; null refuses all.</summary>
-    public Func<string, Stream, Task>? Applications { get; set; }
+    public Func<string, IPEndPoint?, Stream, Task>? Applications { get; set; }
 
     /// <summary>A <see cref="SocketsHttpHandler.ConnectCallback"/>.</summary>
     public async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken cancellation)
@@ -99,7 +99,8 @@ internal sealed class TenantEgress : IDisposable
         using CancellationTokenSource late = new(TokenMax, _time);
         Task<string> line = await Task.WhenAny(StreamLines.ReadAsync(offer, TunnelProtocol.LineBytesMax, late.Token));
         string[] words = (line.IsCompletedSuccessfully ? await line : "").Split(' ');
-        bool hasToken = CryptographicOperations.FixedTimeEquals(TunnelProtocol.Line(words[0]), TunnelProtocol.Line(_settings.Keys.Token));
+        bool Is(string token) => CryptographicOperations.FixedTimeEquals(TunnelProtocol.Line(words[0]), TunnelProtocol.Line(token));
+        bool hasToken = Is(_settings.Keys.Token);
         if (hasToken && words.Length == 1 && _offers.Writer.TryWrite(offer))
         {
             return;
@@ -107,9 +108,10 @@ internal sealed class TenantEgress : IDisposable
 
         await using (offer)
         {
-            if (hasToken && words is [_, string target] && Applications is { } relay)
+            // A router of an earlier release has the manager's token, and names no visitor.
+            if ((hasToken || Is(RouterPass.Of(_settings.Keys.Token).Token)) && words is [_, string target, ..] && Applications is { } relay)
             {
-                await relay(target, offer);
+                await relay(target, words is [_, _, string text] && IPEndPoint.TryParse(text, out IPEndPoint? from) ? from : null, offer);
             }
         }
     }

@@ -4,6 +4,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Node.Contexts;
 using Kapell.Node.Runtime;
+using Kapell.Node.Traffic;
 using Kapell.Storage;
 
 namespace Kapell.Node.Named;
@@ -76,6 +77,7 @@ internal sealed class Teardown(NamedCluster cluster, IMachines? machines, TimePr
             if (Platform.IsLinux && Environment.IsPrivilegedProcess)
             {
                 new DnsStandby(Layout).Stop();
+                await TrafficKeeper.StopAllAsync(Layout, time, stopping);
                 Task server = NodeChoice.HasRealNode(Layout) ? NodeCleaner.StopContainersAsync(Layout, time, output, stopping)
                     : Task.CompletedTask;
                 await Task.WhenAll(server, StopWorkersAsync(graceMax: null, stopping));

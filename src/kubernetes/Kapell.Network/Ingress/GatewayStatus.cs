@@ -1,7 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Machinery;
-using Kapell.Network.ApiServers;
 using Kapell.Traffic.Gateways;
 
 namespace Kapell.Network.Ingress;
@@ -11,7 +10,7 @@ namespace Kapell.Network.Ingress;
 /// has its own entry, so servers do not overwrite each other.
 /// </summary>
 /// <param name="closed">The ports that this server could not open.</param>
-internal sealed class GatewayStatus(GatewayPlan plan, IReadOnlySet<int> closed, SharedAddresses addresses, TimeProvider time)
+internal sealed class GatewayStatus(GatewayPlan plan, IReadOnlySet<int> closed, PublishedAddresses addresses, TimeProvider time)
 {
     private const int AncestorsMax = 16;
 
@@ -100,7 +99,8 @@ internal sealed class GatewayStatus(GatewayPlan plan, IReadOnlySet<int> closed, 
             : new("Invalid", fault?.Message ?? listeners.Select(Invalid).FirstOrDefault("no listener"));
         status["conditions"] = Merge(o, o.Status, accepted,
             Condition.Of("Programmed", idle) with { Message = Signature + (idle?.Message ?? "the Gateway is served") });
-        status["addresses"] = new JsonArray([.. served.Select(static a => new JsonObject { ["type"] = "IPAddress", ["value"] = a })]);
+        status["addresses"] = new JsonArray([.. served.Select(static a =>
+            new JsonObject { ["type"] = PublishedAddresses.IsName(a) ? "Hostname" : "IPAddress", ["value"] = a })]);
         status["listeners"] = new JsonArray([.. listeners.Select(l => new JsonObject
         {
             ["name"] = l.Name, ["attachedRoutes"] = l.Accepted.Count,

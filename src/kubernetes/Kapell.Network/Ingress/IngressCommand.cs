@@ -1,15 +1,17 @@
 using System.Globalization;
 using System.Net;
+using System.Text;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Component;
 using Kapell.Network.ApiServers;
-using Kapell.Traffic.Addresses;
 using Kapell.Traffic.Annotations;
-using Kapell.Traffic.Gateways;
 using Kapell.Traffic.Ingress;
+using Kapell.Traffic.Routing;
+using Kapell.Traffic.Serving;
+using Kapell.Transport.Traffic;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Network.Ingress;
@@ -17,12 +19,15 @@ namespace Kapell.Network.Ingress;
 /// <summary><c>kapell ingress</c>: an HTTP and HTTPS reverse proxy for Ingresses of class <c>kapell</c>, and for Gateways.</summary>
 public static class IngressCommand
 {
+    private const long TableBytesMax = 256 << 20;
+
     /// <summary>Runs the proxy until <paramref name="stopping"/> is cancelled. Returns the exit code: 2 if it cannot start.</summary>
     public static Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping) =>
-        RunAsync(null, args, time, seed, logs, output, stopping);
+        RunAsync(null, null, args, time, seed, logs, output, stopping);
 
-    internal static async Task<int> RunAsync(IngressTunnel? tunnel,
+    /// <param name="process">The process that serves; null for this one.</param>
+    internal static async Task<int> RunAsync(IngressTunnel? tunnel, ITrafficProcess? process,
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("kapell ingress", "Forwards HTTP and HTTPS to services by the rules of ingresses.");
@@ -41,6 +46,11 @@ public static class IngressCommand
             "Services of type LoadBalancer get the same address, so a Gateway cannot use the port of an older one.");
         FlagValue<IReadOnlyList<string>> classes = flags.List("ingress-class", [], IngressClasses.Help, IngressClasses.FaultOf);
         FlagValue<IReadOnlyList<string>> proxies = flags.List("trusted-proxies", [], TrustedProxies.Help, TrustedProxies.FaultOf);
+        FlagValue<IReadOnlyList<string>> ranges = flags.List("cluster-ranges", [],
+            "The CIDRs of pods and Services. An ExternalName reaches them only by a Service's name.", TrustedProxies.FaultOf);
+        FlagValue<string> nodeName = flags.String("node-name", "", "This machine's node, for the Service kube-system/kapell-ingress.");
+        FlagValue<bool> accessLog = flags.Bool("access-log", false, "Print a line of JSON for each request.");
+        IngressFlags common = new(flags, "", usualMetricsAddress: "");
         flags.Examples.Add("kapell ingress --kubeconfig=/etc/kubernetes/ingress.conf --node-ip=192.0.2.10");
         return await ComponentCommand.RunAsync(flags, args, output, async () =>
         {
@@ -54,29 +64,37 @@ public static class IngressCommand
             ILogger log = logs.CreateLogger("Kapell.Network.Ingress");
             using KubeClient client = new(Kubeconfig.LoadRestConfig(kubeconfig.Value).WithUserAgent("kapell-ingress"), time, logs);
             InformerFactory informers = new(client, time, new Prng(seed), logs);
-            using IngressCertificates certificates = new(time);
             EventRecorder events = new(client, "kapell-ingress", Environment.MachineName, time, log);
-            using BackendClients clients = new(informers.For(Resources.Services).Get, time) { Tunnel = tunnel };
-            using IngressGate gate = new(tunnel?.HttpsPort ?? https.Value, clients, time);
-            IngressController? controller = null;
-            using IngressForwarder forwarder = new(clients, gate, () => controller!.Table, time);
-            TlsRouter router = new(() => controller!.Table, certificates, time) { Tunnel = tunnel };
-            controller = new(client, informers, events, certificates, node.Value, shared.Value, time, log)
+
+            // Half of the memory is for connections, and a quarter for the table. A larger table would take too long to rebuild.
+            long available = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / (tunnel is null ? 1 : 2);
+            long memory = process?.MemoryBytes ?? common.ReadMemoryBytes() ?? Math.Min(available, IngressFlags.UsualMemoryBytes);
+            long tableBytes = common.ReadMemoryBytes() is null ? Math.Min(memory / 4, TableBytesMax) : memory / 4;
+            await using IngressServer? server = process is not null ? null : new(TrafficBudget.Of(memory / 2), tunnel, time, log)
             {
-                Ports = new GatewayPorts(http.Value, https.Value, client.Config.Server.Port)
+                AccessLog = accessLog.Value ? new AccessLog(lines => output.Write(Encoding.UTF8.GetString(lines)), time) : null,
+            };
+            string? name = nodeName.Value.Length > 0 ? nodeName.Value : null;
+            IngressController controller = new(client, informers, events, node.Value, name, shared.Value, time, log)
+            {
+                Settings = new IngressSettings
                 {
-                    Reserved = [.. reserved.Value.Select(static p => int.Parse(p, CultureInfo.InvariantCulture))],
+                    Addresses = common.Addresses.Count > 0 ? common.Addresses : [address.ToString()],
+                    HttpPort = http.Value,
+                    HttpsPort = https.Value,
+                    ApiServerPort = client.Config.Server.Port,
+                    ReservedPorts = [.. reserved.Value.Select(static p => int.Parse(p, CultureInfo.InvariantCulture))],
+                    Classes = classes.Value,
+                    TrustedProxies = proxies.Value,
+                    ClusterRanges = ranges.Value,
+                    MetricsAddress = common.ReadMetricsAddress(),
                 },
-                MoreClasses = new IngressClasses(classes.Value),
+                Planner = new RoutePlanner(tableBytes, server?.Certificates ?? new IngressCertificates(time), time),
+                Outlet = server is null ? new ProcessOutlet(process!) : new LocalOutlet(server),
+                Published = common.Published,
+                OnlyAddresses = common.Addresses.Any(static a => a is "0.0.0.0" or "::") ? [] : common.Addresses,
                 Tunnel = tunnel,
                 HasLoadBalancer = balancer.Value,
-                NewPort = (number, isTls) =>
-                    new(new IPEndPoint(address, number), isTls ? certificates : null, PlainClient.Before(forwarder.HandleAsync), time)
-                    {
-                        Router = router,
-                        Clients = clients,
-                        Proxies = new TrustedProxies(proxies.Value),
-                    },
             };
             await ComponentCommand.RunPartsAsync(stopping, informers.RunAsync, events.RunAsync, controller.RunAsync);
         });

@@ -1,16 +1,14 @@
 using System.Globalization;
 using System.Net;
-using System.Text.RegularExpressions;
 using Kapell.Traffic.Addresses;
 using Kapell.Traffic.Gateways;
+using Kapell.Traffic.Patterns;
 
 namespace Kapell.Traffic.Annotations;
 
 /// <summary>Parsers for the values of annotations. Each throws a <see cref="FormatException"/> that says what it expects.</summary>
 internal static class AnnotationValue
 {
-    private static readonly TimeSpan MatchTimeout = TimeSpan.FromMilliseconds(250);
-
     /// <summary>Accepts the spellings of Go's ParseBool, in any letter case.</summary>
     public static bool Switch(string text) => text.ToLowerInvariant() switch
     {
@@ -79,13 +77,13 @@ internal static class AnnotationValue
     }
 
     /// <summary>Compiles a regular expression of PCRE or Go. A match that times out fails its request.</summary>
-    public static Regex Pattern(string text)
+    public static RoutePattern Pattern(string text)
     {
         Require(!text.Contains("[:", StringComparison.Ordinal) || !text.Contains(":]", StringComparison.Ordinal),
             "classes such as [[:alpha:]] are not supported");
         try
         {
-            return new Regex(text.Replace("(?P<", "(?<", StringComparison.Ordinal), RegexOptions.CultureInvariant, MatchTimeout);
+            return new RoutePattern(text.Replace("(?P<", "(?<", StringComparison.Ordinal));
         }
         catch (ArgumentException e)
         {

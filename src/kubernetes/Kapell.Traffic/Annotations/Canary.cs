@@ -1,4 +1,4 @@
-using System.Text.RegularExpressions;
+using Kapell.Traffic.Patterns;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Traffic.Annotations;
@@ -10,7 +10,7 @@ internal sealed record Canary
 
     public string? HeaderValue { get; init; }
 
-    public Regex? HeaderPattern { get; init; }
+    public RoutePattern? HeaderPattern { get; init; }
 
     public string? Cookie { get; init; }
 

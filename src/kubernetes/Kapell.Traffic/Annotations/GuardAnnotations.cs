@@ -1,5 +1,6 @@
 using System.Net;
 using Kapell.Machinery;
+using Kapell.Traffic.Addresses;
 using Kapell.Traffic.Steps;
 using Microsoft.AspNetCore.Http;
 
@@ -154,13 +155,19 @@ internal sealed class GuardAnnotations(IngressAnnotations into, AnnotationReader
         string server = string.Join('/', halves[0].Split('/').Take(3));
         bool hasFixedHosts = Owner.Spec.Has("rules") && !Owner.Spec.Has("defaultBackend")
             && Owner.Spec.Items("rules").All(static r => r.Text("host") is [not '*', ..]);
-        foreach (string variable in RequestText.VariablesIn(halves[0]))
+        foreach (string variable in RequestText.VariablesIn(halves[0]).Distinct())
         {
             AnnotationValue.Require(variable != "host" || hasFixedHosts,
                 "a client could choose the server by $host; give every rule a host without a wildcard");
             bool isOneSegment = variable == "escaped_request_uri" && !server.Contains(variable, StringComparison.Ordinal);
             AnnotationValue.Require(variable is "host" or "scheme" || isOneSegment,
                 $"a client could choose the server or path by ${variable}; use it in the query");
+        }
+
+        // The traffic process gets only the Services that were asked for, and needs this one's address.
+        if (ServiceName.Parse(server.Split('/', '@')[^1].Split(':')[0].ToLowerInvariant()) is { } service)
+        {
+            into.Sources.Service(service);
         }
 
         return RequestText.ParseUrl(string.Join('?', halves));

@@ -1,5 +1,6 @@
 using Kapell.Base;
 using Kapell.Machinery;
+using Kapell.Traffic.Gateways;
 using Kapell.Traffic.Steps;
 
 namespace Kapell.Traffic.Annotations;
@@ -11,8 +12,18 @@ namespace Kapell.Traffic.Annotations;
 internal sealed class IngressAnnotations
 {
     public const string Nginx = "nginx.ingress.kubernetes.io/", Traefik = "traefik.ingress.kubernetes.io/";
+
+    /// <summary>The field of a refused Ingress's stand-in that sets <see cref="IngressGuard.ClosesHost"/>.</summary>
+    public const string ClosesHostField = "kapellClosesHost";
+
+    /// <summary>ingress-nginx has about 130 annotations. Each one that is unknown is compared with all guards.</summary>
+    private const int CountMax = 256;
+
+    private const int StepsMax = 512, MessagesMax = 64, MessageLengthMax = 1024;
     private readonly SortedDictionary<string, string> _unread = new(StringComparer.Ordinal);
     private readonly bool _isService;
+    private HashSet<string>? _tlsHosts;
+    private int _count;
 
     private IngressAnnotations(KubeObject owner, AnnotationSources sources, bool isService)
     {
@@ -49,22 +60,57 @@ internal sealed class IngressAnnotations
 
     public static IngressAnnotations OfIngress(KubeObject ingress, AnnotationSources sources)
     {
-        IngressAnnotations read = new(ingress, sources, isService: false);
+        if (sources.Read.TryGetValue(ingress, out IngressAnnotations? read))
+        {
+            return read;
+        }
+
+        read = sources.Read[ingress] = new IngressAnnotations(ingress, sources, isService: false);
         read.ReadGuards();
         NginxAnnotations.Read(read);
         TraefikAnnotations.ReadRouter(read);
         TraefikAnnotations.ReadService(read);
         read.JudgeUnread();
+        if (read.Guard.Steps.Count > StepsMax)
+        {
+            read.Guard.Steps.Clear();
+            read.Guard.Faults.Add($"its annotations and Middlewares set more than {StepsMax} headers and other steps; remove some");
+        }
+
+        if (Fault.OfRefused(ingress) is { } refusal)
+        {
+            read.Guard.Faults.Add(refusal.Message);
+            read.Guard.ClosesHost = ingress.Root.Bool(ClosesHostField);
+        }
+
         return read;
     }
 
     public static IngressAnnotations OfService(KubeObject service, AnnotationSources sources)
     {
-        IngressAnnotations read = new(service, sources, isService: true);
+        if (sources.Read.TryGetValue(service, out IngressAnnotations? read))
+        {
+            return read;
+        }
+
+        read = sources.Read[service] = new IngressAnnotations(service, sources, isService: true);
+        if (sources.ClosedServices.Contains(service.Key))
+        {
+            read.Guard.Faults.Add($"an Ingress that may restrict access to the Service {service.Name} is not served; see its events");
+        }
+
         read.ReadGuards();
         TraefikAnnotations.ReadService(read);
         read.JudgeUnread();
         return read;
+    }
+
+    /// <summary>True if <c>spec.tls</c> has a certificate for some host that a rule's host matches.</summary>
+    public bool NamesInTls(string host)
+    {
+        _tlsHosts ??= [.. Owner.Spec.Items("tls").SelectMany(static t => t.Items("hosts").Select(h => h.ToString()).DefaultIfEmpty(""))];
+        return host is "" or ['*', ..] ? _tlsHosts.Any(name => Hostnames.Intersect(name, host) is not null)
+            : _tlsHosts.Overlaps(Hostnames.Covering(host));
     }
 
     /// <summary>Returns a reader for which an invalid value closes the routes.</summary>
@@ -74,12 +120,20 @@ internal sealed class IngressAnnotations
     public AnnotationReader Lenient(string prefix) => new(_unread, prefix, (key, problem) => Warn(key, "has no effect: " + problem));
 
     /// <param name="predicate">Continues the sentence whose subject is the annotation.</param>
-    public void Warn(string key, string predicate) => Warnings.Add($"{Subject(key)} {predicate}");
+    public void Warn(string key, string predicate) => Note(Warnings, $"{Subject(key)} {predicate}");
 
     public void Close(string key, string problem)
     {
-        Guard.Faults.Add($"{Subject(key)}: {problem}");
+        Note(Guard.Faults, $"{Subject(key)}: {problem}");
         Guard.ClosesHost |= ForeignAnnotations.IsHostWide(NameOf(key));
+    }
+
+    private static void Note(List<string> messages, string message)
+    {
+        if (messages.Count < MessagesMax)
+        {
+            messages.Add(message.Length > MessageLengthMax ? message[..MessageLengthMax] : message);
+        }
     }
 
     private static string PrefixOf(string key) => key[..(key.IndexOf('/', StringComparison.Ordinal) + 1)];
@@ -94,6 +148,17 @@ internal sealed class IngressAnnotations
         bool isRelevant = ForeignAnnotations.IsOfController(key) || (!_isService && ForeignAnnotations.SoundsLikeGuard(key));
         if (!isRelevant || KnownAnnotations.IsFulfilled(NameOf(key), value))
         {
+            return;
+        }
+
+        if (++_count > CountMax)
+        {
+            Guard.ClosesHost |= ForeignAnnotations.IsHostWide(NameOf(key));
+            if (_count == CountMax + 1)
+            {
+                Close(key, $"only {CountMax} annotations of ingress controllers are read, and the others may restrict access; remove some");
+            }
+
             return;
         }
 

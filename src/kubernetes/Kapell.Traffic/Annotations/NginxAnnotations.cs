@@ -7,6 +7,7 @@ namespace Kapell.Traffic.Annotations;
 internal static class NginxAnnotations
 {
     private const int UsualBodyBytes = 1 << 20, UsualTimeoutSeconds = 60, TimeoutSecondsMax = 30 * 86400, UsualWeightTotal = 100;
+    private const int GroupsMax = 16;
     private const string UsualCorsHeaders =
         "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization";
 
@@ -100,6 +101,7 @@ internal static class NginxAnnotations
         AnnotationValue.Require(text is ['/' or '$', ..] || IngressTuning.IsUrl(text), "must be a path or an HTTP URL");
         AnnotationValue.Require(RequestText.VariablesIn(text).All(static name => char.IsAsciiDigit(name[0])),
             "of the variables, only $1 to $9 are supported");
+        AnnotationValue.Require(text.AsSpan().Count('$') <= GroupsMax, $"must name at most {GroupsMax} groups");
         return AnnotationValue.Word(text);
     }
 

@@ -7,6 +7,7 @@ namespace Kapell.Traffic.Annotations;
 /// <summary>A snippet of nginx's configuration that only sets headers. Any unknown directive may restrict access, and is refused.</summary>
 internal sealed partial class NginxSnippet
 {
+    private const int NameLengthMax = 64;
     private readonly Dictionary<string, RequestText> _variables = [];
     private readonly List<string> _ignored = [];
 
@@ -22,7 +23,7 @@ internal sealed partial class NginxSnippet
     public static NginxSnippet? Read(IngressAnnotations into, AnnotationReader annotations, string name) => annotations.Read(name, text =>
     {
         NginxSnippet snippet = new();
-        foreach (string[] directive in Directives(text).OrderBy(static d => d[0] != "auth_request_set"))
+        foreach (string[] directive in snippet.Directives(text).OrderBy(static d => d[0] != "auth_request_set"))
         {
             snippet.Take(directive);
         }
@@ -35,25 +36,57 @@ internal sealed partial class NginxSnippet
         return snippet;
     });
 
-    private static List<string[]> Directives(string text)
+    /// <summary>True if a directive only says what is cached, or for how long.</summary>
+    private static bool TunesCaching(string[] directive) => directive switch
+    {
+        ["add_header" or "proxy_hide_header", var header, ..] => CacheHeader().IsMatch(header),
+        ["more_set_headers" or "more_clear_headers", .. var lines] => lines.All(CacheHeader().IsMatch),
+        ["set", var variable, _] => variable.Contains("cache", StringComparison.OrdinalIgnoreCase),
+        _ => IsTuning(directive[0]),
+    };
+
+    private static bool IsTuning(string name) => name.Length <= NameLengthMax && Tuning().IsMatch(name);
+
+    /// <summary>Lists the directives outside of blocks. A block is ignored if it only tunes caching, and refused otherwise.</summary>
+    private List<string[]> Directives(string text)
     {
         List<string[]> directives = [];
         List<string> words = [];
+        Stack<(string Name, int TunedBefore)> blocks = [];
+        int tuned = 0;
         foreach (Match token in Token().Matches(text))
         {
-            AnnotationValue.Require(!token.Groups["other"].Success, Refusal(words.FirstOrDefault() ?? token.Value));
             if (token.Groups["word"] is { Success: true } word)
             {
                 words.Add(Escape().Replace(word.Value, "$1"));
+                continue;
             }
-            else if (token.Value == ";" && words.Count > 0)
+
+            switch (token.Value, words)
             {
-                directives.Add([.. words]);
-                words.Clear();
+                case (['#', ..], _) or (";", []):
+                    continue;
+                case (";", _) when blocks.Count == 0:
+                    directives.Add([.. words]);
+                    break;
+                case (";", _) when TunesCaching([.. words]):
+                    tuned++;
+                    break;
+                case ("{", ["if" or "location", ..]):
+                    blocks.Push((words[0], tuned));
+                    break;
+                case ("}", []) when blocks.Count > 0 && blocks.Peek().TunedBefore < tuned: // An empty location hides its path.
+                    _ignored.Add(blocks.Pop().Name);
+                    break;
+                default:
+                    throw new FormatException(Refusal(blocks.Count > 0 ? blocks.Peek().Name : words.FirstOrDefault() ?? token.Value));
             }
+
+            words.Clear();
         }
 
         AnnotationValue.Require(words.Count == 0, "its last directive has no semicolon");
+        AnnotationValue.Require(blocks.Count == 0, "its last block has no closing brace");
         return directives;
     }
 
@@ -70,6 +103,9 @@ internal sealed partial class NginxSnippet
             case ["proxy_set_header", var name, _] when name.ToLowerInvariant() is "upgrade" or "connection" or "content-length":
             case ["proxy_http_version", "1.1"] or ["proxy_buffering" or "proxy_request_buffering" or "proxy_redirect", "off"]:
                 break; // The ingress streams, upgrades and frames requests by itself.
+            case ["add_header" or "more_set_headers", ..] when TunesCaching(directive) && directive.Any(CacheVariable().IsMatch):
+                _ignored.Add(directive[0]);
+                break;
             case ["proxy_set_header" or "grpc_set_header", var name, var value]:
                 RequestHeaders.Add(new RequestHeader(AnnotationValue.Header(name), RequestText.Parse(value, _variables)));
                 break;
@@ -93,7 +129,7 @@ internal sealed partial class NginxSnippet
                 _variables[variable] = RequestText.OfAdmission(value);
                 break;
             default:
-                AnnotationValue.Require(Tuning().IsMatch(directive[0]), Refusal(directive[0]));
+                AnnotationValue.Require(TunesCaching(directive), Refusal(directive[0]));
                 _ignored.Add(directive[0]);
                 break;
         }
@@ -115,10 +151,18 @@ internal sealed partial class NginxSnippet
     [GeneratedRegex("""\\(["'\\])""")]
     private static partial Regex Escape();
 
+    [GeneratedRegex(@"^([\w-]{0,32}cache[\w-]{0,32}|expires|pragma|vary|etag|last-modified|surrogate-control)(:|$)",
+        RegexOptions.IgnoreCase)]
+    private static partial Regex CacheHeader();
+
+    [GeneratedRegex(@"\$\{?(\w{0,32}cache|date_gmt)")]
+    private static partial Regex CacheVariable();
+
     [GeneratedRegex("""
         ^( gzip\w* | brotli\w* | \w+_timeout | \w*buffer\w* | proxy_(no_)?cache\w* | proxy_(http_version|redirect|max_temp_file_size)
          | proxy_cookie_\w+ | proxy_pass_header | client_max_body_size | expires | etag | server_tokens | chunked_transfer_encoding
-         | access_log | underscores_in_headers | ignore_invalid_headers | sub_filter\w* | charset | tcp_no\w+ )$
+         | access_log | underscores_in_headers | ignore_invalid_headers | sub_filter\w* | charset | tcp_no\w+
+         | proxy_ignore_headers | if_modified_since | open_file_cache\w* | log_not_found | proxy_force_ranges | slice )$
         """, RegexOptions.IgnorePatternWhitespace)]
     private static partial Regex Tuning();
 }

@@ -15,7 +15,8 @@ internal static class TraefikAnnotations
         }
 
         TraefikMiddlewares middlewares = new(into);
-        foreach (string reference in into.Strict(IngressAnnotations.Traefik).Read("router.middlewares", AnnotationValue.List) ?? [])
+        string[] references = into.Strict(IngressAnnotations.Traefik).Read("router.middlewares", AnnotationValue.List) ?? [];
+        foreach (string reference in references.Take(TraefikMiddlewares.CountMax + 1)) // one too many closes the routes
         {
             middlewares.Add(reference);
         }

@@ -1,7 +1,9 @@
 using System.Text.Json;
-using System.Text.RegularExpressions;
 using Kapell.Base;
 using Kapell.Machinery;
+using Kapell.Traffic.Addresses;
+using Kapell.Traffic.Gateways;
+using Kapell.Traffic.Patterns;
 using Kapell.Traffic.Steps;
 using Microsoft.AspNetCore.Http;
 
@@ -12,7 +14,7 @@ internal sealed class TraefikMiddlewares(IngressAnnotations into)
 {
     public const string Group = "traefik.io", Version = "v1alpha1";
     private const string Key = IngressAnnotations.Traefik + "router.middlewares", Provider = "@kubernetescrd";
-    private const int CountMax = 64;
+    public const int CountMax = 64;
     private int _count;
 
     /// <summary>Adds a Middleware's steps, or closes the routes.</summary>
@@ -27,6 +29,16 @@ internal sealed class TraefikMiddlewares(IngressAnnotations into)
         {
             into.Close(Key, $"{reference}: {e.Message}");
         }
+    }
+
+    /// <summary>Returns Traefik's name for a Middleware. It is ambiguous: <c>a-b/c</c> and <c>a/b-c</c> have the same.</summary>
+    public static string ReferenceTo(KubeObject middleware) => ReferenceTo(middleware.Namespace, middleware.Name);
+
+    /// <summary>Returns the <see cref="AnnotationSources.Middlewares"/> for a fixed list.</summary>
+    public static Func<string, IEnumerable<KubeObject>> Among(IEnumerable<KubeObject> middlewares)
+    {
+        ILookup<string, KubeObject> byReference = middlewares.ToLookup(ReferenceTo);
+        return reference => byReference[reference];
     }
 
     private static string ReferenceTo(string space, string name) => $"{space}-{name.Replace('.', '-')}{Provider}";
@@ -46,18 +58,39 @@ internal sealed class TraefikMiddlewares(IngressAnnotations into)
         return new AddressList(AnnotationValue.Ranges(string.Join(',', fields.List("sourceRange"))), Allows: true);
     }
 
-    private KubeObject Find(string reference)
+    /// <summary>Drops the Middlewares with which a neighbour could take, or spoil, the place of the one that is meant.</summary>
+    private static KubeObject[] Meant(KubeObject[] found, string reference, string own)
+    {
+        if (Array.FindAll(found, m => m.Namespace == own) is [_, ..] owned)
+        {
+            return owned;
+        }
+
+        if (reference.StartsWith(own + "-", StringComparison.Ordinal))
+        {
+            found = Array.FindAll(found, m => m.Namespace.Length > own.Length);
+        }
+
+        // Age alone would let an impostor win once the original is created anew.
+        bool IsFirst(KubeObject one) => found.All(other => other == one || (other.Namespace.Length < one.Namespace.Length
+            && string.CompareOrdinal(GatewayInput.Created(one), GatewayInput.Created(other)) <= 0));
+        return Array.Find(found, IsFirst) is { } first ? [first] : found;
+    }
+
+    /// <param name="space">The Middleware's namespace, if the reference comes with one.</param>
+    private KubeObject Find(string reference, string? space = null)
     {
         AnnotationValue.Require(++_count <= CountMax, $"the chains form a loop, or have more than {CountMax} Middlewares");
         AnnotationValue.Require(reference.EndsWith(Provider, StringComparison.Ordinal),
             $"only Middleware objects are read; name one as NAMESPACE-NAME{Provider}");
-        KubeObject[] found = [.. into.Sources.Middlewares.Where(m => ReferenceTo(m.Namespace, m.Name) == reference)];
+        KubeObject[] found = [.. into.Sources.Middlewares(reference)];
+        found = space is null ? Meant(found, reference, into.Owner.Namespace) : Array.FindAll(found, m => m.Namespace == space);
         AnnotationValue.Require(found.Length > 0, $"there is no such Middleware of {Group}/{Version}");
 
         // A Middleware can hold a token for the backend, so sharing it between tenants needs the administrator's consent.
         found = Array.FindAll(found, m => m.Namespace == into.Owner.Namespace || into.Sources.Classes.HasTraefik);
         AnnotationValue.Require(found.Length > 0, "a Middleware of another namespace needs --ingress-class traefik");
-        AnnotationValue.Require(found.Length == 1, "this name fits the Middlewares of several namespaces; rename one");
+        AnnotationValue.Require(found.Length == 1, "this name fits the Middlewares of several namespaces; rename one, or use a chain");
         return found[0];
     }
 
@@ -91,7 +124,7 @@ internal sealed class TraefikMiddlewares(IngressAnnotations into)
                 {
                     string name = link.Text("name");
                     string space = link.Text("namespace") is { Length: > 0 } other ? other : middleware.Namespace;
-                    Translate(Find(name.Contains('@') ? name : ReferenceTo(space, name)));
+                    Translate(name.Contains('@') ? Find(name) : Find(ReferenceTo(space, name), space));
                 }
 
                 break;
@@ -118,7 +151,7 @@ internal sealed class TraefikMiddlewares(IngressAnnotations into)
     private RequestStep StepOf(string kind, MiddlewareFields fields, KubeObject middleware)
     {
         string Word(string name) => AnnotationValue.Word(fields.Required(name));
-        Regex Pattern() => AnnotationValue.Pattern(fields.Required("regex"));
+        RoutePattern Pattern() => AnnotationValue.Pattern(fields.Required("regex"));
         return kind switch
         {
             "redirectScheme" => RedirectScheme(fields),
@@ -177,6 +210,11 @@ internal sealed class TraefikMiddlewares(IngressAnnotations into)
         if (url.Host.Split('.') is [var name, var space] && into.Sources.Service(new ObjectKey(space, name)) is not null)
         {
             url = new UriBuilder(url) { Host = url.Host + ".svc" }.Uri;
+        }
+
+        if (ServiceName.Parse(url.Host) is { } service)
+        {
+            into.Sources.Service(service); // The traffic process gets only the Services that were asked for.
         }
 
         string[] vouched = Array.ConvertAll(fields.List("authResponseHeaders"), AnnotationValue.Header);

@@ -8,6 +8,12 @@ namespace Kapell.Traffic.Gateways;
 /// <param name="Reason">The condition's reason, from the Gateway API where it defines one.</param>
 internal sealed record Fault(string Reason, string Message)
 {
+    /// <summary>The field that marks the stand-in of a refused object, and has the reason.</summary>
+    public const string RefusalField = "kapellRefusal";
+
+    public static Fault? OfRefused(KubeObject item) =>
+        item.Root.Has(RefusalField) ? new Fault("UnsupportedValue", item.Root.Text(RefusalField)) : null;
+
     public static Fault Unsupported(string what) =>
         new("UnsupportedValue", $"{what} is not supported: remove it, or use a controller that supports it");
 

@@ -23,7 +23,7 @@ internal sealed class GatewayPlan
         List<(string Created, Action Claim)> claims = [];
         foreach (KubeObject gateway in input["Gateway"].Where(g => Classes.ContainsKey(g.Spec.Text("gatewayClassName"))))
         {
-            Fault? fault = Classes[gateway.Spec.Text("gatewayClassName")] ?? FaultOf(gateway.Spec);
+            Fault? fault = Classes[gateway.Spec.Text("gatewayClassName")] ?? Fault.OfRefused(gateway) ?? FaultOf(gateway.Spec);
             Listener[] listeners = [.. gateway.Spec.Items("listeners").Select(l => new Listener(gateway, l, fault, input))];
             Gateways.Add(gateway.Key, (gateway, fault, listeners));
             claims.Add((GatewayInput.Created(gateway), () => Array.ForEach(listeners, Open)));

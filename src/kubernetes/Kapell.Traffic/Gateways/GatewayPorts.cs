@@ -12,13 +12,13 @@ internal sealed record GatewayPorts(int Http, int Https, int ApiServer)
     public IReadOnlyList<int> Reserved { get; init; } = [];
 
     /// <summary>The LoadBalancer Services that are served at the servers' addresses, by TCP port.</summary>
-    public ILookup<int, KubeObject>? Balanced { get; init; }
+    public Func<int, IEnumerable<KubeObject>> Balanced { get; init; } = static _ => [];
 
     public bool IsOfIngresses(int port) => port == Http || port == Https;
 
     /// <returns>Null if a listener of the Gateway may use the port.</returns>
     public string? WhyUnavailable(int port, KubeObject gateway) => IsReserved(port) ? $"port {port} is reserved for the cluster"
-        : Balanced?[port].FirstOrDefault(s => string.CompareOrdinal(GatewayInput.Created(s), GatewayInput.Created(gateway)) <= 0) is { } old
+        : Balanced(port).FirstOrDefault(s => string.CompareOrdinal(GatewayInput.Created(s), GatewayInput.Created(gateway)) <= 0) is { } old
             ? $"port {port} belongs to the older LoadBalancer Service {old.Key}" : null;
 
     /// <summary>True for the system's ports and those of etcd, the API server, the other components and NodePort Services.</summary>

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using Kapell.Machinery;
+using Kapell.Traffic.Patterns;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.WebUtilities;
 
@@ -35,7 +36,10 @@ internal sealed class RouteMatch
 
     public bool IsExact { get; }
 
-    public Regex? Pattern { get; }
+    public RoutePattern? Pattern { get; }
+
+    /// <summary>True if the path, a header or a parameter is matched by a regular expression.</summary>
+    public bool HasPattern { get; private set; }
 
     /// <summary>Higher for the match that wins: by path, then by method, number of headers and number of query parameters.</summary>
     public (int Path, int Others) Rank { get; }
@@ -110,13 +114,15 @@ internal sealed class RouteMatch
         return type == "Exact" ? value.Equals : Compile(type, value) is { } pattern ? pattern.IsMatch : static _ => true;
     }
 
-    // Without backtracking, as in RE2, a tenant's pattern takes linear time.
-    private Regex? Compile(string type, string pattern)
+    private RoutePattern? Compile(string type, string pattern)
     {
         try
         {
             Fault ??= type == "RegularExpression" ? null : Fault.Unsupported("the match type " + type);
-            return new Regex($@"\A(?:{pattern})\z", RegexOptions.NonBacktracking | RegexOptions.CultureInvariant);
+            RoutePattern compiled = new($@"\A(?:{pattern})\z");
+            compiled.Linear(); // As in RE2, a pattern that needs backtracking is refused.
+            HasPattern = true;
+            return compiled;
         }
         catch (Exception e) when (e is ArgumentException or NotSupportedException)
         {

@@ -17,7 +17,7 @@ internal sealed partial class RouteRule
         string[] timeouts = [.. rule.TextMap("timeouts").Values];
         Timeout = timeouts.Where(static t => Duration().IsMatch(t)).Select(GoDuration.Parse).Where(static t => t > TimeSpan.Zero)
             .Min(static t => (TimeSpan?)TimeSpan.FromDays(Math.Min(t.TotalDays, 30)));
-        Fault = Fault.OfFields(route.Spec, "parentRefs", "hostnames", "rules", "useDefaultGateways")
+        Fault = Fault.OfRefused(route) ?? Fault.OfFields(route.Spec, "parentRefs", "hostnames", "rules", "useDefaultGateways")
             ?? Fault.OfFields(rule, "name", "matches", "filters", "backendRefs", "timeouts")
             ?? Fault.OfFields(rule.Get("timeouts"), "request", "backendRequest")
             ?? (timeouts.All(Duration().IsMatch) ? null : Fault.Unsupported("this form of a timeout")) ?? Filters.Fault

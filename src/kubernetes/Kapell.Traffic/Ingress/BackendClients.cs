@@ -5,6 +5,7 @@ using System.Net.Sockets;
 using System.Text;
 using Kapell.Base;
 using Kapell.Machinery;
+using Kapell.Traffic.Addresses;
 using Kapell.Traffic.Gateways;
 using Kapell.Transport.Polling;
 
@@ -20,8 +21,9 @@ internal sealed class BackendClients : IDisposable
     public BackendClients(Func<ObjectKey, KubeObject?> services, TimeProvider time)
     {
         (_services, Sockets) = (services, new PolledSockets(time));
-        (Pods, ExternalNames, Authentication) =
-            (Create(ConnectToPodAsync, verifies: false), Create(ConnectAsync, verifies: false), Create(ConnectAsync, verifies: true));
+        Pods = Create(ConnectToPodAsync, verifies: false);
+        ExternalNames = Create((context, cancellation) => ConnectAsync(context, ClusterRanges, cancellation), verifies: false);
+        Authentication = Create((context, cancellation) => ConnectAsync(context, [], cancellation), verifies: true);
     }
 
     public PolledSockets Sockets { get; }
@@ -36,8 +38,8 @@ internal sealed class BackendClients : IDisposable
     /// <summary>For the servers that <c>auth-url</c> names. Their certificates are verified.</summary>
     public HttpMessageInvoker Authentication { get; }
 
-    /// <summary>Returns the Service that a name such as <c>web.shop.svc.cluster.local</c> stands for; null for other names.</summary>
-    public static ObjectKey? ServiceOf(string host) => host.Split('.') is [var name, var space, "svc", ..] ? new(space, name) : null;
+    /// <summary>The addresses of pods and Services. An ExternalName for one would lead around the guards of its owner.</summary>
+    public IPNetwork[] ClusterRanges { get; set; } = [];
 
     public HttpMessageInvoker For(IngressBackend backend, EndPoint endpoint)
     {
@@ -91,11 +93,11 @@ internal sealed class BackendClients : IDisposable
     }
 
     // The ingress runs in the machine's network, so a tenant's name must not lead to its loopback ports or to a cloud's metadata.
-    private static bool IsLocal(IPAddress address)
+    private static bool IsClosed(IPAddress address, IPNetwork[] closed)
     {
         address = address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address;
         return IPAddress.IsLoopback(address) || address.IsIPv6LinkLocal || address.Equals(IPAddress.IPv6Any)
-            || address.GetAddressBytes() is [0, _, _, _] or [169, 254, _, _];
+            || address.GetAddressBytes() is [0, _, _, _] or [169, 254, _, _] || closed.Any(range => range.Contains(address));
     }
 
     // A TLS client builds the server's certificate chain, which may block, so it stays off the polling threads.
@@ -107,18 +109,18 @@ internal sealed class BackendClients : IDisposable
             : OpenAsync([pod.Address], pod.Port, cancellation);
     }
 
-    private async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken cancellation)
+    private async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, IPNetwork[] closed, CancellationToken cancellation)
     {
         string host = context.DnsEndPoint.Host.Trim('[', ']');
-        if (Tunnel is not null && ServiceOf(host) is null)
+        if (Tunnel is not null && ServiceName.Parse(host) is null)
         {
             throw new HttpRequestException($"{host} is no Service, and a hosted cluster's ingress reaches nothing else");
         }
 
-        IPAddress[] addresses = ServiceOf(host) is { } key
+        IPAddress[] addresses = ServiceName.Parse(host) is { } key
             ? IPAddress.TryParse(_services(key)?.Spec.Text("clusterIP"), out IPAddress? ofService) ? [ofService] : []
             : [.. (IPAddress.TryParse(host, out IPAddress? given) ? [given]
-                : await System.Net.Dns.GetHostAddressesAsync(host, cancellation)).Where(static a => !IsLocal(a))];
+                : await System.Net.Dns.GetHostAddressesAsync(host, cancellation)).Where(a => !IsClosed(a, closed))];
         if (addresses.Length == 0)
         {
             throw new HttpRequestException($"{host} has no address that the ingress may use");

@@ -1,11 +1,11 @@
 using System.Net;
 using System.Runtime.CompilerServices;
 using System.Text.Json;
-using System.Text.RegularExpressions;
 using Kapell.Core.Services;
 using Kapell.Machinery;
 using Kapell.Traffic.Annotations;
 using Kapell.Traffic.Gateways;
+using Kapell.Traffic.Patterns;
 using Kapell.Traffic.Steps;
 using Microsoft.AspNetCore.Http;
 
@@ -15,8 +15,8 @@ namespace Kapell.Traffic.Ingress;
 /// <param name="WhyNone">The body of the response that is sent if the endpoint list is empty.</param>
 internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> Endpoints)
 {
-    // Boxed, so that the copies that a request makes of this record share the counter.
-    private readonly StrongBox<ulong> _turn = new();
+    /// <summary>The rule's count of requests. Boxed, so that the copies that a request makes of this record share it.</summary>
+    public StrongBox<ulong> Turn { get; init; } = new();
 
     /// <summary>The guards that the request must pass.</summary>
     public IReadOnlyList<IngressGuard> Guards { get; init; } = [];
@@ -24,9 +24,12 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
     public IngressTuning Tuning { get; init; } = IngressTuning.None;
 
     /// <summary>The rule's path, if it is a regular expression.</summary>
-    public Regex? Pattern { get; init; }
+    public RoutePattern? Pattern { get; init; }
 
     public CanarySplit? Canary { get; init; }
+
+    /// <summary>True if choosing this backend, or its path, runs a regular expression.</summary>
+    public bool HasPattern => Pattern is not null || Canary?.HasPattern == true || Match?.HasPattern == true;
 
     public string AppProtocol { get; init; } = "";
 
@@ -38,8 +41,13 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
 
     public ObjectKey Service { get; init; }
 
-    /// <summary>The Ingress whose rule leads here; null for a route or a redirect.</summary>
+    /// <summary>The Ingress or route whose rule leads here; null for a redirect that an annotation adds.</summary>
     public KubeObject? Owner { get; init; }
+
+    /// <summary>The namespace that pays for the requests, and the object within it.</summary>
+    public string Tenant => Owner?.Namespace ?? "";
+
+    public string Site => Owner is { Uid: [_, ..] uid } ? uid : "no route";
 
     /// <summary>The requests that the rule covers, and its own guards.</summary>
     public GuardedRoute? Scope { get; init; }
@@ -77,7 +85,7 @@ internal sealed record IngressBackend(string WhyNone, IReadOnlyList<EndPoint> En
     public int NextEndpoint(ulong edition)
     {
         ulong start = (ulong)PathRule.Spread(edition, (ulong)Endpoints.Count);
-        return (int)((start + Interlocked.Increment(ref _turn.Value)) % (ulong)Endpoints.Count);
+        return (int)((start + Interlocked.Increment(ref Turn.Value)) % (ulong)Endpoints.Count);
     }
 
     /// <summary>Returns an endpoint's URL. With a BackendTLSPolicy it is plain: the connection does the handshake.</summary>

@@ -32,8 +32,17 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         {
             foreach (JsonElement tls in ingress.Spec.Items("tls"))
             {
-                if (secrets(new ObjectKey(ingress.Namespace, tls.Text("secretName"))) is { } secret
-                    && Read(secret, named) is { } certificate)
+                if (secrets(new ObjectKey(ingress.Namespace, tls.Text("secretName"))) is not { } secret)
+                {
+                    continue;
+                }
+
+                if (Read(secret, named) is not { } certificate)
+                {
+                    refused.Add((ingress, $"the Secret {secret.Name} cannot be served, so its hosts get the default certificate: tls.crt "
+                        + "and tls.key must be a pair for signatures, of ECDSA or of RSA up to 8,192 bits"));
+                }
+                else
                 {
                     all.Add((certificate, ingress));
                     foreach (string host in tls.Items("hosts").Select(static h => h.ToString())
@@ -92,23 +101,21 @@ internal sealed class IngressCertificates(TimeProvider time) : IDisposable
         List<(SslStreamCertificateContext Certificate, KubeObject Ingress)> all)
     {
         Dictionary<string, (SslStreamCertificateContext, KubeObject)> subjects = new(StringComparer.OrdinalIgnoreCase);
-        foreach ((SslStreamCertificateContext certificate, KubeObject ingress) in all)
+        var named = all.Distinct().SelectMany(static c => NamesIn(c.Certificate.TargetCertificate), static (c, name) => (Name: name, Of: c))
+            .ToList();
+        foreach (var ingress in named.Index().GroupBy(static n => n.Item.Of.Ingress))
         {
-            string[] names = NamesIn(certificate.TargetCertificate);
-            foreach (string host in ingress.Spec.Items("rules").Select(static rule => rule.Text("host")))
+            var own = ingress.DistinctBy(static n => n.Item.Name, subjects.Comparer).ToLookup(static n => n.Item.Name, subjects.Comparer);
+            foreach (string host in ingress.Key.Spec.Items("rules").Select(static rule => rule.Text("host")))
             {
-                if (Hostnames.Covering(host).Take(2).Intersect(names, StringComparer.OrdinalIgnoreCase).Any())
+                foreach (var fitting in Hostnames.Covering(host).Take(2).SelectMany(name => own[name]).OrderBy(static n => n.Index))
                 {
-                    subjects.TryAdd(host, (certificate, ingress));
+                    subjects.TryAdd(host, fitting.Item.Of);
                 }
             }
         }
 
-        foreach ((SslStreamCertificateContext certificate, KubeObject ingress) in all)
-        {
-            Array.ForEach(NamesIn(certificate.TargetCertificate), name => subjects.TryAdd(name, (certificate, ingress)));
-        }
-
+        named.ForEach(n => subjects.TryAdd(n.Name, n.Of));
         return subjects;
     }
 

@@ -37,7 +37,9 @@ internal static class IngressCheck
         AnnotationSources sources = new(key => services[key].FirstOrDefault(), secret)
         {
             Classes = new IngressClasses(assumed),
-            Middlewares = [.. byKind[($"{TraefikMiddlewares.Group}/{TraefikMiddlewares.Version}", "Middleware")].DistinctBy(m => m.Key)],
+            Middlewares = TraefikMiddlewares.Among(
+                byKind[($"{TraefikMiddlewares.Group}/{TraefikMiddlewares.Version}", "Middleware")].DistinctBy(m => m.Key)),
+            Policies = space => byKind[("networking.k8s.io/v1", "NetworkPolicy")].Where(policy => policy.Namespace == space),
         };
         IngressTable table = new(ingresses, static (_, _) => new IngressBackend("", []), sources);
         return [.. found, .. table.Events.Select(static e => (e.Ingress, e.Message))];

@@ -2,8 +2,9 @@ using System.Net;
 using System.Net.Http.Headers;
 using Kapell.Traffic.Annotations;
 using Kapell.Traffic.Gateways;
+using Kapell.Traffic.Patterns;
 using Kapell.Traffic.Steps;
-using Kapell.Transport.Polling;
+using Kapell.Transport.Traffic;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.DependencyInjection;
@@ -17,6 +18,11 @@ namespace Kapell.Traffic.Ingress;
 internal sealed class IngressForwarder : IDisposable
 {
     public const int TriesMax = 3;
+
+    /// <summary>The memory of a request with its backend's connection, beside the head and the buffers of the bodies.</summary>
+    private const int RequestBytes = 24 << 10;
+
+    private const string UpgradeInsecure = "Upgrade-Insecure-Requests";
     private static readonly TimeSpan RequestIdleTimeout = TimeSpan.FromMinutes(5), StreamIdleTimeout = TimeSpan.FromDays(1);
     private static readonly UriCreationOptions Verbatim = new() { DangerousDisablePathAndQueryCanonicalization = true };
     private static readonly Answer Ambiguous =
@@ -36,19 +42,89 @@ internal sealed class IngressForwarder : IDisposable
         _forwarder = _yarp.GetRequiredService<IHttpForwarder>();
     }
 
+    public TrafficBudget Budget { get; init; } = new(long.MaxValue, long.MaxValue);
+
+    /// <summary>Gets each request after its response, with its backend if a rule took it, and its duration.</summary>
+    public Action<HttpContext, IngressBackend?, TimeSpan>? Finished { get; init; }
+
     public async Task HandleAsync(HttpContext context)
     {
-        ConnectionHeader.RemoveNamed(context.Request.Headers);
-        IngressTable table = _table();
-        if (table.HasPatterns(context.Request))
+        long began = _time.GetTimestamp();
+        IngressBackend? backend = null;
+        try
         {
-            await PolledSockets.LeaveLoop();
+            IngressTable table = _table();
+            ProxyHops hops = ProxyHops.Of(context.Request, table.Cluster);
+            ConnectionHeader.RemoveNamed(context.Request.Headers);
+            SentTarget sent = SentTarget.Of(context);
+            (backend, SentTarget target) = await FindAsync(context, table, sent);
+            if (backend is null)
+            {
+                await WriteAsync(context, new Answer(StatusCodes.Status404NotFound, "no ingress has a rule for this host and path"));
+            }
+            else if (hops.IsLoop)
+            {
+                await WriteAsync(context, new Answer(StatusCodes.Status508LoopDetected, "this route leads back to the ingress"));
+            }
+            else
+            {
+                await ServeAsync(context, backend, sent, target, hops);
+            }
+        }
+        catch (RouteLimitException e)
+        {
+            await RefuseAsync(context, e.Message);
+        }
+        catch (TimeoutException)
+        {
+            await RefuseAsync(context, "the patterns or passwords of this route take too long");
+        }
+        finally
+        {
+            Finished?.Invoke(context, backend, _time.GetElapsedTime(began));
+        }
+    }
+
+    public void Dispose() => _yarp.Dispose();
+
+    private static Task RefuseAsync(HttpContext context, string why)
+    {
+        if (!context.Response.HasStarted)
+        {
+            context.Response.Headers.RetryAfter = "1";
         }
 
-        SentTarget sent = SentTarget.Of(context);
-        if (table.Find(context, sent) is not { } backend)
+        return WriteAsync(context, new Answer(StatusCodes.Status503ServiceUnavailable, why));
+    }
+
+    private static (IngressBackend?, SentTarget) Find(HttpContext context, IngressTable table, SentTarget sent) =>
+        table.Find(context, sent) is { } backend ? (backend, backend.TargetOf(context.Request, sent)) : (null, sent);
+
+    /// <summary>Finds the backend, and the path and query for it.</summary>
+    private ValueTask<(IngressBackend?, SentTarget)> FindAsync(HttpContext context, IngressTable table, SentTarget sent)
+    {
+        if (!table.HasPatterns)
         {
-            await WriteAsync(context, new Answer(StatusCodes.Status404NotFound, "no ingress has a rule for this host and path"));
+            return new(Find(context, table, sent));
+        }
+
+        MatchTime matching = new(_time);
+        context.Features.Set(matching);
+        (IngressBackend?, SentTarget) found = Find(context, table, sent);
+        return matching.WantedBy is not { } tenant ? new(found) : new(_gate.Matching.RunAsync(context, tenant, () =>
+        {
+            matching.Begin();
+            return Find(context, table, sent);
+        }));
+    }
+
+    private async Task ServeAsync(HttpContext context, IngressBackend backend, SentTarget sent, SentTarget target, ProxyHops hops)
+    {
+        long bytes = RequestBytes + ConnectionMeter.HeadBytesOf(context.Request) + (4 * (target.Path.Length + target.Query.Length));
+        using TrafficBudget.Lease? lease = Budget.TryBegin(context.Connection.RemoteIpAddress, backend.Tenant, backend.Site, bytes);
+        if (lease is null)
+        {
+            await RefuseAsync(context, "your address or this site has too many requests in progress");
             return;
         }
 
@@ -56,9 +132,13 @@ internal sealed class IngressForwarder : IDisposable
         {
             RemoveUnderscored(context.Request.Headers);
         }
+        else if (backend.Tuning.Dialect == Dialect.Traefik && context.Features.Get<TrustedProxies>() is null)
+        {
+            ForwardedHeaders.RemoveClaims(context.Request.Headers);
+        }
 
-        SentTarget target = backend.TargetOf(context.Request, sent);
-        Visit? visit = backend.Guards.Count > 0 ? new Visit(context, target, _gate) : null;
+        Visit? visit = backend.Guards.Count > 0
+            ? new(context, target, _gate) { Tenant = backend.Tenant, Lease = lease, Hops = hops } : null;
         bool isRewritten = backend.Tuning.RewriteTarget is not null || backend.Filters?.ChangesPath == true;
 
         // Backends end a path at # or skip blanks in it, and .. would leave the prefix of a rewrite: each could pass another rule's guard.
@@ -66,21 +146,29 @@ internal sealed class IngressForwarder : IDisposable
         if ((isAmbiguous ? Ambiguous : await AnswerAsync(context, backend, target, visit)) is { } answer)
         {
             await WriteAsync(context, answer);
-            return;
         }
-
-        target = visit?.Target ?? target;
-        if (backend.Mirrors.Count == 0 || IsUpgrade(context))
+        else
         {
-            await ForwardAsync(context, backend, target, visit);
-            return;
+            if (HasBody(context))
+            {
+                context.Request.Body = new MeteredStream(context.Request.Body, lease);
+            }
+
+            Transformer transformer = new(visit?.Target ?? target, backend, visit, hops, lease);
+            await (backend.Mirrors.Count == 0 || IsUpgrade(context) ? ForwardAsync(context, backend, transformer)
+                : MirrorAsync(context, backend, lease, transformer));
         }
 
-        await _mirror.AroundAsync(context, backend, new Transformer(target, backend, visit, null),
-            () => ForwardAsync(context, backend, target, visit));
+        if (visit is not null && !context.Response.HasStarted && !context.RequestAborted.IsCancellationRequested)
+        {
+            await context.Response.CompleteAsync(); // The steps' response headers need the lease.
+        }
     }
 
-    public void Dispose() => _yarp.Dispose();
+    private Task MirrorAsync(HttpContext context, IngressBackend backend, TrafficBudget.Lease lease, Transformer transformer) =>
+        _mirror.AroundAsync(context, backend, lease, transformer, () => ForwardAsync(context, backend, transformer));
+
+    private static bool HasBody(HttpContext context) => context.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody != false;
 
     /// <summary>Removes what nginx drops: backends in the manner of CGI would read <c>X_Real_IP</c> as <c>X-Real-IP</c>.</summary>
     private static void RemoveUnderscored(IHeaderDictionary headers)
@@ -180,7 +268,7 @@ internal sealed class IngressForwarder : IDisposable
         return backend.Endpoints.Count == 0 ? new Answer(backend.Code, backend.WhyNone) : null;
     }
 
-    private async Task ForwardAsync(HttpContext context, IngressBackend backend, SentTarget target, Visit? visit)
+    private async Task ForwardAsync(HttpContext context, IngressBackend backend, Transformer transformer)
     {
         (bool isHttp2, bool isUpgrade) = (backend.Transport.IsHttp2, IsUpgrade(context));
 
@@ -195,7 +283,7 @@ internal sealed class IngressForwarder : IDisposable
         };
         int count = backend.Endpoints.Count, stuck = backend.Tuning.Sticky?.Find(context.Request, backend.Endpoints) ?? -1;
         int first = stuck >= 0 ? stuck : backend.NextEndpoint(_table().Edition);
-        bool hasNoBody = context.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody == false;
+        bool hasNoBody = !HasBody(context);
         bool isRepeatable = context.Request.Method is "GET" or "HEAD" or "OPTIONS" or "TRACE" or "CONNECT";
         if (hasNoBody && !isRepeatable)
         {
@@ -205,10 +293,10 @@ internal sealed class IngressForwarder : IDisposable
         for (int i = 0; i < (hasNoBody ? Math.Min(TriesMax, count) : 1); i++)
         {
             EndPoint endpoint = backend.Endpoints[(first + i) % count];
-            string? cookie = stuck < 0 || i > 0 ? backend.Tuning.Sticky?.SetCookie(endpoint, context.Request.IsHttps) : null;
+            transformer.Cookie = stuck < 0 || i > 0 ? backend.Tuning.Sticky?.SetCookie(endpoint, context.Request.IsHttps) : null;
             context.Response.StatusCode = StatusCodes.Status200OK; // the forwarder refuses a response that an earlier try has set
             ForwarderError error = await _forwarder.SendAsync(context, backend.ServerOf(endpoint), _clients.For(backend, endpoint), config,
-                new Transformer(target, backend, visit, cookie), late?.Token ?? CancellationToken.None);
+                transformer, late?.Token ?? CancellationToken.None);
             if (error != ForwarderError.None && late?.IsCancellationRequested == true && !context.Response.HasStarted)
             {
                 context.Response.StatusCode = StatusCodes.Status504GatewayTimeout;
@@ -222,8 +310,15 @@ internal sealed class IngressForwarder : IDisposable
         }
     }
 
-    private sealed class Transformer(SentTarget target, IngressBackend backend, Visit? visit, string? cookie) : HttpTransformer
+    private sealed class Transformer(SentTarget target, IngressBackend backend, Visit? visit, ProxyHops hops, TrafficBudget.Lease lease)
+        : HttpTransformer
     {
+        /// <summary>A body up to this size fits into the connection's own buffer.</summary>
+        private const int SmallBodyBytes = 4096;
+
+        /// <summary>The sticky cookie for the endpoint of this try.</summary>
+        public string? Cookie { get; set; }
+
         public override async ValueTask TransformRequestAsync(HttpContext context, HttpRequestMessage request, string destinationPrefix,
             CancellationToken cancellation)
         {
@@ -232,6 +327,11 @@ internal sealed class IngressForwarder : IDisposable
             request.RequestUri = new Uri(destinationPrefix + target.Path + target.Query, Verbatim);
             ForwardedHeaders.Set(request, "Host", tuning.Host ?? (tuning.PassesHost ? context.Request.Headers.Host.ToString() : null));
             ForwardedHeaders.Set(context, request);
+            if (context.Request.Headers.UpgradeInsecureRequests is { Count: > 0 } wish)
+            {
+                ForwardedHeaders.Set(request, UpgradeInsecure, wish.ToString()); // YARP takes it for a hop-by-hop header.
+            }
+
             if (tuning.ForwardedPrefix is { } prefix)
             {
                 ForwardedHeaders.Set(request, "X-Forwarded-Prefix", prefix);
@@ -246,6 +346,8 @@ internal sealed class IngressForwarder : IDisposable
             {
                 change.Apply(request);
             }
+
+            hops.AddTo(request, isExternalName: backend.Endpoints is [DnsEndPoint]);
         }
 
         public override async ValueTask<bool> TransformResponseAsync(HttpContext context, HttpResponseMessage? response,
@@ -266,11 +368,15 @@ internal sealed class IngressForwarder : IDisposable
             if (response is not null)
             {
                 ConnectionHeader.RemoveNamed(response, context.Response.Headers);
+                if (context.Response.ContentLength is not <= SmallBodyBytes || IsUpgrade(context))
+                {
+                    response.Content = new MeteredContent(response.Content, lease);
+                }
             }
 
-            if (cookie is not null && response is not null)
+            if (Cookie is not null && response is not null)
             {
-                context.Response.Headers.Append("Set-Cookie", cookie);
+                context.Response.Headers.Append("Set-Cookie", Cookie);
             }
 
             if (context.Response.ContentType?.StartsWith("text/event-stream", StringComparison.OrdinalIgnoreCase) == true)
@@ -281,15 +387,19 @@ internal sealed class IngressForwarder : IDisposable
             return hasBody;
         }
 
-        private static bool HasTooManyHeaders(HttpResponseMessage response)
+        private bool HasTooManyHeaders(HttpResponseMessage response)
         {
-            int count = 0;
-            foreach ((_, HeaderStringValues values) in response.Headers.NonValidated)
+            (int count, int length) = (0, 0);
+            foreach ((string name, HeaderStringValues values) in response.Headers.NonValidated)
             {
                 count += values.Count;
+                foreach (string value in values)
+                {
+                    length += name.Length + value.Length;
+                }
             }
 
-            return count > IngressPort.HeadersMax;
+            return count > IngressPort.HeadersMax || (length > SmallBodyBytes && !lease.TryGrow(4 * length));
         }
     }
 }

@@ -3,14 +3,13 @@ using System.Security.Cryptography;
 using System.Text;
 using Kapell.Traffic.Annotations;
 using Kapell.Traffic.Steps;
-using Kapell.Transport.Polling;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Traffic.Ingress;
 
 /// <summary>Decides whether a request passes the guards of its route.</summary>
 /// <param name="securePort">The port for HTTPS; 0 if there is none.</param>
-internal sealed class IngressGate(int securePort, BackendClients clients, TimeProvider time) : IStepServices, IDisposable
+internal sealed class IngressGate(int securePort, BackendClients clients, TimeProvider time) : IStepServices
 {
     public const string ChallengePrefix = "/.well-known/acme-challenge/";
     private const int LoginBytesMax = 512;
@@ -20,7 +19,13 @@ internal sealed class IngressGate(int securePort, BackendClients clients, TimePr
     private readonly ConcurrentDictionary<string, byte[]> _verified = new(StringComparer.Ordinal);
 
     // One hash at a time: a brute-force attack must not occupy all processors.
-    private readonly SemaphoreSlim _hashing = new(1);
+    private readonly FairQueue _hashing = new(ofTenant: 1, ofAll: 1, TimeSpan.FromSeconds(30), time);
+
+    /// <summary>The queue for regular expressions. One tenant gets at most half of the processors.</summary>
+    public FairQueue Matching { get; } =
+        new(Math.Max(1, Environment.ProcessorCount / 2), Math.Max(2, Environment.ProcessorCount), TimeSpan.FromSeconds(2), time);
+
+    public int SecurePort { get; set; } = securePort;
 
     public TimeProvider Time => time;
 
@@ -49,8 +54,8 @@ internal sealed class IngressGate(int securePort, BackendClients clients, TimePr
                 return new Answer(StatusCodes.Status404NotFound, Text); // Traefik has no router for such an Ingress on its plain port.
             }
 
-            return securePort == 0 ? new Answer(StatusCodes.Status403Forbidden, Text)
-                : visit.Redirect(StatusCodes.Status308PermanentRedirect, HttpsRedirect.UrlOf(visit.Request, securePort, sent), Text);
+            return SecurePort == 0 ? new Answer(StatusCodes.Status403Forbidden, Text)
+                : visit.Redirect(StatusCodes.Status308PermanentRedirect, HttpsRedirect.UrlOf(visit.Request, SecurePort, sent), Text);
         }
 
         foreach (RequestStep step in guards.SelectMany(static g => g.Steps))
@@ -60,12 +65,7 @@ internal sealed class IngressGate(int securePort, BackendClients clients, TimePr
                 continue;
             }
 
-            if (step.MayBlock)
-            {
-                await PolledSockets.LeaveLoop();
-            }
-
-            if (await step.RunAsync(visit) is { } answer)
+            if (await (step.MayBlock ? RunInTurnAsync(step, visit) : step.RunAsync(visit)) is { } answer)
             {
                 return answer;
             }
@@ -74,11 +74,10 @@ internal sealed class IngressGate(int securePort, BackendClients clients, TimePr
         return null;
     }
 
-    public void Dispose() => _hashing.Dispose();
-
-    public async ValueTask<string?> AuthenticateAsync(PasswordFile passwords, string authorization, CancellationToken cancellation)
+    public async ValueTask<string?> AuthenticateAsync(PasswordFile passwords, Visit visit)
     {
         const string Scheme = "Basic ";
+        string authorization = visit.Authorization;
         byte[] login = new byte[LoginBytesMax];
         if (!authorization.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase)
             || !Convert.TryFromBase64String(authorization[Scheme.Length..], login, out int length)
@@ -89,18 +88,12 @@ internal sealed class IngressGate(int securePort, BackendClients clients, TimePr
         }
 
         byte[] digest = SHA256.HashData(login.AsSpan(0, length));
-        if (_verified.TryGetValue(hash, out byte[]? known) && CryptographicOperations.FixedTimeEquals(known, digest))
+        bool IsVerified() => _verified.TryGetValue(hash, out byte[]? known) && CryptographicOperations.FixedTimeEquals(known, digest);
+        bool Verify()
         {
-            return user;
-        }
-
-        await PolledSockets.LeaveLoop();
-        await _hashing.WaitAsync(cancellation);
-        try
-        {
-            if (!PasswordFile.Matches(hash, password))
+            if (!IsVerified() && !PasswordFile.Matches(hash, password))
             {
-                return null;
+                return false;
             }
 
             if (_verified.Count >= VerifiedMax)
@@ -109,13 +102,14 @@ internal sealed class IngressGate(int securePort, BackendClients clients, TimePr
             }
 
             _verified[hash] = digest;
-            return user;
+            return true;
         }
-        finally
-        {
-            _hashing.Release();
-        }
+
+        return IsVerified() || await _hashing.RunAsync(visit.Context, visit.Tenant, Verify) ? user : null;
     }
+
+    private async ValueTask<Answer?> RunInTurnAsync(RequestStep step, Visit visit) =>
+        await await Matching.RunAsync(visit.Context, visit.Tenant, () => step.RunAsync(visit).AsTask());
 
     private static bool IsChallenge(HttpRequest request, SentTarget sent) => HttpMethods.IsGet(request.Method) && sent.Query.Length == 0
         && sent.Path.StartsWith(ChallengePrefix, StringComparison.Ordinal)

@@ -41,12 +41,11 @@ internal static class IngressLookup
             return null;
         }
 
-        KubeObject? route = plan.Routes.Values.FirstOrDefault(r => r.Rules.Any(rule => ReferenceEquals(rule.Rule, backend.Rule)))?.Object;
         bool isGuarded = backend.Guards.Any(g => g.KeepsOut || g.Steps.Count > 0 || (g.NeedsHttps && url.Scheme != Uri.UriSchemeHttps));
         bool isRedirected = backend.Filters is { RedirectCode: > 0 } || IngressTuning.IsUrl(backend.Tuning.RewriteTarget ?? "")
             || (backend.Tuning.AppRoot is not null && sent.Path == "/");
         bool isPlain = !isGuarded && !isRedirected && backend.Transport == (false, false);
-        return new IngressMatch(backend.Owner ?? route, backend.Service, context.Connection.LocalPort == url.Port,
+        return new IngressMatch(backend.Owner, backend.Service, context.Connection.LocalPort == url.Port,
             isPlain ? backend.TargetOf(context.Request, sent).ToString() : null);
     }
 }

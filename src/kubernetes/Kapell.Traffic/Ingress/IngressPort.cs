@@ -5,7 +5,11 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
+using Kapell.Base;
+using Kapell.Client;
 using Kapell.Client.Certificates;
+using Kapell.Transport.Polling;
+using Kapell.Transport.Traffic;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
@@ -14,6 +18,9 @@ using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Traffic.Ingress;
@@ -24,9 +31,15 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
     : IAsyncDisposable
 {
     public const int HeadersMax = 500;
-    private const int HeaderBytesMax = 128 << 10, LineBytesMax = 64 << 10;
+    public const int HeaderBytesMax = 128 << 10, LineBytesMax = 64 << 10;
+
+    /// <summary>The memory of a connection with one read buffer, and what TLS and HTTP/2 add.</summary>
+    private const int ConnectionBytes = 32 << 10, TlsBytes = 64 << 10, Http2Bytes = 48 << 10;
+
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(2), FirstBytesTimeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan LastRequestsFor = TimeSpan.FromSeconds(10), LastBytesTimeout = TimeSpan.FromMinutes(5);
     private WebApplication? _open;
+    private CancellationTokenSource _closing = new();
 
     public IPEndPoint Address => address;
 
@@ -36,7 +49,14 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
     /// <summary>The clients whose threads also serve this port.</summary>
     public BackendClients? Clients { get; init; }
 
-    public TrustedProxies Proxies { get; init; } = new([]);
+    public TrustedProxies Proxies { get; set; } = new([]);
+
+    /// <summary>True if each connection comes from a relay, which names the visitor by the PROXY protocol and reads no header.</summary>
+    public bool IsBehindRelay { get; init; }
+
+    public TrafficBudget Budget { get; init; } = new(long.MaxValue, long.MaxValue);
+
+    public Func<IPEndPoint, Socket> Bind { get; init; } = BoundSocket.Create;
 
     public bool IsTls => certificates is not null;
 
@@ -45,7 +65,7 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
     /// <summary>The port's number, which the system chooses if the address has none.</summary>
     public int Number => _open is null ? address.Port : new Uri(_open.Urls.First()).Port;
 
-    /// <returns>Null if the port is open; else the reason.</returns>
+    /// <returns>Null if the port is open; else the reason and the next step.</returns>
     public async Task<string?> OpenAsync(CancellationToken cancellation)
     {
         WebApplication application = _open ?? Build();
@@ -58,25 +78,45 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
         catch (Exception e) when (e is IOException or SocketException)
         {
             await application.DisposeAsync();
-            return e.GetBaseException().Message;
+            Exception cause = e.GetBaseException();
+            bool isForeign = cause is SocketException { SocketErrorCode: SocketError.AddressNotAvailable };
+            return $"{cause.Message}; {(isForeign ? "choose an address of this machine" : "stop the program that has this port")}";
         }
     }
 
     /// <summary>Closes the port. It can be opened again.</summary>
     public async ValueTask DisposeAsync()
     {
+        using CancellationTokenSource drained = new(DrainTimeout, time);
+        await CloseAsync(drained.Token);
+    }
+
+    /// <inheritdoc cref="IDataPlane.DrainAsync"/>
+    public async Task DrainAsync(CancellationToken cut)
+    {
+        // Closing an idle connection would race with its next request. So at first each response ends its own connection.
+        await _closing.CancelAsync();
+        await time.DelayAsync(LastRequestsFor, cut).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await CloseAsync(cut);
+    }
+
+    private async Task CloseAsync(CancellationToken cut)
+    {
         if (Interlocked.Exchange(ref _open, null) is { } application)
         {
-            using CancellationTokenSource drained = new(DrainTimeout, time);
-            await application.StopAsync(drained.Token);
+            await _closing.CancelAsync();
+            await application.StopAsync(cut);
             await application.DisposeAsync();
         }
     }
 
     private WebApplication Build()
     {
+        _closing = new CancellationTokenSource();
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.Logging.ClearProviders();
+        builder.Services.Configure<HostOptions>(static host => host.ShutdownTimeout = Timeout.InfiniteTimeSpan);
+        builder.Services.Configure<SocketTransportOptions>(sockets => sockets.CreateBoundListenSocket = at => Bind((IPEndPoint)at));
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().ConfigureKestrel(k =>
         {
             (k.AddServerHeader, k.AllowAlternateSchemes) = (false, true);
@@ -89,34 +129,92 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
             k.Listen(address, l =>
             {
                 l.Protocols = HttpProtocols.Http1AndHttp2;
-                l.Use(next => Proxies.IsEmpty ? next : connection => AcceptProxyAsync(connection, next));
+                l.Use(next => connection => AdmitAsync(connection, next));
                 _ = certificates is null ? (IConnectionBuilder)l.Use(next => connection => DetectHttp2Async(connection, next))
                     : Routed(l).UseHttps(
                         new TlsHandshakeCallbackOptions { HandshakeTimeout = ServerTlsRules.HandshakeMax, OnConnection = Greet });
+                l.Use(next => connection => MeterAsync(connection, next));
             });
         });
-        Clients?.Sockets.AddTo(builder.Services);
+        Clients?.Sockets.AddTo(builder.Services, _closing.Token);
         WebApplication application = builder.Build();
-        application.Run(context =>
-        {
-            context.Request.Scheme = certificates is null ? "http" : "https"; // in HTTP/2 the client would choose it
-            if (!Proxies.IsEmpty)
-            {
-                Proxies.Apply(context);
-            }
-
-            return handle(context);
-        });
+        application.Run(HandleAsync);
         return application;
     }
 
-    private async Task AcceptProxyAsync(ConnectionContext connection, ConnectionDelegate next)
+    private async Task HandleAsync(HttpContext context)
     {
-        bool isTrusted = Proxies.Contains((connection.RemoteEndPoint as IPEndPoint)?.Address);
-        if (!isTrusted || await ProxyProtocol.AcceptAsync(connection, FirstBytesTimeout, time))
+        context.Request.Scheme = certificates is null ? "http" : "https"; // in HTTP/2 the client would choose it
+        if (!Proxies.IsEmpty)
         {
-            await next(connection);
+            Proxies.Apply(context);
         }
+
+        if (_closing.IsCancellationRequested)
+        {
+            context.Connection.RequestClose();
+        }
+
+        ConnectionMeter meter = context.Features.GetRequiredFeature<ConnectionMeter>();
+        meter.BeginRequest(context.Request);
+        try
+        {
+            await handle(context);
+        }
+        finally
+        {
+            meter.EndRequest();
+        }
+    }
+
+    private async Task AdmitAsync(ConnectionContext connection, ConnectionDelegate next)
+    {
+        bool isProxied = IsBehindRelay || Proxies.Contains((connection.RemoteEndPoint as IPEndPoint)?.Address);
+        if (IsBehindRelay)
+        {
+            connection.RemoteEndPoint = null; // An unknown visitor must not pass an address list as the relay.
+        }
+
+        if (isProxied && !await ProxyProtocol.AcceptAsync(connection, FirstBytesTimeout, time))
+        {
+            return;
+        }
+
+        IPAddress? client = (connection.RemoteEndPoint as IPEndPoint)?.Address;
+        using TrafficBudget.Lease? lease = Budget.TryConnect(client, ConnectionBytes + (IsTls ? TlsBytes : 0), connection.Abort);
+        if (lease is null)
+        {
+            connection.Abort();
+            return;
+        }
+
+        connection.Features.Set(lease);
+        await next(connection);
+
+        // The socket stays open while a client does not take the last bytes.
+        if (Platform.IsLinux && connection.Features.Get<PolledWriter>()?.SendAllAsync() is { IsCompleted: false } sending)
+        {
+            await sending.WaitAsync(LastBytesTimeout, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!sending.IsCompleted)
+            {
+                connection.Abort();
+            }
+        }
+    }
+
+    private static Task MeterAsync(ConnectionContext connection, ConnectionDelegate next)
+    {
+        TrafficBudget.Lease lease = connection.Features.GetRequiredFeature<TrafficBudget.Lease>();
+        bool isHttp2 = connection.Features.Get<ITlsApplicationProtocolFeature>()?.ApplicationProtocol.Span.SequenceEqual("h2"u8) == true;
+        if (isHttp2 && !lease.TryGrow(Http2Bytes))
+        {
+            return Task.CompletedTask;
+        }
+
+        ConnectionMeter meter = new(connection, lease, isHttp2);
+        connection.Transport = meter;
+        connection.Features.Set(meter);
+        return next(connection);
     }
 
     private ValueTask<SslServerAuthenticationOptions> Greet(TlsHandshakeCallbackContext hello)

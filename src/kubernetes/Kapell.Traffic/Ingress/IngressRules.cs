@@ -1,9 +1,9 @@
 using System.Net;
 using System.Text.Json;
-using System.Text.RegularExpressions;
 using Kapell.Machinery;
 using Kapell.Traffic.Annotations;
 using Kapell.Traffic.Gateways;
+using Kapell.Traffic.Patterns;
 using Kapell.Traffic.Steps;
 using Microsoft.AspNetCore.Http;
 
@@ -16,7 +16,10 @@ internal sealed class IngressRules
     private readonly Func<string, JsonElement, IngressBackend> _backend;
     private readonly AnnotationSources _sources;
     private readonly GatewayPlan? _plan;
-    private readonly Dictionary<KubeObject, IngressAnnotations> _services = [];
+    private readonly ExternalNameGuard _externalNames;
+    private readonly HashSet<(KubeObject Ingress, object Messages)> _reported = [];
+    private readonly HashSet<ObjectKey> _keptOut = [];
+    private readonly Dictionary<(string Namespace, string Host), string> _firstAliases = [];
     private readonly Dictionary<(string Namespace, string Host), Site> _sites;
     private readonly Dictionary<(string Namespace, string Host, string Path, string Type), Entry> _canaries = [];
     private readonly HashSet<string> _namedHosts, _tlsHosts;
@@ -35,11 +38,15 @@ internal sealed class IngressRules
         IngressAnnotations[] all = [.. ingresses.Select(ingress => IngressAnnotations.OfIngress(ingress, sources))];
         IngressAnnotations[] mains = [.. all.Where(static a => a.Canary is null)];
         _namedHosts = [.. all.SelectMany(HostsOf)];
-        _paths = [.. mains.SelectMany(EntriesOf).Select(static e => (e.Host, e.Path))];
+        Entry[] entries = [.. mains.SelectMany(EntriesOf)];
+        _paths = [.. entries.Select(static e => (e.Host, e.Path))];
         _tlsHosts = [.. ingresses.SelectMany(static i => i.Spec.Items("tls")).SelectMany(static tls => tls.Items("hosts"))
             .Select(static host => host.ToString())];
+        ILookup<(string, string), Entry> bySite = entries.ToLookup(static e => (e.Owner.Namespace, e.Host));
         _sites = mains.SelectMany(HostsOf, static (a, host) => (Key: (a.Owner.Namespace, host), Ingress: a))
-            .GroupBy(static s => s.Key, static s => s.Ingress).ToDictionary(static g => g.Key, static g => Site.Of(g.Key.host, [.. g]));
+            .GroupBy(static s => s.Key, static s => s.Ingress)
+            .ToDictionary(static g => g.Key, g => new Site(g.Key.host, [.. g], [.. bySite[g.Key]]));
+        _externalNames = new(sources, all.Where(static a => a.Guard.KeepsOut).SelectMany(EntriesOf).Select(e => e.Service).ToHashSet());
         foreach (IngressAnnotations ingress in all)
         {
             Ignored.UnionWith(ingress.Warnings.Select(message => (ingress.Owner, message)));
@@ -53,7 +60,7 @@ internal sealed class IngressRules
             }
         }
 
-        foreach (Entry entry in mains.SelectMany(EntriesOf))
+        foreach (Entry entry in entries)
         {
             Add(entry);
         }
@@ -68,9 +75,21 @@ internal sealed class IngressRules
         {
             AddHostFeatures(ingress);
         }
+
+        ILookup<string, PathRule> byHost = Rules.ToLookup(static r => r.Host, static r => r.Rule);
+        foreach (IngressAnnotations ingress in mains.Where(static a => a.Tuning.PassesTls))
+        {
+            foreach (string host in HostsOf(ingress).Where(host => !IsRefused(ingress.Owner, host)))
+            {
+                AddPassthrough(ingress.Owner, host, byHost[host]);
+            }
+        }
     }
 
     public List<(string Host, PathRule Rule)> Rules { get; } = [];
+
+    /// <summary>A site's rules are built only for its first alias. This maps each further alias to that one.</summary>
+    public Dictionary<string, string> Aliases { get; } = [];
 
     public List<PathRule> Defaults { get; } = [];
 
@@ -131,18 +150,22 @@ internal sealed class IngressRules
     }
 
     private bool HasCertificate(Entry entry, Site site) =>
-        site.HasCertificate || Site.NamesInTls(entry.Owner, entry.Host) || _tlsHosts.Overlaps(Hostnames.Covering(entry.Host).Take(2));
+        _tlsHosts.Overlaps(Hostnames.Covering(entry.Host).Take(2)) || site.HasCertificate || entry.Ingress.NamesInTls(entry.Host);
 
     private Site SiteOf(string space, string host) => _sites.GetValueOrDefault((space, host)) ?? Site.Empty;
 
-    private IngressAnnotations OfService(KubeObject service)
-    {
-        if (!_services.TryGetValue(service, out IngressAnnotations? annotations))
-        {
-            annotations = _services[service] = IngressAnnotations.OfService(service, _sources);
-        }
+    private IngressAnnotations OfService(KubeObject service) => IngressAnnotations.OfService(service, _sources);
 
-        return annotations;
+    private IngressGuard?[] GuardsOfService(Entry entry) =>
+        _sources.Service(entry.Service) is { } service ? [OfService(service).Guard, _externalNames.For(service)] : [];
+
+    /// <summary>Adds messages for an Ingress once, and not for each of its rules.</summary>
+    private void Report(HashSet<(KubeObject, string)> among, KubeObject ingress, List<string> messages)
+    {
+        if (messages.Count > 0 && _reported.Add((ingress, messages)))
+        {
+            among.UnionWith(messages.Select(message => (ingress, message)));
+        }
     }
 
     private IngressAnnotations? ServiceOf(Entry entry) => _sources.Service(entry.Service) is { } service ? OfService(service) : null;
@@ -202,7 +225,7 @@ internal sealed class IngressRules
         {
             string path = new PathString(entry.Path).ToUriComponent().Replace("$", "%24", StringComparison.Ordinal);
             PathRule redirect = RedirectOf(entry.Owner, host, bare, "Exact", StatusCodes.Status301MovedPermanently,
-                "$scheme://${http_host}" + path + "$is_args$args");
+                RequestText.Parse("$scheme://${http_host}" + path + "$is_args$args"));
             Rules.Add((host, redirect with { Rank = (entry.Path.Length, 1) })); // above the rule itself, which matches as a Prefix
         }
     }
@@ -229,13 +252,18 @@ internal sealed class IngressRules
             Guarded.TryAdd(service, []);
             Guarded[service].Add(route);
         }
+
+        if (route.Guards.Any(static g => g.KeepsOut))
+        {
+            _keptOut.Add(service);
+        }
     }
 
     private List<IngressGuard> GuardsOf(Entry entry, Site site)
     {
-        List<IngressGuard> guards = [.. new[] { entry.Ingress.Guard, ServiceOf(entry)?.Guard }.OfType<IngressGuard>()];
+        List<IngressGuard> guards = [.. GuardsOfService(entry).Prepend(entry.Ingress.Guard).OfType<IngressGuard>()];
         guards.RemoveAll(static g => g.IsEmpty);
-        Closed.UnionWith(guards.SelectMany(static g => g.Faults).Select(fault => (entry.Owner, fault)));
+        guards.ForEach(guard => Report(Closed, entry.Owner, guard.Faults));
         foreach (IngressAnnotations other in site.Closers.Where(closer => closer != entry.Ingress))
         {
             guards.Add(other.Guard);
@@ -260,13 +288,13 @@ internal sealed class IngressRules
     private IngressTuning TuningOf(Entry entry)
     {
         IngressAnnotations? service = ServiceOf(entry);
-        Ignored.UnionWith(service?.Warnings.Select(message => (entry.Owner, message)) ?? []);
+        Report(Ignored, entry.Owner, service?.Warnings ?? []);
         IngressTuning tuning = entry.Ingress.Tuning.For(entry.Path, service?.Tuning ?? IngressTuning.None);
         return entry.IsDefault && tuning.Dialect == Dialect.Nginx ? tuning with { RewriteTarget = null } : tuning;
     }
 
     // As in ingress-nginx, a pattern matches the start of the path and ignores letter case.
-    private Regex? PatternOf(Entry entry, Site site)
+    private RoutePattern? PatternOf(Entry entry, Site site)
     {
         bool isPattern = entry.Ingress.Dialect == Dialect.Nginx
             ? site.HasPatterns : entry.Type != "Exact" && entry.Ingress.Tuning.IsPattern(entry.Path);
@@ -299,7 +327,7 @@ internal sealed class IngressRules
     private CanarySplit? CanaryOf(Entry canary, IngressBackend main, Site site)
     {
         IngressGuard own = canary.Ingress.Guard.Restrictions;
-        List<IngressGuard> guards = [.. new[] { own, ServiceOf(canary)?.Guard }.OfType<IngressGuard>().Where(static g => g.Restricts)];
+        List<IngressGuard> guards = [.. GuardsOfService(canary).Prepend(own).OfType<IngressGuard>().Where(static g => g.Restricts)];
         if (guards.SelectMany(static g => g.Faults).FirstOrDefault() is { } fault)
         {
             Unserved.Add((canary.Owner, "the canary gets no requests: " + fault));
@@ -323,43 +351,54 @@ internal sealed class IngressRules
             Register(canary.Service, scope);
         }
 
-        IngressBackend backend = BackendOf(canary) with { Tuning = main.Tuning, Pattern = main.Pattern, Scope = scope };
+        IngressBackend backend =
+            BackendOf(canary) with { Tuning = main.Tuning, Pattern = main.Pattern, Scope = scope, Owner = canary.Owner };
         return new CanarySplit(canary.Ingress.Canary!, backend); // Only the entries of canaries come here.
     }
 
-    /// <summary>Adds what ingress-nginx does for a whole host: app-root, aliases, the redirect of www, and TLS passthrough.</summary>
+    /// <summary>Adds what ingress-nginx does for a whole host: app-root, aliases and the redirect of www.</summary>
     private void AddHostFeatures(IngressAnnotations ingress)
     {
         IngressTuning tuning = ingress.Tuning;
         string[] hosts = [.. HostsOf(ingress).Where(host => !IsRefused(ingress.Owner, host))];
         foreach (string alias in tuning.Aliases.Where(alias => TryClaim(ingress.Owner, alias, "server-alias")))
         {
-            // An alias serves the whole site, or it would lead around the guards of the host's other Ingresses.
-            Site site = hosts is [var first, ..] ? SiteOf(ingress.Owner.Namespace, first) : Site.Empty;
-            foreach (Entry entry in site.Ingresses.SelectMany(EntriesOf).Where(e => e.Host == hosts[0]))
-            {
-                Add(entry, alias);
-            }
+            AddAlias(ingress.Owner.Namespace, hosts.FirstOrDefault(), alias.ToLowerInvariant());
         }
 
+        RequestText? root = tuning.AppRoot is null ? null : RequestText.Parse("$scheme://${http_host}" + tuning.AppRoot);
         foreach (string host in hosts)
         {
-            if (tuning.AppRoot is { } root)
+            if (root is not null)
             {
-                AddRedirect(ingress.Owner, host, "Exact", StatusCodes.Status302Found, "$scheme://${http_host}" + root);
+                AddRedirect(ingress.Owner, host, "Exact", StatusCodes.Status302Found, root);
             }
 
             string twin = host.StartsWith("www.", StringComparison.Ordinal) ? host["www.".Length..] : "www." + host;
             bool isName = Uri.CheckHostName(host) == UriHostNameType.Dns;
             if (tuning.RedirectsWww && isName && TryClaim(ingress.Owner, twin, "from-to-www-redirect"))
             {
-                AddRedirect(ingress.Owner, twin, "Prefix", StatusCodes.Status308PermanentRedirect, $"$scheme://{host}$request_uri");
+                AddRedirect(ingress.Owner, twin, "Prefix", StatusCodes.Status308PermanentRedirect,
+                    RequestText.Parse($"$scheme://{host}$request_uri"));
             }
+        }
+    }
 
-            if (tuning.PassesTls)
-            {
-                AddPassthrough(ingress.Owner, host);
-            }
+    /// <summary>Serves a whole site under an alias. A part of it would lead around the guards of the host's other Ingresses.</summary>
+    private void AddAlias(string space, string? host, string alias)
+    {
+        if (host is null)
+        {
+            return;
+        }
+
+        if (_firstAliases.TryAdd((space, host), alias))
+        {
+            Array.ForEach(SiteOf(space, host).Entries, entry => Add(entry, alias));
+        }
+        else
+        {
+            Aliases[alias] = _firstAliases[(space, host)];
         }
     }
 
@@ -374,25 +413,23 @@ internal sealed class IngressRules
         return false;
     }
 
-    private void AddRedirect(KubeObject ingress, string host, string pathType, int code, string url) =>
+    private void AddRedirect(KubeObject ingress, string host, string pathType, int code, RequestText url) =>
         Rules.Add((host, RedirectOf(ingress, host, "/", pathType, code, url)));
 
-    private static PathRule RedirectOf(KubeObject ingress, string host, string path, string pathType, int code, string url)
+    private static PathRule RedirectOf(KubeObject ingress, string host, string path, string pathType, int code, RequestText url)
     {
-        IngressGuard guard = new() { Steps = [new Redirect(code, RequestText.Parse(url))] };
+        IngressGuard guard = new() { Steps = [new Redirect(code, url)] };
         IngressBackend nowhere = new("", []) { Scope = new GuardedRoute(host, path, pathType, [guard]), Service = new("", "") };
         return IngressPath.RuleOf(ingress, path, pathType, nowhere);
     }
 
     /// <summary>Passes a host's TLS through, unless that would lead around a guard or take requests from another tenant.</summary>
-    private void AddPassthrough(KubeObject ingress, string host)
+    private void AddPassthrough(KubeObject ingress, string host, IEnumerable<PathRule> rules)
     {
-        PathRule[] rules = [.. Rules.Where(r => r.Host == host).Select(static r => r.Rule)];
         IngressBackend? root = rules.Select(static r => r.Backends[0]).FirstOrDefault(static b => b.Tuning.PassesTls && b.Scope!.IsRoot);
         bool isShared = host is "" or ['*', ..] || rules.Any(r => r.Namespace != ingress.Namespace)
             || _plan?.ListenersFor(_plan.Ports.Https, Hostnames.Covering(host)) is not null;
-        bool IsGuarded(ObjectKey service) => Guarded.GetValueOrDefault(service, []).Any(static r => r.Guards.Any(static g => g.KeepsOut));
-        if (root is null || isShared || IsGuarded(root.Service) || root.Endpoints.Any(static e => e is not IPEndPoint))
+        if (root is null || isShared || _keptOut.Contains(root.Service) || root.Endpoints is [DnsEndPoint])
         {
             Ignored.Add((ingress, $"annotation {IngressAnnotations.Nginx}ssl-passthrough has no effect for \"{host}\", so the ingress ends "
                 + "TLS: it needs a host of its own, and a rule for / that leads to pods without a guard"));
@@ -415,22 +452,24 @@ internal sealed class IngressRules
     }
 
     /// <summary>The Ingresses of one namespace for one host. They affect each other, but never the rules of other tenants.</summary>
-    /// <param name="HasTlsSection">True if one has <c>spec.tls</c>, for whichever host: ingress-nginx then redirects.</param>
-    /// <param name="HasPatterns">True if one of the class nginx has a pattern, which makes all paths of that class patterns.</param>
-    private sealed record Site(IngressAnnotations[] Ingresses, bool HasTlsSection, bool HasCertificate, bool HasPatterns)
+    private sealed class Site(string host, IngressAnnotations[] ingresses, Entry[] entries)
     {
-        public static Site Empty { get; } = Of("", []);
+        private bool? _hasCertificate;
 
-        public IngressAnnotations[] Closers { get; } = [.. Ingresses.Where(static a => a.Guard.ClosesHost)];
+        public static Site Empty { get; } = new("", [], []);
 
-        public static Site Of(string host, IngressAnnotations[] ingresses) => new(ingresses,
-            HasTlsSection: ingresses.Any(static a => a.Owner.Spec.Items("tls").Any()),
-            HasCertificate: ingresses.Any(a => NamesInTls(a.Owner, host)),
-            HasPatterns: ingresses.Where(static a => a.Dialect == Dialect.Nginx).SelectMany(EntriesOf)
-                .Any(e => e.Host == host && !e.IsDefault && e.Ingress.Tuning.IsPattern(e.Path)));
+        public Entry[] Entries { get; } = entries;
 
-        public static bool NamesInTls(KubeObject ingress, string host) => ingress.Spec.Items("tls")
-            .SelectMany(static tls => tls.Items("hosts").Select(static name => name.ToString()).DefaultIfEmpty(""))
-            .Any(name => Hostnames.Intersect(name, host) is not null);
+        /// <summary>Ingresses that close the host. With two, each rule has one that is not its own.</summary>
+        public IngressAnnotations[] Closers { get; } = [.. ingresses.Where(static a => a.Guard.ClosesHost).Take(2)];
+
+        /// <summary>True if one has <c>spec.tls</c>, for whichever host: ingress-nginx then redirects.</summary>
+        public bool HasTlsSection { get; } = ingresses.Any(static a => a.Owner.Spec.Items("tls").Any());
+
+        public bool HasCertificate => _hasCertificate ??= ingresses.Any(a => a.NamesInTls(host));
+
+        /// <summary>True if one of the class nginx has a pattern, which makes all paths of that class patterns.</summary>
+        public bool HasPatterns { get; } =
+            entries.Any(static e => e.Ingress.Dialect == Dialect.Nginx && !e.IsDefault && e.Ingress.Tuning.IsPattern(e.Path));
     }
 }

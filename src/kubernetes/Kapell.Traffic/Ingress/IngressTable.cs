@@ -2,6 +2,7 @@ using System.Text.Json;
 using Kapell.Machinery;
 using Kapell.Traffic.Annotations;
 using Kapell.Traffic.Gateways;
+using Kapell.Traffic.Patterns;
 using Kapell.Traffic.Steps;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http;
@@ -19,7 +20,6 @@ internal sealed class IngressTable
 
     private readonly Dictionary<string, PathIndex> _hosts;
     private readonly IngressRules _rules;
-    private readonly HashSet<string> _hostsWithPatterns;
 
     /// <param name="ingresses">The Ingresses, oldest first. The oldest wins a conflict.</param>
     /// <param name="backend">Resolves a namespace and a service reference (port by number or name) to its endpoints.</param>
@@ -31,14 +31,14 @@ internal sealed class IngressTable
         _rules = new IngressRules(ingresses, backend, sources, plan);
         ILookup<string, PathRule> byHost = _rules.Rules.ToLookup(static r => r.Host.ToLowerInvariant(), static r => r.Rule);
         _hosts = byHost.ToDictionary(static g => g.Key, static g => new PathIndex(g), StringComparer.Ordinal);
-        static bool HasPattern(PathRule rule) => rule.Backends[0] is { Pattern: not null } or { Canary.HasPattern: true };
-        _hostsWithPatterns = [.. byHost.Where(static g => g.Any(HasPattern)).Select(static g => g.Key)];
-        if (_rules.Defaults.Exists(HasPattern))
+        foreach ((string alias, string first) in _rules.Aliases.Where(a => _hosts.ContainsKey(a.Value)))
         {
-            _hostsWithPatterns.Add("");
+            _hosts[alias] = _hosts[first];
         }
 
         Routes = plan is null ? null : new RouteTable(plan, backend, _rules.GuardsOf);
+        HasPatterns = Routes?.HasPatterns == true
+            || _rules.Rules.Select(static r => r.Rule).Concat(_rules.Defaults).Any(static r => r.Backends[0].HasPattern);
     }
 
     /// <summary>The rules of the Gateway API's routes.</summary>
@@ -67,9 +67,11 @@ internal sealed class IngressTable
         .. Closed.Select(static c => (c.Ingress, "RouteNotServed", "requests get 503: " + c.Message)),
     ];
 
-    /// <summary>True if finding the request's backend may take long, because an Ingress's regular expressions can backtrack.</summary>
-    public bool HasPatterns(HttpRequest request) =>
-        _hostsWithPatterns.Count > 0 && _hostsWithPatterns.Overlaps(Hostnames.Covering(request.Host.Host));
+    /// <summary>True if some rule has a regular expression, so that a request needs a <see cref="MatchTime"/>.</summary>
+    public bool HasPatterns { get; }
+
+    /// <summary>See <see cref="ProxyHops.Cluster"/>.</summary>
+    public string Cluster { get; init; } = "";
 
     /// <summary>Returns the backend of the Ingresses' matching rule, else the default backend, else null.</summary>
     /// <param name="path">The decoded path without dot segments.</param>
@@ -97,7 +99,7 @@ internal sealed class IngressTable
 
         string path = request.Path.Value ?? "/";
         IngressBackend? backend = Match(names, path, IsOfIngresses(port), listeners, request);
-        if (backend is null)
+        if (backend is null || (backend.HasPattern && !MatchTime.Allows(request, backend.Owner!.Namespace)))
         {
             return null;
         }
@@ -163,6 +165,7 @@ internal sealed class IngressTable
             return own.Guards.Count == 0 ? backend : backend with { Guards = own.Guards };
         }
 
+        names = _rules.Aliases.TryGetValue(names[0], out string? first) ? [first, .. names[1..]] : names;
         string[] readings = [GuardedRoute.Normal(path), GuardedRoute.Normal(sent), GuardedRoute.Normal(sent, resolvesDots: false),
             GuardedRoute.Normal(rewritten ?? path)];
         int Rank(GuardedRoute route) => names.FindIndex(n => n.Equals(route.Host, StringComparison.OrdinalIgnoreCase));

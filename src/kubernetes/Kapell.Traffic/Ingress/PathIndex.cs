@@ -1,3 +1,4 @@
+using Kapell.Traffic.Patterns;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Traffic.Ingress;
@@ -73,7 +74,17 @@ internal sealed class PathIndex
     {
         foreach (PathRule rule in rules)
         {
-            if (rule.Matches(path, request) && admits?.Invoke(rule.Namespace) != false)
+            if (admits?.Invoke(rule.Namespace) == false)
+            {
+                continue;
+            }
+
+            if (rule.Backends[0].HasPattern && !MatchTime.Allows(request, rule.Namespace))
+            {
+                return null;
+            }
+
+            if (rule.Matches(path, request))
             {
                 return rule;
             }

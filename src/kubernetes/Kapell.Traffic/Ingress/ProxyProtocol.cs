@@ -3,6 +3,7 @@ using System.Buffers.Binary;
 using System.Globalization;
 using System.IO.Pipelines;
 using System.Net;
+using System.Net.Sockets;
 using System.Text;
 using Microsoft.AspNetCore.Connections;
 
@@ -17,6 +18,15 @@ internal static class ProxyProtocol
     private static ReadOnlySpan<byte> TextSignature => "PROXY "u8;
 
     private static ReadOnlySpan<byte> BinarySignature => "\r\n\r\n\0\r\nQUIT\n"u8;
+
+    /// <summary>Writes a header of version 1. Its destination repeats the source, because no reader of ours uses it.</summary>
+    /// <param name="source">Null if the visitor is unknown.</param>
+    public static byte[] HeaderFor(IPEndPoint? source)
+    {
+        string family = source?.AddressFamily == AddressFamily.InterNetwork ? "TCP4" : "TCP6";
+        string what = source is null ? "UNKNOWN" : $"{family} {source.Address} {source.Address} {source.Port} {source.Port}";
+        return Encoding.ASCII.GetBytes($"PROXY {what}\r\n");
+    }
 
     /// <summary>Consumes the header, and gives the connection the address that it names.</summary>
     /// <returns>False if the header is invalid, or the peer stops within it.</returns>

@@ -1,4 +1,5 @@
 using System.Net;
+using Kapell.Transport.Traffic;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Yarp.ReverseProxy.Forwarder;
@@ -11,23 +12,25 @@ namespace Kapell.Traffic.Ingress;
 /// </summary>
 internal sealed class RequestMirror(BackendClients clients, TimeProvider time)
 {
-    private const int BodyBytesMax = 1 << 20, PendingMax = 256;
+    private const int BodyBytesMax = 1 << 20, PendingBytesMax = 32 << 20, CopyBytes = 128 << 10;
     private const double GoldenRatio = 0.6180339887498949;
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(10);
     private long _turn;
-    private int _pending;
+    private long _pendingBytes;
 
     /// <summary>Runs <paramref name="forward"/>, then starts the copies.</summary>
-    public async Task AroundAsync(HttpContext context, IngressBackend backend, HttpTransformer transformer, Func<Task> forward)
+    public async Task AroundAsync(HttpContext context, IngressBackend backend, TrafficBudget.Lease lease, HttpTransformer transformer,
+        Func<Task> forward)
     {
         bool hasBody = context.Features.Get<IHttpRequestBodyDetectionFeature>()?.CanHaveBody != false;
-        await using Recording body = new(context.Request.Body);
+        await using Recording body = new(context.Request.Body, lease);
         context.Request.Body = body;
         await forward();
         long turn = Interlocked.Increment(ref _turn);
         foreach ((IngressBackend mirror, double share) in backend.Mirrors)
         {
-            if (turn * GoldenRatio % 1 < share && mirror.Endpoints.Count > 0 && (!hasBody || body.IsComplete) && _pending < PendingMax)
+            if (turn * GoldenRatio % 1 < share && mirror.Endpoints.Count > 0 && (!hasBody || body.IsComplete)
+                && _pendingBytes < PendingBytesMax)
             {
                 EndPoint endpoint = mirror.Endpoints[(int)(turn % mirror.Endpoints.Count)];
                 HttpRequestMessage copy = new()
@@ -45,7 +48,8 @@ internal sealed class RequestMirror(BackendClients clients, TimeProvider time)
 
     private async Task SendAsync(HttpMessageInvoker client, HttpRequestMessage copy)
     {
-        Interlocked.Increment(ref _pending);
+        long bytes = CopyBytes + (copy.Content?.Headers.ContentLength ?? 0);
+        Interlocked.Add(ref _pendingBytes, bytes);
         using CancellationTokenSource late = new(Timeout, time);
         try
         {
@@ -57,13 +61,13 @@ internal sealed class RequestMirror(BackendClients clients, TimeProvider time)
         }
         finally
         {
-            Interlocked.Decrement(ref _pending);
+            Interlocked.Add(ref _pendingBytes, -bytes);
             copy.Dispose();
         }
     }
 
     /// <summary>Keeps the bytes that are read from a request's body.</summary>
-    private sealed class Recording(Stream body) : MemoryStream
+    private sealed class Recording(Stream body, TrafficBudget.Lease lease) : MemoryStream
     {
         private bool _isTooLong;
 
@@ -74,7 +78,7 @@ internal sealed class RequestMirror(BackendClients clients, TimeProvider time)
         public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
         {
             int count = await body.ReadAsync(buffer, cancellationToken);
-            _isTooLong |= Length + count > BodyBytesMax;
+            _isTooLong = _isTooLong || Length + count > BodyBytesMax || !lease.TryGrow(2 * count);
             Write(buffer.Span[..(_isTooLong ? 0 : count)]);
             IsComplete = count == 0 && !buffer.IsEmpty && !_isTooLong;
             return count;

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using Kapell.Machinery;
 using Kapell.Traffic.Gateways;
 using Kapell.Traffic.Steps;
@@ -12,6 +13,8 @@ internal sealed class RouteTable
     private readonly Dictionary<(Listener, string Hostname), PathIndex> _indexes = [];
     private readonly Dictionary<(ObjectKey, int Port), IngressBackend> _services = [];
     private readonly Func<string, JsonElement, IngressBackend> _backend;
+    private readonly Func<string, KubeObject, IReadOnlyList<IngressGuard>> _guards;
+    private readonly Dictionary<(Route, string Hostname), PathRule[]> _rules = []; // shared by the listeners
     private readonly HashSet<int> _passthrough;
 
     /// <param name="backend">Resolves a namespace and a service reference to its endpoints.</param>
@@ -20,29 +23,25 @@ internal sealed class RouteTable
         Func<string, KubeObject, IReadOnlyList<IngressGuard>> guards)
     {
         (Plan, _backend, _passthrough) = (plan, backend, [.. plan.Listeners.Where(static l => l.IsPassthrough).Select(static l => l.Port)]);
+        _guards = guards;
         foreach (Listener listener in plan.Listeners)
         {
             foreach (var host in listener.Routes.SelectMany(static r => r.Hostnames.Select(h => (Name: h, r.Route)))
                 .GroupBy(static r => r.Name, static r => r.Route))
             {
                 _indexes[(listener, host.Key)] = new PathIndex(
-                    from route in host.OrderBy(static r => GatewayInput.Created(r.Object), StringComparer.Ordinal)
-                    let created = GatewayInput.Created(route.Object)
-                    from rule in route.Rules
-                    from match in rule.Rule.Matches
-                    select new PathRule(match.Pattern is null ? match.Path.TrimEnd('/') : null, match.Rank, created, match.Matches!,
-                        [.. rule.Targets.Select(t => BackendOf(t, route.Object.Kind == "GRPCRoute") with
-                        {
-                            Rule = rule.Rule, Match = match,
-                            Scope = new GuardedRoute(host.Key, match.Pattern is null ? match.Path : "", match.IsExact ? "Exact" : "Prefix",
-                                t.Service is null ? [] : guards(host.Key, t.Service)),
-                        })])
-                    { Namespace = route.Object.Namespace });
+                    host.OrderBy(static r => GatewayInput.Created(r.Object), StringComparer.Ordinal).SelectMany(r => RulesOf(r, host.Key)));
             }
         }
     }
 
     public GatewayPlan Plan { get; }
+
+    public bool HasPatterns => _rules.Values.Any(static rules => rules.Any(static r => r.Backends[0].HasPattern));
+
+    /// <summary>Names a Service's port as the backend of an Ingress does.</summary>
+    public static JsonElement ReferenceTo(string service, int port) =>
+        JsonElement.Parse(JsonBytes.Of(new JsonObject { ["name"] = service, ["port"] = new JsonObject { ["number"] = port } }));
 
     public bool PassesThrough(int port) => _passthrough.Contains(port);
 
@@ -63,6 +62,38 @@ internal sealed class RouteTable
         return best;
     }
 
+    private PathRule[] RulesOf(Route route, string hostname)
+    {
+        if (_rules.TryGetValue((route, hostname), out PathRule[]? known))
+        {
+            return known;
+        }
+
+        (KubeObject owner, List<PathRule> rules) = (route.Object, []);
+        string created = GatewayInput.Created(owner);
+        foreach ((RouteRule rule, RouteTarget[] targets) in route.Rules)
+        {
+            IngressBackend[] backends =
+                [.. targets.Select(t => BackendOf(t, owner.Kind == "GRPCRoute") with { Rule = rule, Owner = owner })];
+            IReadOnlyList<IngressGuard>[] guards = [.. targets.Select(t => t.Service is null ? [] : _guards(hostname, t.Service))];
+            foreach (RouteMatch match in rule.Matches)
+            {
+                string? path = match.Pattern is null ? match.Path : null;
+                IngressBackend Matched(IngressBackend backend, int index) => backend with
+                {
+                    Match = match,
+                    Scope = new GuardedRoute(hostname, path ?? "", match.IsExact ? "Exact" : "Prefix", guards[index]),
+                };
+                rules.Add(new PathRule(path?.TrimEnd('/'), match.Rank, created, match.Matches!, [.. backends.Select(Matched)])
+                {
+                    Namespace = owner.Namespace,
+                });
+            }
+        }
+
+        return _rules[(route, hostname)] = [.. rules];
+    }
+
     private IngressBackend BackendOf(RouteTarget target, bool isGrpc)
     {
         // The route's status has the reason. It names objects, which are not the client's business.
@@ -70,7 +101,7 @@ internal sealed class RouteTable
         IngressBackend found = new("this route is not served: its status says why", []) { Code = code };
         if (target is { Fault: null, Service: { } service } && !_services.TryGetValue((service.Key, target.Port), out found!))
         {
-            JsonElement reference = JsonElement.Parse($$$"""{"name":"{{{service.Name}}}","port":{"number":{{{target.Port}}}}}""");
+            JsonElement reference = ReferenceTo(service.Name, target.Port);
             found = _services[(service.Key, target.Port)] = _backend(service.Namespace, reference) with { Service = service.Key };
         }
 

@@ -7,13 +7,15 @@ using Kapell.Traffic.Gateways;
 using Kapell.Transport.Relays;
 using Kapell.Transport.Sockets;
 using Kapell.Transport.Tls;
+using Kapell.Transport.Traffic;
 using Microsoft.AspNetCore.Connections;
 
 namespace Kapell.Traffic.Ingress;
 
 /// <summary>Decides by a connection's server name whether it goes to a TLSRoute's backend unread, or which certificate it gets.</summary>
-internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates certificates, TimeProvider time)
+internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates certificates, TrafficBudget budget, TimeProvider time)
 {
+    private const int RelayBytes = 8 << 10;
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5), HalfClosedTimeout = TimeSpan.FromSeconds(30);
 
     public IngressTunnel? Tunnel { get; init; }
@@ -61,6 +63,14 @@ internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates ce
 
     private async Task RelayAsync(ConnectionContext connection, IngressBackend backend)
     {
+        IPAddress? client = (connection.RemoteEndPoint as IPEndPoint)?.Address;
+        using TrafficBudget.Lease? lease = budget.TryBegin(client, backend.Tenant, backend.Site, RelayBytes);
+        if (lease is null)
+        {
+            return;
+        }
+
+        connection.Features.Get<TrafficBudget.Lease>()?.Enter();
         IReadOnlyList<EndPoint> endpoints = backend.Endpoints;
         int first = endpoints.Count == 0 ? 0 : backend.NextEndpoint(table().Edition);
         for (int i = 0; i < Math.Min(endpoints.Count, IngressForwarder.TriesMax); i++)
@@ -72,7 +82,7 @@ internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates ce
             {
                 await socket.ConnectAsync(endpoints[(first + i) % endpoints.Count], late.Token);
                 isConnected = true;
-                await CopyAsync(connection, socket);
+                await CopyAsync(connection, socket, lease);
                 return;
             }
             catch (Exception e) when (e is SocketException or IOException or OperationCanceledException)
@@ -83,11 +93,12 @@ internal sealed class TlsRouter(Func<IngressTable> table, IngressCertificates ce
         }
     }
 
-    private async Task CopyAsync(ConnectionContext connection, Socket socket)
+    private async Task CopyAsync(ConnectionContext connection, Socket socket, TrafficBudget.Lease lease)
     {
         // The relay has no idle timeout, so keep-alive probes find a peer that has vanished.
         await using NetworkStream backend = new(TcpKeepAlive.Enable(socket));
-        RelayEnd client = new(connection.Transport.Input.AsStream(leaveOpen: true), connection.Transport.Output.AsStream(leaveOpen: true));
-        await ByteRelay.RunAsync(client, backend, HalfClosedTimeout, time, CancellationToken.None);
+        RelayEnd client = new(new MeteredStream(connection.Transport.Input.AsStream(leaveOpen: true), lease),
+            connection.Transport.Output.AsStream(leaveOpen: true));
+        await ByteRelay.RunAsync(client, new(new MeteredStream(backend, lease), backend), HalfClosedTimeout, time, CancellationToken.None);
     }
 }

@@ -33,6 +33,8 @@ internal sealed class TrustedProxies(IEnumerable<string> items)
             return;
         }
 
+        context.Features.Set(this); // marks the request as a trusted proxy's
+
         // Each proxy appends its client, so the last address that is no proxy's is the visitor. Those before it are the visitor's claims.
         string[] hops = ItemsOf(headers["X-Forwarded-For"]);
         for (int i = hops.Length - 1; i >= 0 && Contains(context.Connection.RemoteIpAddress); i--)

@@ -27,7 +27,7 @@ internal sealed record BasicLogin(PasswordFile Passwords, string Realm) : Reques
 
     public override async ValueTask<Answer?> RunAsync(Visit visit)
     {
-        if (await visit.Services.AuthenticateAsync(Passwords, visit.Authorization, visit.Context.RequestAborted) is not { } user)
+        if (await visit.Services.AuthenticateAsync(Passwords, visit) is not { } user)
         {
             string printable = string.Concat(Realm.Where(static c => c is >= ' ' and <= '~' and not ('"' or '\\')));
             visit.Context.Response.Headers.WWWAuthenticate = $"Basic realm=\"{printable}\"";

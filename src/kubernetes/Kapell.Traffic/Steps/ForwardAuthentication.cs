@@ -107,6 +107,7 @@ internal sealed record ForwardAuthentication(RequestText Url, string[] Vouched) 
             header.For(visit).Apply(question);
         }
 
+        visit.Hops.AddTo(question, isExternalName: false);
         return question;
     }
 

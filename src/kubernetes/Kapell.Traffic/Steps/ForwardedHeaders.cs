@@ -13,8 +13,21 @@ internal static class ForwardedHeaders
     private static readonly FrozenSet<string> Own = FrozenSet.Create(StringComparer.OrdinalIgnoreCase,
         "Host", "X-Forwarded-For", "X-Real-IP", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Port");
 
+    private static readonly FrozenSet<string> OfTraefik = FrozenSet.Create(StringComparer.OrdinalIgnoreCase,
+        "X-Forwarded-For", "X-Real-IP", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Port", "X-Forwarded-Server",
+        "X-Forwarded-Uri", "X-Forwarded-Method", "X-Forwarded-Prefix", "X-Forwarded-Tls-Client-Cert", "X-Forwarded-Tls-Client-Cert-Info");
+
     /// <summary>True for these headers and Host, which are never copied from the client.</summary>
     public static bool AreOwn(string name) => Own.Contains(name);
+
+    /// <summary>Removes the headers that Traefik takes only from trusted proxies, also in their spellings with underscores.</summary>
+    public static void RemoveClaims(IHeaderDictionary headers)
+    {
+        foreach (string name in headers.Keys.Where(static key => OfTraefik.Contains(key.Replace('_', '-'))).ToArray())
+        {
+            headers.Remove(name);
+        }
+    }
 
     public static string PortOf(HttpContext context) =>
         (context.Features.Get<PublicPort>()?.Number ?? context.Connection.LocalPort).ToString(CultureInfo.InvariantCulture);

@@ -21,7 +21,7 @@ internal sealed partial class PasswordFile(Dictionary<string, string> hashes)
 
     /// <summary>Reads a Secret that has each user's hash under that user's name.</summary>
     public static PasswordFile OfMap(KubeObject secret) =>
-        Of([.. secret.Root.TextMap("data").Keys.Select(user => new[] { user, TextOf(secret, user) })],
+        Of([.. secret.Root.TextMap("data").Select(static user => new[] { user.Key, Decode(user.Value) })],
             $"the Secret {secret.Name} must have a hash of htpasswd under each user's name");
 
     /// <summary>Reads a Secret of the type <c>kubernetes.io/basic-auth</c>, which has one password in the clear.</summary>
@@ -51,8 +51,9 @@ internal sealed partial class PasswordFile(Dictionary<string, string> hashes)
         return CryptographicOperations.FixedTimeEquals(Encoding.ASCII.GetBytes(made), Encoding.ASCII.GetBytes(hash));
     }
 
-    private static string TextOf(KubeObject secret, string key) =>
-        Encoding.UTF8.GetString(Convert.FromBase64String(secret.Root.Get("data").Text(key))).TrimStart('\uFEFF').Trim();
+    private static string TextOf(KubeObject secret, string key) => Decode(secret.Root.Get("data").Text(key));
+
+    private static string Decode(string data) => Encoding.UTF8.GetString(Convert.FromBase64String(data)).TrimStart('\uFEFF').Trim();
 
     private static PasswordFile Of(string[][] users, string refusal)
     {

@@ -1,4 +1,4 @@
-using System.Text.RegularExpressions;
+using Kapell.Traffic.Patterns;
 
 namespace Kapell.Traffic.Steps;
 
@@ -24,14 +24,14 @@ internal sealed record AddPrefix(string Prefix) : RequestStep
 {
     public override ValueTask<Answer?> RunAsync(Visit visit)
     {
-        visit.Target = visit.Target.WithPath(Prefix + visit.Target.Path);
+        visit.Target = visit.Target.WithPath(visit.Keep(Prefix + visit.Target.Path));
         return default;
     }
 }
 
 /// <summary>Replaces the path, and names the former one in X-Replaced-Path.</summary>
 /// <param name="Pattern">Null replaces every path as a whole.</param>
-internal sealed record ReplacePath(Regex? Pattern, string Replacement) : RequestStep
+internal sealed record ReplacePath(RoutePattern? Pattern, string Replacement) : RequestStep
 {
     public override bool MayBlock => Pattern is not null;
 
@@ -41,7 +41,7 @@ internal sealed record ReplacePath(Regex? Pattern, string Replacement) : Request
         if (Pattern?.IsMatch(path) != false)
         {
             visit.Request.Headers["X-Replaced-Path"] = path;
-            visit.Target = visit.Target.WithPath(Pattern?.Replace(path, Replacement) ?? Replacement);
+            visit.Target = visit.Target.WithPath(visit.Keep(Pattern?.Replace(path, Replacement) ?? Replacement));
         }
 
         return default;

@@ -1,4 +1,4 @@
-using System.Text.RegularExpressions;
+using Kapell.Traffic.Patterns;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.Traffic.Steps;
@@ -47,7 +47,7 @@ internal sealed record HttpsRedirect(int Port, bool IsPermanent) : ConditionalRe
 }
 
 /// <summary>Redirects the URLs that match a pattern.</summary>
-internal sealed record PatternRedirect(Regex Pattern, string Replacement, bool IsPermanent) : ConditionalRedirect(IsPermanent)
+internal sealed record PatternRedirect(RoutePattern Pattern, string Replacement, bool IsPermanent) : ConditionalRedirect(IsPermanent)
 {
     public override bool MayBlock => true;
 

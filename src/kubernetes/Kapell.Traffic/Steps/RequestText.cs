@@ -9,6 +9,7 @@ namespace Kapell.Traffic.Steps;
 internal sealed partial class RequestText
 {
     private const string HeaderPrefix = "http_", AdmissionPrefix = "upstream_http_";
+    private const int PartsMax = 129;
     private readonly Func<Visit, string>[] _parts;
 
     private RequestText(Func<Visit, string>[] parts) => _parts = parts;
@@ -31,6 +32,11 @@ internal sealed partial class RequestText
         {
             RequestText? known = index % 2 == 0 ? Literal(piece) : defined?.GetValueOrDefault(piece);
             parts.Add(known is null ? ReaderOf(piece) : known.Expand);
+        }
+
+        if (parts.Count > PartsMax)
+        {
+            throw new FormatException($"a value may have at most {PartsMax / 2} variables");
         }
 
         return new RequestText([.. parts]);
@@ -75,7 +81,9 @@ internal sealed partial class RequestText
     public static string AsHeaderValue(string text) =>
         string.Concat(Encoding.UTF8.GetBytes(text).Select(static b => b is < 0x20 or 0x7f ? ' ' : (char)b));
 
-    public string Expand(Visit visit) => _parts is [var only] ? only(visit) : string.Concat(_parts.Select(part => part(visit)));
+    /// <exception cref="RouteLimitException">See <see cref="Visit.Keep"/>.</exception>
+    public string Expand(Visit visit) =>
+        _parts is [var only] ? visit.Keep(only(visit)) : string.Concat(_parts.Select(part => visit.Keep(part(visit))));
 
     // No reader decodes an escape, so a client cannot put a line break into a header.
     private static Func<Visit, string> ReaderOf(string name) => name switch

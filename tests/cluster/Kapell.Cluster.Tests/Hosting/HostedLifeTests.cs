@@ -45,11 +45,15 @@ public sealed class HostedLifeTests
         await host.UntilAsync("a", Phases.Ready, "exceeded quota");
         Assert.Equal(pod, (await host.Client.GetAsync(Resources.Pods, volume, None)).Uid);
 
-        // A refused edit holds up a revocation only if no pod at all could start, and the command says so.
+        // A refused edit holds up no revocation, because the pod goes on.
+        using HttpRequestMessage request = new(HttpMethod.Get, "api/v1/configmaps?watch=1");
+        using HttpResponseMessage watch = (await user.SendAsync(request, None)).EnsureSuccessStatusCode();
         await host.RunAsync("rotate a");
+        await Assert.ThrowsAsync<HttpRequestException>(() => watch.Content.CopyToAsync(Stream.Null, None).WaitAsync(Wait.Deadline, None));
         await FailsAsync("revoked", () => user.GetAsync(Resources.ConfigMaps, Kept, None));
         await host.EditAsync("a", new { priorityClassName = "none" });
-        await FailsAsync("are not revoked", () => host.RunAsync("rotate a"));
+        await host.RunAsync("rotate a");
+        Assert.Equal(pod, (await host.Client.GetAsync(Resources.Pods, volume, None)).Uid);
 
         // The quota has room for the new pod, but not for both.
         await host.EditAsync("a", new { priorityClassName = (string?)null, memory = "3Gi", storage = "3Gi" });

@@ -1,5 +1,6 @@
 using System.Buffers.Text;
 using System.Net;
+using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
@@ -139,6 +140,18 @@ public sealed class HostedTeamTests
         await AnswersAsync(HttpStatusCode.Accepted, $"http://127.0.0.1:{port}", "any.test");
         await AnswersAsync(HttpStatusCode.NotFound, $"http://127.0.0.1:{host.Port}", "other.test");
         await AnswersAsync(HttpStatusCode.BadGateway, $"http://127.0.0.1:{host.Port}", $"www.b.team.{Domain}"); // b has no such node
+
+        // The ingress sees the visitor's address, and not that of the pod's own relay.
+        const string AllowList = "nginx.ingress.kubernetes.io/allowlist-source-range";
+        await a.AnnotateAsync(new("networking.k8s.io", "v1", "ingresses"), new("default", "shop"), AllowList, "127.0.0.1", None);
+        await SucceedsAsync(async () =>
+        {
+            using TcpClient other = new(new IPEndPoint(IPAddress.Parse("127.0.0.9"), 0));
+            await other.ConnectAsync(IPAddress.Loopback, host.Port, None);
+            await other.Client.SendAsync("GET / HTTP/1.1\r\nHost: shop.test\r\nX-Forwarded-For: 127.0.0.1\r\n\r\n"u8.ToArray(), None);
+            Assert.Equal("HTTP/1.1 403 Forbidden", await new StreamReader(other.GetStream()).ReadLineAsync(None));
+        });
+        await AnswersAsync(HttpStatusCode.Accepted, $"http://127.0.0.1:{host.Port}", "shop.test");
         await Wait.ForAsync(() => a.GetAsync(Resources.Services, new("default", "shop"), None),
             s => s.Status.Get("loadBalancer").Has("ingress"));
         await Wait.ForAsync(() => b.GetAsync(Resources.Services, new("default", "shop"), None),

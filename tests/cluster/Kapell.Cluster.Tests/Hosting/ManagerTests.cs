@@ -187,7 +187,8 @@ public sealed class ManagerTests : IAsyncLifetime
         time.Advance(minute);
         door.SleepIfIdle(minute);
         Assert.Equal((false, true, false), (door.IsAwake, asleep.IsCompleted, door.Address.IsCompleted));
-        Assert.Equal(Door.ConnectionsMax, Enumerable.Range(0, Door.ConnectionsMax + 1).Count(_ => door.TryEnter() is not null));
+        bool Enters(int client) => door.TryEnter(client: (ulong)client) is not null;
+        Assert.Equal(Door.ConnectionsMax, Enumerable.Range(0, Door.ConnectionsMax + 1).Count(Enters));
     }
 
     [Fact]

@@ -32,7 +32,7 @@ public sealed class IngressForwarderTests : IAsyncLifetime
     public async ValueTask DisposeAsync()
     {
         await _ingress.DisposeAsync();
-        Array.ForEach<IDisposable>([_client, _clients, _forwarder, _gate], static d => d.Dispose());
+        Array.ForEach<IDisposable>([_client, _clients, _forwarder], static d => d.Dispose());
     }
 
     [Theory]

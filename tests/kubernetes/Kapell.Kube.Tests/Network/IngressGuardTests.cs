@@ -149,7 +149,7 @@ public sealed class IngressGuardTests
         context.Request.Host = new HostString(host);
         context.Request.Headers.Authorization = "Basic " + Convert.ToBase64String(Encoding.UTF8.GetBytes(login));
         using BackendClients clients = new(static _ => null, TimeProvider.System);
-        using IngressGate gate = new(443, clients, TimeProvider.System);
+        IngressGate gate = new(443, clients, TimeProvider.System);
         return (await gate.RefusalAsync(new Visit(context, new(path, ""), gate), table.Find(host, path)!))?.Code ?? 200;
     }
 }

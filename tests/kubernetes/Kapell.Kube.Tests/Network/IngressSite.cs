@@ -6,6 +6,7 @@ using Kapell.Machinery;
 using Kapell.Traffic.Annotations;
 using Kapell.Traffic.Ingress;
 using Kapell.Traffic.Steps;
+using Kapell.Transport.Traffic;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Primitives;
 using Microsoft.Extensions.Time.Testing;
@@ -31,13 +32,18 @@ internal sealed class IngressSite : IAsyncDisposable
     public IngressSite(params string[] trusted)
     {
         _gate = new IngressGate(443, _clients, Clock);
-        _forwarder = new IngressForwarder(_clients, _gate, () => _table!, TimeProvider.System);
+        _forwarder = new IngressForwarder(_clients, _gate, () => _table!, TimeProvider.System) { Budget = Budget };
         _ingress = new IngressPort(Anywhere, null, _forwarder.HandleAsync, TimeProvider.System)
         {
             Clients = _clients,
+            Budget = Budget,
             Proxies = new TrustedProxies(trusted),
         };
     }
+
+    public TrafficBudget Budget { get; } = new(16 << 20, 1000);
+
+    public int Port => _ingress.Number;
 
     /// <summary>The clock of the rate limits.</summary>
     public FakeTimeProvider Clock { get; } = new();
@@ -73,9 +79,10 @@ internal sealed class IngressSite : IAsyncDisposable
         AnnotationSources sources = new(static _ => null, _ => users)
         {
             Classes = new IngressClasses(["nginx", "traefik"]),
-            Middlewares = [.. byKind["Middleware"]],
+            Middlewares = TraefikMiddlewares.Among(byKind["Middleware"]),
         };
-        IPEndPoint PodOf(string service) => new(IPAddress.Loopback, (service == "web" ? _web : _next).Number);
+        IPEndPoint PodOf(string service) =>
+            new(IPAddress.Loopback, (service switch { "web" => _web, "self" => _ingress, _ => _next }).Number);
         return _table = new IngressTable([.. byKind["Ingress"]], (_, service) => new("", [PodOf(service.Text("name"))]), sources);
     }
 
@@ -101,13 +108,17 @@ internal sealed class IngressSite : IAsyncDisposable
         await _ingress.DisposeAsync();
         _clients.Dispose();
         _forwarder.Dispose();
-        _gate.Dispose();
         await _web.DisposeAsync();
         await _next.DisposeAsync();
     }
 
     private static Task EchoAsync(HttpContext context, string name)
     {
+        if (context.Request.Path == "/stall")
+        {
+            return Task.Delay(Timeout.Infinite, context.RequestAborted);
+        }
+
         IHeaderDictionary answer = context.Response.Headers;
         answer["Got"] = $"{name} {SentTarget.Of(context)}";
         foreach ((string header, StringValues values) in context.Request.Headers)

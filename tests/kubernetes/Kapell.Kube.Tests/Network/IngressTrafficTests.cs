@@ -39,7 +39,7 @@ public sealed class IngressTrafficTests : IAsyncLifetime
 
     public async ValueTask DisposeAsync()
     {
-        Array.ForEach<IDisposable>([_clients, _forwarder, _gate], static d => d.Dispose());
+        Array.ForEach<IDisposable>([_clients, _forwarder], static d => d.Dispose());
         await Task.WhenAll(Ports.Select(static p => p.DisposeAsync().AsTask()));
         _certificates.Dispose();
     }

@@ -1,0 +1,147 @@
+using System.Diagnostics;
+using System.Runtime.Versioning;
+using System.Text;
+using Kapell.Client;
+using Kapell.Cluster;
+using Kapell.Cluster.DataFolder;
+using Kapell.Network.Ingress;
+using Kapell.Node.Runtime;
+using Kapell.Storage;
+using Kapell.Transport.Traffic;
+
+namespace Kapell.Node.Traffic;
+
+/// <summary>The server's end of a traffic process. It adopts one of the same program and flags, and replaces any other.</summary>
+/// <param name="flags">The settings that only a new process can take.</param>
+[SupportedOSPlatform("linux")]
+internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string> flags, long memoryBytes, TimeProvider time)
+    : ITrafficProcess
+{
+    private static readonly TimeSpan AnswerMax = TimeSpan.FromMinutes(1), RestartMax = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(25);
+    private readonly string _stamp = TrafficCommand.ProgramStamp(), _settings = $"{memoryBytes} {string.Join(' ', flags)}";
+
+    /// <summary>Marks the processes that this server has started. They may run a program that was installed after its own start.</summary>
+    private readonly string _starter = $"{Guid.NewGuid()}";
+
+    public bool HasTable => File.Exists(keeper.Folder.Table);
+
+    public long MemoryBytes => memoryBytes;
+
+    public string? Fault { get; set; }
+
+    public static TrafficProcesses Of(ClusterOptions options, TimeProvider time)
+    {
+        ClusterLayout layout = new(options.DataDir);
+        long memory = options.IngressMemoryBytes ?? IngressFlags.UsualMemoryBytes;
+        string[] ofIngress = options.IngressAccessLog ? [$"--access-log={Path.Combine(layout.Logs, "access.log")}"] : [];
+        return new TrafficProcesses(
+            new TrafficProcess(new TrafficKeeper(layout, TrafficFolder.Ingress, time), ofIngress, memory, time),
+            new TrafficProcess(new TrafficKeeper(layout, TrafficFolder.Router, time), [$"--port={options.HostingPort}"], memory, time));
+    }
+
+    public async Task<byte[]> ApplyAsync(byte[] table, CancellationToken cancellation)
+    {
+        using CancellationTokenSource late = new(AnswerMax, time);
+        using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, late.Token);
+        try
+        {
+            // A process that cannot be replaced, or restarted, still gets the table, so that a new guard acts.
+            string? fault = Save(table) ?? await EnsureCurrentAsync(either.Token);
+            using ControlConnection connection = await ControlConnection.TryOpenAsync(keeper.Folder, either.Token)
+                ?? throw new IOException(fault ?? "the traffic process has ended");
+            byte[] report = await connection.AskAsync(ControlMessage.Table, table, either.Token);
+            if (fault is not null)
+            {
+                throw new IOException(fault);
+            }
+
+            return report;
+        }
+        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+        {
+            await keeper.EndAsync(Signals.Kill, cancellation);
+            throw new IOException($"the traffic process has not answered within {AnswerMax.TotalSeconds} s, and was killed");
+        }
+    }
+
+    public async Task<byte[]?> NextNewsAsync(CancellationToken cancellation) => await TryAskAsync(ControlMessage.News, cancellation);
+
+    public Task StopAsync(CancellationToken cancellation) => keeper.StopAsync(cancellation);
+
+    /// <returns>The reason why the table is not saved; null if it is.</returns>
+    private string? Save(byte[] table)
+    {
+        try
+        {
+            Directory.CreateDirectory(keeper.Folder.Root, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+            UnsyncedFile.Replace(keeper.Folder.Table, table);
+            return null;
+        }
+        catch (IOException e)
+        {
+            return $"the table cannot be saved for a restart: {e.Message}";
+        }
+    }
+
+    /// <returns>The reason why no process of this program and these flags serves; null if one does.</returns>
+    private async Task<string?> EnsureCurrentAsync(CancellationToken cancellation)
+    {
+        long began = time.GetTimestamp();
+        bool? isCurrent;
+        while ((isCurrent = await IsCurrentAsync(cancellation)) is null && time.GetElapsedTime(began) < RestartMax
+            && keeper.FindRunning().Length > 0)
+        {
+            await time.DelayAsync(4 * LookEvery, cancellation); // Its shell starts it again.
+        }
+
+        if (isCurrent == true)
+        {
+            return null;
+        }
+
+        if (isCurrent is null)
+        {
+            await keeper.EndAsync(Signals.Kill, cancellation); // a shell whose process keeps failing
+        }
+
+        using Process shell = await keeper.StartAsync(flags, memoryBytes, $"{_settings}\n{_starter}");
+        while (await IsCurrentAsync(cancellation) != true)
+        {
+            if (shell.HasExited)
+            {
+                return $"the traffic process has not started: {File.ReadLines(keeper.LogFile).LastOrDefault()}";
+            }
+
+            await time.DelayAsync(LookEvery, cancellation);
+        }
+
+        return null;
+    }
+
+    /// <returns>Null if no process answers.</returns>
+    private async Task<bool?> IsCurrentAsync(CancellationToken cancellation)
+    {
+        if (await TryAskAsync(ControlMessage.Identify, cancellation) is not { } identity)
+        {
+            return null;
+        }
+
+        string[] lines = Encoding.UTF8.GetString(identity).Split('\n');
+        return lines[0] == $"{_stamp} {_settings}" || lines[^1] == _starter;
+    }
+
+    /// <returns>Null if no process listens, or it ends before its answer.</returns>
+    private async Task<byte[]?> TryAskAsync(ControlMessage request, CancellationToken cancellation)
+    {
+        using ControlConnection? connection = await ControlConnection.TryOpenAsync(keeper.Folder, cancellation);
+        try
+        {
+            return connection is null ? null : await connection.AskAsync(request, [], cancellation);
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+    }
+}

@@ -1,0 +1,75 @@
+using Kapell.Machinery;
+using Kapell.Traffic.Annotations;
+using Kapell.Traffic.Gateways;
+using Kapell.Traffic.Ingress;
+
+namespace Kapell.Traffic.Routing;
+
+/// <summary>
+/// The table, certificates and ports for one input. The controller builds it for the objects' status and events, and the traffic process
+/// builds the same one to serve. Immutable.
+/// </summary>
+internal sealed class RoutingPlan
+{
+    /// <param name="certificates">Takes the Ingresses' certificates.</param>
+    /// <param name="edition">See <see cref="IngressTable.Edition"/>.</param>
+    public RoutingPlan(RoutingInput input, IngressCertificates certificates, ulong edition)
+    {
+        Input = input;
+        IngressSettings settings = input.Settings;
+        ObjectSource source = input.Queries.Find;
+        KubeObject[] ingresses = [.. input.Objects.Where(IsIngress)];
+        KubeObject[] others = [.. input.Objects.Where(static o => !IsIngress(o))];
+        SharedPorts = [.. new[] { (settings.HttpPort, false), (settings.HttpsPort, true) }.Where(p => p.Item1 > 0 && ingresses.Length > 0)];
+        GatewayPorts ports = new(settings.HttpPort, settings.HttpsPort, settings.ApiServerPort)
+        {
+            Reserved = settings.IsAlone ? settings.ReservedPorts : [],
+
+            // Ingresses hold their ports against any Service, so listeners may share them.
+            Balanced = port => SharedPorts.Any(p => p.Number == port) ? [] : source(new(ObjectQuery.Balancers, new("", $"{port}"))),
+        };
+        AnnotationSources sources = SourcesOf(source, settings) with { ClosedServices = input.ClosedServices };
+        Gateways = new GatewayPlan(new GatewayInput(others, Find), ingresses, ports, new RouteGuards(ingresses, sources).Unenforced);
+        Table = new IngressTable(ingresses, BackendsOf(source).Find, sources, Gateways) { Edition = edition, Cluster = settings.Cluster };
+        RefusedCertificates = certificates.Take(ingresses, sources.Secret, Gateways);
+
+        // A listener's selector asks for a rule's namespace when a request comes.
+        foreach (KubeObject item in Gateways.Gateways.Count > 0 ? input.Objects : [])
+        {
+            Find("Namespace", new ObjectKey("", item.Namespace));
+        }
+
+        input.Queries.Freeze();
+    }
+
+    public RoutingInput Input { get; }
+
+    public GatewayPlan Gateways { get; }
+
+    public IngressTable Table { get; }
+
+    public IReadOnlyList<(KubeObject Ingress, string Message)> RefusedCertificates { get; }
+
+    /// <summary>The ports of the Ingresses; none without an Ingress.</summary>
+    public IReadOnlyList<(int Number, bool IsTls)> SharedPorts { get; }
+
+    public HashSet<(int Number, bool IsTls)> Ports => [.. SharedPorts, .. Gateways.Listeners.Select(static l => (l.Port, l.IsTls))];
+
+    public static bool IsIngress(KubeObject item) => item.Kind == "Ingress";
+
+    public static AnnotationSources SourcesOf(ObjectSource source, IngressSettings settings) =>
+        new(key => One(source, "Service", key), key => One(source, "Secret", key))
+        {
+            Classes = new IngressClasses(settings.Classes),
+            Middlewares = reference => source(new ObjectQuery(ObjectQuery.Middlewares, new ObjectKey("", reference))),
+            Policies = space => source(new ObjectQuery(ObjectQuery.Policies, new ObjectKey(space, ""))),
+        };
+
+    public static BackendIndex BackendsOf(ObjectSource source) =>
+        new(key => One(source, "Service", key), key => source(new ObjectQuery(ObjectQuery.Slices, key)));
+
+    public KubeObject? Find(string kind, ObjectKey key) => One(Input.Queries.Find, kind, key);
+
+    private static KubeObject? One(ObjectSource source, string kind, ObjectKey key) =>
+        source(new ObjectQuery(kind, key)) is [var found] ? found : null;
+}
