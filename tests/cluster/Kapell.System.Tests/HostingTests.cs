@@ -21,6 +21,7 @@ public sealed class HostingTests
         await IsRestoredAsync(lab);
         await RunsAPodOnANodePodAsync(lab);
         await ExposesAndFencesThePodAsync(lab);
+        await ServesThroughARotationAndACrashAsync(lab);
         await GetsReplicasAndAnUpgradeAsync(lab);
 
         await lab.RunAsync("kapell cluster delete shop --purge");
@@ -74,6 +75,25 @@ public sealed class HostingTests
         }
     }
 
+    private static async Task ServesThroughARotationAndACrashAsync(MachineLab lab)
+    {
+        await lab.RunAsync($"{InShop} expose pod guest --name echo --port {Visitors.EchoPort}");
+        await lab.RunAsync($"{InShop} create ingress echo --rule 'shop.test/echo=echo:{Visitors.EchoPort}'");
+
+        // Each request costs a tunnel and a process of httpd, so there are fewer than in SiteTests.
+        await using Visitors visitors = await Visitors.StartAsync(lab.On("server"), new Uri("http://shop.test:7443/hosts"), perSecond: 5);
+        await lab.RunAsync("kapell cluster rotate shop");
+        await lab.On("server").RefusesAsync("revoked|logged in", $"{InShop} get secrets");
+        await lab.RunAsync("kapell cluster kubeconfig shop >/tmp/shop.yaml");
+        await visitors.AssertServedAsync(10);
+
+        await lab.SignalAsync("server", "KILL");
+        await visitors.AssertServedAsync(10);
+        await lab.RunAsync($"{InShop} get secrets");
+        await lab.RunAsync($"kapell up {MachineLab.StartFlags}");
+        await visitors.AssertServedAsync(20);
+    }
+
     private static async Task GetsReplicasAndAnUpgradeAsync(MachineLab lab)
     {
         await lab.RunAsync($"ctr -a /run/kapell/*/containerd.sock -n k8s.io images tag {NodeImage.Name} {NodeImage.Name}2");
@@ -105,8 +125,8 @@ public sealed class HostingTests
         await lab.UntilAsync("need the namespace's label", "kapell cluster list");
         Assert.Empty(await lab.RunAsync("kubectl get pods -l kapell.io/node-pod -oname"));
         await lab.RunAsync("kubectl label namespace default kapell.io/node-pods=allowed");
-        await lab.RunAsync(
-            $"{InShop} run guest --image busybox --image-pull-policy IfNotPresent -- sh -c 'echo greeting; httpd -f -h /etc'");
+        await lab.RunAsync($"{InShop} run guest --image busybox --image-pull-policy IfNotPresent -- sh -c \"$1\"",
+            $"echo greeting; httpd -h /etc; {Visitors.EchoServer}");
         await lab.RunAsync($"{InShop} wait pod/guest --for=condition=Ready --timeout=5m");
         await lab.UntilAsync("greeting", $"{InShop} logs guest");
         await lab.UntilAsync("HOSTNAME=guest", $"{InShop} exec guest -- env");

@@ -1,0 +1,158 @@
+using System.Net.Sockets;
+using System.Text;
+using System.Text.Json;
+using Kapell.SystemTests.Harness;
+using Kapell.TestKit;
+
+namespace Kapell.SystemTests;
+
+/// <summary>A site on a real pod stays up, whatever happens to the server, and whatever other visitors do.</summary>
+[Trait(Suite.Name, Suite.Slow)]
+public sealed class SiteTests
+{
+    private const string Processes = "pgrep -u 65521 -r R,S,D";
+    private const string Page = "curl -sfm 60 --noproxy '*' --cacert /tmp/site.crt --resolve site.test:443:127.0.0.1 https://site.test/";
+    private const string Up = $"kapell up {MachineLab.StartFlags}";
+
+    [Fact(Explicit = true)]
+    public async Task A_site_outlives_the_server_an_upgrade_floods_and_its_own_process()
+    {
+        await using MachineLab lab = new();
+        await lab.StartAsync(Programs.ImagesFolder, "--ingress-memory 128Mi");
+        Shell server = lab.On("server");
+        await server.RefusesAsync("^$", Processes);
+        await PublishAsync(server);
+        await RunsWithoutRightsAsync(server);
+        await using (Visitors visitors = await Visitors.StartAsync(server, new Uri("http://site.test/"), perSecond: 100))
+        {
+            await OutlivesTheServerAsync(lab, visitors);
+            await OutlivesFloodsAsync(server, visitors);
+            await IsReplacedAsync(server, visitors);
+        }
+
+        await IsObservedAndBalancedAsync(server);
+        await StartsAgainWithoutAServerAsync(lab);
+        await server.RunAsync("kapell down --now");
+        await server.RefusesAsync("^$", "pgrep -f 'traffi[c] ingress'");
+    }
+
+    private static async Task PublishAsync(Shell server)
+    {
+        await server.UntilAsync("kubectl get serviceaccount default");
+        await server.ApplyAsync($$"""
+            apiVersion: v1
+            kind: Pod
+            metadata: {name: site, labels: {app: site} }
+            spec:
+              containers:
+              - name: web
+                image: nginx
+                imagePullPolicy: IfNotPresent
+                readinessProbe: {httpGet: {port: 80}, periodSeconds: 3, timeoutSeconds: 60}
+              - name: echo
+                image: busybox
+                imagePullPolicy: IfNotPresent
+                command: [sh, -c, {{JsonSerializer.Serialize(Visitors.EchoServer)}}]
+            """);
+        await server.RunAsync($"""
+            set -e
+            kubectl expose pod site --port 80,{Visitors.EchoPort}
+            openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=a -addext subjectAltName=DNS:site.test -keyout /tmp/site.key -out /tmp/site.crt
+            kubectl create secret tls site --cert /tmp/site.crt --key /tmp/site.key
+            kubectl create secret generic unrelated
+            kubectl create ingress site --rule 'site.test/*=site:80,tls=site' --rule 'site.test/echo=site:{Visitors.EchoPort}'
+            """);
+        await server.UntilAsync(Page);
+    }
+
+    private static async Task RunsWithoutRightsAsync(Shell server)
+    {
+        string threads = await server.RunAsync($"cat /proc/$({Processes})/task/*/status | grep -E '^(Uid|CapPrm|NoNewPrivs)' | sort -u");
+        Assert.Equal("CapPrm:\t0000000000000000\nCapPrm:\t0000000000000400\nNoNewPrivs:\t1\nUid:\t65521\t65521\t65521\t65521\n", threads);
+        await server.RefusesAsync("Permission denied", "setpriv --reuid 65521 --regid 65521 --clear-groups ls /var/lib/kapell");
+        string table = await server.RunAsync("cat /run/kapell/*/ingress/table");
+        Assert.Contains("tls.key", table, StringComparison.Ordinal);
+        Assert.DoesNotContain("unrelated", table, StringComparison.Ordinal);
+    }
+
+    private static async Task OutlivesTheServerAsync(MachineLab lab, Visitors visitors)
+    {
+        string process = await lab.RunAsync(Processes);
+        await lab.SignalAsync("server", "KILL");
+        await lab.RunAsync("sleep 60"); // longer than the node's lease
+        await lab.RunAsync(Up);
+        await lab.RunAsync("kubectl create ingress later --rule 'later.test/*=site:80'");
+        await lab.On("server").UntilAsync("curl -sfm 60 --noproxy '*' -H 'Host: later.test' http://127.0.0.1/");
+        await visitors.AssertServedAsync(500);
+        Assert.Equal(process, await lab.RunAsync(Processes));
+    }
+
+    /// <summary>Sends three times the process's memory in unfinished heads.</summary>
+    private static async Task OutlivesFloodsAsync(Shell server, Visitors visitors)
+    {
+        string headers = string.Concat(Enumerable.Range(0, 15).Select(static i => $"X-{i}: {new string('a', 8000)}\r\n"));
+        byte[] head = Encoding.ASCII.GetBytes("GET / HTTP/1.1\r\nHost: none\r\n" + headers);
+        CancellationToken cancellation = TestContext.Current.CancellationToken;
+        List<NetworkStream> flood = [];
+        for (int i = 0; i < 1500; i++)
+        {
+            // The ingress may reset any of these connections.
+            await Record.ExceptionAsync(async () =>
+            {
+                flood.Add(await visitors.Network.ConnectAsync(80, client: 2, cancellation));
+                await flood[^1].WriteAsync(head, cancellation);
+            });
+        }
+
+        await server.RunAsync("kubectl create configmap written");
+        await visitors.AssertServedAsync(100);
+        await server.UntilAsync(@"^kapell_ingress_budget_refusals_total [1-9]\d\d",
+            "curl -sf --noproxy '*' http://127.0.0.1:10266/metrics");
+        flood.ForEach(static connection => connection.Dispose());
+    }
+
+    /// <summary>An upgrade, then a setting, needs a new process. The first one ends with its last stream.</summary>
+    private static async Task IsReplacedAsync(Shell server, Visitors visitors)
+    {
+        string first = (await server.RunAsync(Processes)).Trim();
+        bool isNative = !File.Exists(Programs.Kapell + ".dll");
+        if (isNative)
+        {
+            await server.RunAsync(
+                "cp /proc/$(head -1 /var/lib/kapell/kapell.pid)/exe /tmp/next && echo >>/tmp/next && kapell upgrade /tmp/next");
+            await server.UntilAsync("grep 'the open ones 300 s' /var/lib/kapell/log/ingress-traffic.log");
+            await visitors.AssertServedAsync(100);
+            visitors.CloseStreams();
+        }
+
+        await server.RunAsync($"kapell down --keep-containers && {Up} --ingress-access-log");
+        await server.UntilAsync("test -s /var/lib/kapell/log/access.log");
+        await visitors.AssertServedAsync(100);
+        visitors.CloseStreams();
+        await server.UntilAsync($"test $({Processes} | wc -l) = 1");
+        await visitors.AssertServedAsync(100);
+        Assert.NotEqual(first, (await server.RunAsync(Processes)).Trim());
+    }
+
+    private static async Task IsObservedAndBalancedAsync(Shell server)
+    {
+        JsonElement entry = JsonElement.Parse(await server.RunAsync("head -1 /var/lib/kapell/log/access.log"));
+        Assert.Equal(["127.0.0.1", "200", "Ingress/default/site"],
+            ((string[])["client", "status", "route"]).Select(f => $"{entry.GetProperty(f)}"));
+        Assert.Matches("""kapell_ingress_requests_total{kind="Ingress",namespace="default",name="site",code="200"} \d{3}""",
+            await server.RunAsync("curl -sf --noproxy '*' http://127.0.0.1:10266/metrics"));
+
+        await server.RunAsync("kubectl -n kube-system create service clusterip kapell-ingress --tcp=8000:80");
+        await server.UntilAsync(
+            "kubectl exec site -c echo -- wget -qO- --header 'Host: site.test' http://kapell-ingress.kube-system:8000/");
+    }
+
+    private static async Task StartsAgainWithoutAServerAsync(MachineLab lab)
+    {
+        await lab.SignalAsync("server", "KILL");
+        string killed = await lab.RunAsync(Processes);
+        await lab.RunAsync($"kill -9 {killed}");
+        await lab.On("server").UntilAsync(Page);
+        Assert.NotEqual(killed, await lab.RunAsync(Processes));
+    }
+}
