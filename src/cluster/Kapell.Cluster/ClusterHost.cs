@@ -156,6 +156,11 @@ internal sealed class ClusterHost : IAsyncDisposable
         _role.Setup.Dispose();
         _role.Store.Dispose();
         await _role.Parts.DisposeAsync();
+        if (NextProgram is { } next && _role.Nodes?.Traffic is { } traffic)
+        {
+            await traffic.YieldToAsync(new ProgramFolder(_layout, _time).PathOf(next.Digest), CancellationToken.None);
+        }
+
         if (_stopsPods && _role.Nodes is { } nodes)
         {
             await nodes.StopPodsAsync(); // another machine runs them now

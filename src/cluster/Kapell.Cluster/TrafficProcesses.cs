@@ -1,7 +1,10 @@
+using System.ComponentModel;
+using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using Kapell.Cluster.DataFolder;
 using Kapell.Hosting;
+using Kapell.Storage;
 using Kapell.Traffic.Serving;
 using Kapell.Transport.Traffic;
 using Microsoft.Extensions.Logging;
@@ -14,6 +17,9 @@ internal sealed record TrafficProcesses(ITrafficProcess Ingress, ITrafficProcess
 {
     /// <summary>The field of the ready file by which a server says that it looks after these processes.</summary>
     public const string ReadyField = "traffic";
+
+    /// <summary>The words with which a release without these processes refuses their command.</summary>
+    public const string Unknown = "unknown command";
 
     /// <param name="accessLog">Null for none.</param>
     public static IDataPlane IngressPlane(Func<IPEndPoint, Socket> bind, TrafficBudget budget, Action<ReadOnlySpan<byte>>? accessLog,
@@ -37,6 +43,15 @@ internal sealed record TrafficProcesses(ITrafficProcess Ingress, ITrafficProcess
         }
     }
 
+    /// <summary>Ends the processes before a downgrade to a program that needs their ports for itself.</summary>
+    public async Task YieldToAsync(string program, CancellationToken stopping)
+    {
+        if ((Ingress.HasTable || Router.HasTable) && await IsEarlierAsync(program, stopping))
+        {
+            await Task.WhenAll(Ingress.StopAsync(stopping), Router.StopAsync(stopping));
+        }
+    }
+
     /// <summary>The round of a duty.</summary>
     public Task CheckAsync(CancellationToken stopping)
     {
@@ -51,5 +66,19 @@ internal sealed record TrafficProcesses(ITrafficProcess Ingress, ITrafficProcess
         }
 
         return Task.CompletedTask;
+    }
+
+    private static async Task<bool> IsEarlierAsync(string program, CancellationToken stopping)
+    {
+        try
+        {
+            using Process process = ChildProcess.Start(program, ["traffic", "--help"]);
+            ProcessResult result = await ChildProcess.FinishAsync(process, "", TimeSpan.FromSeconds(10), stopping);
+            return result.Error.Contains(Unknown, StringComparison.Ordinal);
+        }
+        catch (Exception e) when (e is Win32Exception or TimeoutException)
+        {
+            return false; // The upgrade reports a program that does not run, and this one comes back.
+        }
     }
 }

@@ -27,6 +27,9 @@ internal sealed class RouteFinder(KubeClient client, ClusterCache cache, TenantC
     /// <summary>True while the manager runs in this process, and sees the doors itself.</summary>
     public bool HasManager { get; set; }
 
+    /// <summary>True if the router outlives this process, and so must know the pod of each application before it is visited.</summary>
+    public bool HasRouterProcess { get; init; }
+
     public async Task RunAsync(CancellationToken stopping)
     {
         _running = stopping;
@@ -60,7 +63,8 @@ internal sealed class RouteFinder(KubeClient client, ClusterCache cache, TenantC
             door.Serve(null);
         }
 
-        if (!door.IsInUse || others.Length == 0 || cluster.Version.Length == 0 || tenant.Token.Length == 0)
+        bool looksAhead = HasRouterProcess && door.Served is null && cluster.Object.Spec.Bool("expose") && (door.IsAwake || !HasManager);
+        if (!(door.IsInUse || looksAhead) || others.Length == 0 || cluster.Version.Length == 0 || tenant.Token.Length == 0)
         {
             return null;
         }
@@ -71,7 +75,7 @@ internal sealed class RouteFinder(KubeClient client, ClusterCache cache, TenantC
             _ = ProbeAsync(tenant, pod, order); // a silent pod must not delay the next question to the others
         }
 
-        if (door.Served is not null)
+        if (door.Served is not null || !door.IsInUse)
         {
             return WhileServing;
         }

@@ -14,9 +14,13 @@ namespace Kapell.Hosting;
 /// </summary>
 internal sealed class RouterLink(ClusterCache cache, ITrafficProcess process, TimeProvider time, ILogger log)
 {
+    /// <summary>Changes gather for this multiple of a table's time, so that many clusters take at most a quarter of a processor.</summary>
+    private const int PauseFactor = 3;
+
     private static readonly TimeSpan RetryAfter = TimeSpan.FromSeconds(2), GatherFor = TimeSpan.FromMilliseconds(5);
     private readonly Channel<bool> _changes = Channel.CreateBounded<bool>(1);
     private readonly Dictionary<Door, DoorUse> _uses = [];
+    private TimeSpan _buildTime;
 
     public static ObjectKey KeyOf(JsonElement cluster) => new(cluster.Text("namespace"), cluster.Text("name"));
 
@@ -52,14 +56,17 @@ internal sealed class RouterLink(ClusterCache cache, ITrafficProcess process, Ti
             }
 
             FollowDoors();
-            await time.DelayAsync(GatherFor, stopping);
+            await time.DelayAsync(GatherFor + (PauseFactor * _buildTime), stopping);
+            _buildTime = TimeSpan.Zero;
         }
     }
 
     /// <returns>The table that the process has; empty after a failure.</returns>
     private async Task<byte[]> ApplyAsync(byte[] applied, CancellationToken stopping)
     {
+        long began = time.GetTimestamp();
         byte[] table = Table();
+        _buildTime = time.GetElapsedTime(began);
         try
         {
             if (!table.SequenceEqual(applied))

@@ -28,6 +28,7 @@ internal sealed class TenantAccess(TenantSettings settings, TenantEgress egress)
 
     private long _generation = Math.Max(settings.Spec.Long("credentialsGeneration"), SavedGeneration(settings));
     private CancellationTokenSource _rotated = new();
+    private bool _isUnsaved;
 
     /// <summary>The generation of the kubeconfigs that are accepted; 0 before the first rotation.</summary>
     public long Generation => Volatile.Read(ref _generation);
@@ -79,16 +80,20 @@ internal sealed class TenantAccess(TenantSettings settings, TenantEgress egress)
     /// <summary>Rotates without a restart, which would interrupt the applications. Calls must not overlap.</summary>
     public void Rotate(long generation)
     {
-        if (generation <= Generation)
+        if (generation > Generation)
         {
-            return;
+            Volatile.Write(ref _generation, generation);
+            Interlocked.Exchange(ref _rotated, new CancellationTokenSource()).Cancel();
+            _isUnsaved = true;
         }
 
-        // A container that restarts has the pod's first settings again.
-        Directory.CreateDirectory(settings.Layout.Conf);
-        PrivateFile.Write(GenerationFile(settings), Encoding.ASCII.GetBytes($"{generation}"));
-        Volatile.Write(ref _generation, generation);
-        Interlocked.Exchange(ref _rotated, new CancellationTokenSource()).Cancel();
+        // A container that restarts has the pod's first settings again. If this write fails, the manager gets no confirmation.
+        if (_isUnsaved)
+        {
+            Directory.CreateDirectory(settings.Layout.Conf);
+            PrivateFile.Write(GenerationFile(settings), Encoding.ASCII.GetBytes($"{Generation}"));
+            _isUnsaved = false;
+        }
     }
 
     public async ValueTask<Stream> ConnectToIssuerAsync(SocketsHttpConnectionContext context, CancellationToken cancellation)

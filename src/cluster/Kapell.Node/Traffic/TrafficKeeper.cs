@@ -12,7 +12,7 @@ namespace Kapell.Node.Traffic;
 
 /// <summary>
 /// Runs a traffic process under a shell, which starts it again after a crash, also while no server runs. A process without a server prints
-/// a line now and then. The shell then ends it if the cluster is gone, or if a release runs that wants the ports for itself.
+/// a line now and then. The shell then ends it if the cluster is gone, or if a release without traffic processes is back.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class TrafficKeeper(ClusterLayout layout, string part, TimeProvider time)
@@ -24,7 +24,13 @@ internal sealed class TrafficKeeper(ClusterLayout layout, string part, TimeProvi
     private static readonly TimeSpan StopMax = TimeSpan.FromSeconds(5), LookEvery = TimeSpan.FromMilliseconds(25);
     private static readonly string Script = $$"""
         first=$1 again=$2 table=$3 ready=$4; shift 4
-        wanted() { [ -e "$table" ] && [ -d "${ready%/*}" ] && { grep -qs '"{{TrafficProcesses.ReadyField}}":' "$ready"; [ $? != 1 ]; }; }
+        ulimit -n "$(ulimit -Hn)"
+        exec 9<"$first"
+        wanted() {
+          [ -e "$table" ] && [ -d "${ready%/*}" ] || return 1
+          grep -qs '"{{TrafficProcesses.ReadyField}}":' "$ready"; [ $? != 1 ] || return 1
+          [ "$again" -ef /proc/self/fd/9 ] || ! "$again" traffic --help 2>&1 </dev/null | grep -q '{{TrafficProcesses.Unknown}}'
+        }
         {
           "$first" "$@" --replace
           case $? in 0|{{TrafficCommand.StartFailed}}|126|127) exit;; esac
@@ -39,6 +45,9 @@ internal sealed class TrafficKeeper(ClusterLayout layout, string part, TimeProvi
     public TrafficFolder Folder { get; } = TrafficFolder.Of(layout, part);
 
     public string LogFile => Path.Combine(layout.Logs, part + "-traffic.log");
+
+    /// <summary>True while an upgrade may still fall back to the former program.</summary>
+    public bool IsOnTrial => Environment.ProcessPath != ProgramTrial.Installed && !File.Exists(layout.ReadyFile);
 
     private string FolderFlag => "--folder=" + Folder.Root;
 

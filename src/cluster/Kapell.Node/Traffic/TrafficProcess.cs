@@ -17,8 +17,8 @@ namespace Kapell.Node.Traffic;
 internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string> flags, long memoryBytes, TimeProvider time)
     : ITrafficProcess
 {
-    private static readonly TimeSpan AnswerMax = TimeSpan.FromMinutes(1), RestartMax = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(25);
+    private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(90), StartMax = TimeSpan.FromSeconds(45);
+    private static readonly TimeSpan RestartMax = TimeSpan.FromSeconds(10), LookEvery = TimeSpan.FromMilliseconds(25);
     private readonly string _stamp = TrafficCommand.ProgramStamp(), _settings = $"{memoryBytes} {string.Join(' ', flags)}";
 
     /// <summary>Marks the processes that this server has started. They may run a program that was installed after its own start.</summary>
@@ -42,6 +42,12 @@ internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string>
 
     public async Task<byte[]> ApplyAsync(byte[] table, CancellationToken cancellation)
     {
+        // The former program may know no traffic process, and would then not start beside one that has its port.
+        while (!HasTable && keeper.IsOnTrial)
+        {
+            await time.DelayAsync(4 * LookEvery, cancellation);
+        }
+
         using CancellationTokenSource late = new(AnswerMax, time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, late.Token);
         try
@@ -108,6 +114,12 @@ internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string>
         using Process shell = await keeper.StartAsync(flags, memoryBytes, $"{_settings}\n{_starter}");
         while (await IsCurrentAsync(cancellation) != true)
         {
+            if (time.GetElapsedTime(began) > RestartMax + StartMax)
+            {
+                Signals.Send(-shell.Id, Signals.Kill); // only this process group: a predecessor goes on serving
+                return $"the traffic process has not started within {StartMax.TotalSeconds} s";
+            }
+
             if (shell.HasExited)
             {
                 return $"the traffic process has not started: {File.ReadLines(keeper.LogFile).LastOrDefault()}";

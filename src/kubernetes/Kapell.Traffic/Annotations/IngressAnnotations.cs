@@ -53,6 +53,9 @@ internal sealed class IngressAnnotations
     /// <summary>Null unless the Ingress takes a share of another one's requests.</summary>
     public Canary? Canary { get; set; }
 
+    /// <summary>The size of the Middlewares that were translated into steps.</summary>
+    public long MiddlewareBytes { get; set; }
+
     /// <summary>A message for each annotation that does not act as under its controller.</summary>
     public List<string> Warnings { get; } = [];
 
@@ -96,7 +99,7 @@ internal sealed class IngressAnnotations
         read = sources.Read[service] = new IngressAnnotations(service, sources, isService: true);
         if (sources.ClosedServices.Contains(service.Key))
         {
-            read.Guard.Faults.Add($"an Ingress that may restrict access to the Service {service.Name} is not served; see its events");
+            read.Guard.Faults.Add($"an Ingress or policy that protects the Service {service.Name} is not served; see its events");
         }
 
         read.ReadGuards();

@@ -15,6 +15,7 @@ internal sealed class TraefikMiddlewares(IngressAnnotations into)
     public const string Group = "traefik.io", Version = "v1alpha1";
     private const string Key = IngressAnnotations.Traefik + "router.middlewares", Provider = "@kubernetescrd";
     public const int CountMax = 64;
+    private const int BytesMax = 2 << 20;
     private int _count;
 
     /// <summary>Adds a Middleware's steps, or closes the routes.</summary>
@@ -91,6 +92,8 @@ internal sealed class TraefikMiddlewares(IngressAnnotations into)
         found = Array.FindAll(found, m => m.Namespace == into.Owner.Namespace || into.Sources.Classes.HasTraefik);
         AnnotationValue.Require(found.Length > 0, "a Middleware of another namespace needs --ingress-class traefik");
         AnnotationValue.Require(found.Length == 1, "this name fits the Middlewares of several namespaces; rename one, or use a chain");
+        into.MiddlewareBytes += found[0].Utf8.Length;
+        AnnotationValue.Require(into.MiddlewareBytes <= BytesMax, $"the Middlewares of one Ingress may have {BytesMax >> 20} MiB in all");
         return found[0];
     }
 

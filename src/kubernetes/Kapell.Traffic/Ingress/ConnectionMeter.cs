@@ -10,25 +10,25 @@ namespace Kapell.Traffic.Ingress;
 
 /// <summary>
 /// Charges a connection's lease for what Kestrel keeps of its input: unfinished heads, the headers of earlier requests, which it reuses,
-/// and the unread bodies of HTTP/2. Each charge is a high-water mark. Without room the connection is aborted.
+/// and the streams of HTTP/2. Without room the connection is aborted.
 /// </summary>
-internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudget.Lease lease, bool isHttp2) : PipeReader, IDuplexPipe
+/// <param name="http2">Null for HTTP/1.</param>
+internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudget.Lease lease, Http2Usage? http2) : PipeReader, IDuplexPipe
 {
     /// <summary>A byte of a head is held in a buffer, and as two bytes of a string.</summary>
     private const int HeadFactor = 3;
 
     private const int HeadBytesMax = IngressPort.HeaderBytesMax + IngressPort.LineBytesMax;
-    private const int StreamBytes = 6 << 10, StreamsMax = 100, WindowBytes = 1 << 20; // the last two are Kestrel's defaults
-    private const int PrefaceBytes = 24, FrameHeaderBytes = 9, DataFrame = 0, HeadersFrame = 1, EndHeaders = 4; // RFC 9113
     private readonly PipeReader _input = connection.Transport.Input;
-    private readonly Lock _gate = new(); // guards the following fields
-    private long _charged, _largestHead, _unfinishedHead, _data, _requests;
+    private readonly PipeWriter _output = connection.Transport.Output;
+    private readonly Lock _gate = new(); // guards http2 and the next two fields
+    private long _charged, _longestHead;
     private ReadOnlySequence<byte> _read; // used only by the reader, like the next two
-    private long _consumedOfHead, _untilFrame = PrefaceBytes;
+    private long _unconsumed, _head;
 
     public PipeReader Input => this;
 
-    public PipeWriter Output { get; } = connection.Transport.Output;
+    public PipeWriter Output => field ??= http2 is null ? _output : new ScannedWriter(_output, this);
 
     /// <summary>Returns the memory of a request's line and headers, as strings.</summary>
     public static long HeadBytesOf(HttpRequest request)
@@ -50,19 +50,18 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
     public void BeginRequest(HttpRequest request)
     {
         lease.Enter();
-        if (!isHttp2)
+        if (http2 is null)
         {
-            _consumedOfHead = 0;
+            _head = 0;
             return;
         }
 
         lock (_gate)
         {
-            _requests++;
-            _largestHead = Math.Max(_largestHead, HeadBytesOf(request));
+            http2.NoteHead(HeadBytesOf(request));
         }
 
-        Charge(unfinishedHead: 0, data: 0);
+        Charge();
     }
 
     public void EndRequest() => lease.Leave();
@@ -71,14 +70,18 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
     public override async ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
     {
         ReadResult result = await _input.ReadAsync(cancellationToken);
-        _read = result.Buffer;
+        Count(result.Buffer);
         return result;
     }
 
     public override bool TryRead(out ReadResult result)
     {
         bool hasRead = _input.TryRead(out result);
-        _read = hasRead ? result.Buffer : _read;
+        if (hasRead)
+        {
+            Count(result.Buffer);
+        }
+
         return hasRead;
     }
 
@@ -86,16 +89,7 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
 
     public override void AdvanceTo(SequencePosition consumed, SequencePosition examined)
     {
-        if (isHttp2 && !_read.IsEmpty)
-        {
-            CountFrames(_read.Slice(0, consumed));
-        }
-        else if (lease.IsIdle && !_read.IsEmpty)
-        {
-            Charge(_consumedOfHead + _read.Length, data: 0);
-            _consumedOfHead += _read.Slice(0, consumed).Length;
-        }
-
+        _unconsumed = _read.IsEmpty ? 0 : _read.Slice(consumed).Length;
         _read = default;
         _input.AdvanceTo(consumed, examined);
     }
@@ -104,39 +98,87 @@ internal sealed class ConnectionMeter(ConnectionContext connection, TrafficBudge
 
     public override void Complete(Exception? exception = null) => _input.Complete(exception);
 
-    /// <param name="consumed">Kestrel consumes only whole frames.</param>
-    private void CountFrames(ReadOnlySequence<byte> consumed)
+    /// <summary>Counts the new bytes, before Kestrel acts on them.</summary>
+    private void Count(ReadOnlySequence<byte> read)
     {
-        Span<byte> header = stackalloc byte[FrameHeaderBytes];
-        (long data, bool hasUnfinishedHead) = (0, false);
-        while (_untilFrame + FrameHeaderBytes <= consumed.Length)
+        _read = read;
+        ReadOnlySequence<byte> fresh = read.Slice(Math.Min(_unconsumed, read.Length));
+        if (http2 is not null)
         {
-            consumed = consumed.Slice(_untilFrame);
-            consumed.Slice(0, FrameHeaderBytes).CopyTo(header);
-            int length = (header[0] << 16) | (header[1] << 8) | header[2];
-            data += header[3] == DataFrame ? length : 0;
-            hasUnfinishedHead |= header[3] == HeadersFrame && (header[4] & EndHeaders) == 0;
-            _untilFrame = FrameHeaderBytes + length;
-        }
+            foreach (ReadOnlyMemory<byte> piece in fresh)
+            {
+                Scan(piece.Span, isReceived: true);
+            }
 
-        _untilFrame = Math.Max(0, _untilFrame - consumed.Length);
-        Charge(hasUnfinishedHead ? HeadBytesMax : 0, data); // HPACK expands a few bytes into the largest head.
+            Charge();
+        }
+        else if (lease.IsIdle)
+        {
+            _head += fresh.Length;
+            Charge();
+        }
     }
 
-    private void Charge(long unfinishedHead, long data)
+    private void Scan(ReadOnlySpan<byte> bytes, bool isReceived)
+    {
+        lock (_gate)
+        {
+            http2?.Scan(bytes, isReceived);
+        }
+    }
+
+    private void Charge()
     {
         long more;
         lock (_gate)
         {
-            _unfinishedHead = Math.Clamp(unfinishedHead, _unfinishedHead, HeadBytesMax);
-            _data = Math.Min(WindowBytes, _data + data);
-            more = (HeadFactor * _unfinishedHead) + _data + (Math.Min(_requests, StreamsMax) * (StreamBytes + _largestHead)) - _charged;
-            _charged += more;
+            _longestHead = Math.Clamp(http2?.HadSplitHead == true ? HeadBytesMax : _head, _longestHead, HeadBytesMax);
+            more = (HeadFactor * _longestHead) + (http2?.Bytes ?? 0) - _charged;
+            if (more < 0)
+            {
+                lease.Shrink(-more);
+                _charged += more;
+            }
         }
 
+        // Growing may abort other connections, so it happens outside of the lock. The next call returns what two have charged at once.
         if (more > 0 && !lease.TryGrow(more))
         {
             connection.Abort();
         }
+        else if (more > 0)
+        {
+            lock (_gate)
+            {
+                _charged += more;
+            }
+        }
+    }
+
+    /// <summary>Shows the meter the frames that Kestrel sends.</summary>
+    private sealed class ScannedWriter(PipeWriter inner, ConnectionMeter meter) : PipeWriter
+    {
+        private Memory<byte> _room;
+
+        public override Memory<byte> GetMemory(int sizeHint = 0) => _room = inner.GetMemory(sizeHint);
+
+        public override Span<byte> GetSpan(int sizeHint = 0) => GetMemory(sizeHint).Span;
+
+        public override void Advance(int bytes)
+        {
+            meter.Scan(_room.Span[..bytes], isReceived: false);
+            _room = _room[bytes..];
+            inner.Advance(bytes);
+        }
+
+        public override ValueTask<FlushResult> FlushAsync(CancellationToken cancellationToken = default)
+        {
+            _room = default;
+            return inner.FlushAsync(cancellationToken);
+        }
+
+        public override void CancelPendingFlush() => inner.CancelPendingFlush();
+
+        public override void Complete(Exception? exception = null) => inner.Complete(exception);
     }
 }

@@ -180,7 +180,10 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
             return;
         }
 
-        IPAddress? client = (connection.RemoteEndPoint as IPEndPoint)?.Address;
+        // A trusted proxy carries many visitors, so each of its connections counts as a client. Its requests are charged to the visitors.
+        IPEndPoint? remote = connection.RemoteEndPoint as IPEndPoint;
+        IPAddress? client =
+            remote is not null && Proxies.Contains(remote.Address) ? new IPAddress((long)remote.Port << 16) : remote?.Address;
         using TrafficBudget.Lease? lease = Budget.TryConnect(client, ConnectionBytes + (IsTls ? TlsBytes : 0), connection.Abort);
         if (lease is null)
         {
@@ -202,7 +205,7 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
         }
     }
 
-    private static Task MeterAsync(ConnectionContext connection, ConnectionDelegate next)
+    private Task MeterAsync(ConnectionContext connection, ConnectionDelegate next)
     {
         TrafficBudget.Lease lease = connection.Features.GetRequiredFeature<TrafficBudget.Lease>();
         bool isHttp2 = connection.Features.Get<ITlsApplicationProtocolFeature>()?.ApplicationProtocol.Span.SequenceEqual("h2"u8) == true;
@@ -211,7 +214,7 @@ internal sealed class IngressPort(IPEndPoint address, IngressCertificates? certi
             return Task.CompletedTask;
         }
 
-        ConnectionMeter meter = new(connection, lease, isHttp2);
+        ConnectionMeter meter = new(connection, lease, isHttp2 ? new Http2Usage(time) : null);
         connection.Transport = meter;
         connection.Features.Set(meter);
         return next(connection);

@@ -9,9 +9,9 @@ namespace Kapell.Traffic.Routing;
 /// <summary>Closes the routes of an object that cannot be served, at a cost that does not depend on it.</summary>
 internal static class RefusedObject
 {
-    private const int HostsMax = 16, ParentsMax = 4;
+    private const int ItemsMax = 16, ParentsMax = 4, ItemLengthMax = 1024;
 
-    /// <summary>Returns a small object of the same identity, which holds the first hosts and fails their requests.</summary>
+    /// <summary>Returns a small object of the same identity, which fails the requests of the first rules, and no others.</summary>
     public static KubeObject StandInFor(KubeObject item, string why)
     {
         JsonObject metadata = [];
@@ -31,9 +31,14 @@ internal static class RefusedObject
         });
     }
 
-    /// <summary>Lists the Services that a refused Ingress may guard. Its guards would also cover other rules for those Services.</summary>
+    /// <summary>Lists the Services that a refused object would protect, also on the ways through other rules.</summary>
     public static IEnumerable<ObjectKey> GuardedBy(KubeObject item)
     {
+        if (item.Kind == "BackendTLSPolicy")
+        {
+            return item.Spec.Items("targetRefs").Select(target => new ObjectKey(item.Namespace, target.Text("name")));
+        }
+
         if (!RoutingPlan.IsIngress(item) || !GuardsOf(item).Any())
         {
             return [];
@@ -53,20 +58,61 @@ internal static class RefusedObject
     private static JsonObject SpecOf(KubeObject item)
     {
         JsonElement spec = item.Spec;
-        JsonArray First(int count, string list) => new([.. spec.Items(list).Take(count).Select(Condition.Copy)]);
-        IEnumerable<string> hosts = spec.Items("rules").Select(static rule => rule.Text("host")).Distinct().Take(HostsMax);
-        return item.Kind switch
+        switch (item.Kind)
         {
-            "Ingress" => new JsonObject { ["rules"] = new JsonArray([.. hosts.Select(RuleFor)]) },
-            "Gateway" => new JsonObject { ["gatewayClassName"] = spec.Text("gatewayClassName") },
-            _ => new JsonObject { ["hostnames"] = First(HostsMax, "hostnames"), ["parentRefs"] = First(ParentsMax, "parentRefs") },
-        };
+            case "Ingress":
+                // The first path of each host comes before the second one of any.
+                var paths = spec.Items("rules").SelectMany(static rule => rule.Get("http").Items("paths").Where(IsSmall).Take(ItemsMax)
+                    .Select((path, index) => (Index: index, Host: rule.Text("host"), Path: path)));
+                JsonArray rules = new([.. paths.OrderBy(static p => p.Index).Take(ItemsMax).Select(static p => RuleFor(p.Host, p.Path))]);
+                return new() { ["rules"] = rules };
+            case "Gateway":
+                JsonArray listeners = First(spec.Items("listeners"), without: "tls");
+                return new() { ["gatewayClassName"] = spec.Text("gatewayClassName"), ["listeners"] = listeners };
+            case "HTTPRoute" or "GRPCRoute" or "TLSRoute":
+                return new()
+                {
+                    ["hostnames"] = First(spec.Items("hostnames")),
+                    ["parentRefs"] = First(spec.Items("parentRefs").Take(ParentsMax)),
+                    ["rules"] = new JsonArray(new JsonObject { ["matches"] = MatchesOf(spec) }),
+                };
+            default:
+                return [];
+        }
     }
 
-    private static JsonObject RuleFor(string host)
+    private static bool IsSmall(JsonElement item) => item.ToString().Length <= ItemLengthMax;
+
+    private static JsonArray First(IEnumerable<JsonElement> items, string? without = null)
+    {
+        JsonArray copies = [];
+        foreach (JsonNode copy in items.Where(IsSmall).Take(ItemsMax).Select(static item => Condition.Copy(item) ?? new JsonObject()))
+        {
+            if (without is not null && copy is JsonObject fields)
+            {
+                fields.Remove(without);
+            }
+
+            copies.Add(copy);
+        }
+
+        return copies;
+    }
+
+    private static JsonArray MatchesOf(JsonElement route)
+    {
+        JsonArray matches = First(route.Items("rules").DefaultIfEmpty().SelectMany(static rule => rule.Items("matches").DefaultIfEmpty())
+            .Where(static match => !match.ToString().Contains("RegularExpression", StringComparison.Ordinal)));
+
+        // A rule without matches would take every request. No request has a header of this name.
+        JsonObject never = new() { ["headers"] = new JsonArray(new JsonObject { ["name"] = " " }) };
+        return matches.Count > 0 ? matches : new JsonArray(never);
+    }
+
+    private static JsonObject RuleFor(string host, JsonElement original)
     {
         JsonObject nowhere = new() { ["service"] = new JsonObject() };
-        JsonObject path = new() { ["path"] = "/", ["pathType"] = "Prefix", ["backend"] = nowhere };
+        JsonObject path = new() { ["path"] = original.Text("path"), ["pathType"] = original.Text("pathType"), ["backend"] = nowhere };
         return new JsonObject { ["host"] = host, ["http"] = new JsonObject { ["paths"] = new JsonArray(path) } };
     }
 }

@@ -61,7 +61,7 @@ internal sealed class RouteCost
 
     private static int CountOrOne(JsonElement holder, string list) => Math.Max(1, holder.Items(list).Count());
 
-    private static ObjectKey KeyOf(JsonElement reference, KubeObject from) =>
+    public static ObjectKey KeyOf(JsonElement reference, KubeObject from) =>
         new(GatewayInput.Text(reference, "namespace", from.Namespace), reference.Text("name"));
 
     private void Add(long bytes)
@@ -73,12 +73,18 @@ internal sealed class RouteCost
         }
     }
 
-    // Each reading of a Middleware or a file of passwords makes a copy for this object. Endpoints are shared, and only take time.
+    // Each reading of a file of passwords or of CAs makes a copy for this object. Endpoints are shared, and only take time.
     private IReadOnlyList<KubeObject> Read(ObjectQuery query)
     {
         IReadOnlyList<KubeObject> found = Queries.Find(query);
         long bytes = found.Sum(static o => (long)o.Utf8.Length);
-        Add(query.Kind is ObjectQuery.Middlewares or "Secret" ? bytes : bytes / 16);
+        Add(query.Kind switch
+        {
+            "Secret" => bytes,
+            "ConfigMap" => CopiesOfObject * bytes,
+            ObjectQuery.Middlewares => 0, // Only the chosen ones count, and not a neighbour's of the same reference.
+            _ => bytes / 16,
+        });
         return found;
     }
 
@@ -92,7 +98,14 @@ internal sealed class RouteCost
             case "Gateway":
                 CountGateway(item);
                 break;
-            default:
+            case "BackendTLSPolicy":
+                foreach (JsonElement authority in item.Spec.Get("validation").Items("caCertificateRefs"))
+                {
+                    Read(new ObjectQuery("ConfigMap", KeyOf(authority, item)));
+                }
+
+                break;
+            case "HTTPRoute" or "GRPCRoute" or "TLSRoute":
                 CountRoute(item);
                 break;
         }
@@ -101,6 +114,7 @@ internal sealed class RouteCost
     private void CountIngress(KubeObject ingress)
     {
         IngressAnnotations annotations = IngressAnnotations.OfIngress(ingress, _sources);
+        Add(annotations.MiddlewareBytes);
         Add(RuleBytes / 4 * (annotations.Guard.Steps.Count + annotations.Warnings.Count + annotations.Tuning.Aliases.Length));
         foreach (JsonElement tls in ingress.Spec.Items("tls"))
         {

@@ -26,7 +26,7 @@ internal sealed class RoutePlanner(long bytesMax, IngressCertificates certificat
     /// <param name="objects">The Ingresses to serve, and the Gateway API's objects.</param>
     public RoutingPlan Plan(IEnumerable<KubeObject> objects, ObjectSource source, IngressSettings settings)
     {
-        KubeObject[] all = GatewayInput.OldestFirst(objects);
+        KubeObject[] all = GatewayInput.OldestFirst(WithoutForeign([.. objects]));
         Refused = Admit(all, source, settings);
         RoutingInput input = InputOf(all, source, settings);
         if (_last?.Input.IsCurrent(input, source) == true)
@@ -45,7 +45,20 @@ internal sealed class RoutePlanner(long bytesMax, IngressCertificates certificat
         }
     }
 
-    private static bool HasRules(KubeObject item) => item.Kind is "Ingress" or "Gateway" or "HTTPRoute" or "GRPCRoute" or "TLSRoute";
+    private static bool IsOfTenant(KubeObject item) => item.Kind != "GatewayClass";
+
+    private static bool IsRoute(KubeObject item) => item.Kind is "HTTPRoute" or "GRPCRoute" or "TLSRoute";
+
+    /// <summary>Leaves out the Gateways and routes of other controllers.</summary>
+    private static IEnumerable<KubeObject> WithoutForeign(KubeObject[] objects)
+    {
+        HashSet<string> classes =
+            [.. objects.Where(static o => !IsOfTenant(o) && o.Spec.Text("controllerName") == GatewayPlan.Controller).Select(c => c.Name)];
+        HashSet<ObjectKey> gateways =
+            [.. objects.Where(o => o.Kind == "Gateway" && classes.Contains(o.Spec.Text("gatewayClassName"))).Select(static g => g.Key)];
+        return objects.Where(item => item.Kind != "Gateway" || gateways.Contains(item.Key))
+            .Where(item => !IsRoute(item) || item.Spec.Items("parentRefs").Any(p => gateways.Contains(RouteCost.KeyOf(p, item))));
+    }
 
     private Dictionary<KubeObject, string> Admit(KubeObject[] objects, ObjectSource source, IngressSettings settings)
     {
@@ -75,7 +88,7 @@ internal sealed class RoutePlanner(long bytesMax, IngressCertificates certificat
             }
         }
 
-        foreach (IEnumerable<KubeObject> space in objects.Where(HasRules).GroupBy(static o => o.Namespace))
+        foreach (IEnumerable<KubeObject> space in objects.Where(IsOfTenant).GroupBy(static o => o.Namespace))
         {
             Queue(new Share(new Queue<KubeObject>(space)));
         }
@@ -110,17 +123,17 @@ internal sealed class RoutePlanner(long bytesMax, IngressCertificates certificat
         return cost;
     }
 
-    /// <summary>Builds a plan for each object alone, to find those that fail. Gateways come first, because routes need them.</summary>
+    /// <summary>Builds a plan for each object alone, to find those that fail. Routes come last, because they need the others.</summary>
     private void RefuseFailing(KubeObject[] objects, ObjectSource source, IngressSettings settings)
     {
         using IngressCertificates scratch = new(time);
-        List<KubeObject> common = [.. objects.Where(static o => !HasRules(o))];
-        foreach (KubeObject item in objects.Where(o => HasRules(o) && !Refused.ContainsKey(o)).OrderBy(static o => o.Kind != "Gateway"))
+        List<KubeObject> common = [.. objects.Where(static o => !IsOfTenant(o))];
+        foreach (KubeObject item in objects.Where(o => IsOfTenant(o) && !Refused.ContainsKey(o)).OrderBy(IsRoute))
         {
             try
             {
                 _ = new RoutingPlan(InputOf(RoutingPlan.IsIngress(item) ? [item] : [.. common, item], source, settings), scratch, 0);
-                common.AddRange(item.Kind == "Gateway" ? [item] : []);
+                common.AddRange(IsRoute(item) || RoutingPlan.IsIngress(item) ? [] : [item]);
             }
             catch (Exception e) when (e is not OutOfMemoryException)
             {

@@ -49,6 +49,24 @@ public sealed class IngressLimitTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task An_HTTP2_connection_is_not_charged_for_its_finished_requests()
+    {
+        await _site.ServeAsync(Ingress("kapell", ""));
+        using HttpClient client = new(new SocketsHttpHandler { UseProxy = false })
+        {
+            DefaultRequestVersion = HttpVersion.Version20,
+            DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
+            DefaultRequestHeaders = { Host = "shop.example" },
+        };
+        for (int i = 0; i < 100; i++)
+        {
+            (await client.PostAsync($"http://127.0.0.1:{_site.Port}/", new ByteArrayContent(new byte[3000]))).EnsureSuccessStatusCode();
+        }
+
+        await Wait.UntilAsync(() => _site.Budget.UsedBytes < 128 << 10, () => $"{_site.Budget.UsedBytes} bytes");
+    }
+
+    [Fact]
     public async Task A_route_to_itself_ends_even_if_it_clears_the_count()
     {
         await _site.ServeAsync(Ingress("nginx", "n/configuration-snippet: 'proxy_set_header CDN-Loop \"\";'", service: "self"));

@@ -55,6 +55,27 @@ public sealed class RoutePlannerTests
     }
 
     [Fact]
+    public void A_refused_Ingress_leaves_a_neighbours_paths_on_the_same_host()
+    {
+        object rule = Rule("shop.test", Enumerable.Range(0, 20_000).Select(static i => ($"/a{i}", "web", 80)));
+        RoutingPlan plan = Plan(Object("Ingress", "a/huge", new { rules = new[] { rule } }), Site("b/shop"));
+        Assert.Equal(["closed", "open"], [StateOf(plan, "shop.test", "/a0"), StateOf(plan, "shop.test")]);
+    }
+
+    [Fact]
+    public void A_refused_BackendTLSPolicy_closes_its_Service()
+    {
+        object policy = new
+        {
+            targetRefs = new[] { new { name = "web" } },
+            validation = new { caCertificateRefs = Enumerable.Repeat(new { name = "ca" }, 8) },
+        };
+        RoutingPlan plan = Plan(Object("BackendTLSPolicy", "a/tls", policy), Object("ConfigMap", "a/ca", new string('a', 1 << 20)),
+            Object("Service", "a/web", OnePort), Site("a/shop"));
+        Assert.Equal("closed", StateOf(plan, "shop.test"));
+    }
+
+    [Fact]
     public void A_full_table_refuses_the_newest_objects_of_the_largest_namespace()
     {
         _planner = NewPlanner(1 << 20);
@@ -71,7 +92,7 @@ public sealed class RoutePlannerTests
             Object("Ingress", "a/odd", new { ingressClassName = "nginx", rules = new[] { Rule("odd.test", ("a/", "web", 80)) } }),
             Site("b/shop"));
         Assert.StartsWith("its rules cannot be built", Assert.Single(_planner.Refused).Value, StringComparison.Ordinal);
-        Assert.Equal(["closed", "open"], [StateOf(plan, "odd.test"), StateOf(plan, "shop.test")]);
+        Assert.Equal("open", StateOf(plan, "shop.test"));
     }
 
     [Fact]
@@ -140,7 +161,8 @@ public sealed class RoutePlannerTests
             ObjectQuery.Policies => new ObjectKey(o.Namespace, ""),
             _ => o.Key,
         }));
-        IEnumerable<KubeObject> routes = objects.Where(static o => o.Kind is "Ingress" or "GatewayClass" or "Gateway" or "HTTPRoute");
+        IEnumerable<KubeObject> routes =
+            objects.Where(static o => o.Kind is "Ingress" or "GatewayClass" or "Gateway" or "HTTPRoute" or "BackendTLSPolicy");
         byte[] table = _planner.Plan(routes, query => [.. index[query]], Settings).Input.ToBytes();
         return new RoutingPlan(RoutingInput.Read(table, null), new IngressCertificates(TimeProvider.System), 0);
     }
