@@ -41,7 +41,9 @@ public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
     {
         ArgumentNullException.ThrowIfNull(range);
         RangeRequest request = ToWire(range);
-        RangeResponse response = await CallAsync(request, static (c, r, o) => c.Kv.RangeAsync(r, o), idempotent: true, cancel)
+        RangeResponse response = await CallAsync((request, range.PageBytes),
+            static (c, r, o) => c.Kv.RangeAsync(r.request, r.PageBytes is { } bytes ? o.WithHeaders(ReplyLimit(bytes)) : o),
+            idempotent: true, cancel)
             .ConfigureAwait(false);
         return FromWire(response, response.Header.Revision);
     }
@@ -153,6 +155,9 @@ public sealed class EtcdClient : IEtcdClient, IEtcdCoordinator, IDisposable
     /// <summary>Opens a watch that fails with its connection, for a reader that lists again instead of resuming.</summary>
     internal EtcdWatch WatchOnce(ReadOnlyMemory<byte> prefix, long startRevision) =>
         new(_connections, prefix, startRevision, progressNotify: true, _time) { Resumes = false };
+
+    /// <summary>The header by which a Kapell member shortens a page, or refuses a read-only transaction with a larger reply.</summary>
+    internal static Metadata ReplyLimit(long bytes) => new() { { "kapell-reply-bytes", $"{bytes}" } };
 
     internal static EtcdEntry FromWire(KeyValue kv) =>
         new(kv.Key.Memory, kv.Value.Memory, kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease);

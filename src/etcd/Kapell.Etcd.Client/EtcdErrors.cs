@@ -36,6 +36,11 @@ internal static class EtcdErrors
             StatusCode.Internal when e.InnerException is HttpRequestException or IOException => EtcdErrorKind.Unavailable,
             _ => EtcdErrorKind.Other,
         };
+        if (e.Trailers.GetValue("kapell-reason") is { } reason)
+        {
+            text += ": " + reason;
+        }
+
         return new EtcdException(kind, text, e) { NothingSent = kind == EtcdErrorKind.Unavailable && NeverConnected(e) };
     }
 

@@ -29,6 +29,9 @@ public sealed record EtcdRange(ReadOnlyMemory<byte> Key)
     /// <summary>The most keys to return; 0 returns all.</summary>
     public long Limit { get; init; }
 
+    /// <summary>With a <see cref="Limit"/>: the size at which a Kapell member ends the page early. etcd ignores it.</summary>
+    internal int? PageBytes { get; init; }
+
     /// <summary>The revision of the store to read at; 0 is the newest.</summary>
     public long Revision { get; init; }
 

@@ -176,7 +176,12 @@ public static class EtcdCommand
             TickMilliseconds = options.HeartbeatMilliseconds,
             ElectionTicks = options.ElectionMilliseconds / options.HeartbeatMilliseconds,
             QuotaBytes = options.Limits.QuotaBytes,
-            Retention = options.Retention,
+            Retention = options.Retention with
+            {
+                Bytes = options.Memory.Share(64, options.Retention.Bytes),
+                BytesForLaggingMax = options.Memory.Share(16),
+            },
+            MemoryBytes = options.Memory.Bytes,
             ForceNewCluster = options.ForceNewCluster,
             LeaseCheckpoints = options.LeaseCheckpoints,
             PromoteLearnersAfter = options.Membership.PromoteLearnersAfter,
@@ -222,7 +227,11 @@ public static class EtcdCommand
         await using PeerTransport transport = new(context, disk, settings.CheckpointDirectory);
         host.Connect(transport);
         loaded.Replica.Applier.Tokens.Lifetime = options.Auth.SimpleTokenLifetime;
-        SnapshotReceiver receiver = new(disk, settings.CheckpointDirectory, loaded.Replica.ClusterId, host.Times, time);
+        SnapshotReceiver receiver = new(disk, settings.CheckpointDirectory, loaded.Replica.ClusterId, host.Times, time)
+        {
+            // With its index and the unused ends of its pages, a store takes up to three times the size of its checkpoint.
+            HasMemoryFor = bytes => 3 * bytes <= options.Memory.RoomNow(),
+        };
         receiver.CleanUp();
         LeaderCalls leader = new(host.Client, host.Shared, transport, prng.NextUInt64());
         MembershipRules rules = new(host.Client, host.Shared, options.StrictReconfigCheck, transport.ConnectedFor,

@@ -10,13 +10,19 @@ public static class CheckpointLoader
     /// <summary>Loads the store, reading the input up to the checkpoint's end mark and no further.</summary>
     /// <param name="beside">Runs background work for the store, also while it is loaded; null for none.</param>
     /// <exception cref="InvalidDataException">The bytes are not a checkpoint, or are truncated.</exception>
-    public static MvccStore Load(Stream input, Func<Action, Task>? beside = null)
+    public static MvccStore Load(Stream input, Func<Action, Task>? beside = null) => Read(input, beside, keepsRecords: true);
+
+    /// <summary>Parses the header and each record as <see cref="Load"/> does, in constant memory. Their order is not checked.</summary>
+    /// <exception cref="InvalidDataException">The bytes are not a checkpoint, or are truncated.</exception>
+    public static void Verify(Stream input) => Read(input, null, keepsRecords: false).Dispose();
+
+    private static MvccStore Read(Stream input, Func<Action, Task>? beside, bool keepsRecords)
     {
         MvccStore store = new(beside);
         try
         {
             ReadHeader(input, store);
-            ReadRecords(input, store);
+            ReadRecords(input, keepsRecords ? store : null);
             store.RestoreEnd(store.Revision);
             return store;
         }
@@ -55,7 +61,7 @@ public static class CheckpointLoader
         }
     }
 
-    private static void ReadRecords(Stream input, MvccStore store)
+    private static void ReadRecords(Stream input, MvccStore? store)
     {
         Span<byte> prefix = stackalloc byte[4];
         byte[] buffer = new byte[4096];
@@ -72,7 +78,12 @@ public static class CheckpointLoader
             uint sub = BinaryPrimitives.ReadUInt32LittleEndian(prefix);
             int length = (int)(word & RecordBytesMax);
             ReadInto(ref buffer, length, input);
-            store.RestoreRecord(buffer.AsSpan(0, length), sub, (word & CheckpointSource.TombstoneFlag) != 0,
+            if (store is null && KeyValueRecord.Parse(buffer.AsSpan(0, length)).Key.IsEmpty)
+            {
+                throw new FormatException("a record has no key");
+            }
+
+            store?.RestoreRecord(buffer.AsSpan(0, length), sub, (word & CheckpointSource.TombstoneFlag) != 0,
                 (word & CheckpointSource.BaseFlag) == 0);
         }
     }

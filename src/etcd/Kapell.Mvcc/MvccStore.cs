@@ -402,6 +402,16 @@ public sealed unsafe class MvccStore : IDisposable
     /// <summary>Starts an incremental hash of the store at a readable revision. Pins the store until it is ended.</summary>
     public StoreHash BeginHash(long revision) => new(new RevisionSource(this, revision, unchangedOnly: true));
 
+    /// <summary>
+    /// Frees all keys and values, to make room for the store that replaces this one. Only <see cref="AdoptWatchers"/> may still read it.
+    /// </summary>
+    public void FreeRecords()
+    {
+        Check.That(Readers == 0);
+        _index.Dispose();
+        _pages.Dispose();
+    }
+
     /// <summary>Disposes a replaced store as soon as no incremental reader pins it.</summary>
     public void Retire()
     {

@@ -130,6 +130,20 @@ public sealed class RangeResult
     /// <summary>The key at which the scan resumes; null when it is complete.</summary>
     internal byte[]? Next { get; set; }
 
+    /// <summary>Keeps the first records that fit into this many bytes, at least one, as if the query had a lower limit.</summary>
+    public void LimitTo(long bytesMax)
+    {
+        for (int i = 0; i < Records.Count; i++)
+        {
+            bytesMax -= RecordPages.LengthOf(Records[i]);
+            if (bytesMax < 0 && i > 0)
+            {
+                Records.RemoveRange(i, Records.Count - i);
+                More = true;
+            }
+        }
+    }
+
     internal void Clear()
     {
         Records.Clear();

@@ -27,6 +27,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     // enough for a store that grows at the speed of its log while one page is zeroed.
     private const int ReadyInStart = 32;
     private const int ReadyInService = 4;
+    private const int ReadyShare = 16; // Pages in use per ready page, so that a start needs little more memory than its data.
 
     // One free page is kept for reuse per this many pages in use: a reused page need not be faulted in again.
     private const int SpareShare = 64;
@@ -302,7 +303,8 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
         void* page = null;
         if (capacity == PageBytes)
         {
-            page = _spare.TryPop(out nint spare) ? (void*)spare : huge && _ahead != null ? _ahead.TryTake(_readyWanted) : null;
+            int ready = (int)Math.Clamp(_openBytes / PageBytes / ReadyShare, ReadyInService, _readyWanted);
+            page = _spare.TryPop(out nint spare) ? (void*)spare : huge && _ahead != null ? _ahead.TryTake(ready) : null;
         }
 
         return page != null ? page : HugePages.Allocate((nuint)capacity, huge);

@@ -25,7 +25,7 @@ public sealed class RaftNode
         _leader = new LeaderRole(_core);
         _follower = new FollowerRole(_core);
         _election = new Election(_core, _leader.Start);
-        _leader.Checkpoint = start.Snapshot.Index == LogIndex.Zero ? null : start.Snapshot;
+        _leader.Checkpoint = start.Snapshot.Index == LogIndex.Zero || start.IsSnapshotReplayed ? null : start.Snapshot;
         _lastHardState = start.HardState;
         _lastSoftState = _core.SoftState;
     }

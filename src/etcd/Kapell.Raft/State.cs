@@ -41,6 +41,11 @@ public sealed record RaftStart
     /// <summary>The newest checkpoint's metadata; index zero and no members before the first checkpoint.</summary>
     public SnapshotMetadata Snapshot { get; init; } = new(default, ConfState.Empty);
 
+    /// <summary>
+    /// True if the host reached <see cref="Snapshot"/> by applying its log, and has no checkpoint of that state to send to followers.
+    /// </summary>
+    public bool IsSnapshotReplayed { get; init; }
+
     /// <summary>The log after the checkpoint, without gaps.</summary>
     public IReadOnlyList<Entry> Entries { get; init; } = [];
 }

@@ -7,6 +7,7 @@ using Kapell.Mvcc;
 using Kapell.Raft;
 using Kapell.Storage;
 using Kapell.Storage.Checkpoints;
+using Kapell.Storage.Memory;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Files.Backups;
@@ -20,8 +21,8 @@ internal sealed class BackupKeeper(
     IDisk disk, BackupSettings settings, string dataDirectory, ReplicaClient replica, SharedStore shared, ILogger logger)
     : IAppliedEntries, IAsyncDisposable
 {
-    // Limit on the entries that wait in memory for a slow backup disk.
-    private const long WaitingBytesMax = 128L << 20;
+    // Limit on the entries that wait in memory for a slow backup disk. The minimum holds the entries that a start applies at once.
+    private static readonly long WaitingBytesMax = Math.Max(32L << 20, MemoryBudget.OfProcess.Share(16, 128L << 20));
     private static readonly TimeSpan Pace = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan IdleMark = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan AfterFailure = TimeSpan.FromSeconds(10);

@@ -75,13 +75,17 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         int before = _found.Faults.Count;
         try
         {
-            ReplicaLoader.LogContent log = ReadLog(newest?.Head);
             if (newest is not null)
             {
                 content.Restore(newest.Head);
             }
 
-            Replay(log, newest?.Head, content);
+            ReplicaLoader.LogContent log = ReadLog(newest?.Head, content);
+            foreach (Entry entry in log.Entries)
+            {
+                Replay(entry, content, committed: entry.Index <= log.State.Commit);
+            }
+
             Describe(content);
         }
         catch (Exception e) when (IsDamage(e))
@@ -159,9 +163,11 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         }
     }
 
-    private ReplicaLoader.LogContent ReadLog(CheckpointHead? head)
+    private ReplicaLoader.LogContent ReadLog(CheckpointHead? head, Applier content)
     {
-        ReplicaLoader.LogContent log = new(head?.Index ?? 0, head?.Term ?? 0);
+        ulong checkpoint = head?.Index ?? 0;
+        ReplicaLoader.LogContent log =
+            new(checkpoint, head?.Term ?? 0, settings.ReplayBytesMax, entry => Replay(entry, content, committed: true));
         WalRecovery read = WriteAheadLog.Read(disk, settings.WalDirectory, new WalOptions(), record =>
         {
             Follow(record);
@@ -177,7 +183,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         _ = log.Judge(head, [], settings);
         _found.Identity = log.Identity ?? default;
         _found.State = log.State;
-        _found.Entries = log.Entries.Count == 0 ? default : (log.Entries[0].Index.Value, log.Entries[^1].Index.Value);
+        _found.Entries = log.LastIndex == checkpoint ? default : (checkpoint + 1, log.LastIndex);
         return log;
     }
 
@@ -209,20 +215,16 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         }
     }
 
-    /// <summary>Applies the committed entries as a member would; uncommitted ones are only decoded.</summary>
-    private void Replay(ReplicaLoader.LogContent log, CheckpointHead? head, Applier content)
+    /// <summary>Applies a committed entry as a member would; an uncommitted one is only decoded.</summary>
+    private static void Replay(Entry entry, Applier content, bool committed)
     {
-        ulong committed = Math.Max(log.State.Commit.Value, head?.Index ?? 0);
-        foreach (Entry entry in log.Entries)
+        try
         {
-            try
-            {
-                Take(entry, content, entry.Index.Value <= committed);
-            }
-            catch (Exception e) when (IsDamage(e))
-            {
-                throw new InvalidDataException($"entry {entry.Index} of the log cannot be carried out: {e.Message}", e);
-            }
+            Take(entry, content, committed);
+        }
+        catch (Exception e) when (IsDamage(e))
+        {
+            throw new InvalidDataException($"entry {entry.Index} of the log cannot be carried out: {e.Message}", e);
         }
     }
 

@@ -1,3 +1,4 @@
+using System.Collections;
 using Kapell.Etcd.Protocol;
 using Kapell.Mvcc;
 using Kapell.Storage;
@@ -11,6 +12,7 @@ internal sealed class SnapshotEditor : IDisposable
     private readonly string _path;
     private readonly MvccStore _store;
     private readonly AuthTables _auth;
+    private bool _isDisposed;
 
     /// <inheritdoc cref="SnapshotFile.Load"/>
     public SnapshotEditor(IDisk disk, string path)
@@ -35,12 +37,13 @@ internal sealed class SnapshotEditor : IDisposable
         _store.EndWrite();
     }
 
-    /// <summary>Copies the keys from <paramref name="key"/> up to, but without, <paramref name="end"/>.</summary>
+    /// <summary>Returns the present keys from <paramref name="key"/> up to, but without, <paramref name="end"/>.</summary>
+    /// <remarks>The list copies an entry at each access, so it needs the editor. Later changes do not show in it.</remarks>
     public IReadOnlyList<(byte[] Key, byte[] Value)> Range(ReadOnlySpan<byte> key, ReadOnlySpan<byte> end)
     {
         RangeResult found = new();
         _store.Range(new RangeQuery { Key = key, End = end }, found);
-        return [.. found.Records.Select(r => (_store.Read(r).Key.ToArray(), _store.Read(r).Value.ToArray()))];
+        return new Entries(this, found.Records);
     }
 
     /// <summary>Overwrites the file in place. The new snapshot lists no members, which a restore ignores anyway.</summary>
@@ -59,5 +62,28 @@ internal sealed class SnapshotEditor : IDisposable
         }
     }
 
-    public void Dispose() => _store.Dispose();
+    public void Dispose()
+    {
+        _isDisposed = true;
+        _store.Dispose();
+    }
+
+    // The editor never compacts, so addresses stay valid.
+    private (byte[] Key, byte[] Value) Copy(RecordAddress address)
+    {
+        ObjectDisposedException.ThrowIf(_isDisposed, this);
+        KeyValueRecord record = _store.Read(address);
+        return (record.Key.ToArray(), record.Value.ToArray());
+    }
+
+    private sealed class Entries(SnapshotEditor editor, List<RecordAddress> records) : IReadOnlyList<(byte[] Key, byte[] Value)>
+    {
+        public int Count => records.Count;
+
+        public (byte[] Key, byte[] Value) this[int index] => editor.Copy(records[index]);
+
+        public IEnumerator<(byte[] Key, byte[] Value)> GetEnumerator() => records.Select(editor.Copy).GetEnumerator();
+
+        IEnumerator IEnumerable.GetEnumerator() => GetEnumerator();
+    }
 }

@@ -25,26 +25,28 @@ internal static class CheckpointContent
 
     private const int HeadBytesMax = 64 << 20;
 
-    public static CheckpointHead HeadOf(ReplicaMachine replica)
+    public static CheckpointHead HeadOf(ReplicaMachine replica) =>
+        HeadOf(replica.ClusterId, replica.AppliedPosition, replica.Raft.ConfState, replica.Applier);
+
+    public static CheckpointHead HeadOf(ulong cluster, LogPosition applied, ConfState conf, Applier applier)
     {
-        ConfState conf = replica.Raft.ConfState;
         CheckpointHead head = new()
         {
-            ClusterId = replica.ClusterId,
-            Index = replica.AppliedPosition.Index.Value,
-            Term = replica.AppliedPosition.Term.Value,
+            ClusterId = cluster,
+            Index = applied.Index.Value,
+            Term = applied.Term.Value,
             AutoLeave = conf.AutoLeave,
-            Auth = AuthRecordsCodec.Save(replica.Applier.Auth),
+            Auth = AuthRecordsCodec.Save(applier.Auth),
         };
         head.Voters.AddRange(conf.Voters.Select(static m => m.Value));
         head.VotersOutgoing.AddRange(conf.VotersOutgoing.Select(static m => m.Value));
         head.Learners.AddRange(conf.Learners.Select(static m => m.Value));
         head.LearnersNext.AddRange(conf.LearnersNext.Select(static m => m.Value));
-        head.Members.AddRange(replica.Applier.Members.All);
-        head.RemovedMembers.AddRange(replica.Applier.Members.Removed);
-        head.Leases.AddRange(replica.Applier.Store.Leases.Remembered()
+        head.Members.AddRange(applier.Members.All);
+        head.RemovedMembers.AddRange(applier.Members.Removed);
+        head.Leases.AddRange(applier.Store.Leases.Remembered()
             .Select(static l => new LeaseCheckpoint { ID = l.Id, RemainingTTL = l.Remaining }));
-        head.Alarms.AddRange(replica.Applier.Alarms.Select(static a => new AlarmMember { MemberID = a.Member, Alarm = a.Alarm }));
+        head.Alarms.AddRange(applier.Alarms.Select(static a => new AlarmMember { MemberID = a.Member, Alarm = a.Alarm }));
         return head;
     }
 
@@ -103,7 +105,18 @@ internal static class CheckpointContent
     }
 
     /// <exception cref="InvalidDataException">The content is not a Kapell checkpoint.</exception>
-    public static LoadedCheckpoint Read(Stream input)
+    public static LoadedCheckpoint Read(Stream input) => new(ReadHead(input), CheckpointLoader.Load(input, Task.Run));
+
+    /// <summary>Parses the whole content without keeping the store.</summary>
+    /// <exception cref="InvalidDataException">The content is not a Kapell checkpoint.</exception>
+    public static CheckpointHead Verify(Stream input)
+    {
+        CheckpointHead head = ReadHead(input);
+        CheckpointLoader.Verify(input);
+        return head;
+    }
+
+    private static CheckpointHead ReadHead(Stream input)
     {
         Span<byte> length = stackalloc byte[4];
         input.ReadExactly(length);
@@ -115,6 +128,6 @@ internal static class CheckpointContent
 
         byte[] encoded = new byte[bytes];
         input.ReadExactly(encoded);
-        return new LoadedCheckpoint(CheckpointHead.Parser.ParseFrom(encoded), CheckpointLoader.Load(input, Task.Run));
+        return CheckpointHead.Parser.ParseFrom(encoded);
     }
 }

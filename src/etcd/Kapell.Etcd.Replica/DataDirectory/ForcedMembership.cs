@@ -63,17 +63,7 @@ internal static class ForcedMembership
 
         foreach (Entry entry in log.Where(static e => e.Kind == EntryKind.ConfChange))
         {
-            if (!ConfChange.TryDecode(entry.Data, out ConfChange change))
-            {
-                throw new InvalidDataException($"log entry {entry.Index} is not a valid membership change");
-            }
-
-            MembershipContext context = MembershipContext.Decode(change.Context);
-            if (members.Apply(change, context) is null)
-            {
-                conf = conf.After(change)
-                    ?? throw new InvalidDataException($"log entry {entry.Index} would result in an invalid membership");
-            }
+            conf = ReplayedState.ChangeMembers(entry, conf, members);
         }
 
         return (conf, members);

@@ -19,6 +19,12 @@ internal sealed record LoadedReplica(ReplicaMachine Replica, WriteAheadLog Log, 
 {
     /// <summary>The first records of each new segment; the log's writer keeps them up to date.</summary>
     public required LogHead LogHead { get; init; }
+
+    /// <summary>The index of the loaded checkpoint. The replica may already have applied later entries.</summary>
+    public LogIndex Checkpoint { get; init; }
+
+    /// <summary>The bytes of the log's entries after that checkpoint.</summary>
+    public long LogBytes { get; init; }
 }
 
 /// <summary>The identity and hard state that are repeated at the start of every log segment.</summary>
@@ -55,8 +61,10 @@ internal static class ReplicaLoader
             out IReadOnlyList<CorruptLogException> damaged,
             out LoadedCheckpoint? checkpoint);
         CheckpointHead? head = checkpoint?.Head;
-        MvccStore store = checkpoint?.Store ?? new MvccStore(Task.Run);
-        LogContent content = new(head?.Index ?? 0, head?.Term ?? 0);
+        LogIndex checkpointIndex = new(head?.Index ?? 0);
+        Applier applier = Restore(checkpoint, settings);
+        ReplayedState replayed = new(applier, head);
+        LogContent content = new(checkpointIndex.Value, head?.Term ?? 0, settings.ReplayBytesMax, replayed.Apply);
         LogHead logHead = new() { Identity = (cluster, self) };
         WalOptions options = new() { SegmentBytes = settings.SegmentBytes, SegmentHead = logHead.Records };
         WriteAheadLog log = WriteAheadLog.Open(disk, settings.WalDirectory, options, content.Take);
@@ -68,6 +76,16 @@ internal static class ReplicaLoader
         }
 
         bool isNew = content.Judge(head, damaged, settings);
+        logHead.State = content.State;
+        if (content.ConflictsWithCheckpoint)
+        {
+            // The process ended between storing the leader's snapshot and logging that. Without this record, the next start would also
+            // discard the entries that are appended from now on.
+            log.Append([LogRecords.Checkpoint(replayed.Position)]);
+        }
+
+        bool isReplayed = replayed.Position.Index > checkpointIndex;
+        head = isReplayed ? replayed.HeadIn(cluster) : head;
         if (settings.ForceNewCluster && !isNew)
         {
             content.BeAlone(new MemberId(self), head, log);
@@ -80,28 +98,14 @@ internal static class ReplicaLoader
             state = state with { Commit = new LogIndex(head.Index) };
         }
 
-        RaftConfig config = new()
-        {
-            Id = new MemberId(self),
-            Prng = prng,
-            ElectionTicks = settings.ElectionTicks,
-            HeartbeatTicks = settings.HeartbeatTicks,
-            PreVote = settings.PreVote,
-        };
-        RaftStart start = new() { HardState = state, Entries = content.Entries };
+        RaftConfig config = ConfigOf(new MemberId(self), settings, prng);
+        RaftStart start = new() { HardState = state, Entries = content.Entries, IsSnapshotReplayed = isReplayed };
         if (head is not null)
         {
             start = start with { Snapshot = CheckpointContent.MetadataOf(head) };
         }
 
         RaftNode raft = new(adjust?.Invoke(config) ?? config, start);
-        Applier applier = new(store, settings.LeaseTtlSecondsMin);
-        if (head is not null)
-        {
-            MembershipCheck.Verify(head, settings.CheckpointDirectory);
-            applier.Restore(head);
-        }
-
         if (isNew)
         {
             BeginLog(log, logHead, raft, settings.Founding!.Members);
@@ -112,8 +116,7 @@ internal static class ReplicaLoader
         log.Append(logHead.Records());
         log.Sync();
 
-        LogPosition applied = head is null ? default : new LogPosition(new Term(head.Term), new LogIndex(head.Index));
-        ReplicaMachine replica = new(raft, applier, cluster, applied, settings.QuotaBytes)
+        ReplicaMachine replica = new(raft, applier, cluster, replayed.Position, settings.QuotaBytes)
         {
             Retention = settings.Retention,
             LeaseCheckpoints = settings.LeaseCheckpoints,
@@ -124,10 +127,36 @@ internal static class ReplicaLoader
                 new VoterRules(settings.Voters, settings.TicksOf(settings.VoterSteadyFor), settings.TicksOf(settings.ReplaceVoterAfter)),
                 settings.ElectionTicks),
         };
+        int entries = (int)(content.LastIndex - checkpointIndex.Value);
         string story = isNew ? "new member"
-            : $"checkpoint at {applied.Index}, {CountedNoun.Of(content.Entries.Count, "entry", "entries")} of the log after it"
+            : $"checkpoint at {checkpointIndex}, {CountedNoun.Of(entries, "entry", "entries")} of the log after it"
             + (log.Recovery.TornFile is null ? "" : $", torn end of {log.Recovery.TornFile} cut at {log.Recovery.TornOffset}");
-        return new LoadedReplica(replica, log, state, isNew, story) { LogHead = logHead };
+        return new(replica, log, state, isNew, story) { LogHead = logHead, Checkpoint = checkpointIndex, LogBytes = content.Bytes };
+    }
+
+    private static Applier Restore(LoadedCheckpoint? checkpoint, ReplicaSettings settings)
+    {
+        Applier applier = new(checkpoint?.Store ?? new MvccStore(Task.Run), settings.LeaseTtlSecondsMin);
+        if (checkpoint is not null)
+        {
+            MembershipCheck.Verify(checkpoint.Head, settings.CheckpointDirectory);
+            applier.Restore(checkpoint.Head);
+        }
+
+        return applier;
+    }
+
+    private static RaftConfig ConfigOf(MemberId self, ReplicaSettings settings, Prng prng)
+    {
+        RaftConfig usual = new() { Id = self, Prng = prng };
+        return usual with
+        {
+            ElectionTicks = settings.ElectionTicks,
+            HeartbeatTicks = settings.HeartbeatTicks,
+            PreVote = settings.PreVote,
+            InflightBytesMax = Math.Min(usual.InflightBytesMax, settings.MemoryBytes / 32),
+            UncommittedBytesMax = Math.Min(usual.UncommittedBytesMax, settings.MemoryBytes / 8),
+        };
     }
 
     /// <summary>
@@ -150,12 +179,29 @@ internal static class ReplicaLoader
     }
 
     /// <summary>Accumulates the replayed log: the entries after the checkpoint, the hard state and the identity.</summary>
-    internal sealed class LogContent(ulong checkpointIndex, ulong checkpointTerm)
+    /// <param name="heldBytesMax">The size of <see cref="Entries"/> above which the oldest committed ones are applied and dropped.</param>
+    /// <param name="apply">Receives those entries, in order and without gaps after the checkpoint.</param>
+    internal sealed class LogContent(ulong checkpointIndex, ulong checkpointTerm, long heldBytesMax, Action<Entry> apply)
     {
+        private const int EntryOverheadBytes = 64;
+
         // The term of the log's entry at the checkpoint's index; null if the log has no such entry.
         private ulong? _termAtCheckpoint;
+        private LogPosition _applied; // of the last entry passed to apply
+        private long _heldBytes;
 
+        /// <summary>The entries that were not applied yet.</summary>
         public List<Entry> Entries { get; } = [];
+
+        public ulong LastIndex => AppliedIndex + (ulong)Entries.Count;
+
+        /// <summary>The payload of all entries that were read after the checkpoint.</summary>
+        public long Bytes { get; private set; }
+
+        /// <summary>True if the log has an entry of another term at the checkpoint's index.</summary>
+        public bool ConflictsWithCheckpoint => _termAtCheckpoint is { } term && term != checkpointTerm;
+
+        private ulong AppliedIndex => Math.Max(checkpointIndex, _applied.Index.Value);
 
         public HardState State { get; private set; }
 
@@ -177,7 +223,7 @@ internal static class ReplicaLoader
                     throw new CorruptLogException(settings.WalDirectory, 0, "the log is in use but has no member identity");
                 }
 
-                Entries.Clear();
+                Truncate(0);
                 State = default;
             }
 
@@ -217,7 +263,7 @@ internal static class ReplicaLoader
                     Take(LogRecords.ToEntry(record));
                     break;
                 case LogRecords.CheckpointType:
-                    Entries.Clear();
+                    Truncate(0);
                     _termAtCheckpoint = LogRecords.ToCheckpoint(record) is var position && position.Index.Value == checkpointIndex
                         ? position.Term.Value : _termAtCheckpoint;
                     break;
@@ -230,26 +276,66 @@ internal static class ReplicaLoader
                 default:
                     throw new InvalidDataException($"the write-ahead log holds a record of the unknown type {record.Type}");
             }
+
+            if (_heldBytes > heldBytesMax)
+            {
+                ApplyOldest();
+            }
+        }
+
+        private static long SizeOf(Entry entry) => entry.Data.Length + EntryOverheadBytes;
+
+        /// <summary>
+        /// Applies entries up to the commit index that the log has recorded so far: no later record can replace them (Raft §5.4). The
+        /// newest stay, for lagging followers and for the backup log, which resumes at an entry that it knows.
+        /// </summary>
+        private void ApplyOldest()
+        {
+            // Judge discards or refuses such a log.
+            if (Identity is null || ConflictsWithCheckpoint || Entries[0].Index.Value != AppliedIndex + 1)
+            {
+                return;
+            }
+
+            int count = 0;
+            for (; count < Entries.Count - 1 && _heldBytes > heldBytesMax / 2 && Entries[count].Index <= State.Commit; count++)
+            {
+                apply(Entries[count]);
+                _applied = Entries[count].Position;
+                _heldBytes -= SizeOf(Entries[count]);
+            }
+
+            Entries.RemoveRange(0, count);
+        }
+
+        private void Truncate(int count)
+        {
+            for (int i = count; i < Entries.Count; i++)
+            {
+                _heldBytes -= SizeOf(Entries[i]);
+            }
+
+            Entries.RemoveRange(count, Entries.Count - count);
         }
 
         private void Verify(IReadOnlyList<CorruptLogException> damaged, string directory)
         {
-            if (_termAtCheckpoint is { } term && term != checkpointTerm)
+            if (ConflictsWithCheckpoint)
             {
                 // The checkpoint came from a leader and conflicts with the log, so the entries after it were never committed (Raft §7).
-                Entries.Clear();
+                Truncate(0);
             }
 
-            if (Entries.Count > 0 && Entries[0].Index.Value != checkpointIndex + 1)
+            if (Entries.Count > 0 && Entries[0].Index.Value != AppliedIndex + 1)
             {
                 throw damaged.Count > 0 ? damaged[0] : new CorruptLogException(
                     directory, 0, $"the log begins at entry {Entries[0].Index}, but the newest checkpoint ends at {checkpointIndex}");
             }
 
-            if (State.Commit.Value > checkpointIndex + (ulong)Entries.Count)
+            if (State.Commit.Value > LastIndex)
             {
                 throw damaged.Count > 0 ? damaged[0] : new CorruptLogException(
-                    directory, 0, $"entry {State.Commit} was committed, but the log ends at {checkpointIndex + (ulong)Entries.Count}");
+                    directory, 0, $"entry {State.Commit} was committed, but the log ends at {LastIndex}");
             }
         }
 
@@ -260,8 +346,18 @@ internal static class ReplicaLoader
                 _termAtCheckpoint = entry.Index.Value == checkpointIndex ? entry.Term.Value : _termAtCheckpoint;
 
                 // A rewritten entry replaces all later ones, also when its own index is covered by the checkpoint.
-                Entries.Clear();
+                Truncate(0);
                 return;
+            }
+
+            if (entry.Index <= _applied.Index)
+            {
+                if (entry.Term > _applied.Term)
+                {
+                    throw new InvalidDataException($"the write-ahead log replaces entry {entry.Index}, which it had recorded as committed");
+                }
+
+                return; // a founder's duplicate
             }
 
             // An entry with a known index and another term replaces that entry and all later ones (Raft §5.3). One with the same term is a
@@ -278,8 +374,8 @@ internal static class ReplicaLoader
                 return;
             }
 
-            Entries.RemoveRange(at, Entries.Count - at);
-            Term before = at > 0 ? Entries[^1].Term : default;
+            Truncate(at);
+            Term before = at > 0 ? Entries[^1].Term : _applied.Term;
             if (entry.Term < before)
             {
                 throw new InvalidDataException(
@@ -287,6 +383,8 @@ internal static class ReplicaLoader
             }
 
             Entries.Add(entry);
+            _heldBytes += SizeOf(entry);
+            Bytes += entry.Data.Length;
         }
     }
 }

@@ -67,6 +67,12 @@ public sealed record ReplicaSettings
     /// <summary>How much of the applied log stays in memory.</summary>
     public LogRetention Retention { get; init; } = new();
 
+    /// <summary>The memory of the process, of which Raft's queues take shares.</summary>
+    internal long MemoryBytes { get; init; } = long.MaxValue;
+
+    /// <summary>The bytes of committed entries that a start holds in memory. It applies older ones while it reads the log.</summary>
+    internal long ReplayBytesMax { get; init; } = 16 << 20;
+
     /// <summary>A separate directory for the write-ahead log; null to keep it in the data directory.</summary>
     public string? DedicatedWalDirectory { get; init; }
 

@@ -12,10 +12,11 @@ namespace Kapell.Etcd.Replica.Host;
 
 /// <summary>
 /// Writes checkpoints in the background: the replica's turn only pins the store, then a pool thread reads it piece by piece. A checkpoint
-/// is due after enough entries and enough bytes, so its cost stays proportional to the writes.
+/// is due after enough bytes of log, so its cost stays proportional to the writes.
 /// </summary>
 internal sealed class CheckpointScheduler(
-    IDisk disk, string directory, ulong entriesBetween, SharedStore shared, MemberTimes times, LogWriter log, ILogger logger) : IDisposable
+    IDisk disk, string directory, ulong entriesBetween, LoadedReplica loaded, SharedStore shared, MemberTimes times, LogWriter log,
+    ILogger logger) : IDisposable
 {
     private const int Kept = 2;
     private const long BytesBetweenMin = 64 << 20;
@@ -33,8 +34,8 @@ internal sealed class CheckpointScheduler(
     private const long PauseAfterFailureMilliseconds = 30_000;
 
     private readonly CancellationTokenSource _stopping = new();
-    private LogIndex _last = shared.Replica.AppliedPosition.Index;
-    private long _lastBytes;
+    private LogIndex _last = loaded.Checkpoint;
+    private long _lastBytes = -loaded.LogBytes;
     private long _begun;
     private long _pieceBegun;
     private bool _isWanted; // The leader needs a checkpoint for a lagging member, so throttle less.
@@ -54,6 +55,7 @@ internal sealed class CheckpointScheduler(
     public void Installed(LogIndex index)
     {
         _last = index;
+        _lastBytes = log.BytesWritten;
         log.ReleaseBelow(index.Value + 1);
     }
 
@@ -63,8 +65,12 @@ internal sealed class CheckpointScheduler(
         ulong entries = shared.Replica.AppliedPosition.Index - _last;
         long bytes = log.BytesWritten - _lastBytes;
 
-        long between = BytesBetween(shared.Replica.Applier.Store.LiveBytes);
+        long live = shared.Replica.Applier.Store.LiveBytes;
+        long between = BytesBetween(live);
         bool due = entries >= entriesBetween && bytes + ((long)entries * BytesOfAnEntry) >= between;
+
+        // Few large entries replay about as fast as a checkpoint loads, so only the log's space on disk counts for them.
+        due |= entries > 0 && bytes >= Math.Max(between, live);
         Volatile.Write(ref _isWanted, shared.Replica.Raft.CheckpointWanted);
         due |= _isWanted && entries > 0;
         if (!due || !_running.IsCompleted || shared.NowMilliseconds < Interlocked.Read(ref _pausedUntil))

@@ -1,6 +1,4 @@
-using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.Machine;
-using Kapell.Mvcc;
 using Kapell.Raft;
 
 namespace Kapell.Etcd.Replica.Host;
@@ -13,9 +11,6 @@ internal sealed record Persisted(ulong Number);
 
 /// <summary>A report from the transport about another member, to be passed to Raft.</summary>
 internal sealed record PeerReport(Action<RaftNode> Tell);
-
-/// <summary>A snapshot from the leader that is stored on disk and loaded.</summary>
-internal sealed record ReceivedCheckpoint(InstallSnapshot Message, CheckpointHead Head, MvccStore Store);
 
 /// <summary>A request to renew leases, which is handled within the replica's turn.</summary>
 internal sealed record Renewal(long[] Ids, IOutcome<LeaseRenewal> Outcome);

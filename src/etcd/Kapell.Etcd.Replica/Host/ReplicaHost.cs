@@ -51,7 +51,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
             Recorder = settings.RecordsRaft ? new RaftRecorder(time) : null,
         };
         Client = new ReplicaClient(_taker, settings.LearnersMax, prng);
-        _checkpoints = new CheckpointScheduler(disk, settings.CheckpointDirectory, checkpointEntries, Shared, Times, _log, logger);
+        _checkpoints = new CheckpointScheduler(disk, settings.CheckpointDirectory, checkpointEntries, loaded, Shared, Times, _log, logger);
         Hashes = new StoreHashes(Shared);
     }
 
@@ -155,7 +155,10 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
 
     /// <inheritdoc/>
     public void Received(InstallSnapshot message, CheckpointHead head, MvccStore store) =>
-        _taker.Post(new ReceivedCheckpoint(message, head, store));
+        Received(new ReceivedCheckpoint(message, head, store));
+
+    /// <summary>Delivers a snapshot from the leader, and takes ownership of it.</summary>
+    internal void Received(ReceivedCheckpoint checkpoint) => _taker.Post(checkpoint);
 
     void IPeerEvents.Unreachable(MemberId member) => _taker.Post(new PeerReport(raft => raft.ReportUnreachable(member)));
 
@@ -279,7 +282,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
                 _turns.Persisted(persisted.Number);
                 break;
             case ReceivedCheckpoint checkpoint:
-                _turns.Offer(checkpoint.Message, checkpoint.Head, checkpoint.Store);
+                _turns.Offer(checkpoint);
                 break;
             case PeerReport report:
                 report.Tell(_replica.Raft);

@@ -22,20 +22,22 @@ public sealed class Applier : IDisposable
     /// </summary>
     internal const int ReplyBytesMax = 128 << 20;
 
-    private const int ReplayedMaintenance = 64;
+    private const int ReplayedMaintenance = 4096;
 
     // etcd: server/lease/lessor.go MaxLeaseTTL
     private const long LeaseTtlSecondsMax = 9_000_000_000;
 
     private readonly AuthExecutor _auth;
     private TxnExecutor _txn;
+    private MvccStore _store;
+    private bool _isStoreLost;
     private readonly long _leaseTtlSecondsMin;
     private readonly SortedSet<(ulong Member, AlarmType Alarm)> _alarms = [];
 
     /// <summary>Creates the state machine and takes ownership of the store. Shorter lease TTLs are raised to the given minimum.</summary>
     public Applier(MvccStore store, long leaseTtlSecondsMin)
     {
-        Store = store;
+        _store = store;
         _txn = new TxnExecutor(store);
         _auth = new AuthExecutor(Auth, Tokens);
         Gate = new AuthGate(Auth, store);
@@ -44,7 +46,8 @@ public sealed class Applier : IDisposable
     }
 
     /// <summary>The key-value store; <see cref="ReplaceBy"/> replaces it.</summary>
-    public MvccStore Store { get; private set; }
+    /// <exception cref="Grpc.Core.RpcException">The member is stopping, because it could not load a snapshot.</exception>
+    public MvccStore Store => _isStoreLost ? throw EtcdError.Stopped.ToException() : _store;
 
     /// <summary>The members of the cluster, with their names and addresses.</summary>
     public MemberRegistry Members { get; private set; }
@@ -86,7 +89,10 @@ public sealed class Applier : IDisposable
     {
         EntryIndex = index;
         Apply(command, default, wantsReply: false);
-        Store.Maintain(ReplayedMaintenance);
+        while (command.Kind == CommandKind.Compact && Store.Maintain(ReplayedMaintenance))
+        {
+            // Free all history now: a replay has no idle time, in which the running member did it.
+        }
     }
 
     private ApplyOutcome CarryOut(in Command command, ReplyHeader header, bool wantsReply)
@@ -142,11 +148,33 @@ public sealed class Applier : IDisposable
     {
         MvccStore former = Store;
         store.AdoptWatchers(former);
-        Store = store;
+        _store = store;
         _txn = new TxnExecutor(store);
         Gate = new AuthGate(Auth, store);
         Restore(head);
         former.Retire();
+    }
+
+    /// <summary>
+    /// Frees the store's records unless they are pinned, and loads its successor. The caller holds the write lock until it has passed the
+    /// result to <see cref="ReplaceBy"/>, and stops the member after an exception.
+    /// </summary>
+    internal MvccStore LoadSuccessor(Func<MvccStore> load)
+    {
+        if (_store.Readers == 0)
+        {
+            _store.FreeRecords();
+        }
+
+        try
+        {
+            return load();
+        }
+        catch
+        {
+            _isStoreLost = true; // The readers that wait for the lock must not see an empty store.
+            throw;
+        }
     }
 
     /// <summary>Restores members, alarms, users, roles and lease checkpoints from a checkpoint's metadata.</summary>
@@ -177,7 +205,7 @@ public sealed class Applier : IDisposable
     }
 
     /// <summary>Frees the store.</summary>
-    public void Dispose() => Store.Dispose();
+    public void Dispose() => _store.Dispose();
 
     private EtcdError? Put(PutRequest request, ReplyHeader header, ReplyWriter? writer)
     {

@@ -42,7 +42,11 @@ public sealed record LogRetention
     /// </summary>
     public long BytesForLagging { get; init; } = 64 << 20;
 
-    internal long ForLagging(long storeBytes) => BytesForLagging == 0 ? 0 : Math.Max(BytesForLagging, storeBytes / 4);
+    /// <summary>The upper limit of the payload that is kept for lagging followers.</summary>
+    internal long BytesForLaggingMax { get; init; } = long.MaxValue;
+
+    internal long ForLagging(long storeBytes) =>
+        BytesForLagging == 0 ? 0 : Math.Min(Math.Max(BytesForLagging, storeBytes / 4), BytesForLaggingMax);
 }
 
 /// <summary>

@@ -18,6 +18,9 @@ public sealed class ReplicaTurns : IReplicaWaiters
     private const int ReadRetryTicks = 5;
     private const int LateCheckTicks = 5;
 
+    // The longest wait for a store's readers, before a snapshot is loaded beside the store instead of into its memory.
+    private const int UnpinTicksMax = 600;
+
     private readonly ReplicaMachine _replica;
     private readonly IReadyLog _log;
     private readonly IReplicaDuties _duties;
@@ -26,8 +29,9 @@ public sealed class ReplicaTurns : IReplicaWaiters
     private readonly Dictionary<ulong, ReadBatch> _reads = [];
     private readonly PriorityQueue<ReadBatch, ulong> _confirmedReads = new();
     private readonly Queue<(ulong Number, IReadOnlyList<Message> Messages)> _afterPersist = new();
-    private readonly SortedDictionary<ulong, (CheckpointHead Head, MvccStore Store)> _received = [];
-    private (ulong Number, CheckpointHead Head, MvccStore Store)? _installing;
+    private readonly SortedDictionary<ulong, ReceivedCheckpoint> _received = [];
+    private (ulong Number, ulong Tick, ReceivedCheckpoint Checkpoint)? _installing;
+    private ulong? _postponed; // the newest persisted Ready, while the installation waits
     private ulong _knownMembership;
     private ulong _nextRead;
     private ulong _ticks;
@@ -104,18 +108,14 @@ public sealed class ReplicaTurns : IReplicaWaiters
     /// Offers Raft a snapshot from the leader that is stored on disk, and takes ownership of the store. The next <see cref="Ready"/> shows
     /// whether Raft has accepted it.
     /// </summary>
-    public void Offer(InstallSnapshot message, CheckpointHead head, MvccStore store)
-    {
-        if (_received.Remove(head.Index, out (CheckpointHead Head, MvccStore Store) former))
-        {
-            former.Store.Dispose();
-        }
+    public void Offer(InstallSnapshot message, CheckpointHead head, MvccStore store) => Offer(new ReceivedCheckpoint(message, head, store));
 
-        _received[head.Index] = (head, store);
-        if (_replica.Raft.Step(message) != StepResult.Taken)
+    internal void Offer(ReceivedCheckpoint checkpoint)
+    {
+        // An earlier offer with this index has the same content, and Raft may have accepted it.
+        if (_replica.Raft.Step(checkpoint.Message) != StepResult.Taken || !_received.TryAdd(checkpoint.Head.Index, checkpoint))
         {
-            _received.Remove(head.Index);
-            store.Dispose();
+            checkpoint.Store?.Dispose();
         }
     }
 
@@ -124,9 +124,14 @@ public sealed class ReplicaTurns : IReplicaWaiters
     {
         if (_installing is { } install && install.Number <= number)
         {
-            _installing = null;
-            _duties.Own(() => _replica.Install(install.Head, install.Store));
-            _duties.Installed(install.Head);
+            if (!TryInstall(install.Checkpoint, mayWait: _ticks - install.Tick < UnpinTicksMax))
+            {
+                _postponed = number; // To Raft this looks like a slow disk.
+                return;
+            }
+
+            (_installing, _postponed) = (null, null);
+            _duties.Installed(install.Checkpoint.Head);
         }
 
         Recorder?.Persisted(number);
@@ -144,6 +149,11 @@ public sealed class ReplicaTurns : IReplicaWaiters
     public void Tick(long now)
     {
         _ticks++;
+        if (_postponed is { } persisted)
+        {
+            Persisted(persisted);
+        }
+
         _duties.Own(() => _replica.Tick(now));
 
         // An aborted leadership transfer changes neither leader nor role, so no Ready releases the proposals that it held.
@@ -266,18 +276,33 @@ public sealed class ReplicaTurns : IReplicaWaiters
         }
     }
 
+    /// <summary>Replaces the store. False if the snapshot needs the memory of a store that is still pinned.</summary>
+    private bool TryInstall(ReceivedCheckpoint checkpoint, bool mayWait)
+    {
+        bool waits = false;
+        _duties.Own(() =>
+        {
+            waits = mayWait && checkpoint.Store is null && _replica.Applier.Store.Readers > 0;
+            if (!waits)
+            {
+                _replica.Install(checkpoint.Head, checkpoint.Store ?? _replica.Applier.LoadSuccessor(checkpoint.Load!));
+            }
+        });
+        return !waits;
+    }
+
     private void TakeCheckpoint(Ready ready)
     {
         if (ready.Snapshot is { } wanted)
         {
-            Check.That(_received.Remove(wanted.Index.Value, out (CheckpointHead Head, MvccStore Store) found));
+            Check.That(_received.Remove(wanted.Index.Value, out ReceivedCheckpoint? found));
             Check.That(_installing is null);
-            _installing = (ready.Number, found.Head, found.Store);
+            _installing = (ready.Number, _ticks, found!);
         }
 
-        foreach ((_, (_, MvccStore unwanted)) in _received)
+        foreach (ReceivedCheckpoint unwanted in _received.Values)
         {
-            unwanted.Dispose();
+            unwanted.Store?.Dispose();
         }
 
         _received.Clear();

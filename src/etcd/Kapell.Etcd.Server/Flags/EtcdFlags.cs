@@ -44,6 +44,7 @@ internal sealed class EtcdFlags
     private readonly FlagValue<IReadOnlyList<string>> _listenClientHttp;
     private readonly FlagValue<long> _quota;
     private readonly FlagValue<string> _quotaPolicy;
+    private readonly FlagValue<bool> _quotaFollowsMemory;
     private readonly FlagValue<IReadOnlyList<string>> _reservedPrefixes;
     private readonly FlagValue<ulong> _maxTxnOps;
     private readonly FlagValue<ulong> _maxRequestBytes;
@@ -122,6 +123,8 @@ internal sealed class EtcdFlags
             "Raise alarms when the content exceeds the given quota. 0 means 2 GiB, less than 0 none.");
         _quotaPolicy = _flags.Choice("quota-policy", "alarm", ["alarm", "compact"],
             "With compact, history is compacted before it fills the quota, and a full store refuses only growth. Not a flag of etcd.");
+        _quotaFollowsMemory = _flags.Bool("quota-follows-memory", true,
+            "Refuse growth that the memory of the process cannot hold, also below the quota. Not a flag of etcd.");
         _reservedPrefixes = _flags.List("quota-reserved-prefixes", [],
             "With --quota-policy=compact: prefixes of the keys that a full store still accepts. Not a flag of etcd.");
         _maxTxnOps = _flags.Unsigned("max-txn-ops", 128, "Maximum number of operations permitted in a transaction.");
@@ -343,6 +346,7 @@ internal sealed class EtcdFlags
             PeerAutoTls = _tls.MakesPeerCertificate,
             SelfSignedYears = _tls.SelfSignedYears(_fromFile),
             WalDirectory = _walDir.Value.Length > 0 ? _walDir.Value : null,
+            QuotaFollowsMemory = _quotaFollowsMemory.Value,
             SegmentBytes = _segment.Value is >= 1 and <= 1024 ? _segment.Value << 20
                 : throw new FlagException($"--wal-segment-mib must be from 1 to 1024 (set to {_segment.Value})"),
             ConcurrentStreamsMax = (int)Math.Clamp(_streams.Value, 1u, int.MaxValue),

@@ -5,6 +5,7 @@ using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Tracing;
 using Kapell.Etcd.Server.Authentication;
 using Kapell.Etcd.Server.Embedded;
+using Kapell.Storage.Memory;
 using Kapell.Transport.Http2;
 using Kapell.Transport.Tls;
 
@@ -96,6 +97,11 @@ internal sealed record EtcdOptions
 
     /// <summary>Null unless another program of this process manages the member.</summary>
     internal Embedding? Embedding { get; init; }
+
+    internal MemoryBudget Memory { get; init; } = MemoryBudget.OfProcess;
+
+    /// <summary>True to refuse growth that <see cref="Memory"/> cannot hold (<c>--quota-follows-memory</c>).</summary>
+    internal bool QuotaFollowsMemory { get; init; }
 
     public required int HeartbeatMilliseconds { get; init; }
 

@@ -73,14 +73,7 @@ internal sealed class EtcdServer : IAsyncDisposable
         builder.Services.AddSingleton(watches);
         Authenticator authenticator = new(host.Client, host.Shared, options.Auth);
         builder.Services.AddSingleton(authenticator);
-
-        // An embedding program decides itself which writes a full disk refuses.
-        if (host.Reserve is { } reserve && options.Embedding is null)
-        {
-            builder.Services.AddSingleton(reserve);
-        }
-
-        builder.Services.AddSingleton<Proposer>();
+        builder.Services.AddSingleton(ProposerOf(options, host, authenticator, logs));
         builder.Services.AddSingleton<RangeReader>();
         builder.Services.AddSingleton<KvService>();
         builder.Services.AddSingleton<WatchService>();
@@ -193,6 +186,18 @@ internal sealed class EtcdServer : IAsyncDisposable
         await _app.DisposeAsync();
         await _gate.DisposeAsync();
         _traces?.Dispose();
+    }
+
+    private static Proposer ProposerOf(EtcdOptions options, ReplicaHost host, Authenticator authenticator, ILoggerFactory logs)
+    {
+        // An embedding program decides itself which writes to refuse: its deletions and heartbeats are puts too.
+        bool refuses = options.Embedding is null;
+        bool guardsMemory = refuses && options.QuotaFollowsMemory && MemoryGuard.IsNeeded(options.Memory, options.Limits.QuotaBytes);
+        ILogger<Proposer> logger = logs.CreateLogger<Proposer>();
+        return new Proposer(host.Client, host.Shared, options.Limits, authenticator, logger, refuses ? host.Reserve : null)
+        {
+            Memory = guardsMemory ? new MemoryGuard(options.Memory, host.Shared.Time, logger) : null,
+        };
     }
 
     // CORS does not cover WebSockets, and browsers send cookies with them, so refuse origins that --cors does not allow.

@@ -5,12 +5,12 @@ using System.Text.Json;
 using Google.Protobuf;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.Host;
+using Kapell.Etcd.Replica.Machine;
 using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Ports;
 using Kapell.Etcd.Server.Comparison;
 using Kapell.Etcd.Server.Logging;
 using Kapell.Etcd.Server.Peers;
-using Kapell.Mvcc;
 using Kapell.Raft;
 using Kapell.Raft.Encoding;
 using Kapell.Transport.Sockets;
@@ -250,8 +250,7 @@ internal sealed class PeerServer : IAsyncDisposable
                 return;
             }
 
-            (CheckpointHead head, MvccStore store, InstallSnapshot taken) = await TakeSnapshotAsync(install, context);
-            _host.Received(taken, head, store);
+            _host.Received(await TakeSnapshotAsync(install, context));
             context.Response.StatusCode = StatusCodes.Status204NoContent;
         }
         catch (Exception e) when (e is FormatException or InvalidDataException or IOException)
@@ -261,8 +260,7 @@ internal sealed class PeerServer : IAsyncDisposable
         }
     }
 
-    private async Task<(CheckpointHead Head, MvccStore Store, InstallSnapshot Message)> TakeSnapshotAsync(InstallSnapshot install,
-        HttpContext context)
+    private async Task<ReceivedCheckpoint> TakeSnapshotAsync(InstallSnapshot install, HttpContext context)
     {
         SnapshotCounts? counts = _transport.CountsOf(install.From)?.ReceivedSnapshots;
         long began = _host.Shared.Time.GetTimestamp();
@@ -270,8 +268,7 @@ internal sealed class PeerServer : IAsyncDisposable
         counts?.Begun();
         try
         {
-            (CheckpointHead, MvccStore,
-                InstallSnapshot) taken = await _snapshots.TakeAsync(install, context.Request.Body, context.RequestAborted);
+            ReceivedCheckpoint taken = await _snapshots.TakeAsync(install, context.Request.Body, context.RequestAborted);
             whole = true;
             return taken;
         }

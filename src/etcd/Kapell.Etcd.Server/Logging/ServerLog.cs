@@ -37,6 +37,9 @@ internal static partial class ServerLog
         Message = "{Used} bytes of the quota of {Quota} are used: writes are refused until there is space")]
     public static partial void NoSpace(ILogger logger, long used, long quota);
 
+    [LoggerMessage(EventId = 1112, Level = LogLevel.Warning, Message = "writes that add data are refused: {Reason}")]
+    public static partial void NoMemory(ILogger logger, string reason);
+
     [LoggerMessage(EventId = 1006, Level = LogLevel.Information, Message = "auto compaction at revision {Revision}")]
     public static partial void AutoCompacted(ILogger logger, long revision);
 

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.DataDirectory;
+using Kapell.Etcd.Replica.Machine;
 using Kapell.Etcd.Replica.Times;
 using Kapell.Mvcc;
 using Kapell.Raft;
@@ -10,8 +11,8 @@ using Kapell.Storage.Checkpoints;
 namespace Kapell.Etcd.Server.Peers;
 
 /// <summary>
-/// Receives a checkpoint from the leader: writes it to a temporary file, verifies and loads it, and moves it into place. Only then is Raft
-/// notified.
+/// Receives a checkpoint from the leader: writes it to a temporary file, verifies it, loads it if there is memory for two stores, and moves
+/// it into place. Only then is Raft notified.
 /// </summary>
 internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clusterId, MemberTimes times, TimeProvider time)
 {
@@ -21,6 +22,9 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
 
     /// <summary>True while a checkpoint is being received.</summary>
     public bool IsTaking => _one.CurrentCount == 0;
+
+    /// <summary>Tells whether a checkpoint of this many bytes fits into memory beside the current store, which then serves on.</summary>
+    public Func<long, bool> HasMemoryFor { get; init; } = static _ => true;
 
     /// <summary>Deletes unfinished transfers of an earlier run.</summary>
     public void CleanUp()
@@ -36,8 +40,7 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
 
     /// <exception cref="InvalidDataException">The checkpoint is damaged or belongs to another cluster.</exception>
     /// <exception cref="IOException">A disk operation failed, or the stream broke.</exception>
-    public async Task<(CheckpointHead Head, MvccStore Store, InstallSnapshot Message)> TakeAsync(
-        InstallSnapshot message, Stream body, CancellationToken cancellation)
+    public async Task<ReceivedCheckpoint> TakeAsync(InstallSnapshot message, Stream body, CancellationToken cancellation)
     {
         if (!await _one.WaitAsync(TimeSpan.Zero, cancellation))
         {
@@ -48,10 +51,13 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
         try
         {
             disk.CreateDirectory(Incoming);
-            await StoreAsync(path, body, cancellation);
-            (CheckpointHead head, MvccStore store) = await Task.Run(() => Read(path), cancellation);
+            long bytes = await StoreAsync(path, body, cancellation);
+            (CheckpointHead head, MvccStore? store) = await Task.Run(() => Read(path, loads: HasMemoryFor(bytes)), cancellation);
             CheckpointFile.Adopt(disk, path, directory, head.Index);
-            return (head, store, message with { Snapshot = CheckpointContent.MetadataOf(head) });
+            return new ReceivedCheckpoint(message with { Snapshot = CheckpointContent.MetadataOf(head) }, head, store)
+            {
+                Load = () => Read(Path.Combine(directory, CheckpointFile.NameOf(head.Index)), loads: true).Store!,
+            };
         }
         catch
         {
@@ -64,7 +70,7 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
         }
     }
 
-    private async Task StoreAsync(string path, Stream body, CancellationToken cancellation)
+    private async Task<long> StoreAsync(string path, Stream body, CancellationToken cancellation)
     {
         long began = time.GetTimestamp();
         using IDiskFile file = disk.Open(path, DiskOpen.Create);
@@ -80,20 +86,21 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
         file.Flush();
         times.ReceivedFlushes.Observe(time.GetElapsedTime(flushing).TotalSeconds);
         times.ReceivedCheckpoints.Observe(time.GetElapsedTime(began).TotalSeconds);
+        return at;
     }
 
     // Reads to the end of the file, because the trailer proves that the checkpoint is complete.
-    private LoadedCheckpoint Read(string path)
+    private (CheckpointHead Head, MvccStore? Store) Read(string path, bool loads)
     {
         using CheckpointReadStream reader = CheckpointFile.Open(disk, path);
-        LoadedCheckpoint loaded = CheckpointContent.Read(reader);
-        (CheckpointHead head, MvccStore store) = loaded;
+        LoadedCheckpoint? loaded = loads ? CheckpointContent.Read(reader) : null;
+        CheckpointHead head = loaded?.Head ?? CheckpointContent.Verify(reader);
         if (head.ClusterId == clusterId && head.Index == reader.Tag && reader.Read(new byte[1]) == 0)
         {
-            return loaded;
+            return (head, loaded?.Store);
         }
 
-        store.Dispose();
+        loaded?.Store.Dispose();
         throw new InvalidDataException(
             $"the checkpoint at {reader.Tag} is of cluster {head.ClusterId:x} at {head.Index}, this member of {clusterId:x}");
     }

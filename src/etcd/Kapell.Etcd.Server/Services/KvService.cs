@@ -1,3 +1,4 @@
+using System.Globalization;
 using Grpc.Core;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.Host;
@@ -33,7 +34,8 @@ internal sealed class KvService(
         }
 
         Caller caller = await authenticator.IdentifyAsync(context);
-        return await ranges.ReadAsync(request, caller, context.CancellationToken);
+        bool isPage = !single && request.Limit > 0 && !request.KeysOnly;
+        return await ranges.ReadAsync(request, caller, isPage ? ReplyBytesOf(context) : null, context.CancellationToken);
     }
 
     /// <summary>Streams a range in chunks, all at the revision of the first. Added in etcd 3.7.</summary>
@@ -89,7 +91,9 @@ internal sealed class KvService(
         }
 
         Caller caller = await authenticator.IdentifyAsync(context);
-        return shared.Reading(() => ReadOnlyTxn(request, caller));
+        bool hasRanges = request.Success.Any(static o => o.RequestRange is { RangeEnd.IsEmpty: false });
+        int bytesMax = (hasRanges ? ReplyBytesOf(context) : null) ?? Applier.ReplyBytesMax;
+        return shared.Reading(() => ReadOnlyTxn(request, caller, bytesMax));
     }
 
     public async Task<Reply> Compact(CompactionRequest request, ServerCallContext context)
@@ -116,19 +120,25 @@ internal sealed class KvService(
             ? request.CalculateSize()
             : 0;
 
-    private Reply ReadOnlyTxn(TxnRequest request, in Caller caller)
+    /// <summary>The client's own limit on a reply. It shortens a page of a range, and refuses a read-only transaction.</summary>
+    private static int? ReplyBytesOf(ServerCallContext context) =>
+        int.TryParse(context.RequestHeaders.GetValue("kapell-reply-bytes"), CultureInfo.InvariantCulture, out int bytes) && bytes > 0
+            ? Math.Min(bytes, Applier.ReplyBytesMax)
+            : null;
+
+    private Reply ReadOnlyTxn(TxnRequest request, in Caller caller, int bytesMax)
     {
         EtcdError.ThrowIfAny(shared.Replica.Applier.Gate.Judge(request, caller));
         TxnExecutor executor = new(shared.Store);
         TxnExecutor.Plan plan = executor.Choose(request);
         EtcdError.ThrowIfAny(executor.CheckPlan(plan));
-        ReplyWriter writer = new(bytesMax: Applier.ReplyBytesMax);
+        ReplyWriter writer = new(bytesMax: bytesMax);
         shared.Header.Write(writer, shared.Store.Revision);
         executor.Run(plan, writer);
         if (writer.IsTooLarge)
         {
             writer.Release();
-            throw EtcdError.ReplyTooLarge(Applier.ReplyBytesMax).ToException();
+            throw EtcdError.ReplyTooLarge(bytesMax).ToException();
         }
 
         return writer.Finish();

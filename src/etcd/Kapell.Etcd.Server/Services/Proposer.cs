@@ -20,8 +20,14 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
     // etcd: server/storage/quota.go
     private const int KeyOverheadBytes = 256;
 
+    // The size of an update that may use the margin of a full memory, such as a heartbeat.
+    private const int SmallWriteBytes = 4 << 10;
+
     private readonly QuotaGate? _gate = limits.CompactsUnderPressure ? new QuotaGate(replica, shared, limits) : null;
     private int _alarming;
+
+    /// <summary>Null if only the quota limits the store.</summary>
+    internal MemoryGuard? Memory { get; init; }
 
     /// <summary>Creates a proposer without a <see cref="DiskReserve"/>.</summary>
     public Proposer(ReplicaClient replica, SharedStore shared, EtcdLimits limits, Authenticator authenticator, ILogger<Proposer> logger)
@@ -42,6 +48,11 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
             throw EtcdError.NoSpace.ToException();
         }
 
+        if (_gate is null && growth > 0 && kind != CommandKind.LeaseGrant)
+        {
+            RequireMemory(request, growth);
+        }
+
         if (growth > 0 && reserve?.IsFull == true && AddsKeys(request))
         {
             // The trailer tells Kapell's client that nothing was proposed, and that another member may have room.
@@ -57,7 +68,7 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
             return Answer(await replica.ProposeAsync(kind, Checked(request), context.CancellationToken, caller, prompt));
         }
 
-        WriteCost cost = await _gate.EnterAsync(Checked(request), growth, context.CancellationToken);
+        WriteCost cost = await _gate.EnterAsync(Checked(request), growth, Memory, context.CancellationToken);
         try
         {
             return Answer(await replica.ProposeAsync(kind, request, context.CancellationToken, caller, prompt));
@@ -88,6 +99,20 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
         }),
         _ => false,
     };
+
+    /// <summary>With etcd's quota policy every put needs memory, because only clients compact the history.</summary>
+    private void RequireMemory(IMessage request, int bytes)
+    {
+        if (Memory?.RoomBefore(bytes, shared.Store.LiveBytes) is not { } room || bytes <= room)
+        {
+            return;
+        }
+
+        if (bytes > SmallWriteBytes || room < -2 * Memory.Margin || AddsKeys(request))
+        {
+            throw Memory.Refuse();
+        }
+    }
 
     private bool Has(ReadOnlySpan<byte> key)
     {

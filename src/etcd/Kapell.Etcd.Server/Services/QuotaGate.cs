@@ -20,13 +20,14 @@ internal sealed class QuotaGate(ReplicaClient replica, SharedStore shared, EtcdL
 
     /// <summary>Returns once a write may be proposed. The caller passes the result to <see cref="Leave"/>.</summary>
     /// <exception cref="Grpc.Core.RpcException">The store has no room for the write.</exception>
-    public async ValueTask<WriteCost> EnterAsync(IMessage request, int bytes, CancellationToken cancellation)
+    public async ValueTask<WriteCost> EnterAsync(IMessage request, int bytes, MemoryGuard? memory, CancellationToken cancellation)
     {
         if (shared.Replica.Applier.Alarms.Count > 0)
         {
             await DisarmAsync(cancellation);
         }
 
+        FollowMemory(memory, bytes);
         lock (_lock)
         {
             if (_policy.TryAdmitUnmeasured(shared.Store.LiveBytes, bytes, out WriteCost cost))
@@ -38,7 +39,7 @@ internal sealed class QuotaGate(ReplicaClient replica, SharedStore shared, EtcdL
         long began = shared.Time.GetTimestamp();
         if (bytes <= QuotaPolicy.LargeBytes)
         {
-            return await AwaitRoomAsync(request, bytes, began, cancellation);
+            return await AwaitRoomAsync(request, bytes, memory, began, cancellation);
         }
 
         // Large writes get their room in the order of arrival, so that one busy client cannot starve the others.
@@ -46,7 +47,7 @@ internal sealed class QuotaGate(ReplicaClient replica, SharedStore shared, EtcdL
         try
         {
             await Interlocked.Exchange(ref _lastLargeWrite, turn.Task).WaitAsync(cancellation);
-            return await AwaitRoomAsync(request, bytes, began, cancellation);
+            return await AwaitRoomAsync(request, bytes, memory, began, cancellation);
         }
         finally
         {
@@ -62,7 +63,8 @@ internal sealed class QuotaGate(ReplicaClient replica, SharedStore shared, EtcdL
         }
     }
 
-    private async Task<WriteCost> AwaitRoomAsync(IMessage request, int bytes, long began, CancellationToken cancellation)
+    private async Task<WriteCost> AwaitRoomAsync(
+        IMessage request, int bytes, MemoryGuard? memory, long began, CancellationToken cancellation)
     {
         while (true)
         {
@@ -79,11 +81,28 @@ internal sealed class QuotaGate(ReplicaClient replica, SharedStore shared, EtcdL
                     return cost;
                 case QuotaVerdict.Refuse:
                     throw EtcdError.NoSpace.ToException();
+                case QuotaVerdict.RefuseForMemory:
+                    throw memory!.Refuse();
                 case QuotaVerdict.Wait when shared.Time.GetElapsedTime(began) > WaitMax:
                     throw EtcdError.TooManyRequests.ToException();
             }
 
             await Task.Delay(LookEvery, shared.Time, cancellation);
+            FollowMemory(memory, 0);
+        }
+    }
+
+    private void FollowMemory(MemoryGuard? memory, int writeBytes)
+    {
+        if (memory is null)
+        {
+            return;
+        }
+
+        long? room = memory.RoomBefore(writeBytes, shared.Store.LiveBytes);
+        lock (_lock)
+        {
+            _policy.Memory = room is null ? null : (room.Value, memory.Margin);
         }
     }
 

@@ -13,6 +13,9 @@ internal enum QuotaVerdict
     Wait,
 
     Refuse,
+
+    /// <summary>The write is within the quota, but the process has no memory for it.</summary>
+    RefuseForMemory,
 }
 
 /// <summary>The space that a write needs.</summary>
@@ -39,19 +42,27 @@ internal sealed class QuotaPolicy(long quota, IReadOnlyList<ByteString> reserved
 
     private const int KeyOverheadBytes = 128;
 
+    /// <summary>The copies of a new value that a process may come to hold: in the store, a watch cache and an informer.</summary>
+    private const int Copies = 3;
+
     private long _pendingBytes;
     private long _pendingGrowth;
     private long _marginUsed;
     private (long Revision, long At)? _nextCompaction;
 
+    /// <summary>The free memory and the limit of the margin, from <see cref="MemoryGuard"/>; null if only the quota counts.</summary>
+    public (long Room, long Margin)? Memory { get; set; }
+
     /// <summary>The space beyond the quota for the writes that keep a full store usable, and the least room for history.</summary>
-    private long Margin => quota / 8;
+    private long Margin => Math.Min(quota / 8, Memory?.Margin ?? long.MaxValue);
+
+    private long FreeMemory => Memory?.Room ?? long.MaxValue / 2;
 
     /// <summary>Admits a write without looking at its keys, if the store is far from its quota.</summary>
     public bool TryAdmitUnmeasured(long usedBytes, int bytes, out WriteCost cost)
     {
         cost = new WriteCost(bytes, bytes, AddsKeys: true, IsReserved: false);
-        if (usedBytes + _pendingBytes + bytes > quota / 2)
+        if (usedBytes + _pendingBytes + bytes > Math.Min(quota / 2, FreeMemory / Copies))
         {
             return false;
         }
@@ -65,19 +76,24 @@ internal sealed class QuotaPolicy(long quota, IReadOnlyList<ByteString> reserved
     {
         cost = AddPuts(store, request, new WriteCost(bytes, 0, AddsKeys: false, IsReserved: true));
         (long data, long history) = store.MeasureUsage();
-        long excess = data + _pendingGrowth - quota;
+        long excess = _pendingGrowth - Math.Min(quota - data, FreeMemory / Copies);
 
         // The margin counts only what this member has granted, so that it also exists after the quota was lowered below the data.
         _marginUsed = Math.Clamp(excess, 0, _marginUsed);
+        bool canFreeMore = store.IsCompacting || store.CompactRevision < store.Revision;
         bool needsMargin = cost.Growth > 0 && excess + cost.Growth > 0;
         if (needsMargin && _marginUsed + cost.Growth > MarginFor(cost))
         {
-            return QuotaVerdict.Refuse;
+            if (data + _pendingGrowth + cost.Growth > quota)
+            {
+                return QuotaVerdict.Refuse;
+            }
+
+            return history > Margin && canFreeMore ? QuotaVerdict.Wait : QuotaVerdict.RefuseForMemory;
         }
 
         long historyMax = RoomForHistory(data) + (bytes > LargeBytes ? 0 : Margin);
         bool isHeartbeat = cost.IsReserved && bytes <= LargeBytes;
-        bool canFreeMore = store.IsCompacting || store.CompactRevision < store.Revision;
         if (history + _pendingBytes > historyMax && canFreeMore && !isHeartbeat)
         {
             return QuotaVerdict.Wait;
@@ -116,7 +132,7 @@ internal sealed class QuotaPolicy(long quota, IReadOnlyList<ByteString> reserved
         return revision > store.CompactRevision ? revision : null;
     }
 
-    private long RoomForHistory(long data) => Math.Max(quota - data, Margin);
+    private long RoomForHistory(long data) => Math.Max(Math.Min(quota - data, FreeMemory), Margin);
 
     private long MarginFor(WriteCost cost) => cost switch
     {

@@ -32,21 +32,22 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
 
     private readonly SemaphoreSlim _longRange = new(1);
 
-    public ValueTask<Reply> ReadAsync(RangeRequest request, Caller caller, CancellationToken cancellation) =>
-        Read(request, caller, mayPin: false) is { } reply ? new ValueTask<Reply>(reply)
-            : new ValueTask<Reply>(WaitAndReadAsync(request, caller, cancellation));
+    /// <param name="bytesMax">Shortens the page to about this size; null for no such limit.</param>
+    public ValueTask<Reply> ReadAsync(RangeRequest request, Caller caller, int? bytesMax, CancellationToken cancellation) =>
+        Read(request, caller, bytesMax, mayPin: false) is { } reply ? new ValueTask<Reply>(reply)
+            : new ValueTask<Reply>(WaitAndReadAsync(request, caller, bytesMax, cancellation));
 
     /// <summary>
     /// Runs long ranges one at a time while a compaction is pending, each followed by an equally long pause. They block compaction and
     /// could otherwise starve it.
     /// </summary>
-    private async Task<Reply> WaitAndReadAsync(RangeRequest request, Caller caller, CancellationToken cancellation)
+    private async Task<Reply> WaitAndReadAsync(RangeRequest request, Caller caller, int? bytesMax, CancellationToken cancellation)
     {
         await _longRange.WaitAsync(cancellation);
         long began = shared.Time.GetTimestamp();
         try
         {
-            return Read(request, caller, mayPin: true)!;
+            return Read(request, caller, bytesMax, mayPin: true)!;
         }
         finally
         {
@@ -61,14 +62,14 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
     }
 
     /// <summary>Reads and times a range. Returns null if it is long and must wait because a compaction is pending.</summary>
-    private Reply? Read(RangeRequest request, in Caller caller, bool mayPin)
+    private Reply? Read(RangeRequest request, in Caller caller, int? bytesMax, bool mayPin)
     {
         long began = shared.Time.GetTimestamp();
         bool ended = true;
         Reply? reply = null;
         try
         {
-            reply = ReadRange(request, caller, mayPin);
+            reply = ReadRange(request, caller, bytesMax, mayPin);
 
             // A deferred range is timed when it is retried.
             ended = reply is not null;
@@ -83,7 +84,7 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
         }
     }
 
-    private Reply? ReadRange(RangeRequest request, in Caller caller, bool mayPin)
+    private Reply? ReadRange(RangeRequest request, in Caller caller, int? bytesMax, bool mayPin)
     {
         RangeResult result = new();
         MvccStore store;
@@ -93,6 +94,11 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
             EtcdError.ThrowIfAny(shared.Replica.Applier.Gate.Judge(request, caller));
             store = shared.Store;
             EtcdError.ThrowIfAny(ReplyEncoder.ToError(store.Range(ReplyEncoder.ToQuery(request), result, KeysAtOnce)));
+            if (result.IsWhole && bytesMax is { } limit)
+            {
+                result.LimitTo(limit);
+            }
+
             if (result.IsWhole && WriteAtOnce(store, request, result) is { } whole)
             {
                 return whole;
@@ -112,7 +118,7 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
 
         try
         {
-            return ReadOn(store, request, result);
+            return ReadOn(store, request, result, bytesMax);
         }
         finally
         {
@@ -142,11 +148,16 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
     }
 
     /// <summary>Reads and encodes the rest of a long range in chunks, so that writes can run in between.</summary>
-    private Reply ReadOn(MvccStore store, RangeRequest request, RangeResult result)
+    private Reply ReadOn(MvccStore store, RangeRequest request, RangeResult result, int? bytesMax)
     {
         while (!result.IsWhole)
         {
             WhileUnchanged(() => store.GoOn(ReplyEncoder.ToQuery(request), result, KeysAtOnce));
+        }
+
+        if (bytesMax is { } limit)
+        {
+            WhileUnchanged(() => result.LimitTo(limit));
         }
 
         // Measure first, because growing a buffer means slow copies. Use native memory, because an array this large would need a full

@@ -33,20 +33,23 @@ internal static class RecordFormat
         destination[^1] = EndMark;
     }
 
-    /// <summary>Reads the record at <paramref name="offset"/> of a segment held in memory.</summary>
-    public static RecordState Read(ReadOnlySpan<byte> segmentBytes, long offset, ulong segment, int payloadMax, out RecordView record)
+    /// <summary>The bytes that <see cref="Read"/> needs: the whole record if its header is intact, else only the header.</summary>
+    public static long BytesToRead(ReadOnlySpan<byte> header, long offset, ulong segment) =>
+        header.Length >= HeaderBytes && IsIntact(header, segment, offset)
+            ? TotalBytes(Math.Max(0, BinaryPrimitives.ReadInt32LittleEndian(header)))
+            : HeaderBytes;
+
+    /// <summary>Reads the record at the start of <paramref name="bytes"/>, which lie at <paramref name="offset"/> of a segment.</summary>
+    public static RecordState Read(ReadOnlySpan<byte> bytes, long offset, ulong segment, int payloadMax, out RecordView record)
     {
         record = default;
-        ReadOnlySpan<byte> bytes = segmentBytes[(int)offset..];
         if (bytes.Length < HeaderBytes || bytes[..HeaderBytes].IndexOfAnyExcept((byte)0) < 0)
         {
             return RecordState.None;
         }
 
         ReadOnlySpan<byte> header = bytes[..HeaderBytes];
-        bool headerGood = header[28..].SequenceEqual(Mark)
-            && BinaryPrimitives.ReadUInt32LittleEndian(header[HeaderCrcOffset..]) == HeaderCrc(header, segment, offset);
-        if (!headerGood)
+        if (!IsIntact(header, segment, offset))
         {
             return RecordState.BadHeader;
         }
@@ -60,7 +63,6 @@ internal static class RecordFormat
         record = new RecordView(
             header[20],
             BinaryPrimitives.ReadUInt64LittleEndian(header[8..]),
-            (int)offset + HeaderBytes,
             length,
             BinaryPrimitives.ReadUInt32LittleEndian(header[4..]),
             TotalBytes(length));
@@ -70,11 +72,12 @@ internal static class RecordFormat
     }
 
     /// <summary>True if a bad record looks like a torn write: its end mark is missing, or its part of some sector is all zeros.</summary>
-    public static bool LooksTorn(ReadOnlySpan<byte> segmentBytes, long offset, long length)
+    /// <param name="record">The bad record's bytes, which lie at <paramref name="offset"/> of the segment.</param>
+    public static bool LooksTorn(ReadOnlySpan<byte> record, long offset)
     {
         const int sectorBytes = 512;
-        long end = Math.Min(offset + length, segmentBytes.Length);
-        if (segmentBytes[(int)end - 1] == 0)
+        long end = offset + record.Length;
+        if (record[^1] == 0)
         {
             return true;
         }
@@ -82,7 +85,7 @@ internal static class RecordFormat
         for (long start = offset; start < end;)
         {
             long next = Math.Min(end, (start / sectorBytes * sectorBytes) + sectorBytes);
-            if (segmentBytes[(int)start..(int)next].IndexOfAnyExcept((byte)0) < 0)
+            if (record[(int)(start - offset)..(int)(next - offset)].IndexOfAnyExcept((byte)0) < 0)
             {
                 return true;
             }
@@ -92,6 +95,9 @@ internal static class RecordFormat
 
         return false;
     }
+
+    private static bool IsIntact(ReadOnlySpan<byte> header, ulong segment, long offset) => header[28..HeaderBytes].SequenceEqual(Mark)
+        && BinaryPrimitives.ReadUInt32LittleEndian(header[HeaderCrcOffset..]) == HeaderCrc(header, segment, offset);
 
     private static uint HeaderCrc(ReadOnlySpan<byte> header, ulong segment, long offset)
     {
@@ -109,5 +115,4 @@ internal enum RecordState
     BadPayload,
 }
 
-internal readonly record struct RecordView(
-    byte Type, ulong Tag, int PayloadOffset, int PayloadBytes, long SyncedOffset, long TotalBytes);
+internal readonly record struct RecordView(byte Type, ulong Tag, int PayloadBytes, long SyncedOffset, long TotalBytes);

@@ -26,36 +26,33 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
                 throw new CorruptLogException(file, 0, $"segment {Segment.NameOf(numbers[i - 1] + 1)} before it is missing");
             }
 
-            ReadSegment(file, numbers[i], isLast: i == numbers.Count - 1);
+            long torn = ReadSegment(file, numbers[i], isLast: i == numbers.Count - 1);
+            if (torn > 0)
+            {
+                Cut(file, EndOffset, torn);
+            }
         }
 
         return new WalRecovery(numbers.Count, _records, _bytes, _tornFile, _tornOffset, _tornBytes);
     }
 
-    private void ReadSegment(string file, ulong number, bool isLast)
+    /// <returns>The bytes of a torn write at <see cref="EndOffset"/>; 0 if only zeros follow.</returns>
+    private long ReadSegment(string file, ulong number, bool isLast)
     {
-        byte[] bytes = ReadAll(file);
-        Segment.CheckHead(bytes, file, number);
+        using IDiskFile opened = disk.Open(file, DiskOpen.Read);
+        if (opened.Length > Array.MaxLength)
+        {
+            throw new CorruptLogException(file, Array.MaxLength, "the file is longer than a segment can be");
+        }
+
+        SegmentWindow segment = new(opened, file);
+        Segment.CheckHead(segment.Read(0, Segment.HeadBytes), file, number);
         WalSegmentInfo info = new(number);
         Segments.Add(info);
         long offset = Segment.HeadBytes;
-        while (offset < bytes.Length)
+        while (ReadRecord(segment, offset, number, out RecordView record) == RecordState.Good)
         {
-            RecordState state = RecordFormat.Read(bytes, offset, number, options.RecordBytesMax, out RecordView record);
-            if (state != RecordState.Good)
-            {
-                long last = bytes.AsSpan((int)offset).LastIndexOfAnyExcept((byte)0);
-                if (last >= 0)
-                {
-                    RefuseUnlessTorn(file, bytes, offset, number, isLast, state, record);
-                    Cut(file, offset, last + 1);
-                }
-
-                break;
-            }
-
-            // Copy the payload, so the caller can keep it without retaining the whole segment.
-            byte[] payload = bytes.AsSpan(record.PayloadOffset, record.PayloadBytes).ToArray();
+            byte[] payload = segment.Read(offset + RecordFormat.HeaderBytes, record.PayloadBytes).ToArray();
             info.TagMax = Math.Max(info.TagMax, record.Tag);
             replay(new WalRecord(record.Type, record.Tag, payload));
             _records++;
@@ -64,29 +61,24 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
         }
 
         EndOffset = offset;
-    }
-
-    private byte[] ReadAll(string file)
-    {
-        using IDiskFile segment = disk.Open(file, DiskOpen.Read);
-        if (segment.Length > Array.MaxLength)
+        long end = segment.EndOfData(offset);
+        if (end > offset)
         {
-            throw new CorruptLogException(file, Array.MaxLength, "the file is longer than a segment can be");
+            RefuseUnlessTorn(file, segment, offset, end, number, isLast);
         }
 
-        byte[] bytes = new byte[(int)segment.Length];
-        int read = segment.Read(0, bytes);
-        if (read != bytes.Length)
-        {
-            throw new CorruptLogException(file, read, "the file ends before its length");
-        }
-
-        return bytes;
+        return end - offset;
     }
 
-    private void RefuseUnlessTorn(
-        string file, ReadOnlySpan<byte> bytes, long offset, ulong number, bool isLast, RecordState state, RecordView record)
+    private RecordState ReadRecord(SegmentWindow segment, long offset, ulong number, out RecordView record)
     {
+        long bytes = RecordFormat.BytesToRead(segment.Read(offset, RecordFormat.HeaderBytes), offset, number);
+        return RecordFormat.Read(segment.Read(offset, bytes), offset, number, options.RecordBytesMax, out record);
+    }
+
+    private void RefuseUnlessTorn(string file, SegmentWindow segment, long offset, long end, ulong number, bool isLast)
+    {
+        RecordState state = ReadRecord(segment, offset, number, out RecordView record);
         string what = state == RecordState.BadPayload ? "the checksum of the record does not match" : "the header of the record is invalid";
         if (!isLast)
         {
@@ -94,9 +86,9 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
             throw new CorruptLogException(file, offset, what + ", and later segments follow");
         }
 
-        for (long later = offset + RecordFormat.Alignment; later < bytes.Length; later += RecordFormat.Alignment)
+        for (long later = offset + RecordFormat.Alignment; later < end; later += RecordFormat.Alignment)
         {
-            RecordState found = RecordFormat.Read(bytes, later, number, options.RecordBytesMax, out RecordView next);
+            RecordState found = ReadRecord(segment, later, number, out RecordView next);
             if (found == RecordState.Good && next.SyncedOffset > offset)
             {
                 throw new CorruptLogException(file, offset, $"{what}, and the record at {later} was written after it was flushed");
@@ -104,7 +96,7 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
         }
 
         long length = state == RecordState.BadPayload ? record.TotalBytes : RecordFormat.HeaderBytes;
-        if (state != RecordState.None && !RecordFormat.LooksTorn(bytes, offset, length))
+        if (state != RecordState.None && !RecordFormat.LooksTorn(segment.Read(offset, length), offset))
         {
             throw new CorruptLogException(file, offset, what + ", and it does not look like a torn write");
         }

@@ -56,6 +56,9 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
             VoterSteadyFor = TimeSpan.FromMilliseconds(sim.Breakage.PromotesAtOnce ? 1 : sim.Options.VoterSteadyMilliseconds),
             ReplaceVoterAfter = TimeSpan.FromSeconds(4),
             Retention = sim.Options.Retention,
+
+            // The checks learn an entry's effect from the first member that applies it, and cannot watch the loader.
+            ReplayBytesMax = sim.Options.IsShortOfMemory && sim.Checks.IsAllCommittedApplied ? _prng.NextInt(0, 2000) : long.MaxValue,
         };
         _clockOffset = _prng.NextInt(1, 1_000_000);
         _clockDrift = sim.Options.ClockDriftMillionths == 0 ? 0
@@ -63,12 +66,15 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         _nextRequest = _prng.NextUInt64() | 1;
         _loaded = ReplicaLoader.Load(_disk, _settings, _prng.Split(), sim.AdjustRaft);
         Turns = new ReplicaTurns(Replica, this, this, this, firstRead: sim.Breakage.ReadsCountFromOne ? 1 : _prng.NextUInt64());
-        _lastCheckpoint = Replica.AppliedPosition.Index;
+        _lastCheckpoint = _loaded.Checkpoint;
         _reportedMembership = Replica.MembershipVersion;
 
         // The real clock feeds only measurements here, so the run stays deterministic.
         _receiver = new SnapshotReceiver(
-            _disk, _settings.CheckpointDirectory, Replica.ClusterId, new MemberTimes(TimeProvider.System), TimeProvider.System);
+            _disk, _settings.CheckpointDirectory, Replica.ClusterId, new MemberTimes(TimeProvider.System), TimeProvider.System)
+        {
+            HasMemoryFor = _ => !sim.Options.IsShortOfMemory,
+        };
         _receiver.CleanUp();
     }
 
@@ -105,6 +111,12 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         if (!_loaded.IsNew)
         {
             _sim.Checks.Restarted(this);
+        }
+
+        if (Replica.AppliedPosition.Index > _loaded.Checkpoint)
+        {
+            _sim.Trace($"{Number} replayed up to {Replica.AppliedPosition.Index}");
+            _sim.Checks.CompareContent(this);
         }
 
         _sim.EventQueue.In(_prng.NextInt(0, Simulation.TickMilliseconds * 1000), Tick);
@@ -450,10 +462,10 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         try
         {
             // Completes at once: the stream is in memory.
-            (CheckpointHead head, MvccStore store, InstallSnapshot named) =
+            ReceivedCheckpoint received =
                 _receiver.TakeAsync(message, new MemoryStream(content), CancellationToken.None).GetAwaiter().GetResult();
             // The checkpoint is on disk, but Raft learns of it only later, so a crash can happen in between.
-            After(_prng.NextInt(0, 5000), () => Turns.Offer(named, head, store));
+            After(_prng.NextInt(0, 5000), () => Turns.Offer(received));
             return true;
         }
         catch (Exception e) when (e is InvalidDataException or IOException)

@@ -24,9 +24,13 @@ internal sealed class SafetyChecks(Simulation sim)
     private readonly Dictionary<ulong, uint> _hashes = [];
     private readonly List<(Term Term, uint Crc, long Revision)> _applied = [default];
     private readonly List<IReadOnlyList<Change>> _changes = [[], []];
+    private ulong _committed;
 
     /// <summary>The highest log index that any member has applied.</summary>
     public int AppliedCount => _applied.Count - 1;
+
+    /// <summary>True if some member has applied every entry that any log records as committed.</summary>
+    public bool IsAllCommittedApplied => _committed > 0 && _committed <= (ulong)AppliedCount;
 
     public long Revision => _changes.Count - 1;
 
@@ -66,6 +70,7 @@ internal sealed class SafetyChecks(Simulation sim)
     /// </summary>
     public void Appended(MemberProcess process, Ready ready)
     {
+        _committed = Math.Max(_committed, ready.HardState?.Commit.Value ?? 0);
         if (ready.Snapshot is { } snapshot)
         {
             // The snapshot replaces the member's whole log.

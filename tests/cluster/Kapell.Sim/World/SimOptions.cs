@@ -19,6 +19,9 @@ internal sealed record SimOptions
 
     public LogRetention Retention { get; init; } = Keep(20);
 
+    /// <summary>True if members apply their log while they read it, and free their store before they load a snapshot.</summary>
+    public bool IsShortOfMemory { get; init; }
+
     public bool PreVote { get; init; } = true;
 
     /// <summary>How long a learner must keep up before it is promoted automatically; 0: never.</summary>

@@ -129,7 +129,7 @@ internal sealed class CheckpointTarget : FuzzTarget
         InstallSnapshot message = new(new MemberId(2), new MemberId(1), new Term(1), new SnapshotMetadata(default, new ConfState()));
         try
         {
-            (_, MvccStore store, _) = receiver.TakeAsync(message, new MemoryStream(sent), CancellationToken.None).GetAwaiter().GetResult();
+            MvccStore store = receiver.TakeAsync(message, new MemoryStream(sent), CancellationToken.None).GetAwaiter().GetResult().Store!;
             store.Dispose();
             return true;
         }
