@@ -74,21 +74,33 @@ public sealed class KubeClient : IDisposable
         ObjectAsync(HttpMethod.Get, resource, key, KubeUrls.Object(resource, key, options), default, null, cancellation);
 
     /// <summary>Lists one page: as many objects as <see cref="ListOptions.Limit"/> allows, with the token for the next page.</summary>
-    public async Task<KubeList> ListPageAsync(GroupVersionResource resource, string ns, ListOptions options, CancellationToken cancellation)
+    public Task<KubeList> ListPageAsync(GroupVersionResource resource, string ns, ListOptions options, CancellationToken cancellation) =>
+        ListPageAsync(resource, ns, options, static item => item, cancellation);
+
+    /// <summary>
+    /// Lists one page, and passes each object to <paramref name="keep"/> as it arrives. The page holds the results that are not null, so a
+    /// caller that keeps little needs little memory, however large the objects are.
+    /// </summary>
+    public async Task<KubeList> ListPageAsync(
+        GroupVersionResource resource, string ns, ListOptions options, Func<KubeObject, KubeObject?> keep, CancellationToken cancellation)
     {
         ArgumentNullException.ThrowIfNull(options);
+        ArgumentNullException.ThrowIfNull(keep);
         string accept = options.MetadataOnly ? KubeUrls.AcceptMetadataList : "application/json";
-        byte[] body = await ReadAsync(HttpMethod.Get, KubeUrls.List(resource, ns, options), default, null, accept, resource, "",
-            cancellation).OffContext();
-        return ResponseReading.List(body);
+        return await ReadAsync(HttpMethod.Get, KubeUrls.List(resource, ns, options), default, null, accept, resource.GroupResource, "",
+            new ListParser(keep).ReadAsync, cancellation).OffContext();
     }
 
     /// <summary>
     /// Lists all selected objects, page by page if the options set a limit. A continue token that expires on the way is a 410.
     /// </summary>
-    public async Task<KubeList> ListAsync(GroupVersionResource resource, string ns, ListOptions options, CancellationToken cancellation)
+    public Task<KubeList> ListAsync(GroupVersionResource resource, string ns, ListOptions options, CancellationToken cancellation) =>
+        ListAsync(resource, ns, options, static item => item, cancellation);
+
+    internal async Task<KubeList> ListAsync(
+        GroupVersionResource resource, string ns, ListOptions options, Func<KubeObject, KubeObject?> keep, CancellationToken cancellation)
     {
-        KubeList page = await ListPageAsync(resource, ns, options, cancellation).OffContext();
+        KubeList page = await ListPageAsync(resource, ns, options, keep, cancellation).OffContext();
         if (page.Continue.Length == 0)
         {
             return page;
@@ -99,7 +111,8 @@ public sealed class KubeClient : IDisposable
         {
             // The continue token holds the resourceVersion, and the server refuses a request that names both.
             page = await ListPageAsync(resource, ns,
-                options with { Continue = page.Continue, ResourceVersion = "", ResourceVersionMatch = "" }, cancellation).OffContext();
+                options with { Continue = page.Continue, ResourceVersion = "", ResourceVersionMatch = "" }, keep, cancellation)
+                .OffContext();
             all.AddRange(page.Items);
         }
 
@@ -248,9 +261,14 @@ public sealed class KubeClient : IDisposable
         HttpMethod method, string url, KubeBody body, string? contentType, string accept, GroupVersionResource resource, string name,
         CancellationToken cancellation) => ReadAsync(method, url, body, contentType, accept, resource.GroupResource, name, cancellation);
 
-    private async Task<byte[]> ReadAsync(
+    private Task<byte[]> ReadAsync(
         HttpMethod method, string url, KubeBody body, string? contentType, string accept, GroupResource resource, string name,
-        CancellationToken cancellation)
+        CancellationToken cancellation) =>
+        ReadAsync(method, url, body, contentType, accept, resource, name, static (c, token) => c.ReadAsByteArrayAsync(token), cancellation);
+
+    private async Task<T> ReadAsync<T>(
+        HttpMethod method, string url, KubeBody body, string? contentType, string accept, GroupResource resource, string name,
+        Func<HttpContent, CancellationToken, Task<T>> read, CancellationToken cancellation)
     {
         for (int attempt = 1; ; attempt++)
         {
@@ -276,7 +294,7 @@ public sealed class KubeClient : IDisposable
                     }
 
                     await ThrowIfFailedAsync(response, method.Method, resource, name, token).OffContext();
-                    return await response.Content.ReadAsByteArrayAsync(token).OffContext();
+                    return await read(response.Content, token).OffContext();
                 }, cancellation).OffContext();
             }
             catch (RetryException retry)

@@ -4,61 +4,10 @@ using Kapell.Machinery;
 
 namespace Kapell.Client;
 
-/// <summary>Turns answers of an API server into objects, lists, events and statuses. Pure functions over bytes.</summary>
+/// <summary>Turns answers of an API server into events and statuses. Pure functions over bytes.</summary>
 internal static class ResponseReading
 {
     private static readonly JsonReaderOptions ReaderOptions = new() { MaxDepth = JsonDepth.Inner };
-
-    /// <summary>
-    /// Reads a list. Upstream leaves <c>kind</c> and <c>apiVersion</c> out of a list's items; they are put back from the list's own,
-    /// so that an object reads the same whether it came from a list or from a watch.
-    /// </summary>
-    public static KubeList List(ReadOnlySpan<byte> utf8)
-    {
-        Utf8JsonReader reader = new(utf8, ReaderOptions);
-        List<(int Start, int End, bool HasKind)> items = [];
-        string kind = "", apiVersion = "", resourceVersion = "", next = "";
-        Expect(ref reader, JsonTokenType.StartObject);
-        while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
-        {
-            if (reader.ValueTextEquals("items"u8))
-            {
-                reader.Read();
-                ReadItems(ref reader, items);
-            }
-            else if (reader.ValueTextEquals("kind"u8))
-            {
-                kind = ReadText(ref reader);
-            }
-            else if (reader.ValueTextEquals("apiVersion"u8))
-            {
-                apiVersion = ReadText(ref reader);
-            }
-            else if (reader.ValueTextEquals("metadata"u8))
-            {
-                ReadListMeta(ref reader, ref resourceVersion, ref next);
-            }
-            else
-            {
-                reader.Skip();
-            }
-        }
-
-        if (!kind.EndsWith("List", StringComparison.Ordinal))
-        {
-            throw new JsonException($"a list is expected, the server sent \"{kind}\"");
-        }
-
-        byte[] head = Encoding.UTF8.GetBytes(
-            $"{{\"kind\":\"{JsonEncodedText.Encode(kind[..^4])}\",\"apiVersion\":\"{JsonEncodedText.Encode(apiVersion)}\"");
-        List<KubeObject> objects = new(items.Count);
-        foreach ((int start, int end, bool hasKind) in items)
-        {
-            objects.Add(KubeObject.Sharing(hasKind ? utf8[start..end].ToArray() : WithHead(head, utf8[start..end])));
-        }
-
-        return new KubeList(objects, resourceVersion, next);
-    }
 
     /// <summary>Parses one line of a watch. An ERROR event throws a <see cref="StatusException"/>.</summary>
     public static WatchEvent Event(byte[] line)
@@ -162,75 +111,6 @@ internal static class ResponseReading
 
     private static string Snippet(ReadOnlySpan<byte> body) =>
         body.IsEmpty ? "unknown" : Encoding.UTF8.GetString(body[..Math.Min(body.Length, 256)]).Replace('\n', ' ').Trim();
-
-    private static void ReadItems(ref Utf8JsonReader reader, List<(int Start, int End, bool HasKind)> items)
-    {
-        if (reader.TokenType == JsonTokenType.Null)
-        {
-            return;
-        }
-
-        if (reader.TokenType != JsonTokenType.StartArray)
-        {
-            throw new JsonException("the items of a list are an array");
-        }
-
-        while (reader.Read() && reader.TokenType == JsonTokenType.StartObject)
-        {
-            int start = (int)reader.TokenStartIndex;
-            bool hasKind = false;
-            while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
-            {
-                hasKind |= reader.ValueTextEquals("kind"u8);
-                reader.Read();
-                reader.Skip();
-            }
-
-            items.Add((start, (int)reader.BytesConsumed, hasKind));
-        }
-    }
-
-    private static void ReadListMeta(ref Utf8JsonReader reader, ref string resourceVersion, ref string next)
-    {
-        reader.Read();
-        if (reader.TokenType != JsonTokenType.StartObject)
-        {
-            return;
-        }
-
-        while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
-        {
-            if (reader.ValueTextEquals("resourceVersion"u8))
-            {
-                resourceVersion = ReadText(ref reader);
-            }
-            else if (reader.ValueTextEquals("continue"u8))
-            {
-                next = ReadText(ref reader);
-            }
-            else
-            {
-                reader.Read();
-                reader.Skip();
-            }
-        }
-    }
-
-    private static byte[] WithHead(ReadOnlySpan<byte> head, ReadOnlySpan<byte> item)
-    {
-        ReadOnlySpan<byte> rest = item[1..].TrimStart(" \t\r\n"u8);
-        bool empty = rest[0] == (byte)'}';
-        byte[] whole = new byte[head.Length + (empty ? 0 : 1) + rest.Length];
-        head.CopyTo(whole);
-        int at = head.Length;
-        if (!empty)
-        {
-            whole[at++] = (byte)',';
-        }
-
-        rest.CopyTo(whole.AsSpan(at));
-        return whole;
-    }
 
     private static string ReadText(ref Utf8JsonReader reader)
     {

@@ -174,9 +174,16 @@ public sealed class Informer
         // certain to be newer than this cache.
         ListOptions options = Selection() with { ResourceVersion = expired ? "" : LastResourceVersion.Length > 0 ? LastResourceVersion
             : "0", Limit = expired ? 500 : 0 };
-        KubeList list = await _client.ListAsync(_resource, _options.Namespace, options, cancellation).OffContext();
+        KubeList list = await _client.ListAsync(_resource, _options.Namespace, options, CachedForm, cancellation).OffContext();
         await _changes.Writer.WriteAsync(new Change(ChangeKind.Replace, null, list.Items), cancellation).OffContext();
         LastResourceVersion = list.ResourceVersion;
+    }
+
+    /// <summary>Returns the object that the cache will hold, so that neither a list nor a relist holds a second copy of each.</summary>
+    private KubeObject CachedForm(KubeObject listed)
+    {
+        KubeObject now = listed.WithoutManagedFields();
+        return Store.Get(now.Key) is { } cached && cached.Utf8.SequenceEqual(now.Utf8) ? cached : now;
     }
 
     private async Task WatchAsync(CancellationToken cancellation)

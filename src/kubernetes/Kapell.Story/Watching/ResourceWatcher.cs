@@ -118,8 +118,7 @@ internal sealed class ResourceWatcher(WatchedResource resource, KubeClient clien
         KubeList page;
         do
         {
-            page = await client.ListPageAsync(_resource.Resource, _resource.Namespace, options, cancellation);
-            foreach (KubeObject item in page.Items)
+            page = await client.ListPageAsync(_resource.Resource, _resource.Namespace, options, item =>
             {
                 DateTimeOffset created = isNew && item.Metadata.Get("creationTimestamp") is { ValueKind: JsonValueKind.String } text
                     && text.TryGetDateTimeOffset(out DateTimeOffset parsed) ? parsed : unseenSince;
@@ -127,7 +126,8 @@ internal sealed class ResourceWatcher(WatchedResource resource, KubeClient clien
                 listed[item.Key] = item.Uid;
                 recorder.AddListed(_resource, item,
                     hasBegun && unseenSince - created < DiscoveredWithin ? RecordKind.Added : RecordKind.Present);
-            }
+                return null;
+            }, cancellation);
 
             options = options with { Continue = page.Continue };
         }
