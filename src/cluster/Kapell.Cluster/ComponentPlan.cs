@@ -46,6 +46,8 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
 
     private IEnumerable<string> StoreUrls => layout.Record.Read().Servers.Where(s => s.Name != options.NodeName).Select(static s => s.Url);
 
+    private long LogMegabytes => DiskSpace.LogBytesOf(layout) >> 20;
+
     private string Pki(string name) => layout.PkiFile(name);
 
     private string Kubeconfig(string name) => layout.ConfFile(name + ".kubeconfig");
@@ -85,12 +87,13 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--etcd-servers={string.Join(',', StoreUrls.Prepend($"https://127.0.0.1:{options.EtcdPort}"))}", "--etcd-follow-members",
         // Only paginated lists need old revisions. With upstream's five minutes, deleted pods would stay in memory for up to ten.
         "--etcd-compaction-interval=1m",
+        "--coalesce-leader-renewals=true",
         $"--etcd-cafile={Pki("etcd-ca.crt")}", $"--etcd-certfile={Pki("apiserver-etcd-client.crt")}",
         $"--etcd-keyfile={Pki("apiserver-etcd-client.key")}",
         $"--encryption-provider-config={Pki(ClusterPki.EncryptionFile)}",
         $"--audit-policy-file={ClusterAudit.PolicyFile(layout)}", $"--audit-log-path={ClusterAudit.LogFile(layout)}",
         .. options.Runs("history") ? (string[])[$"--history-socket={options.HistorySocket ?? layout.HistorySocket}"] : [],
-        "--audit-log-maxsize=100", "--audit-log-maxbackup=10", "--audit-log-maxage=30",
+        $"--audit-log-maxsize={100 * LogMegabytes / 1024}", "--audit-log-maxbackup=10", "--audit-log-maxage=30",
         $"--bind-address={(options.VirtualIp.Contains(':') && options.BindAddress == "0.0.0.0" ? "::" : Bound)}",
         .. options.IsBoundByUser ? (string[])["--bind-loopback"] : [],
         $"--secure-port={options.SecurePort}", $"--advertise-address={DualStack.Primary(nodeAddress)}",
@@ -138,7 +141,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
             $"--tls-cert-file={Pki("apiserver.crt")}", $"--tls-private-key-file={Pki("apiserver.key")}"];
 
     public IReadOnlyList<string> Story() => WithOwn("story",
-        [$"--kubeconfig={Kubeconfig("story")}", $"--history-dir={layout.History}",
+        [$"--kubeconfig={Kubeconfig("story")}", $"--history-dir={layout.History}", $"--max-megabytes={LogMegabytes}",
             $"--socket={options.HistorySocket ?? layout.HistorySocket}",
             $"--servers-file={layout.ApiServersFile}"]);
 

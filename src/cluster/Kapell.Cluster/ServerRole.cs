@@ -10,6 +10,7 @@ using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Component;
 using Kapell.Machinery;
+using Kapell.Storage.Memory;
 
 namespace Kapell.Cluster;
 
@@ -61,7 +62,10 @@ internal sealed class ServerRole : MachineRole
                 RetryAfter = TimeSpan.FromSeconds(1),
             };
             yield return new("disk", "StoreDiskLow", Period, CheckDiskAsync);
-            yield return new(StoreRoom.DutyName, "StoreNearlyFull", Period, new StoreRoom(Store).CheckAsync);
+
+            // A hosted cluster's quota is derived from its memory.
+            StoreRoom room = new(Store) { Memory = Options.IsHosted ? null : (MemoryBudget.OfProcess, Time) };
+            yield return new(StoreRoom.DutyName, "StoreNearlyFull", Period, room.CheckAsync);
             if (new CopyIdentity(Layout) is { HasOriginalTokens: true } copy)
             {
                 yield return new("copy", "TokensNotReplaced", Period, stopping => copy.DetachSecretsAsync(Connect, stopping));
@@ -96,6 +100,7 @@ internal sealed class ServerRole : MachineRole
             {
                 BackupKeeper backups = new(Layout, Options.NodeName, Options.EtcdPort, Parts.Say, Time)
                 {
+                    LogBytesMax = DiskSpace.LogBytesOf(Layout),
                     Store = Store,
                     WithVolumes = Options.BackupVolumes,
                     Connect = Connect,

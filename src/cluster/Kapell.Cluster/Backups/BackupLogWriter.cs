@@ -7,6 +7,7 @@ using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 using Kapell.Etcd.Protocol;
 using Kapell.Storage.Backups;
+using Kapell.Storage.Memory;
 
 namespace Kapell.Cluster.Backups;
 
@@ -117,7 +118,8 @@ internal sealed class BackupLogWriter
         TxnResponse answer;
         try
         {
-            answer = await store.Connection.Kv.TxnAsync(request, cancellationToken: cancellation);
+            Metadata limit = EtcdClient.ReplyLimit(MemoryBudget.OfProcess.Share(64, int.MaxValue));
+            answer = await store.Connection.Kv.TxnAsync(request, limit, cancellationToken: cancellation);
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.ResourceExhausted)
         {

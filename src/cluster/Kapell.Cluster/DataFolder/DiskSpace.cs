@@ -6,6 +6,8 @@ internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
     private const long LowMin = 512L << 20;
     private const long LowMax = 5L << 30;
     private const double LowShare = 0.05;
+    private const long LogBytesMin = 64L << 20, LogBytesMax = 1L << 30;
+    private const int LogParts = 32;
 
     /// <summary>
     /// True if less than 5% of the disk is free. The threshold is between 512 MiB and 5 GiB: 5% of a large disk lasts for days.
@@ -16,6 +18,12 @@ internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
     public UpException Warning => new(
         $"the disk under {Folder} has {FreeBytes >> 20} MiB left of {TotalBytes >> 20}; when it is full, this server takes no new objects",
         "make room there: kubectl delete what is not needed, or enlarge the disk");
+
+    /// <summary>The default ceiling of each of audit log, history and change logs. Some file systems report no size.</summary>
+    public long LogBytes => TotalBytes > 0 ? Math.Clamp(TotalBytes / LogParts, LogBytesMin, LogBytesMax) : LogBytesMax;
+
+    /// <summary>The <see cref="LogBytes"/> of a data folder, which need not exist while flags are only checked.</summary>
+    public static long LogBytesOf(ClusterLayout layout) => Directory.Exists(layout.DataDir) ? Of(layout).LogBytes : LogBytesMax;
 
     public static DiskSpace Of(ClusterLayout layout)
     {

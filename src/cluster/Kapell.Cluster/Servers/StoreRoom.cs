@@ -1,11 +1,12 @@
 using System.Runtime.CompilerServices;
 using Kapell.Cluster.DataFolder;
 using Kapell.Etcd.Client;
+using Kapell.Storage.Memory;
 using StatusResponse = Kapell.Etcd.Protocol.StatusResponse;
 
 namespace Kapell.Cluster.Servers;
 
-/// <summary>Warns before objects fill the store's quota, and names the kinds and namespaces that take the most space.</summary>
+/// <summary>Warns before objects fill the store's quota or the server's memory, and names the largest kinds and namespaces.</summary>
 internal sealed class StoreRoom(KeptClient<EtcdClient> store)
 {
     public const string DutyName = "quota";
@@ -25,31 +26,53 @@ internal sealed class StoreRoom(KeptClient<EtcdClient> store)
     private const int WarningPercent = 80;
     private const int RecountPercent = 5;
     private const int NamesPerPage = 8192;
-    private const int ValuesPerPage = 32; // an object may have 1.5 MiB
+    private const int ValuesPerPage = 256;
     private const int Named = 3;
 
-    private (long Percent, string Largest)? _counted;
+    private (long Bytes, string Largest)? _counted;
+
+    /// <summary>The memory of the process that holds the store; null to check only the quota.</summary>
+    public (MemoryBudget Budget, TimeProvider Time)? Memory { get; init; }
 
     /// <exception cref="UpException">The store is full, or nearly.</exception>
     public async Task CheckAsync(CancellationToken stopping)
     {
         StatusResponse status = await store.UseAsync(client => StoreMembers.StatusAsync(client, stopping));
         long percent = status.DbSizeQuota > 0 ? 100 * status.DbSizeInUse / status.DbSizeQuota : 0;
-        if (percent < WarningPercent)
+        string? shortage = MemoryShortage(status.DbSizeInUse);
+        if (percent < WarningPercent && shortage is null)
         {
             _counted = null;
             return;
         }
 
-        if (_counted is not { } counted || Math.Abs(percent - counted.Percent) >= RecountPercent)
+        if (_counted is not { } counted || 100 * Math.Abs(status.DbSizeInUse - counted.Bytes) >= RecountPercent * counted.Bytes)
         {
-            _counted = counted = (percent, await store.UseAsync(client => FindLargestAsync(client, stopping)));
+            _counted = counted = (status.DbSizeInUse, await store.UseAsync(client => FindLargestAsync(client, stopping)));
+        }
+
+        if (percent < WarningPercent)
+        {
+            throw new UpException($"{shortage}. {counted.Largest}", "delete objects, or give each server more memory and restart it");
         }
 
         throw new UpException(
             $"objects fill {percent}% of the store's quota of {status.DbSizeQuota >> 20} MiB, and a full store refuses new ones. "
                 + counted.Largest,
             "delete objects, or raise the quota on each server with --etcd-arg quota-backend-bytes=BYTES");
+    }
+
+    private string? MemoryShortage(long storeBytes)
+    {
+        if (Memory is not var (budget, time) || budget.IsNegligible(storeBytes))
+        {
+            return null;
+        }
+
+        long enough = budget.Headroom / 2;
+        long room = budget.MeasureRoom(enough, time);
+        return room >= enough ? null
+            : $"objects nearly fill this server's memory of {budget.Bytes >> 20} MiB, and a full server refuses new ones";
     }
 
     /// <summary>Splits a key such as <c>/registry/GROUP/PLURAL/NAMESPACE/NAME</c>. Built-in kinds have no group.</summary>
@@ -94,14 +117,40 @@ internal sealed class StoreRoom(KeptClient<EtcdClient> store)
             foreach (EtcdEntry[] page in names.Entries.Chunk(ValuesPerPage))
             {
                 from = [.. page[^1].Key.Span, 0];
-                EtcdRange values = new(page[0].Key) { End = from, Serializable = true };
-                foreach (EtcdEntry entry in (await client.RangeAsync(values, stopping)).Entries)
+                EtcdRange values = new(page[0].Key)
+                {
+                    End = from,
+                    Serializable = true,
+                    Limit = ValuesPerPage,
+                    PageBytes = MemoryBudget.OfProcess.PageBytes,
+                };
+                await foreach (EtcdEntry entry in ReadPagesAsync(client, values, stopping))
                 {
                     yield return entry;
                 }
             }
         }
         while (names.More);
+    }
+
+    private static async IAsyncEnumerable<EtcdEntry> ReadPagesAsync(
+        EtcdClient client, EtcdRange range, [EnumeratorCancellation] CancellationToken stopping)
+    {
+        while (true)
+        {
+            EtcdRangeResult page = await client.RangeAsync(range, stopping);
+            foreach (EtcdEntry entry in page.Entries)
+            {
+                yield return entry;
+            }
+
+            if (!page.More)
+            {
+                yield break;
+            }
+
+            range = range with { Key = (byte[])[.. page.Entries[^1].Key.Span, 0] };
+        }
     }
 
     private static string Largest(Dictionary<string, long> bytes) =>

@@ -18,6 +18,9 @@ internal sealed class ServerMeter : IDisposable
         _meter = new Meter("Kapell.ApiServer", null, null, scope: this);
     }
 
+    /// <summary>Lists the custom resources whose definition was deleted, as GROUP/PLURAL. A scrape drops their series.</summary>
+    public Func<IEnumerable<string>> DeletedResources { get; set; } = static () => [];
+
     public Counter<long> Counter(string name, string help) => _meter.CreateCounter<long>(name, null, help);
 
     public Histogram<double> Histogram(string name, string help, double[] bounds) =>
@@ -29,7 +32,17 @@ internal sealed class ServerMeter : IDisposable
     public void Gauge(string name, string help, Func<IEnumerable<Measurement<long>>> observe) =>
         _meter.CreateObservableGauge(name, observe, null, help);
 
-    public string Write() => _text.Write();
+    public string Write()
+    {
+        static object? Label(KeyValuePair<string, object?>[] tags, string name) => Array.Find(tags, tag => tag.Key == name).Value;
+        HashSet<string> deleted = [.. DeletedResources()];
+        if (deleted.Count > 0)
+        {
+            _text.Forget(_meter, tags => deleted.Contains($"{Label(tags, "group")}/{Label(tags, "resource")}"));
+        }
+
+        return _text.Write();
+    }
 
     public void Dispose()
     {

@@ -14,6 +14,9 @@ public sealed record ServerOptions
     /// <summary>True if the etcd client discovers the other etcd members, and fails over to them.</summary>
     public bool EtcdFollowMembers { get; init; }
 
+    /// <summary>True to store only some renewals of leaders that have no competitor.</summary>
+    public bool CoalescesLeaderRenewals { get; init; }
+
     /// <summary>The path of the CA bundle that verifies the etcd servers' certificates.</summary>
     public string EtcdCaFile { get; init; } = "";
 

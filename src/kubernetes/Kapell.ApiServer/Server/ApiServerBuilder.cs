@@ -66,6 +66,7 @@ internal static class ApiServerBuilder
         }
 
         EtcdStorage storage = Open(etcd);
+        storage.Renewals = options.CoalescesLeaderRenewals ? new LeaderRenewals(storage, options.AdvertiseAddress, time) : null;
         StoreMirror mirror = new(storage, resources, time, log);
         Compactor compactor = new(etcd, options.EtcdCompactionInterval, time, log);
         Prng random = new(seed);
@@ -89,6 +90,7 @@ internal static class ApiServerBuilder
         parts.OtherStores.AddRange(OtherStores.Add(parts, context, storage, mirror,
             servers => Open(connect?.Invoke(servers) ?? Connect(options, servers, time))));
         ObjectCounts.Publish(meter, mirror, context.Served);
+        meter.DeletedResources = () => mirror.StorageKeys.Except(context.Served().All.Select(static r => r.StorageKey));
         Mirrors mirrors = new(context, parts);
         IAuthorizer authorizer = AddSecurity(parts, context, mirrors);
         AddAudit(parts, context);

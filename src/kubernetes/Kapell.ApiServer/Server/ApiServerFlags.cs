@@ -22,6 +22,9 @@ internal sealed class ApiServerFlags
         set.Group("Store");
         FlagValue<IReadOnlyList<string>> servers = set.List("etcd-servers", [],
             "URLs of the etcd servers (http://host:port), comma-separated.");
+        FlagValue<bool> coalesce = set.Bool("coalesce-leader-renewals", false,
+            "While this is the only API server and no other candidate reads them, store the Leases of scheduler and controller manager "
+                + "only every 25 s. Not a flag of kube-apiserver.");
         FlagValue<bool> followStore = set.Bool("etcd-follow-members", false,
             "Discover the other etcd members, fail over to them while the first of --etcd-servers is unavailable, and return to it "
                 + "afterwards. Not a flag of kube-apiserver.");
@@ -154,6 +157,7 @@ internal sealed class ApiServerFlags
             AllowsPrivileged = privileged.Value, DefaultTolerations = (notReady.Value, unreachable.Value), AuditLogForm = auditForm(),
             KubeletTimeout = kubeletTimeout.Value, AggregatorRouting = routing.Value, RejectsAggregatedRedirects = redirects.Value,
             ProgramsDir = programs.Value, UsesOnlyTunnels = onlyTunnels.Value,
+            CoalescesLeaderRenewals = coalesce.Value,
             EtcdServers = servers.Value, EtcdFollowMembers = followStore.Value, EtcdCaFile = etcdCa.Value, EtcdCertFile = etcdCert.Value,
             EtcdKeyFile = etcdKey.Value,
             EtcdPrefix = prefix.Value, EtcdCompactionInterval = compaction.Value, EventTtl = eventTtl.Value,

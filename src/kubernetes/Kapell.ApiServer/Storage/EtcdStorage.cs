@@ -7,6 +7,7 @@ using Kapell.ApiServer.Registry.CustomResources;
 using Kapell.ApiServer.Storage.Encryption;
 using Kapell.Etcd.Client;
 using Kapell.Machinery;
+using Kapell.Storage.Memory;
 
 namespace Kapell.ApiServer.Storage;
 
@@ -49,6 +50,9 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
 
     /// <summary>Calls the conversion webhooks of CRDs. Set before the first request.</summary>
     public VersionConverter? Converter { get; set; }
+
+    /// <summary>Null if every renewal of a Lease is stored. Set before the first request.</summary>
+    public LeaderRenewals? Renewals { get; set; }
 
     public string PrefixOf(ResourceDefinition definition) => _prefix + definition.StorageKey + "/";
 
@@ -125,6 +129,11 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
     public async Task<(StoredObject? Written, StoredObject? Found)> ReplaceAsync(
         ResourceDefinition definition, string ns, string name, JsonObject obj, long expected, CancellationToken cancellation)
     {
+        if (Renewals is not null && await Renewals.CoalesceAsync(definition, ns, name, obj, expected, cancellation) is { } unchanged)
+        {
+            return (unchanged, null);
+        }
+
         string key = KeyOf(ns, name);
         byte[] fullKey = Bytes(PrefixOf(definition) + key);
         byte[] value = await EncodeAsync(definition, obj, cancellation);
@@ -172,6 +181,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         EtcdRange range = new(Bytes(startKey.Length == 0 ? listPrefix : PrefixOf(definition) + startKey))
         {
             End = EtcdRange.EndOfPrefix(Encoding.UTF8.GetBytes(listPrefix)), Limit = limit, Revision = revision,
+            PageBytes = MemoryBudget.OfProcess.PageBytes,
         };
         long began = metrics.Start();
         EtcdRangeResult result = await Of(definition).Etcd.RangeAsync(range, cancellation);

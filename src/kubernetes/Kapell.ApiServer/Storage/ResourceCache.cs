@@ -7,7 +7,11 @@ using Kapell.Transport;
 namespace Kapell.ApiServer.Storage;
 
 /// <summary>A watch cache event. For a deletion, <see cref="Object"/> is the last state, with the deletion's revision.</summary>
-internal sealed record CacheEvent(ObjectEventType Type, StoredObject Object, StoredObject? Previous, long Revision);
+internal sealed record CacheEvent(ObjectEventType Type, StoredObject Object, StoredObject? Previous, long Revision)
+{
+    /// <summary>The memory that the event is charged. A deletion alone keeps both of its objects alive.</summary>
+    public int Bytes => Object.Packed.OwnBytes + (Type == ObjectEventType.Deleted ? Previous!.Packed.OwnBytes : 0);
+}
 
 /// <summary>All objects of one storage prefix at one revision.</summary>
 internal readonly record struct CacheSnapshot(SortedObjects Items, long Revision);
@@ -27,9 +31,6 @@ internal sealed class ResourceCache(TimeProvider time, long since)
 
     /// <summary>The most bytes of object versions in the ring. Upstream has no such limit.</summary>
     internal const long RingBytesMax = 128 << 20;
-
-    /// <summary>The limit in this process, whose memory a hosted cluster's pod may cap at little more than the ring.</summary>
-    private static readonly long RingBytesHere = Math.Min(RingBytesMax, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 8);
 
     /// <summary>
     /// The maximum number of snapshots kept for paginated lists. Each retains the old versions of objects that changed since.
@@ -56,6 +57,9 @@ internal sealed class ResourceCache(TimeProvider time, long since)
 
     /// <summary>The stored objects that cannot be decrypted or decoded, by key, each with the reason.</summary>
     public ImmutableSortedDictionary<string, string> Unreadable { get; set; } = ImmutableSortedDictionary<string, string>.Empty;
+
+    /// <summary>The bytes of the events in the ring.</summary>
+    public long HistoryBytes => Volatile.Read(ref _ringBytes);
 
     /// <summary>
     /// Returns the current objects. The snapshot's revision is raised to <paramref name="atLeast"/>, which is usually
@@ -262,6 +266,18 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         }
     }
 
+    /// <summary>Evicts the oldest events, until at most this many bytes remain.</summary>
+    internal void ShrinkHistory(long bytesMax)
+    {
+        lock (_lock)
+        {
+            while (_ringBytes > bytesMax && _first < _next)
+            {
+                Forget();
+            }
+        }
+    }
+
     private ref (CacheEvent Event, long Timestamp) At(long sequence) => ref _ring[(int)(sequence % _ring.Length)];
 
     private void Wake(CacheReader reader, bool isInCrowd = false)
@@ -328,8 +344,8 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     private void Append(CacheEvent e)
     {
         ForgetOld();
-        _ringBytes += e.Object.Packed.OwnBytes;
-        while (_ringBytes > RingBytesHere && _first < _next)
+        _ringBytes += e.Bytes;
+        while (_ringBytes > RingBytesMax && _first < _next)
         {
             Forget();
         }
@@ -373,7 +389,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     {
         ref (CacheEvent Event, long Timestamp) oldest = ref At(_first++);
         _horizon = oldest.Event.Revision;
-        _ringBytes -= oldest.Event.Object.Packed.OwnBytes;
+        _ringBytes -= oldest.Event.Bytes;
         oldest = default;
     }
 

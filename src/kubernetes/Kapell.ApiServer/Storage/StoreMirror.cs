@@ -6,6 +6,7 @@ using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.Client;
 using Kapell.Etcd.Client;
+using Kapell.Storage.Memory;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.ApiServer.Storage;
@@ -29,6 +30,7 @@ internal sealed class StoreMirror
     private static readonly TimeSpan BrokenMax = TimeSpan.FromSeconds(8); // outlasts an election
     private static readonly TimeSpan SteadyAfter = TimeSpan.FromSeconds(1); // a watch that ends sooner has not ended the outage
     private readonly RecentKeys _recent; // used only by RunAsync
+    private readonly HistoryShare _history; // likewise
     private readonly EtcdStorage _storage;
     private readonly TimeProvider _time;
     private readonly ILogger _log;
@@ -54,6 +56,7 @@ internal sealed class StoreMirror
         _recent = new RecentKeys(storage.Etcd, Encoding.UTF8.GetBytes(storage.Prefix));
         (_time, _brokenSince) = (time, time.GetTimestamp());
         _log = log;
+        _history = new HistoryShare(MemoryBudget.OfProcess.Share(12), () => _byKey.Values);
         foreach (ResourceDefinition definition in resources.All)
         {
             _byKey.TryAdd(definition.StorageKey, new ResourceCache(time, 0));
@@ -77,6 +80,9 @@ internal sealed class StoreMirror
 
     /// <summary>The mirrors of resources that other stores keep, by storage key; set before the first request.</summary>
     public IReadOnlyDictionary<string, StoreMirror>? Others { get; set; }
+
+    /// <summary>The storage keys of all resources that this server has cached since its start.</summary>
+    public IEnumerable<string> StorageKeys => _byKey.Keys;
 
     /// <summary>The mirror of the store that holds the resource.</summary>
     public StoreMirror Of(ResourceDefinition definition) => Others?.GetValueOrDefault(definition.StorageKey) ?? this;
@@ -234,7 +240,7 @@ internal sealed class StoreMirror
     {
         List<Task<List<(ResourceCache Cache, StoredObject Item)>>> pages = [];
         byte[] prefix = Encoding.UTF8.GetBytes(_storage.Prefix);
-        EtcdRange page = EtcdRange.Prefix(prefix) with { Limit = PageSize };
+        EtcdRange page = EtcdRange.Prefix(prefix) with { Limit = PageSize, PageBytes = MemoryBudget.OfProcess.PageBytes };
         long revision = 0;
         EtcdEntry newest = default;
         foreach (ResourceCache cache in _byKey.Values)
@@ -341,6 +347,7 @@ internal sealed class StoreMirror
                     }
 
                     cache.Unreadable = cache.Unreadable.IsEmpty ? cache.Unreadable : cache.Unreadable.Remove(key);
+                    long historyBefore = cache.HistoryBytes;
                     if (e.IsDelete)
                     {
                         cache.Delete(key, e.Entry.ModRevision);
@@ -349,6 +356,8 @@ internal sealed class StoreMirror
                     {
                         cache.Put(stored);
                     }
+
+                    _history.Grown(cache.HistoryBytes - historyBefore);
                 }
 
                 Advance(batch.Revision);
@@ -430,7 +439,10 @@ internal sealed class StoreMirror
     {
         try
         {
-            return _storage.Open(storageKey, key, entry).Pack();
+            StoredObject read = _storage.Open(storageKey, key, entry);
+
+            // A relist keeps the unchanged objects, instead of holding all twice. A restored store may reuse a revision for other content.
+            return !_isFollowing && cache.Get(key) is { } known && known.IsSameAs(read) ? known : read.Pack();
         }
         catch (Exception e) when (e is JsonException or CryptographicException)
         {

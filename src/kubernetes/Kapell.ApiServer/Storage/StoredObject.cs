@@ -236,6 +236,10 @@ internal sealed class StoredObject
         return known.Fields.GetValueOrDefault(name, "");
     }
 
+    /// <summary>True if both were read from the same stored value at the same revision.</summary>
+    public bool IsSameAs(StoredObject other) => Revision == other.Revision && IsStale == other.IsStale
+        && Json.AsSpan().SequenceEqual(other.Json) && WithZeros.AsSpan().SequenceEqual(other.WithZeros);
+
     public JsonObject ToNode() => JsonBytes.ParseObject(Json);
 
     public KubeObject ToKubeObject() => KubeObject.Sharing(Packed, Namespace, Name);

@@ -177,7 +177,7 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
                     {
                         bool rest = more || i + 1 < read.Count;
                         string next = rest ? new ContinueToken(revision, Relative(selection, read[i].Key) + "\0").Encode() : "";
-                        return (items, new ListMeta(revision, next, rest && selection.IsEverything ? count - limit : null));
+                        return (items, new ListMeta(revision, next, rest && selection.IsEverything ? count - (i + 1) : null));
                     }
                 }
 

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Kapell.ApiServer.Storage;
 using Kapell.Machinery.Protobuf;
+using Kapell.Storage.Memory;
 
 namespace Kapell.ApiServer.Verbs;
 
@@ -8,8 +9,8 @@ namespace Kapell.ApiServer.Verbs;
 internal static class RecentEncodings
 {
     /// <summary>The size of a list's JSON above which its encodings would only displace each other.</summary>
-    public const long ListBytesMax = BytesMax / 4;
-    private const long BytesMax = 64 << 20; // with the JSON, which an entry keeps alive
+    public static long ListBytesMax => BytesMax / 4;
+    private static readonly long BytesMax = MemoryBudget.OfProcess.Share(32, 64 << 20); // with the JSON, which an entry keeps alive
     private static readonly ConcurrentQueue<(StoredObject Item, int Bytes)> Kept = [];
     private static long _bytes;
 

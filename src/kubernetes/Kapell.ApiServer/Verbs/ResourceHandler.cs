@@ -35,6 +35,7 @@ internal sealed class ResourceHandler(
     {
         ItemWriter writer = Writer(context, request.Definition, out OutputFormat format);
         string version = context.Request.Query.First("resourceVersion");
+        storage.Renewals?.NoteRead(request.Definition, request.Namespace, request.Name);
         StoredObject? found = null;
         if (version.Length > 0)
         {

@@ -60,6 +60,15 @@ public sealed class MeterText : IDisposable
         ProcessMetrics.Write(text);
     });
 
+    /// <summary>Drops the series of a meter whose labels name something that no longer exists.</summary>
+    internal void Forget(Meter meter, Func<KeyValuePair<string, object?>[], bool> isGone)
+    {
+        foreach (MetricFamily family in _families)
+        {
+            family.Forget(meter, isGone);
+        }
+    }
+
     /// <inheritdoc/>
     public void Dispose() => _listener.Dispose();
 }

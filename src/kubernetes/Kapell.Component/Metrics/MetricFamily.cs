@@ -61,6 +61,25 @@ internal sealed class MetricFamily
         }
     }
 
+    /// <summary>Drops the matching series if the instrument belongs to the meter.</summary>
+    public void Forget(Meter meter, Func<Tag[], bool> isGone)
+    {
+        if (_instrument.Meter != meter || _instrument.IsObservable)
+        {
+            return;
+        }
+
+        foreach ((Tag[] tags, Series series) in _series)
+        {
+            // A count of open requests stays until they have ended, or their ends would make it negative.
+            bool isOpen = _instrument is UpDownCounter<long> && series.Value != 0;
+            if (!isOpen && isGone(tags) && _series.TryRemove(tags, out _))
+            {
+                Interlocked.Decrement(ref _count);
+            }
+        }
+    }
+
     public void Write(MetricsText text)
     {
         string help = _instrument.Description ?? "";
