@@ -24,6 +24,9 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
     private static readonly TimeSpan BlockAge = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan NamedWithin = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan CoverageAge = TimeSpan.FromSeconds(30);
+
+    // Without new records the sign of life is rarer: each one costs two commits of the file system's journal.
+    private static readonly TimeSpan IdleCoverageAge = TimeSpan.FromMinutes(5);
     private readonly Lock _lock = new(); // guards the fields below and the order of blocks in the file
     private readonly List<StoryRecord> _waiting = [];
     private readonly Dictionary<ObjectCollection, DateTimeOffset> _collections = []; // the time of each one's newest record
@@ -31,6 +34,7 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
     private HistoryFile? _file;
     private long _fileBytes, _snapshotBytes, _changeBytes; // the changes are those since the newest snapshot
     private DateTimeOffset _snapshotAt, _coveredAt;
+    private long _coveredBytes;
     private DateTimeOffset _latestRecord; // the latest time of a record since the newest snapshot
     private (DateTimeOffset Time, long Timestamp) _retentionClock = (time.GetUtcNow(), time.GetTimestamp());
     private Exception? _fault; // after a write error the file may end in a torn block, so nothing is appended until BeginFile
@@ -347,11 +351,12 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
     {
         (Gap[] gaps, bool hasChanged) = Gaps.Take();
         DateTimeOffset now = time.GetUtcNow();
-        if (_file is not null && (always || hasChanged || (now - _coveredAt).Duration() > CoverageAge))
+        TimeSpan ageMax = _fileBytes == _coveredBytes ? IdleCoverageAge : CoverageAge;
+        if (_file is not null && (always || hasChanged || (now - _coveredAt).Duration() > ageMax))
         {
             SideFiles.Write(Path.Combine(folder, Coverage.Name),
                 new Coverage(_waiting.Count > 0 ? _waiting[0].At : now, _file.Begin, _fileBytes, gaps), SideFiles.Default.Coverage);
-            _coveredAt = now;
+            (_coveredAt, _coveredBytes) = (now, _fileBytes);
         }
     }
 
