@@ -19,6 +19,7 @@ using Kapell.Etcd.Server.Metrics;
 using Kapell.Etcd.Server.Peers;
 using Kapell.Etcd.Server.Services;
 using Kapell.Storage;
+using Kapell.Storage.Memory;
 using Kapell.Transport.Tls;
 using Microsoft.Extensions.Logging;
 
@@ -215,6 +216,7 @@ public static class EtcdCommand
             FoundingToken.Verify(disk, options.DataDirectory, options.ClusterToken);
         }
 
+        using GarbageWatch? garbage = options.GuardsMemory ? new GarbageWatch(options.Memory, time) : null;
         LoadedReplica loaded = await Task.Run(() => ReplicaLoader.Load(disk, settings, prng.Split()), stopping);
         ServerLog.Loaded(logger, options.DataDirectory, loaded.Story);
         await using ReplicaHost host = new(loaded, disk, settings, options.SnapshotCount, time, prng.Split(), logger) { Reserve = reserve };

@@ -3,6 +3,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 using Kapell.Storage.Backups;
+using Kapell.Storage.Memory;
 
 namespace Kapell.Cluster.Backups;
 
@@ -49,6 +50,9 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
 
     /// <summary>Size limit of all backups together; the oldest are deleted first, but never the newest two.</summary>
     public long BytesMax { get; init; } = long.MaxValue;
+
+    /// <summary>The size of a log that triggers a new backup. A restore holds the log's changes in memory, beside the store.</summary>
+    private long LogBytesPerBackup => MemoryBudget.OfProcess.Share(8, LogBytesMax / 4);
 
     /// <summary>Lists this server's backups, the newest first.</summary>
     public static IReadOnlyList<FileInfo> List(ClusterLayout layout) => ClusterBackup.List(layout.Backups);
@@ -119,7 +123,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     {
         FileInfo? newest = Newest();
         bool isDue = newest is null || _ended?.Backup == newest.FullName || time.GetUtcNow() - ClusterBackup.TimeOf(newest.Name) >= Every
-            || (LogOf(newest) is { Exists: true } log && log.Length > LogBytesMax / 4);
+            || (LogOf(newest) is { Exists: true } log && log.Length > LogBytesPerBackup);
         if (isDue && time.GetElapsedTime(_save.Ended) >= _save.Pause)
         {
             try

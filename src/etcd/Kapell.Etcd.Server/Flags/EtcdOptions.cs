@@ -103,6 +103,13 @@ internal sealed record EtcdOptions
     /// <summary>True to refuse growth that <see cref="Memory"/> cannot hold (<c>--quota-follows-memory</c>).</summary>
     internal bool QuotaFollowsMemory { get; init; }
 
+    /// <summary>
+    /// True if the member watches its memory. A quota of up to a sixth of the budget fits it with all copies, and a hosted cluster's is an
+    /// eighth. An embedding program is left alone, because its deletions and heartbeats are puts too.
+    /// </summary>
+    internal bool GuardsMemory =>
+        QuotaFollowsMemory && Embedding is null && (Limits.QuotaBytes <= 0 || Limits.QuotaBytes > Memory.Share(6));
+
     public required int HeartbeatMilliseconds { get; init; }
 
     public required int ElectionMilliseconds { get; init; }

@@ -190,13 +190,12 @@ internal sealed class EtcdServer : IAsyncDisposable
 
     private static Proposer ProposerOf(EtcdOptions options, ReplicaHost host, Authenticator authenticator, ILoggerFactory logs)
     {
-        // An embedding program decides itself which writes to refuse: its deletions and heartbeats are puts too.
-        bool refuses = options.Embedding is null;
-        bool guardsMemory = refuses && options.QuotaFollowsMemory && MemoryGuard.IsNeeded(options.Memory, options.Limits.QuotaBytes);
+        // An embedding program decides itself which writes a full disk refuses.
+        DiskReserve? reserve = options.Embedding is null ? host.Reserve : null;
         ILogger<Proposer> logger = logs.CreateLogger<Proposer>();
-        return new Proposer(host.Client, host.Shared, options.Limits, authenticator, logger, refuses ? host.Reserve : null)
+        return new Proposer(host.Client, host.Shared, options.Limits, authenticator, logger, reserve)
         {
-            Memory = guardsMemory ? new MemoryGuard(options.Memory, host.Shared.Time, logger) : null,
+            Memory = options.GuardsMemory ? new MemoryGuard(options.Memory, host.Shared.Time, logger) : null,
         };
     }
 

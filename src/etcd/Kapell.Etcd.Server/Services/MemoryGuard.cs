@@ -12,9 +12,6 @@ namespace Kapell.Etcd.Server.Services;
 /// </summary>
 internal sealed class MemoryGuard(MemoryBudget budget, TimeProvider time, ILogger logger)
 {
-    /// <summary>A quota of at most this part of the budget fits it with all copies. A hosted cluster's quota is an eighth.</summary>
-    private const int FittingQuotaParts = 6;
-
     // The memory is measured again after writes of this many bytes, each counted with its overhead, or after this time.
     private const int MeasureAfterBytes = 1 << 20, WriteOverheadBytes = 256;
     private static readonly TimeSpan MeasureAfter = TimeSpan.FromSeconds(1);
@@ -28,9 +25,6 @@ internal sealed class MemoryGuard(MemoryBudget budget, TimeProvider time, ILogge
 
     /// <summary>The bytes beyond the room for the small writes that keep a full store usable.</summary>
     public long Margin => budget.Headroom / 8;
-
-    /// <summary>True unless the quota already keeps the store within the budget.</summary>
-    public static bool IsNeeded(MemoryBudget budget, long quota) => quota <= 0 || quota > budget.Share(FittingQuotaParts);
 
     /// <summary>Returns the room before a write, which may be negative; null if the store is too small to be limited.</summary>
     public long? RoomBefore(int writeBytes, long storeBytes)

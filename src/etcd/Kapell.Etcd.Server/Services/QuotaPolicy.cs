@@ -9,7 +9,7 @@ internal enum QuotaVerdict
 {
     Admit,
 
-    /// <summary>The write fits once a compaction has freed history.</summary>
+    /// <summary>The write may fit once a compaction has freed history, or pending writes have ended.</summary>
     Wait,
 
     Refuse,
@@ -89,7 +89,9 @@ internal sealed class QuotaPolicy(long quota, IReadOnlyList<ByteString> reserved
                 return QuotaVerdict.Refuse;
             }
 
-            return history > Margin && canFreeMore ? QuotaVerdict.Wait : QuotaVerdict.RefuseForMemory;
+            // The pending writes may turn out to cost less than their estimate, and history can be freed.
+            bool mayFitLater = cost.Growth <= FreeMemory / Copies || (history > Margin && canFreeMore);
+            return mayFitLater ? QuotaVerdict.Wait : QuotaVerdict.RefuseForMemory;
         }
 
         long historyMax = RoomForHistory(data) + (bytes > LargeBytes ? 0 : Margin);
