@@ -101,5 +101,39 @@ public sealed class FullStoreTests
         await room.CheckAsync(None);
     }
 
+    [Fact]
+    public async Task Pages_end_at_their_size_and_lists_and_starts_still_get_every_object()
+    {
+        await using LoopbackServer server = new();
+        await server.StartAsync();
+        for (int i = 0; i < 22; i++)
+        {
+            await server.CreateMapAsync($"large-{i}", 900_000); // together more than the largest page
+        }
+
+        await server.StartAsync();
+        using KeptClient<EtcdClient> store = new(server.Layout, server.Members.ConnectToOwn);
+        EtcdRange maps = EtcdRange.Prefix("/registry/configmaps/default/large-"u8.ToArray()) with { Limit = 100 };
+        foreach ((int bytes, int count) in ((int, int)[])[(1, 1), (2_000_000, 2)])
+        {
+            EtcdRangeResult page = await store.UseAsync(client => client.RangeAsync(maps with { PageBytes = bytes }, None));
+            Assert.Equal((count, true, 22), (page.Entries.Count, page.More, page.Count));
+        }
+
+        KubeList cached = await server.Client.ListAsync(Resources.ConfigMaps, "default", new ListOptions { MetadataOnly = true }, None);
+        Assert.Equal(22, cached.Items.Count(static map => map.Name.StartsWith("large-", StringComparison.Ordinal)));
+        KubeObject stored = await server.Client.GetPathAsync(
+            $"/api/v1/namespaces/default/configmaps?limit=21&resourceVersion={cached.ResourceVersion}", None);
+        Assert.Equal((21, cached.Items.Count - 21), (stored.Root.Items("items").Count(), stored.Metadata.Long("remainingItemCount")));
+    }
+
+    [Theory]
+    [InlineData(0, 1024)]
+    [InlineData(1, 64)]
+    [InlineData(8, 256)]
+    [InlineData(500, 1024)]
+    public void The_ceiling_of_each_log_follows_the_disk(long gibibytes, long mebibytes) =>
+        Assert.Equal(mebibytes << 20, new DiskSpace("/", 0, gibibytes << 30).LogBytes);
+
     private static ComponentFlag Quota(int mebibytes) => new("etcd", "quota-backend-bytes", $"{mebibytes << 20}");
 }

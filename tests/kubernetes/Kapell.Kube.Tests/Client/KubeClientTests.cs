@@ -45,6 +45,36 @@ public sealed class KubeClientTests
         Assert.Equal(new ObjectKey("n", "a"), list.Items[0].Key);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_list_reads_the_same_wherever_its_buffers_end(bool kindComesFirst)
+    {
+        const string Kind = """ "kind" : "PodList", "apiVersion":"v1" """, Meta = """ "metadata":{"continue":"c"}, "n":[12345] """;
+        foreach (int length in Enumerable.Range(3850, 250).Append(700_000))
+        {
+            string name = new('a', length);
+            string items = $$""" "items": [{"metadata":{"name":"{{name}}"} }, {"n":123,"kind":"Own"} ,{ }] """;
+            string body = kindComesFirst ? $"{{{Kind},{items},{Meta}}}\n" : $"{{{items},{Meta},{Kind}}}";
+            using FakeServer server = new((_, _) => FakeServer.Json(body));
+            KubeList list = await server.Client(new FakeTimeProvider()).ListPageAsync(Resources.Pods, "n", ListOptions.None, None);
+            Assert.Equal(["Pod", "Own", "Pod"], list.Items.Select(static i => i.Kind));
+            Assert.Equal((name, "c"), (list.Items[0].Name, list.Continue));
+        }
+    }
+
+    [Fact]
+    public async Task A_truncated_list_is_an_error()
+    {
+        const string Body = """{"kind":"PodList","apiVersion":"v1","items":[{"metadata":{"name":"a"}},{}],"metadata":{}}""";
+        foreach (int length in Enumerable.Range(0, Body.Length))
+        {
+            using FakeServer server = new((_, _) => FakeServer.Json(Body[..length]));
+            await Assert.ThrowsAnyAsync<System.Text.Json.JsonException>(
+                () => server.Client(new FakeTimeProvider()).ListAsync(Resources.Pods, "n", None));
+        }
+    }
+
     [Fact]
     public async Task A_list_in_pages_is_followed_to_its_end()
     {

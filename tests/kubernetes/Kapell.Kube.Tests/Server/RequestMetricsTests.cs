@@ -32,6 +32,26 @@ public class RequestMetricsTests
     }
 
     [Fact]
+    public async Task The_series_of_a_deleted_custom_resource_go_away()
+    {
+        const string Definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", Widgets = "/apis/a.example/v1/widgets";
+        await using TestServer server = await TestServer.StartAsync();
+        (await server.Post(Definitions, """
+            {"metadata":{"name":"widgets.a.example"},"spec":{"group":"a.example","scope":"Cluster",
+             "names":{"plural":"widgets","kind":"Widget"},
+             "versions":[{"name":"v1","served":true,"storage":true,"schema":{"openAPIV3Schema":{"type":"object"}}}]}}
+            """)).Is(201);
+        await server.Until(() => server.Get(Widgets), static a => Task.FromResult(a.Text.Contains("WidgetList", StringComparison.Ordinal)));
+        (await server.Post(Widgets, """{"apiVersion":"a.example/v1","kind":"Widget","metadata":{"name":"w"}}""")).Is(201);
+        Assert.Contains("version=\"v1\",resource=\"widgets\"", (await server.Get("/metrics")).Text, StringComparison.Ordinal);
+
+        (await server.Send("DELETE", Definitions + "/widgets.a.example", "")).Is(200);
+        TestAnswer metrics = await server.Until(
+            () => server.Get("/metrics"), static a => Task.FromResult(!a.Text.Contains("widgets", StringComparison.Ordinal)));
+        Assert.Contains("version=\"v1\",resource=\"customresourcedefinitions\"", metrics.Text, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Series_have_a_limit_and_observed_ones_end()
     {
         using Meter meter = new("Kapell.Test", null, null, scope: this);

@@ -119,6 +119,26 @@ public sealed class ResourceCacheTests
         Assert.Equal(40 * 3, events.Count);
     }
 
+    [Fact]
+    public void The_histories_of_all_resources_stay_within_one_share_and_the_largest_give_way()
+    {
+        ResourceCache[] caches = [new(_time, 0), new(_time, 0), new(_time, 0)];
+        HistoryShare share = new(32_000, () => caches);
+        Write(caches[2], 1, 10, TimeSpan.Zero);
+        for (int revision = 11; revision < 3000; revision++)
+        {
+            ResourceCache busy = caches[revision % 2];
+            long before = busy.HistoryBytes;
+            Write(busy, revision, 1, TimeSpan.Zero);
+            share.Grown(busy.HistoryBytes - before);
+            Assert.InRange(caches.Sum(static c => c.HistoryBytes), 0, 32_000);
+        }
+
+        Assert.Equal(0, caches[2].CursorAfter(0));
+        Assert.All(caches[..2], static busy => Assert.InRange(busy.HistoryBytes, 14_000, 17_000));
+        Assert.Equal(410, Assert.Throws<StatusException>(() => caches[0].CursorAfter(11)).Code);
+    }
+
     private void Write(ResourceCache cache, long from, int count, TimeSpan apart)
     {
         for (long revision = from; revision < from + count; revision++)
