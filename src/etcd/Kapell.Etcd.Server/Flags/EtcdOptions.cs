@@ -5,6 +5,7 @@ using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Tracing;
 using Kapell.Etcd.Server.Authentication;
 using Kapell.Etcd.Server.Embedded;
+using Kapell.Storage.Memory;
 using Kapell.Transport.Http2;
 using Kapell.Transport.Tls;
 
@@ -96,6 +97,18 @@ internal sealed record EtcdOptions
 
     /// <summary>Null unless another program of this process manages the member.</summary>
     internal Embedding? Embedding { get; init; }
+
+    internal MemoryBudget Memory { get; init; } = MemoryBudget.OfProcess;
+
+    /// <summary>True to refuse growth that <see cref="Memory"/> cannot hold (<c>--quota-follows-memory</c>).</summary>
+    internal bool QuotaFollowsMemory { get; init; }
+
+    /// <summary>
+    /// True if the member watches its memory. A quota of up to a sixth of the budget fits it with all copies, and a hosted cluster's is an
+    /// eighth. An embedding program is left alone, because its deletions and heartbeats are puts too.
+    /// </summary>
+    internal bool GuardsMemory =>
+        QuotaFollowsMemory && Embedding is null && (Limits.QuotaBytes <= 0 || Limits.QuotaBytes > Memory.Share(6));
 
     public required int HeartbeatMilliseconds { get; init; }
 

@@ -73,14 +73,7 @@ internal sealed class EtcdServer : IAsyncDisposable
         builder.Services.AddSingleton(watches);
         Authenticator authenticator = new(host.Client, host.Shared, options.Auth);
         builder.Services.AddSingleton(authenticator);
-
-        // An embedding program decides itself which writes a full disk refuses.
-        if (host.Reserve is { } reserve && options.Embedding is null)
-        {
-            builder.Services.AddSingleton(reserve);
-        }
-
-        builder.Services.AddSingleton<Proposer>();
+        builder.Services.AddSingleton(ProposerOf(options, host, authenticator, logs));
         builder.Services.AddSingleton<RangeReader>();
         builder.Services.AddSingleton<KvService>();
         builder.Services.AddSingleton<WatchService>();
@@ -193,6 +186,17 @@ internal sealed class EtcdServer : IAsyncDisposable
         await _app.DisposeAsync();
         await _gate.DisposeAsync();
         _traces?.Dispose();
+    }
+
+    private static Proposer ProposerOf(EtcdOptions options, ReplicaHost host, Authenticator authenticator, ILoggerFactory logs)
+    {
+        // An embedding program decides itself which writes a full disk refuses.
+        DiskReserve? reserve = options.Embedding is null ? host.Reserve : null;
+        ILogger<Proposer> logger = logs.CreateLogger<Proposer>();
+        return new Proposer(host.Client, host.Shared, options.Limits, authenticator, logger, reserve)
+        {
+            Memory = options.GuardsMemory ? new MemoryGuard(options.Memory, host.Shared.Time, logger) : null,
+        };
     }
 
     // CORS does not cover WebSockets, and browsers send cookies with them, so refuse origins that --cors does not allow.
