@@ -33,8 +33,8 @@ internal static partial class FolderCalls
 
     public static FolderIdentity Identify(SafeFileHandle folder) => Native.Identify(folder) ?? throw Error("identify");
 
-    /// <summary>The names in a directory, without <c>.</c> and <c>..</c>.</summary>
-    public static unsafe Stack<byte[]> List(SafeFileHandle folder)
+    /// <summary>The first names in a directory, without <c>.</c> and <c>..</c>.</summary>
+    public static unsafe Stack<byte[]> List(SafeFileHandle folder, int countMax)
     {
         int descriptor = OpenAt(folder, ".\0"u8, FolderOnly | CloseOnExec);
         nint stream = descriptor < 0 ? 0 : OpenStream(descriptor);
@@ -44,7 +44,7 @@ internal static partial class FolderCalls
         }
 
         Stack<byte[]> names = [];
-        while (ReadStream(stream) is var entry and not 0)
+        while (names.Count < countMax && ReadStream(stream) is var entry and not 0)
         {
             ReadOnlySpan<byte> name = MemoryMarshal.CreateReadOnlySpanFromNullTerminated((byte*)entry + NameOffset);
             if (!name.SequenceEqual("."u8) && !name.SequenceEqual(".."u8))

@@ -16,6 +16,7 @@ namespace Kapell.Storage;
 public static class FolderTree
 {
     private const int NotThere = 2, Busy = 16, Exists = 17, IsDirectory = 21, NotEmpty = 39; // errno on Linux
+    private const int NamesMax = 32_768; // of one directory in memory; a larger one is entered several times
 
     /// <summary>
     /// Deletes a directory with its content, or a file or link. A missing path is ignored. Links among the path's ancestors are followed.
@@ -111,7 +112,8 @@ public static class FolderTree
                         throw new IOException($"cannot delete {PathOf(name)}: it was moved meanwhile");
                     }
 
-                    if (FolderCalls.Unlink(folder, name, isFolder: true) is var last and not (0 or NotThere))
+                    bool isEnteredAgain = names.TryPeek(out byte[]? next) && ReferenceEquals(next, name);
+                    if (!isEnteredAgain && FolderCalls.Unlink(folder, name, isFolder: true) is var last and not (0 or NotThere))
                     {
                         throw Failure(name, last);
                     }
@@ -130,8 +132,14 @@ public static class FolderTree
                         throw Mounted(PathOf(name));
                     }
 
+                    Stack<byte[]> listed = FolderCalls.List(folder, NamesMax);
+                    if (listed.Count == NamesMax)
+                    {
+                        names.Push(name);
+                    }
+
                     above.Push(new Level(here, names, name));
-                    (here, names) = (inner, FolderCalls.List(folder));
+                    (here, names) = (inner, listed);
                 }
                 else if (error is not (0 or NotThere))
                 {
