@@ -27,6 +27,7 @@ internal sealed class AggregationLoop
 
     public async Task RunAsync(CancellationToken cancellation)
     {
+        _changed.Writer.TryWrite(true); // a failed pass is repeated when this task is restarted
         await foreach (bool _ in _changed.Reader.ReadAllAsync(cancellation))
         {
             foreach (KubeObject role in _index.ClusterRoles.Where(r => RbacAggregation.IsAggregated(r.Root)).ToArray())

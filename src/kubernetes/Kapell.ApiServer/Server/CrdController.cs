@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Registry;
+using Kapell.Client;
 using Kapell.Kinds.CustomResources;
 using Kapell.Kinds.Resources.ApiExtensions;
 using Kapell.Machinery;
@@ -18,6 +19,8 @@ internal sealed class CrdController(IObjectStore store, CatalogueSource catalogu
     Func<ResourceDefinition, ObjectKey, CancellationToken, Task> delete, TimeProvider time, ILogger log)
 {
     private static readonly ResourceDefinition Definitions = CustomResourceDefinitionResource.Definition;
+    private static readonly TimeSpan RetryAfter = TimeSpan.FromSeconds(2);
+    private readonly SortedSet<string> _unsettled = new(StringComparer.Ordinal); // the CRDs whose status could not be written
     private readonly SortedDictionary<string, JsonObject> _known = new(StringComparer.Ordinal);
     private readonly Dictionary<string, Served> _served = new(StringComparer.Ordinal);
     private readonly DefinitionCleaner _cleaner = new(store, delete, time, log);
@@ -42,31 +45,75 @@ internal sealed class CrdController(IObjectStore store, CatalogueSource catalogu
             await SettleAsync(name, stopping);
         }
 
-        await foreach (ObjectEvent e in store.WatchAsync(Definitions, "", list.ResourceVersion, stopping))
+        using CancellationTokenSource watching = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        await using IAsyncEnumerator<ObjectEvent> changes =
+            store.WatchAsync(Definitions, "", list.ResourceVersion, watching.Token).GetAsyncEnumerator(watching.Token);
+        Task<bool> change = changes.MoveNextAsync().AsTask();
+        Task? retry = null;
+        try
         {
-            if (e.Object is not { } crd)
+            while (true)
             {
-                continue;
-            }
-
-            if (e.Type == ObjectEventType.Deleted)
-            {
-                _known.Remove(crd.Name);
-                Serve();
-                // The deleted CRD's names are free: retry the CRDs of its group whose names were not accepted.
-                foreach (string other in _known.Where(
-                    k => k.Value.Object("spec").Text("group") == crd.Spec.Text("group") && !DefinitionNames.AreAccepted(k.Value))
-                    .Select(k => k.Key).ToArray())
+                retry ??= _unsettled.Count > 0 ? time.DelayAsync(RetryAfter, watching.Token) : null;
+                if (retry is not null && await Task.WhenAny(retry, change) == retry)
                 {
-                    await SettleAsync(other, stopping);
+                    await retry;
+                    retry = null;
+                    await SettleAgainAsync(stopping);
+                    continue;
                 }
+
+                if (!await change)
+                {
+                    return;
+                }
+
+                await FollowAsync(changes.Current, stopping);
+                change = changes.MoveNextAsync().AsTask();
             }
-            else if (!IsOutdated(crd))
+        }
+        finally
+        {
+            // An enumerator cannot be disposed while it waits.
+            await watching.CancelAsync();
+            await Task.WhenAny(change);
+        }
+    }
+
+    private async Task SettleAgainAsync(CancellationToken stopping)
+    {
+        string[] names = [.. _unsettled.Where(_known.ContainsKey)];
+        _unsettled.Clear();
+        foreach (string name in names)
+        {
+            await SettleAsync(name, stopping);
+        }
+    }
+
+    private async Task FollowAsync(ObjectEvent e, CancellationToken stopping)
+    {
+        if (e.Object is not { } crd)
+        {
+            return;
+        }
+
+        if (e.Type == ObjectEventType.Deleted)
+        {
+            _known.Remove(crd.Name);
+            Serve();
+            // The deleted CRD's names are free: retry the CRDs of its group whose names were not accepted.
+            foreach (string other in _known.Where(
+                k => k.Value.Object("spec").Text("group") == crd.Spec.Text("group") && !DefinitionNames.AreAccepted(k.Value))
+                .Select(k => k.Key).ToArray())
             {
-                _known[crd.Name] = crd.ToNode();
-                Serve();
-                await SettleAsync(crd.Name, stopping);
+                await SettleAsync(other, stopping);
             }
+        }
+        else if (!IsOutdated(crd))
+        {
+            _known[crd.Name] = crd.ToNode();
+            Serve();
+            await SettleAsync(crd.Name, stopping);
         }
     }
 
@@ -134,7 +181,7 @@ internal sealed class CrdController(IObjectStore store, CatalogueSource catalogu
         {
             if (crd.Object("metadata").Has("deletionTimestamp"))
             {
-                if (crd.Object("metadata").Texts("finalizers").Contains(CustomResourceDefinitionResource.Cleanup))
+                if (DefinitionCleaner.IsAwaitedBy(crd))
                 {
                     _cleaner.Begin(crd, stopping);
                 }
@@ -174,6 +221,7 @@ internal sealed class CrdController(IObjectStore store, CatalogueSource catalogu
         catch (StatusException e)
         {
             HttpLog.DefinitionFailed(log, name, e);
+            _unsettled.Add(name);
             _known[name] = crd;
             Serve();
         }

@@ -22,6 +22,12 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
     private static readonly TimeSpan LastPause = TimeSpan.FromSeconds(10);
     private readonly ConcurrentDictionary<string, Task> _running = new(StringComparer.Ordinal); // by the CRD's UID
 
+    /// <summary>
+    /// True if a terminating CRD waits for this class. One without any finalizer was left by an earlier release, between two writes.
+    /// </summary>
+    public static bool IsAwaitedBy(JsonObject crd) => !crd.Object("metadata").Texts("finalizers").Any()
+        || crd.Object("metadata").Texts("finalizers").Contains(CustomResourceDefinitionResource.Cleanup);
+
     /// <summary>Starts the cleanup of a CRD. Idempotent, so it can be called for each watch event.</summary>
     public void Begin(JsonObject crd, CancellationToken stopping)
     {
@@ -49,10 +55,6 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
         {
             // The cleanup resumes at the next start of the server.
         }
-        catch (Exception e)
-        {
-            HttpLog.DefinitionFailed(log, name, e);
-        }
         finally
         {
             _running.TryRemove(uid, out _);
@@ -65,8 +67,7 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
     {
         try
         {
-            if (await store.GetAsync(Definitions, key, stopping) is not { } there || there.Uid != uid
-                || !there.Metadata.Items("finalizers").Any(IsCleanup))
+            if (await store.GetAsync(Definitions, key, stopping) is not { } there || there.Uid != uid || !IsAwaitedBy(there.ToNode()))
             {
                 return true;
             }
@@ -83,14 +84,14 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
                 return false;
             }
 
-            await ReleaseAsync(key, uid, stopping);
+            await ReleaseAsync(there, stopping);
             return true;
         }
         catch (StatusException e) when (e.IsNotFound || e.IsConflict)
         {
             return false; // the next attempt sees whether the CRD was deleted or only changed
         }
-        catch (StatusException e)
+        catch (Exception e) when (!stopping.IsCancellationRequested)
         {
             HttpLog.DefinitionFailed(log, key.Name, e);
             return false;
@@ -109,10 +110,17 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
         }
     }
 
-    private async Task ReleaseAsync(ObjectKey key, string uid, CancellationToken stopping)
+    /// <summary>Removes the finalizer, or the CRD if it has no other. Either is one write, so no failure leaves a state between.</summary>
+    private async Task ReleaseAsync(KubeObject crd, CancellationToken stopping)
     {
-        Preconditions same = new(uid);
-        KubeObject released = await store.UpdateAsync(Definitions, key, same, static current =>
+        Preconditions same = new(crd.Uid, crd.ResourceVersion);
+        if (crd.Metadata.Items("finalizers").All(IsCleanup))
+        {
+            await store.DeleteAsync(Definitions, crd.Key, same, stopping);
+            return;
+        }
+
+        await store.UpdateAsync(Definitions, crd.Key, same, static current =>
         {
             JsonObject metadata = current.ObjectOrNew("metadata");
             metadata["finalizers"] = new JsonArray(
@@ -120,10 +128,6 @@ internal sealed class DefinitionCleaner(IObjectStore store, Func<ResourceDefinit
                     .Select(static f => (JsonNode)f)]);
             return current;
         }, stopping);
-        if (!released.Metadata.Items("finalizers").Any())
-        {
-            await store.DeleteAsync(Definitions, key, same with { ResourceVersion = released.ResourceVersion }, stopping);
-        }
     }
 
     private static bool IsCleanup(System.Text.Json.JsonElement finalizer) =>

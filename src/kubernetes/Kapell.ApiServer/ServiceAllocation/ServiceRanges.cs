@@ -25,6 +25,7 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
     private readonly Channel<Func<CancellationToken, Task>> _work = Channel.CreateUnbounded<Func<CancellationToken, Task>>(
         new UnboundedChannelOptions { SingleReader = true });
     private readonly ConcurrentDictionary<ObjectKey, string[]> _known = new();
+    private readonly ConcurrentDictionary<string, ObjectKey> _holders = new(StringComparer.Ordinal); // the inverse of _known
     private readonly ConcurrentDictionary<string, bool> _foreign = new(StringComparer.Ordinal);
 
     /// <summary>Creates the default ServiceCIDR from --service-cluster-ip-range.</summary>
@@ -53,7 +54,7 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
         if (!now.SequenceEqual(before))
         {
             _known[service.Key] = now;
-            _work.Writer.TryWrite(cancellation => MoveAsync(service.Key, now.Except(before), before.Except(now), cancellation));
+            Move(service.Key, now.Except(before), before.Except(now));
         }
     }
 
@@ -61,7 +62,7 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
     {
         if (_known.TryRemove(service, out string[]? before))
         {
-            _work.Writer.TryWrite(cancellation => MoveAsync(service, [], before, cancellation));
+            Move(service, [], before);
         }
     }
 
@@ -69,8 +70,7 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
     {
         if (address.Labels.GetValueOrDefault(ManagedBy) != Manager && _foreign.TryAdd(address.Name, true))
         {
-            _work.Writer.TryWrite(cancellation => allocator.RangeOf(address.Name)?.TakeAsync(address.Name, dryRun: false, cancellation)
-                ?? Task.CompletedTask);
+            _work.Writer.TryWrite(cancellation => KeepReservationAsync(address.Name, cancellation));
         }
     }
 
@@ -78,8 +78,7 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
     {
         if (_foreign.TryRemove(address.Name, out _))
         {
-            _work.Writer.TryWrite(cancellation => allocator.RangeOf(address.Name)?.GiveBackAsync(address.Name, cancellation)
-                ?? Task.CompletedTask);
+            _work.Writer.TryWrite(cancellation => KeepReservationAsync(address.Name, cancellation));
         }
     }
 
@@ -131,44 +130,81 @@ internal sealed class ServiceRanges(IObjectStore store, ServiceAllocator allocat
         }
     }
 
-    private async Task MoveAsync(ObjectKey service, IEnumerable<string> added, IEnumerable<string> removed, CancellationToken cancellation)
+    // A failed step is repeated after later ones, so each step decides by the state at the time when it runs.
+    private void Move(ObjectKey service, IEnumerable<string> added, IEnumerable<string> removed)
     {
         foreach (string address in removed)
         {
-            if (await store.GetAsync(NetworkAddressResources.IPAddress, new ObjectKey("", address), cancellation) is { } there
-                && there.Spec.Get("parentRef").Text("namespace") == service.Namespace
-                && there.Spec.Get("parentRef").Text("name") == service.Name)
-            {
-                await store.DeleteAsync(NetworkAddressResources.IPAddress, there.Key, new Preconditions(there.Uid), cancellation);
-            }
+            _holders.TryRemove(KeyValuePair.Create(address, service));
+            _work.Writer.TryWrite(cancellation => ReleaseAsync(service, address, cancellation));
         }
 
         foreach (string address in added)
         {
-            try
+            _holders[address] = service;
+            _work.Writer.TryWrite(cancellation => CreateIfHeldAsync(address, cancellation));
+        }
+    }
+
+    private async Task KeepReservationAsync(string address, CancellationToken cancellation)
+    {
+        if (allocator.RangeOf(address) is not { } range)
+        {
+            return;
+        }
+
+        if (_foreign.ContainsKey(address))
+        {
+            await range.TakeAsync(address, dryRun: false, cancellation);
+        }
+        else if (!_holders.ContainsKey(address))
+        {
+            await range.GiveBackAsync(address, cancellation);
+        }
+    }
+
+    private async Task ReleaseAsync(ObjectKey service, string address, CancellationToken cancellation)
+    {
+        if (await store.GetAsync(NetworkAddressResources.IPAddress, new ObjectKey("", address), cancellation) is { } there
+            && there.Spec.Get("parentRef").Text("namespace") == service.Namespace
+            && there.Spec.Get("parentRef").Text("name") == service.Name)
+        {
+            await store.DeleteAsync(NetworkAddressResources.IPAddress, there.Key, new Preconditions(there.Uid), cancellation);
+        }
+
+        await CreateIfHeldAsync(address, cancellation); // The next holder may have found the former IPAddress in its way.
+    }
+
+    private async Task CreateIfHeldAsync(string address, CancellationToken cancellation)
+    {
+        if (!_holders.TryGetValue(address, out ObjectKey service))
+        {
+            return;
+        }
+
+        try
+        {
+            await store.CreateAsync(NetworkAddressResources.IPAddress, new JsonObject
             {
-                await store.CreateAsync(NetworkAddressResources.IPAddress, new JsonObject
+                ["metadata"] = new JsonObject
                 {
-                    ["metadata"] = new JsonObject
+                    ["name"] = address,
+                    ["labels"] = new JsonObject
                     {
-                        ["name"] = address,
-                        ["labels"] = new JsonObject
-                        {
-                            ["ipaddress.kubernetes.io/ip-family"] = address.Contains(':', StringComparison.Ordinal) ? "IPv6" : "IPv4",
-                            [ManagedBy] = Manager,
-                        },
+                        ["ipaddress.kubernetes.io/ip-family"] = address.Contains(':', StringComparison.Ordinal) ? "IPv6" : "IPv4",
+                        [ManagedBy] = Manager,
                     },
-                    ["spec"] = new JsonObject
-                    {
-                        ["parentRef"] = new JsonObject { ["group"] = "", ["resource"] = "services", ["namespace"] = service.Namespace,
-                            ["name"] = service.Name },
-                    },
-                }, cancellation);
-            }
-            catch (StatusException e) when (e.IsAlreadyExists)
-            {
-                // An earlier start or another API server created the IPAddress.
-            }
+                },
+                ["spec"] = new JsonObject
+                {
+                    ["parentRef"] = new JsonObject { ["group"] = "", ["resource"] = "services", ["namespace"] = service.Namespace,
+                        ["name"] = service.Name },
+                },
+            }, cancellation);
+        }
+        catch (StatusException e) when (e.IsAlreadyExists)
+        {
+            // An earlier start or another API server created the IPAddress.
         }
     }
 

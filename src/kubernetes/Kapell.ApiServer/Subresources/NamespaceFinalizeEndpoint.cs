@@ -34,7 +34,7 @@ internal sealed class NamespaceFinalizeEndpoint(IObjectStore store, ResourceDefi
 
         bool dryRun = QueryOptions.DryRun(context.Request.Query["dryRun"], "UpdateOptions");
         ObjectKey key = new("", info.Name);
-        KubeObject written;
+        JsonObject written;
         while (true)
         {
             KubeObject current = await store.GetAsync(namespaces, key, cancellation)
@@ -56,10 +56,8 @@ internal sealed class NamespaceFinalizeEndpoint(IObjectStore store, ResourceDefi
             await admission.ValidateAsync(request, cancellation);
             try
             {
-                written = await store.UpdateAsync(
-                    // request.Object is never null in an update.
-                    namespaces, key, PreconditionsOf(wanted, current), o => dryRun ? null : WithFinalizers(o, request.Object!),
-                    cancellation);
+                // request.Object is never null in an update.
+                written = await WriteAsync(current, request.Object!, PreconditionsOf(wanted, current), dryRun, cancellation);
                 context.AddWarnings(request.Warnings);
                 break;
             }
@@ -70,13 +68,23 @@ internal sealed class NamespaceFinalizeEndpoint(IObjectStore store, ResourceDefi
             }
         }
 
-        bool done = !dryRun && written.IsDeleting && !written.Spec.Items("finalizers").Any() && !written.Metadata.Items("finalizers").Any();
-        if (done)
+        await EndpointJson.WriteAsync(context, StatusCodes.Status200OK, written, cancellation);
+    }
+
+    /// <summary>The write that takes the last finalizer also deletes, because no controller returns to a namespace without one.</summary>
+    private async Task<JsonObject> WriteAsync(
+        KubeObject current, JsonObject admitted, Preconditions same, bool dryRun, CancellationToken cancellation)
+    {
+        bool isFinished = current.IsDeleting && !admitted.Object("spec").Texts("finalizers").Any()
+            && !current.Metadata.Items("finalizers").Any() && same.ResourceVersion == current.ResourceVersion;
+        if (isFinished && !dryRun)
         {
-            written = await store.DeleteAsync(namespaces, key, new Preconditions(Uid: written.Uid), cancellation);
+            return WithFinalizers((await store.DeleteAsync(namespaces, current.Key, same, cancellation)).ToNode(), admitted);
         }
 
-        await EndpointJson.WriteAsync(context, StatusCodes.Status200OK, written.ToNode(), cancellation);
+        KubeObject updated =
+            await store.UpdateAsync(namespaces, current.Key, same, o => dryRun ? null : WithFinalizers(o, admitted), cancellation);
+        return updated.ToNode();
     }
 
     private static JsonObject WithFinalizers(JsonObject current, JsonObject from)

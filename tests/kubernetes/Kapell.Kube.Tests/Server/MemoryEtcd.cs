@@ -48,6 +48,9 @@ internal sealed class MemoryEtcd : IEtcdClient
     /// </summary>
     public Action<string>? Before { get; set; }
 
+    /// <summary>A hook that is called with <c>write:KEY</c> after each change. If it throws, the answer is lost.</summary>
+    public Action<string>? After { get; set; }
+
     /// <summary>The limit of etcd's --max-txn-ops.</summary>
     public int OperationsMax { get; init; } = int.MaxValue;
 
@@ -106,7 +109,12 @@ internal sealed class MemoryEtcd : IEtcdClient
             result = new EtcdTxnResult(holds, _revision, reads);
         }
 
-        changed?.SetResult();
+        if (changed is not null)
+        {
+            changed.SetResult();
+            After?.Invoke("write:" + (txn.Compare.Count > 0 ? Text(txn.Compare[0].Key) : ""));
+        }
+
         return Task.FromResult(result);
     }
 
