@@ -28,8 +28,9 @@ internal static class ImagesCommand
                 + "standard input.\n" +
             "rm removes a tag, also from the registry and the nodes. prune frees the content that has no tag and no container.");
         flags.String("dir", ClusterLayout.DefaultImages, "The folder of image archives.");
-        FlagValue<string> name = flags.String("name", "",
-            "The one cluster to work on, instead of all that read the folder. For import, a name that no cluster has counts as --as.");
+        flags.String("name", "",
+            "The one cluster to work on, instead of all that read the folder. For import it counts as --as, unless you have "
+                + "such a cluster and the archive names its images.");
         flags.String("data-dir", "", "The same for a cluster without a name.");
         flags.Group("build NAME");
         FlagValue<IReadOnlyList<string>> packages = flags.List("package", [], "Debian packages to install, with their dependencies.");
@@ -49,7 +50,7 @@ internal static class ImagesCommand
         FlagValue<bool> node = flags.Bool("node", false,
             "Build an image that runs kapell up or join in a container, with the native kapell of --program.");
         flags.Group("import FILE");
-        FlagValue<string> rename = flags.String("as", "", "The image's name, instead of the one in the archive.");
+        flags.String("as", "", "The image's name, instead of the one in the archive.");
         flags.Group("prune");
         FlagValue<bool> all = flags.Bool("all", false, "Also remove the pushed tags that no pod or workload names.");
         flags.Group("list");
@@ -65,11 +66,6 @@ internal static class ImagesCommand
             return flags.HelpWanted ? 0 : 2;
         }
 
-        // The flag --name of import named the image before clusters had names.
-        bool namesImage = flags.Arguments[0] == "import" && !flags.WasSet("as")
-            && (flags.WasSet("dir") || !ClusterCatalog.IsName(name.Value) || ClusterCatalog.FindVisible(name.Value) is null);
-        ImageTarget target = TargetOf(flags, flags.WasSet("name") && !namesImage, time);
-        string folder = target.Folder;
         string? argument = flags.Arguments.ElementAtOrDefault(1);
         if (flags.Arguments.Count > 2 && flags.Arguments[0] != "rm")
         {
@@ -77,6 +73,15 @@ internal static class ImagesCommand
         }
 
         format.RefuseUnless(flags.Arguments is ["list"], "kapell images list");
+        if (flags.Arguments[0] == "import")
+        {
+            string file = argument ?? throw new FlagException("say which file: kapell images import FILE");
+            await ImportAsync(file, flags, time, output, stopping);
+            return 0;
+        }
+
+        ImageTarget target = TargetOf(flags, flags.WasSet("name"), time);
+        string folder = target.Folder;
         switch (flags.Arguments[0])
         {
             case "build" when node.Value && (components.AreWanted || packages.Value.Count + copies.Value.Count > 0):
@@ -104,17 +109,6 @@ internal static class ImagesCommand
                 throw new FlagException("an image needs a name: kapell images build NAME --package PACKAGE");
             case "build":
                 await ImageBuilder.BuildAllAsync(folder, output, stopping);
-                return 0;
-            case "import":
-                string file = argument ?? throw new FlagException("say which file: kapell images import FILE");
-                if (namesImage && ClusterCatalog.IsName(name.Value))
-                {
-                    string why = flags.WasSet("dir") ? "--dir names the target" : $"kapell list has no cluster {name.Value}";
-                    Console.Error.WriteLine($"warning: {why}, so --name renames the image; say --as if you mean that");
-                }
-
-                IReadOnlyList<string> imported = await ImportAsync(file, folder, namesImage ? name.Value : rename.Value, output, stopping);
-                await target.LoadAsync(imported, output, stopping);
                 return 0;
             case "list":
                 Action<string> warn = format.IsJson ? Console.Error.WriteLine : output.WriteLine;
@@ -171,10 +165,11 @@ internal static class ImagesCommand
             shared = ConfigFile.PathIn(ConfigFile.Usual, "images") ?? new ClusterImages(usual, machines, time).SharedFolder;
         }
 
-        ImageTarget target = new(shared, cluster, machines, time);
-        if (flags.Arguments is ["import" or "rm" or "prune", ..] or ["build", _])
+        // Any user may add an archive to a folder, also beside root's cluster.
+        ImageTarget target = new(shared, cluster, machines, time) { MeansUsual = choices == 0 };
+        if (flags.Arguments is ["rm" or "prune", ..] || (cluster is not null && flags.Arguments is ["import", ..] or ["build", _]))
         {
-            target.RefuseOutOfReach(meansUsual: choices == 0);
+            target.RefuseOutOfReach();
         }
 
         return target;
@@ -193,21 +188,46 @@ internal static class ImagesCommand
         output.WriteLine("built " + options.Reference);
     }
 
-    private static async Task<IReadOnlyList<string>> ImportAsync(string file, string folder, string name, TextWriter output,
-        CancellationToken stopping)
+    /// <summary>The flag --name of import named the image before clusters had names. It does so wherever it cannot mean one.</summary>
+    private static bool NamesImage(FlagSet flags, SavedImages saved)
     {
-        Directory.CreateDirectory(folder);
+        string name = flags.ValueOf("name");
+        if (flags.WasSet("as"))
+        {
+            return false;
+        }
+
+        if (!ClusterCatalog.IsName(name) || !saved.HasNames())
+        {
+            return true;
+        }
+
+        if (!flags.WasSet("dir") && ClusterCatalog.Own.Find(name) is not null)
+        {
+            return false;
+        }
+
+        string why = flags.WasSet("dir") ? "--dir names the target" : $"this user has no cluster {name}";
+        Console.Error.WriteLine($"warning: {why}, so --name renames the image; say --as if you mean that");
+        return true;
+    }
+
+    private static async Task ImportAsync(string file, FlagSet flags, TimeProvider time, TextWriter output, CancellationToken stopping)
+    {
+        ImageTarget target;
+        IReadOnlyList<string> references;
         DirectoryInfo work = Directory.CreateTempSubdirectory("kapell-import-");
         try
         {
             using SavedImages saved = await SavedImages.OpenAsync(file, work.FullName, stopping);
-            IReadOnlyList<string> references = saved.WriteTo(folder, name);
+            bool namesImage = NamesImage(flags, saved);
+            target = TargetOf(flags, flags.WasSet("name") && !namesImage, time);
+            Directory.CreateDirectory(target.Folder);
+            references = saved.WriteTo(target.Folder, flags.ValueOf(namesImage ? "name" : "as"));
             foreach (string reference in references)
             {
                 output.WriteLine("imported " + reference);
             }
-
-            return references;
         }
         catch (IOException e) when (e is FileNotFoundException or DirectoryNotFoundException)
         {
@@ -221,6 +241,8 @@ internal static class ImagesCommand
         {
             FolderTree.Delete(work.FullName);
         }
+
+        await target.LoadAsync(references, output, stopping);
     }
 
     private static bool TryCopy(string text, out (string Folder, string Target) copy)

@@ -66,6 +66,17 @@ internal sealed class SavedImages : IDisposable
         return saved;
     }
 
+    /// <summary>True if the archive names each of its images.</summary>
+    public bool HasNames()
+    {
+        if (_files.ContainsKey("manifest.json") && !HasNamedIndex(""))
+        {
+            return Parse("manifest.json").AsArray().All(static image => image?["RepoTags"] is JsonArray { Count: > 0 });
+        }
+
+        return (Parse("index.json")["manifests"]?.AsArray() ?? []).All(static manifest => OwnNameOf(manifest) is not null);
+    }
+
     /// <param name="folder">The folder that the registry serves.</param>
     /// <param name="name">The image's name, for an archive that has none.</param>
     /// <returns>The names under which pods find the images.</returns>
@@ -206,8 +217,7 @@ internal sealed class SavedImages : IDisposable
         List<JsonObject> manifests = [];
         foreach (JsonObject manifest in (Parse("index.json")["manifests"]?.AsArray() ?? []).OfType<JsonObject>())
         {
-            JsonNode? notes = manifest["annotations"];
-            string? full = (string?)notes?["io.containerd.image.name"] ?? (string?)notes?["org.opencontainers.image.ref.name"];
+            string? full = OwnNameOf(manifest);
             foreach (string reference in Names(full is null ? [] : [full], given, names))
             {
                 manifests.Add(LayoutWriter.Named(manifest.DeepClone().AsObject(), reference));
@@ -226,6 +236,9 @@ internal sealed class SavedImages : IDisposable
         return stated is null || (string?)blob["digest"] == stated ? blob
             : throw new InvalidDataException($"{path} is damaged: its content has the digest {blob["digest"]}, not {stated}");
     }
+
+    private static string? OwnNameOf(JsonNode? manifest) => (string?)manifest?["annotations"]?["io.containerd.image.name"]
+        ?? (string?)manifest?["annotations"]?["org.opencontainers.image.ref.name"];
 
     private static string[] Names(string[] own, string given, List<string> names)
     {

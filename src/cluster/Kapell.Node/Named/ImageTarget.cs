@@ -16,18 +16,18 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
 
     private ClusterImages[] Clusters => Cluster is null ? [.. ClusterImages.Reading(SharedFolder, Machines, Time)] : [Cluster];
 
-    /// <param name="meansUsual">True if the command names neither a cluster nor a folder.</param>
-    /// <exception cref="UpException">The user is not root, and the clusters that the command is meant for are.</exception>
-    public void RefuseOutOfReach(bool meansUsual)
-    {
-        if (Environment.IsPrivilegedProcess)
-        {
-            return;
-        }
+    /// <summary>True if the command names neither a cluster nor a folder.</summary>
+    public bool MeansUsual { get; init; }
 
-        IEnumerable<ClusterLayout> meant = meansUsual ? new PodCidrFiles(PodCidrFiles.DefaultFolder).Clusters()
-            : Clusters.Select(static c => c.Layout);
-        if (meant.FirstOrDefault(NodeChoice.HasRealNode) is { } roots)
+    /// <summary>A cluster that the command is meant for, and whose nodes only root reaches; null for root.</summary>
+    private ClusterLayout? OutOfReach => Environment.IsPrivilegedProcess ? null
+        : (MeansUsual ? new PodCidrFiles(PodCidrFiles.DefaultFolder).Clusters() : Clusters.Select(static c => c.Layout))
+            .FirstOrDefault(NodeChoice.HasRealNode);
+
+    /// <exception cref="UpException">The user is not root, and the clusters that the command is meant for are.</exception>
+    public void RefuseOutOfReach()
+    {
+        if (OutOfReach is { } roots)
         {
             throw new UpException($"only root reaches the nodes of the cluster in {roots.DataDir}, so nothing was changed",
                 "the same command with sudo; or push to the registry of kapell up --registry");
@@ -42,6 +42,13 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
     public async Task LoadAsync(IReadOnlyList<string> images, TextWriter output, CancellationToken stopping)
     {
         Record(images, isForAllNodes: true, output);
+        if (OutOfReach is { } roots)
+        {
+            output.WriteLine($"not loaded: the image is in {Folder}, but only root reaches the nodes of the cluster in {roots.DataDir}\n"
+                + "  next: for that cluster, the same command with sudo");
+            return;
+        }
+
         ClusterImages[] clusters = Clusters;
         if (clusters.Length == 0)
         {
@@ -58,6 +65,11 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
     public Task RefreshAsync(string image, TextWriter output, CancellationToken stopping)
     {
         Record([image], isForAllNodes: false, output);
+        if (OutOfReach is not null)
+        {
+            return Task.CompletedTask;
+        }
+
         return Task.WhenAll(Clusters.SelectMany(static c => c.Nodes()).Select(node => node.RefreshAsync(image, stopping)));
     }
 
@@ -114,7 +126,15 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
         ImageStore archives = new(SharedFolder, output.WriteLine) { OwnFolder = Cluster?.Layout.OwnImages };
         foreach (string image in images)
         {
-            archives.RecordImport(image, SavedImages.FileNameIn(Folder, images), isForAllNodes);
+            try
+            {
+                archives.RecordImport(image, SavedImages.FileNameIn(Folder, images), isForAllNodes);
+            }
+            catch (UnauthorizedAccessException e)
+            {
+                // A user may write archives into a shared folder whose records are root's.
+                output.WriteLine($"warning: an earlier import of {image} may keep the tag, because this one is not recorded: {e.Message}");
+            }
         }
     }
 }

@@ -33,6 +33,23 @@ public sealed class NamedClusterTests : IDisposable
         Assert.Equal(all[3].FirstPort + 3, Options(all[3]).Cluster.SecurePort);
     }
 
+    [Theory]
+    [InlineData("null", "docker.io/library/dev:latest")]
+    [InlineData("""["app:1"]""", "docker.io/library/app:1")]
+    public async Task The_name_of_a_cluster_still_names_an_imported_image_that_has_none(string tags, string image)
+    {
+        NamedCluster cluster = await CreateAsync("dev");
+        Directory.CreateDirectory(cluster.Layout.Conf);
+        _folder.Write("image/c.json", "{}");
+        _folder.Write("image/manifest.json", $$"""[{"Config":"c.json","RepoTags":{{tags}},"Layers":[]}]""");
+        string archive = _folder.PathOf("image.tar");
+        await System.Formats.Tar.TarFile.CreateFromDirectoryAsync(_folder.PathOf("image"), archive, includeBaseDirectory: false, Token);
+        string[] place = tags == "null" ? ["--data-dir", cluster.Layout.DataDir] : []; // not the machine's shared folder
+
+        Assert.StartsWith($"imported {image}\n", await TestProcess.RunAsync(
+            "env", [$"{ClusterCatalog.Variable}={_folder.Path}", Programs.Kapell, "images", "import", archive, "--name", "dev", .. place]));
+    }
+
     [Fact]
     public async Task Only_a_folder_that_its_record_names_is_deleted()
     {
