@@ -53,14 +53,15 @@ internal sealed class AsideCluster : IAsyncDisposable
     /// <param name="at">See <see cref="ClusterBackup.RestoreAsync"/>.</param>
     /// <param name="acceptDamage">See <see cref="ClusterBackup.AcceptDamage"/>.</param>
     /// <param name="inspect">Gets the path of the store's snapshot, with the log applied.</param>
+    /// <param name="volumes">See <see cref="ClusterBackup.Volumes"/>.</param>
     /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
     public static async Task<AsideCluster> OpenAsync(string folder, string backup, string phrase, DateTimeOffset? at, TimeProvider time,
-        CancellationToken stopping, Action<string>? acceptDamage = null, Action<string>? inspect = null)
+        CancellationToken stopping, Action<string>? acceptDamage = null, Action<string>? inspect = null, VolumeRestore? volumes = null)
     {
         ClusterLayout layout = new(folder);
         MachineCheck.Prepare(layout);
         ClusterOptions options = ClusterOptions.OnLoopback(folder, Name);
-        ClusterBackup reader = new(layout, time) { AcceptDamage = acceptDamage, ExtractsVolumes = false };
+        ClusterBackup reader = new(layout, time) { AcceptDamage = acceptDamage, Volumes = volumes };
         BackupFacts facts = await reader.RestoreAsync(
             backup, phrase, at, new Dictionary<string, string> { ["node-name"] = Name },
             async (snapshot, changes) =>

@@ -6,7 +6,9 @@ using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Hosting.Decisions;
 using Kapell.Lifecycle;
+using Kapell.Machinery;
 using Kapell.S3;
 using Kapell.Storage.Backups;
 
@@ -117,6 +119,7 @@ internal static class BackupCommand
         {
             StaleTime = named is null ? null : () => BackupKeeper.LastConfirmed(layout, time),
             Cluster = (client, server["nodeName"]!.ToString()),
+            Progress = Console.Error.WriteLine,
         };
         BackupFacts saved = await backup.SaveAsync(file, (int)server["etcdPort"]!, withVolumes, stopping); // always in a ready file
         output.WriteLine($"{file}: revision {saved.Revision}, {new FileInfo(file).Length >> 10} KiB"
@@ -131,6 +134,7 @@ internal static class BackupCommand
         }
 
         await NameUncoveredClaimsAsync(client, withVolumes, output, stopping);
+        await NameHostedClustersAsync(client, output, stopping);
         if (named is null)
         {
             await copies.CopyNewestAsync(server["nodeName"]!.ToString(), stopping);
@@ -156,6 +160,26 @@ internal static class BackupCommand
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
             output.WriteLine(VisibleText.Line($"not checked which local volumes are left out: {Polling.Reason(e)}"));
+        }
+    }
+
+    private static async Task NameHostedClustersAsync(KubeClient client, TextWriter output, CancellationToken stopping)
+    {
+        try
+        {
+            KubeList clusters = await client.ListAsync(HostedCluster.Resource, "", stopping);
+            foreach (KubeObject cluster in clusters.Items.Where(static c => HostedCluster.GroupsOf(c.Spec).Any(static g => !g.IsSimulated)))
+            {
+                output.WriteLine($"left out: the files of the claims inside the hosted cluster {cluster.Key} (they lie in its node pods)");
+            }
+        }
+        catch (StatusException e) when (e.Code == 404)
+        {
+            // Without the kind Cluster, this cluster hosts none.
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            output.WriteLine(VisibleText.Line($"not checked which hosted clusters' volumes are left out: {Polling.Reason(e)}"));
         }
     }
 

@@ -30,23 +30,31 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
                 Timeline.End, null);
             Dictionary<string, byte[]> digests = [];
             BackupFacts facts;
+            VolumeRestore volumes = new(scratch, new VolumeProgress(time, Console.Error.WriteLine), stopping) { IsTrial = true };
 
             // The digests are taken before the API server starts, because it writes objects of its own.
             await using (AsideCluster aside = await AsideCluster.OpenAsync(Path.Combine(scratch, "cluster"), file, phrase,
-                Timeline.End, time, stopping, inspect: snapshot => digests = BackupReplay.Digests(snapshot)))
+                Timeline.End, time, stopping, inspect: snapshot => digests = BackupReplay.Digests(snapshot), volumes: volumes))
             {
                 facts = aside.Facts;
                 KubeList secrets = await aside.Client.ListAsync(Resources.Secrets, "", stopping);
                 output.WriteLine($"{source} restores to revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z: "
                     + $"{CountedNoun.Of(digests.Count, "key")}, {CountedNoun.Of(secrets.Items.Count, "Secret")} decrypted, "
-                    + $"{CountedNoun.Of(facts.Volumes.Count, "volume")} read");
+                    + $"{CountedNoun.Of(volumes.Found.Except(volumes.Failed).Count(), "volume")} read");
                 foreach (LocalClaim claim in await LocalClaims.ListAsync(aside.Client, stopping))
                 {
-                    output.WriteLine(VisibleText.Line($"{(facts.Volumes.Contains(claim.Volume) ? "with the" : "no")} files of {claim}"));
+                    bool hasFiles = volumes.Found.Contains(claim.Volume) && !volumes.Failed.Contains(claim.Volume);
+                    output.WriteLine(VisibleText.Line($"{(hasFiles ? "with the" : "no")} files of {claim}"));
                 }
             }
 
+            volumes.Report(output);
             output.WriteLine(await CompareAsync(ClusterBackup.ReadHead(file, phrase).State, facts.Revision, digests, stopping));
+            if (volumes.Faults.Count > 0)
+            {
+                throw new UpException($"{source} restores without the volumes above",
+                    "kapell backup save --backup-volumes makes a new one");
+            }
         });
     }
 

@@ -1,5 +1,6 @@
 using Kapell.Base;
 using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
 using Kapell.Lifecycle;
 using Kapell.Storage;
 
@@ -7,11 +8,12 @@ namespace Kapell.Cli.Up;
 
 /// <summary>Brings back single local-path volumes from a backup. Each appears whole or not at all, and no file is overwritten.</summary>
 /// <param name="folder">This server's folder of volumes.</param>
-/// <param name="saved">See <see cref="BackupFacts.Volumes"/>.</param>
-internal sealed class BackupVolumes(string folder, string backup, string phrase, IReadOnlySet<string> saved) : IDisposable
+/// <param name="isSaved">See <see cref="VolumeRestore.MayHold"/>.</param>
+internal sealed class BackupVolumes(
+    string folder, string backup, string phrase, Func<string, bool> isSaved, VolumeProgress progress, TextWriter output) : IDisposable
 {
     // The staging folder is on the volumes' file system, so that a rename completes a volume. No volume's name begins with a dot.
-    private readonly string _staging = Path.Combine(folder, ".restoring");
+    private readonly string _staging = Path.Combine(folder, VolumeRestore.Staging);
 
     public string PathOf(string volume) => Path.Combine(folder, volume);
 
@@ -27,24 +29,26 @@ internal sealed class BackupVolumes(string folder, string backup, string phrase,
         return IsOnDisk(volume) ? VolumeContent.Files : VolumeContent.Empty;
     }
 
-    public bool IsSaved(string volume) => saved.Contains(volume);
+    public bool IsSaved(string volume) => isSaved(volume);
 
     /// <summary>Restores a volume on another node.</summary>
     public async Task SendAsync(LocalClaim claim, NodeVolumes nodes, CancellationToken stopping)
     {
-        await StageAsync(claim.Volume);
+        Stage(claim.Volume, stopping);
         if (!Platform.IsLinux)
         {
             throw new PlatformNotSupportedException("local volumes need Linux");
         }
 
-        await nodes.FillAsync(claim, _staging, stopping);
+        if (await nodes.FillAsync(claim, _staging, stopping) is { } difference)
+        {
+            output.WriteLine(VisibleText.Line($"warning: the volume {claim.Volume} may differ from its original: {difference}"));
+        }
     }
 
-    public async Task RestoreAsync(string volume)
+    public async Task RestoreAsync(string volume, CancellationToken stopping)
     {
-        await StageAsync(volume);
-
+        await Task.Run(() => Stage(volume, stopping), stopping);
         if (Directory.Exists(PathOf(volume)))
         {
             Directory.Delete(PathOf(volume)); // fails unless it is empty
@@ -56,9 +60,15 @@ internal sealed class BackupVolumes(string folder, string backup, string phrase,
     public void Dispose() => FolderTree.Delete(_staging);
 
     /// <summary>Extracts one volume at a time, because those of all nodes may not fit on this disk.</summary>
-    private async Task StageAsync(string volume)
+    private void Stage(string volume, CancellationToken stopping)
     {
         Dispose(); // The last volume, or an interrupted restore, may have left files.
-        await ClusterBackup.ExtractAsync(backup, phrase, null, _staging, name => name == volume);
+        VolumeRestore restore = new(_staging, progress, stopping) { IsWanted = name => name == volume };
+        ClusterBackup.Extract(backup, phrase, null, restore);
+        restore.Warnings.ForEach(output.WriteLine);
+        if (!Path.Exists(Path.Combine(_staging, volume)))
+        {
+            throw new UpException(restore.Faults.FirstOrDefault($"the backup has no volume {volume}"), "choose another backup");
+        }
     }
 }

@@ -56,7 +56,7 @@ internal sealed class ClaimRestore(
 
         JsonObject volume = ObjectRestore.Fresh(saved.ToNode());
         volume.ObjectOrNew("spec")["claimRef"] = reference;
-        string note = isHere ? await TryReturnAsync(saved, stopping) ?? await MoveHereAsync(key.Name, volume.ObjectOrNew("spec"))
+        string note = isHere ? await TryReturnAsync(saved, stopping) ?? await MoveHereAsync(key.Name, volume.ObjectOrNew("spec"), stopping)
             : $"with its volume {key.Name}, whose storage is not in the backup and must still exist";
         await live.CreateAsync(Resources.PersistentVolumes, new ObjectKey("", ""), volume, Options, stopping);
         return note;
@@ -100,7 +100,7 @@ internal sealed class ClaimRestore(
 
             if (!isDryRun)
             {
-                await (claim.Node == node ? files.RestoreAsync(claim.Volume) : files.SendAsync(claim, nodes, stopping));
+                await (claim.Node == node ? files.RestoreAsync(claim.Volume, stopping) : files.SendAsync(claim, nodes, stopping));
             }
 
             return $"its lost files on {claim.Node} come from the backup; restart the pods that use it";
@@ -175,7 +175,7 @@ internal sealed class ClaimRestore(
     }
 
     /// <summary>Puts a local-path volume's files on this machine, and points the volume at them.</summary>
-    private async Task<string> MoveHereAsync(string name, JsonObject spec)
+    private async Task<string> MoveHereAsync(string name, JsonObject spec, CancellationToken stopping)
     {
         spec.ObjectOrNew("local")["path"] = files.PathOf(name);
         VolumeRelocation.TieTo(node, spec);
@@ -187,7 +187,7 @@ internal sealed class ClaimRestore(
 
         if (!isDryRun)
         {
-            await files.RestoreAsync(name);
+            await files.RestoreAsync(name, stopping);
         }
 
         return $"with its files from the backup, on {node}";

@@ -73,7 +73,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
 
         using IDisposable turn = await _catalog.LockAsync(name, time, CancellationToken.None);
         NamedCluster cluster = ClusterCatalog.Get(name);
-        SavedStates states = new(cluster, time);
+        SavedStates states = new(cluster, time) { Progress = Console.Error.WriteLine };
         if (list.Value && delete.Value)
         {
             throw new FlagException("choose one of --list and --delete");
@@ -102,6 +102,12 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
 
         BackupFacts facts = await states.SaveAsync(state, (int)server["etcdPort"]!, CancellationToken.None); // always in a ready file
         output.Write(facts.LeftOut.Length > 0 ? facts.LeftOut + "\n" : "");
+        if (facts.LacksClaims)
+        {
+            throw new UpException($"the state \"{state}\" is saved, but lacks the files above",
+                "mend what each line names; then save again");
+        }
+
         output.WriteLine($"saved {name} as \"{state}\"; kapell reset {name} {state} goes back to it");
         return 0;
     }
@@ -112,6 +118,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
         FlagSet flags = new("kapell reset NAME [STATE]",
             "Puts a cluster's objects and local volumes back to a state of kapell save, and starts all its pods anew. Images stay.");
         FlagValue<bool> yes = flags.Bool("yes", false, "Do not ask.");
+        FlagValue<bool> acceptsDamage = flags.Bool(ClusterBackup.AcceptDamageFlag, false, "Do without the state's damaged volumes.");
         flags.Examples.Add("kapell reset dev seeded --yes");
         if (Parse(flags, args, hasState: true) is not (string name, string state))
         {
@@ -124,7 +131,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
         UpOptions next = UpOptions.Parse(start, output)!; // null only for --help
         ClusterOptions options = next.Cluster;
         await UpCommand.CheckStartAsync(options, next.Settings, time); // a wrong setting shows before anything is stopped
-        SavedStates states = new(cluster, time);
+        SavedStates states = new(cluster, time) { Progress = Console.Error.WriteLine };
         Teardown teardown = new(cluster, LabMachines.Create(time), time, output);
         teardown.Check();
         Confirm($"resetting {name} loses all changes to its objects and {teardown.DescribeVolumes()} since \"{state}\" was saved at "
@@ -133,7 +140,8 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
         long began = time.GetTimestamp();
         string address = NodeChoice.HasRealNode(cluster.Layout) ? cluster.NodeAddresses(PodCidrFiles.Kept(cluster.Layout), 0)
             : MachineNode.AddressOf(options, podRange: "");
-        await states.StageAsync(state, options.NodeName, "https://" + DualStack.WithPort(address, options.EtcdPeerPort));
+        string peerUrl = "https://" + DualStack.WithPort(address, options.EtcdPeerPort);
+        await states.StageAsync(state, options.NodeName, peerUrl, acceptsDamage.Value, output);
         using (await teardown.KillAsync(CancellationToken.None))
         {
             states.Commit();

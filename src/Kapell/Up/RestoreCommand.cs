@@ -38,7 +38,7 @@ internal static class RestoreCommand
             "are not changed.");
         FlagValue<bool> dryRun = flags.Bool("dry-run", false, "With --only: show what would be restored and left out, and change nothing.");
         FlagValue<bool> acceptsDamage = flags.Bool(ClusterBackup.AcceptDamageFlag, false,
-            "With --at: restore up to the damage in a backup's log, and do without the later changes.");
+            "Do without damaged volumes; with --at, also without the changes after the damage in a backup's log.");
         FlagValue<string> moment = flags.String("at", "",
             $"Also apply the changes in the backup's log (FILE{BackupLog.Ending}) up to this moment: now, {PastTime.Examples}.");
         FlagValue<bool> isCopy = flags.Bool("copy", false,
@@ -98,6 +98,7 @@ internal static class RestoreCommand
             ClusterState state = ClusterBackup.ReadHead(file, phrase).State;
             BackupFacts facts = null!; // set by BuildAsync
             IReadOnlyList<LocalClaim> claims = [];
+            VolumeRestore files = new(layout.Volumes, new VolumeProgress(time, Console.Error.WriteLine)) { WithOtherNodes = isCopy.Value };
             async Task BuildAsync(HostStep step, CancellationToken stopping)
             {
                 if (step is ReplaceIdentity)
@@ -110,11 +111,14 @@ internal static class RestoreCommand
 
                 new CopyIdentity(layout).Forget();
                 FolderTree.Delete(layout.NextEtcd); // left by an interrupted restore
-                ClusterBackup reader =
-                    new(layout, time) { AcceptDamage = acceptDamage, ExtractsOtherNodes = isCopy.Value };
+                ClusterBackup reader = new(layout, time) { AcceptDamage = acceptDamage, Volumes = files };
                 facts = await reader.RestoreAsync(file, phrase, at, own, async (snapshot, changes) =>
                 {
-                    VolumeRelocation volumes = new(layout.Volumes, isCopy.Value) { Node = isCopy.Value ? node.Value : null };
+                    VolumeRelocation volumes = new(layout.Volumes, isCopy.Value)
+                    {
+                        Node = isCopy.Value ? node.Value : null,
+                        Failed = files.Failed,
+                    };
                     BackupReplay.Run(snapshot, changes, volumes);
                     if (isCopy.Value)
                     {
@@ -147,8 +151,9 @@ internal static class RestoreCommand
             }
 
             BackupSource.WarnOfGap(facts, at, output);
+            files.Report(output);
             NameClaimsLeftOut(
-                claims.Where(c => c.Node != node.Value || !Path.Exists(Path.Combine(layout.Volumes, c.Volume))), facts, output);
+                claims.Where(c => c.Node != node.Value || !Path.Exists(Path.Combine(layout.Volumes, c.Volume))), files, output);
             output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "
                 + $"{layout.DataDir}{(facts.HasVolumes ? ", with volumes" : "")}, epoch {state.Epoch.Number + 1}\n"
                 + $"  next: kapell up --data-dir {layout.DataDir}");
@@ -167,6 +172,12 @@ internal static class RestoreCommand
                 output.WriteLine($"  new backups go to no bucket until you run kapell backup copy-to {new Uri(copy, ".")}");
             }
 
+            if (files.Faults.Count > 0 && !acceptsDamage.Value)
+            {
+                throw new UpException("the cluster is restored, but without the volumes above",
+                    "kapell up; then kapell restore FILE --only NAMESPACE/pvc/NAME takes a claim's files from another backup");
+            }
+
             return 0;
         }
         catch (InvalidDataException e)
@@ -175,13 +186,17 @@ internal static class RestoreCommand
         }
     }
 
-    private static void NameClaimsLeftOut(IEnumerable<LocalClaim> claims, BackupFacts backup, TextWriter output)
+    private static void NameClaimsLeftOut(IEnumerable<LocalClaim> claims, VolumeRestore files, TextWriter output)
     {
         foreach (LocalClaim claim in claims)
         {
-            string advice = backup.Volumes.Contains(claim.Volume)
-                ? $"if that node has lost them: kapell restore FILE --only {claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal)}"
-                : "the backup has none";
+            string command = $"kapell restore FILE --only {claim.Name.Replace("/", "/pvc/", StringComparison.Ordinal)}";
+            string advice = claim.Volume switch
+            {
+                _ when files.Failed.Contains(claim.Volume) => $"with another backup: {command}",
+                _ when files.Found.Contains(claim.Volume) => $"if that node has lost them: {command}",
+                _ => "the backup has none",
+            };
             output.WriteLine(VisibleText.Line($"left out: the files of {claim}; {advice}"));
         }
     }

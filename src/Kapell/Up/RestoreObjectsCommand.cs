@@ -27,8 +27,10 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, string only, b
             string phrase = BackupSource.PhraseOn(layout);
             string file = BackupSource.Choose(await BackupSource.FetchAsync(source, scratch, at is not null, stopping), phrase, at,
                 acceptDamage);
-            await using AsideCluster aside =
-                await AsideCluster.OpenAsync(Path.Combine(scratch, "cluster"), file, phrase, at, time, stopping, acceptDamage);
+            VolumeProgress progress = new(time, Console.Error.WriteLine);
+            VolumeRestore listed = new(scratch, progress) { IsWanted = static _ => false };
+            await using AsideCluster aside = await AsideCluster.OpenAsync(
+                Path.Combine(scratch, "cluster"), file, phrase, at, time, stopping, acceptDamage, volumes: listed);
             BackupSource.WarnOfGap(aside.Facts, at, output);
             RestoreReport report = new(output);
             BackupObjects backup = await BackupObjects.ReadAsync(aside.Client, words[0], words.ElementAtOrDefault(1) ?? "",
@@ -36,7 +38,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, string only, b
 
             // A server's ready file always has its port and its node's name.
             using KubeClient live = ClusterRequests.AsAdministrator(layout, (int)server["securePort"]!, time);
-            using BackupVolumes files = new(layout.Volumes, file, phrase, aside.Facts.Volumes);
+            using BackupVolumes files = new(layout.Volumes, file, phrase, listed.MayHold, progress, output);
             ClaimRestore claims = new(backup, live, files, new NodeVolumes(live, layout, time), server["nodeName"]!.ToString(), isDryRun);
             await new ObjectRestore(backup, live, claims, report, isDryRun).RunAsync(stopping);
             report.End(aside.Facts.Time, isDryRun);

@@ -126,7 +126,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             {
                 BackupFacts saved = await SaveAsync(stopping);
                 UpException? incomplete = saved.LacksClaims
-                    ? new(saved.LeftOut, "start the nodes, or delete the claims and volumes; then kapell backup save --backup-volumes")
+                    ? new(saved.LeftOut, "mend that, or delete the claims and volumes; then kapell backup save --backup-volumes")
                     : null;
                 _save = Now(Newest(), ShortPause, incomplete);
             }

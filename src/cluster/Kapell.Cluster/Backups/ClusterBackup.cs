@@ -9,7 +9,7 @@ using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
-using Kapell.Kubelet.LocalPath;
+using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Storage;
@@ -23,7 +23,7 @@ internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string Cl
     /// <summary>A warning about volume files that a newly made backup lacks; empty if it is complete.</summary>
     public string LeftOut { get; init; } = "";
 
-    /// <summary>True if a newly made backup lacks files of local-path claims, because of their nodes.</summary>
+    /// <summary>True if a newly made backup lacks files of local-path claims.</summary>
     public bool LacksClaims { get; init; }
 
     /// <summary>The etcd cluster id, which with the epoch identifies the history; null in the backups of older releases.</summary>
@@ -31,21 +31,19 @@ internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string Cl
 
     /// <summary>True if a newly made backup may lack changes of the cluster; see <see cref="ClusterBackup.StaleTime"/>.</summary>
     public bool IsStale { get; init; }
-
-    /// <summary>The names of the volumes of which a restored backup holds files.</summary>
-    public IReadOnlySet<string> Volumes { get; init; } = new HashSet<string>();
 }
 
 /// <summary>
 /// Writes a cluster's data, keys and settings into one encrypted file, and restores a server's data folder from it. Format 1: a
-/// <see cref="SealedFile"/> with a gzip'd tar archive of <c>about.json</c>, <c>state.json</c> (a <see cref="ClusterState"/>),
-/// <c>store.db</c> (a snapshot as <c>etcdctl snapshot save</c> writes it) and, if asked for, the folders <c>volumes</c> and
-/// <c>nodes/NODE/volumes</c>.
+/// <see cref="SealedFile"/> with a gzip'd tar archive of <c>about.json</c>, <c>state.json</c> (a <see cref="ClusterState"/>) and
+/// <c>store.db</c> (a snapshot as <c>etcdctl snapshot save</c> writes it). Earlier releases added the folders <c>volumes</c> and
+/// <c>nodes/NODE/volumes</c>. Format 2, only for backups with volumes: the three files, followed by <see cref="VolumeSections"/>.
 /// </summary>
 internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 {
     private const string About = "about.json", State = "state.json", Store = "store.db";
     private const string NameFormat = "yyyyMMdd'T'HHmmss'Z'";
+    private const int PlainFormat = 1, SectionsFormat = 2;
 
     /// <summary>The file extension of backups.</summary>
     public const string Ending = ".backup";
@@ -56,11 +54,11 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <summary>Is told of damage that makes a restore end before the requested time. Null: such a restore is refused.</summary>
     public Action<string>? AcceptDamage { get; init; }
 
-    /// <summary>False reads and authenticates the volumes of a backup, but does not extract them.</summary>
-    public bool ExtractsVolumes { get; init; } = true;
+    /// <summary>Unpacks the volumes in a restore. Null: they are not read.</summary>
+    public VolumeRestore? Volumes { get; init; }
 
-    /// <summary>True also extracts the volumes of other nodes than the backup's server, which may have newer files.</summary>
-    public bool ExtractsOtherNodes { get; init; }
+    /// <summary>Is told every few seconds how far the saving of volumes has come.</summary>
+    public Action<string>? Progress { get; init; }
 
     /// <summary>An administrator's client and this server's name, with which the volumes of other nodes are saved too.</summary>
     public (KubeClient Client, string Server)? Cluster { get; init; }
@@ -123,10 +121,10 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
     public static (BackupFacts Facts, ClusterState State) ReadHead(string file, string phrase)
     {
-        using IEnumerator<TarEntry> entries = Entries(file, phrase).GetEnumerator();
-        string Next(string name) => entries.MoveNext() && entries.Current.Name == name ? TextOf(entries.Current)
-            : throw new InvalidDataException("the backup is incomplete");
-        return (ReadFacts(Next(About)), ClusterState.FromJson(Encoding.UTF8.GetBytes(Next(State))));
+        using FileStream source = File.OpenRead(file);
+        using GZipStream unpacked = new(SealedFile.Read(source, phrase), CompressionMode.Decompress);
+        PaxReader tar = new(unpacked);
+        return (ReadFacts(Expect(tar, About).ReadAll()).Facts, ClusterState.FromJson(Expect(tar, State).ReadAll()));
     }
 
     /// <param name="etcdPort">The store's client port on this machine.</param>
@@ -177,12 +175,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 
         state.Write(layout, flags);
         File.Delete(snapshot); // left by an interrupted restore
-        HashSet<string> volumes = await ExtractAsync(file, phrase, snapshot, layout.Volumes, _ => ExtractsVolumes, ExtractsOtherNodes);
-        if (!File.Exists(snapshot))
-        {
-            throw new InvalidDataException("the backup is incomplete");
-        }
-
+        Extract(file, phrase, snapshot, Volumes);
         if (existing is not null)
         {
             foreach (string deleted in BackupReplay.Digests(snapshot).Keys.Where(BackupLogWriter.IsLogged).Except(existing))
@@ -193,49 +186,37 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 
         await restoreStore(snapshot, changes);
         File.Delete(snapshot);
-        return facts with { Volumes = volumes };
+        return facts;
     }
 
     /// <summary>Extracts the store's snapshot and the wanted volumes.</summary>
     /// <param name="snapshot">The file for the snapshot; null to skip it.</param>
-    /// <param name="folder">The folder that gets a folder for each wanted volume.</param>
-    /// <param name="withOtherNodes">False extracts only the volumes of the backup's server.</param>
-    /// <returns>The names of all volumes of which the backup holds files.</returns>
-    /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
-    public static async Task<HashSet<string>> ExtractAsync(string file, string phrase, string? snapshot, string folder,
-        Func<string, bool> isWanted, bool withOtherNodes = true)
+    /// <param name="volumes">See <see cref="Volumes"/>. It collects the faults of volumes, which do not end the extraction.</param>
+    /// <exception cref="InvalidDataException">The file is damaged before its volumes, or the phrase is wrong.</exception>
+    public static void Extract(string file, string phrase, string? snapshot, VolumeRestore? volumes)
     {
-        HashSet<string> found = [];
-        VolumeArchive? volumes = Platform.IsLinux ? new VolumeArchive(folder) : null;
-        foreach (TarEntry entry in Entries(file, phrase))
+        using FileStream source = File.OpenRead(file);
+        using Stream plain = SealedFile.Read(source, phrase);
+        using GZipStream unpacked = new(plain, CompressionMode.Decompress);
+        PaxReader tar = new(unpacked);
+        (BackupFacts facts, long format) = ReadFacts(Expect(tar, About).ReadAll());
+        Expect(tar, State);
+        using (Stream store = snapshot is null ? Stream.Null : UnsyncedFile.Create(snapshot, DurableFile.Private))
         {
-            bool isOfWantedNode = true;
-            if (entry.Name.Split('/', 3) is ["nodes", _, var path])
-            {
-                isOfWantedNode = withOtherNodes;
-                entry.Name = path;
-            }
-
-            if (entry.Name == Store && snapshot is not null)
-            {
-                await entry.ExtractToFileAsync(snapshot, overwrite: true);
-            }
-            else if (Platform.IsLinux && VolumeArchive.PlaceOf(entry) is ({ Length: > 0 } volume, string within))
-            {
-                found.UnionWith(within.Length > 0 ? [volume] : []);
-                if (isOfWantedNode && isWanted(volume))
-                {
-                    await volumes!.ExtractAsync(entry);
-                }
-            }
+            Expect(tar, Store).CopyTo(store);
         }
 
-        if (Platform.IsLinux)
+        if (format == PlainFormat && facts.HasVolumes)
         {
-            volumes!.Complete();
+            volumes?.Read(tar);
+            return;
         }
 
-        return found;
+        plain.CopyTo(Stream.Null); // The archive can end before the last chunk, which must be authenticated too.
+        if (format == SectionsFormat)
+        {
+            volumes?.Read(new VolumeSections(source, phrase));
+        }
     }
 
     private static RestorePoint PointOf(string file, string phrase)
@@ -312,82 +293,63 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         acceptDamage(why);
     }
 
-    private static IEnumerable<TarEntry> Entries(string file, string phrase)
+    private static PaxReader Expect(PaxReader tar, string name)
     {
-        using FileStream source = File.OpenRead(file);
-        using Stream plain = SealedFile.Read(source, phrase);
-        using TarReader tar = new(new GZipStream(plain, CompressionMode.Decompress));
-        while (tar.GetNextEntry() is { } entry)
+        if (tar.Next()?.Path != name)
         {
-            yield return entry;
+            throw new InvalidDataException("the backup is incomplete");
         }
 
-        plain.CopyTo(Stream.Null); // The archive can end before the last chunk, which must be authenticated too.
+        return tar;
     }
 
     /// <returns>The facts, with the files of volumes that are left out.</returns>
     private async Task<BackupFacts> WriteAsync(Stream target, Stream snapshot, BackupFacts facts, CancellationToken stopping)
     {
-        using Stream closed = SealedFile.Write(target, BackupPhrase.Ensure(layout));
+        string phrase = BackupPhrase.Ensure(layout);
+        if (!facts.HasVolumes || !Platform.IsLinux)
+        {
+            WriteStore(target, phrase, snapshot, facts, PlainFormat);
+            return facts;
+        }
+
+        WriteStore(target, phrase, snapshot, facts, SectionsFormat);
+        VolumeBackup volumes = new(new VolumeSections(target, phrase), layout, new VolumeProgress(time, Progress), time);
+        await volumes.WriteAsync(Cluster, stopping);
+        return facts with { LeftOut = string.Join('\n', volumes.LeftOut), LacksClaims = volumes.LacksClaims };
+    }
+
+    private void WriteStore(Stream target, string phrase, Stream snapshot, BackupFacts facts, int format)
+    {
+        using Stream closed = SealedFile.Write(target, phrase);
         using GZipStream packed = new(closed, CompressionLevel.Fastest);
         using TarWriter tar = new(packed, TarEntryFormat.Pax);
         Add(tar, About, Encoding.UTF8.GetBytes(new JsonObject
         {
-            ["format"] = 1, ["time"] = KubeTime.Format(facts.Time), ["revision"] = facts.Revision, ["clusterCidr"] = facts.ClusterCidr,
-            ["volumes"] = facts.HasVolumes, ["store"] = facts.Store,
+            ["format"] = format, ["time"] = KubeTime.Format(facts.Time), ["revision"] = facts.Revision,
+            ["clusterCidr"] = facts.ClusterCidr, ["volumes"] = facts.HasVolumes, ["store"] = facts.Store,
         }.ToJsonString()));
         Add(tar, State, ClusterState.Read(layout).ToJson());
         tar.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, Store) { DataStream = snapshot, Mode = DurableFile.Private });
-        if (!facts.HasVolumes || !Platform.IsLinux)
-        {
-            return facts;
-        }
-
-        HashSet<string> fetched = [];
-        IReadOnlyList<string> claims = Cluster is (KubeClient client, string server)
-            ? await new NodeVolumes(client, layout, time).AddAllAsync(tar, server, fetched, stopping)
-            : [];
-
-        // A restore may have left a stale folder of another node's volume here, which must not mix with the current one.
-        string[] own = Directory.Exists(layout.Volumes) ? Directory.GetFileSystemEntries(layout.Volumes) : [];
-        List<string> paths = [];
-        foreach (string volume in own.Select(static path => Path.GetFileName(path)).Except(fetched))
-        {
-            paths.AddRange(new VolumeArchive(layout.Volumes).Write(tar, volume));
-        }
-
-        List<string> leftOut = [];
-        if (paths is [var first, ..])
-        {
-            leftOut.Add($"the backup lacks {CountedNoun.Of(paths.Count, "path")} of volumes (a volume that is a link, too deep, or not "
-                + $"named in UTF-8), such as \"{JsonEncodedText.Encode(first)}\"");
-        }
-
-        return facts with { LeftOut = string.Join('\n', leftOut.Concat(claims)), LacksClaims = claims.Count > 0 };
     }
 
     private static void Add(TarWriter tar, string name, byte[] content) =>
         tar.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, name) { DataStream = new MemoryStream(content) });
 
-    private static string TextOf(TarEntry entry)
-    {
-        using StreamReader reader = new(entry.DataStream ?? Stream.Null);
-        return reader.ReadToEnd();
-    }
-
-    private static BackupFacts ReadFacts(string json)
+    private static (BackupFacts Facts, long Format) ReadFacts(byte[] json)
     {
         using JsonDocument about = JsonDocument.Parse(json);
         JsonElement root = about.RootElement;
-        if (root.Long("format") != 1)
+        if (root.Long("format") is not (PlainFormat or SectionsFormat))
         {
             throw new InvalidDataException($"the backup has format {root.Long("format")}; a newer kapell wrote it");
         }
 
         _ = KubeTime.TryParse(root.Text("time"), out DateTimeOffset at);
-        return new BackupFacts(at, root.Long("revision"), root.Text("clusterCidr"), root.Bool("volumes"))
+        BackupFacts facts = new(at, root.Long("revision"), root.Text("clusterCidr"), root.Bool("volumes"))
         {
             Store = root.Has("store") ? root.Get("store").GetUInt64() : null,
         };
+        return (facts, root.Long("format"));
     }
 }

@@ -1,11 +1,10 @@
 using System.Formats.Tar;
 using System.Net;
 using System.Runtime.Versioning;
-using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Objects;
 using Kapell.Kubelet.LocalPath;
+using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
 using Kapell.Storage;
 
@@ -22,73 +21,67 @@ internal enum VolumeContent
 /// <param name="client">A client with an administrator's rights.</param>
 internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeProvider time)
 {
-    private const int SlowLineBytesPerSecond = 256 << 10;
+    private const int SlowLineBytesPerSecond = 64 << 10; // also a thousand empty files
+    private const int AnswerBytesMax = 16 << 10;
 
     private static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(30);
 
-    /// <summary>Adds the volumes of all other nodes to a backup. A node that fails costs only its own volumes.</summary>
-    /// <param name="fetched">Gets the names of the volumes that other nodes have delivered.</param>
-    /// <returns>A line for each claim whose files are missing or incomplete.</returns>
+    /// <summary>Streams a volume from its node.</summary>
+    /// <param name="read">Gets the volume's entries if it has files. Their enumeration blocks the thread.</param>
+    /// <exception cref="OperationCanceledException">The node is silent for too long.</exception>
     [SupportedOSPlatform("linux")]
-    public async Task<IReadOnlyList<string>> AddAllAsync(TarWriter tar, string server, HashSet<string> fetched, CancellationToken stopping)
-    {
-        List<string> leftOut = [];
-        HashSet<string> silent = [];
-        IReadOnlyList<LocalClaim> claims;
-        try
-        {
-            claims = await LocalClaims.ListAsync(client, stopping);
-        }
-        catch (Exception e) when (Polling.IsTransient(e, stopping))
-        {
-            return [$"the backup lacks the volumes of other nodes, which cannot be listed: {Polling.Reason(e)}"];
-        }
-
-        foreach (LocalClaim claim in claims.Where(static c => c.IsProvisioned))
-        {
-            string? fault = claim switch
-            {
-                _ when claim.Node == server => Path.Exists(Path.Combine(layout.Volumes, claim.Volume)) ? null : "its folder is missing",
-                _ when silent.Contains(claim.Node) => "the node does not answer",
-                _ => await AddAsync(tar, claim, silent, stopping),
-            };
-            if (fault is not null)
-            {
-                leftOut.Add(VisibleText.Line($"the backup lacks files of {claim}: {fault}"));
-            }
-            else if (claim.Node != server)
-            {
-                fetched.Add(claim.Volume);
-            }
-        }
-
-        return leftOut;
-    }
-
-    public async Task<VolumeContent> LookAsync(LocalClaim claim, CancellationToken stopping)
+    public async Task<VolumeContent> ReadAsync(LocalClaim claim, Action<IEnumerable<TreeEntry>> read, CancellationToken stopping)
     {
         using CancellationTokenSource deadline = new(SilenceMax, time);
         using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
         using HttpResponseMessage answer = await SendAsync(HttpMethod.Get, claim, null, deadline.Token);
+        if (ContentOf(answer) == VolumeContent.Files)
+        {
+            using Download body = new(await answer.Content.ReadAsStreamAsync(deadline.Token), deadline, layout.DataDir);
+            await Task.Run(
+                () => read(IsTar(answer) ? VolumeArchive.Read(body, claim.Volume, isFromKubelet: true) : TreeArchive.Read(body)), stopping);
+        }
+
         return ContentOf(answer);
     }
 
+    public async Task<VolumeContent> LookAsync(LocalClaim claim, CancellationToken stopping) => (await AskAsync(claim, stopping)).Content;
+
     /// <summary>Sends a volume to its node, which refuses it if the volume has files there.</summary>
     /// <param name="folder">The local folder that holds the volume's folder.</param>
+    /// <returns>How the volume on the node differs from the local one; null if it does not.</returns>
     [SupportedOSPlatform("linux")]
-    public async Task FillAsync(LocalClaim claim, string folder, CancellationToken stopping)
+    public async Task<string?> FillAsync(LocalClaim claim, string folder, CancellationToken stopping)
     {
         await using FileStream spool = OpenSpool();
-        await using (TarWriter tar = new(spool, TarEntryFormat.Pax, leaveOpen: true))
+        bool isTar = (await AskAsync(claim, stopping)).IsTar;
+        if (isTar)
         {
-            new VolumeArchive(folder).Write(tar, claim.Volume);
+            await using TarWriter tar = new(spool, TarEntryFormat.Pax, leaveOpen: true);
+            if (new VolumeArchive(folder).Write(tar, claim.Volume).Count > 0)
+            {
+                throw new IOException($"the older program on {claim.Node} cannot take all its paths; upgrade that node");
+            }
+        }
+        else
+        {
+            TreeArchive.Write(spool, TreeWalker.Read(folder, claim.Volume), stopping);
         }
 
         spool.Position = 0;
         using CancellationTokenSource deadline = new(SilenceMax + TimeSpan.FromSeconds(spool.Length / SlowLineBytesPerSecond), time);
         using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
         using HttpResponseMessage answer = await SendAsync(HttpMethod.Put, claim, new StreamContent(spool), deadline.Token);
+        if (isTar)
+        {
+            return $"the older program on {claim.Node} keeps no hard links, holes, special files or extended attributes";
+        }
+
+        await answer.Content.LoadIntoBufferAsync(AnswerBytesMax, deadline.Token);
+        return await answer.Content.ReadAsStringAsync(deadline.Token) is { Length: > 0 } shortfall ? shortfall : null;
     }
+
+    private static bool IsTar(HttpResponseMessage answer) => !answer.Headers.Contains(TreeArchive.Header);
 
     private static VolumeContent ContentOf(HttpResponseMessage answer) => answer.StatusCode switch
     {
@@ -97,80 +90,12 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
         _ => VolumeContent.Files,
     };
 
-    private static IEnumerable<TarEntry> Entries(FileStream spool)
-    {
-        spool.Position = 0;
-        using TarReader reader = new(spool, leaveOpen: true);
-        while (reader.GetNextEntry() is { } entry)
-        {
-            yield return entry;
-        }
-    }
-
-    /// <summary>Downloads and checks a volume before it adds any of it, because a broken entry would spoil the whole backup.</summary>
-    /// <param name="silent">Gets the claim's node if that does not answer.</param>
-    /// <returns>Why files are missing; null if none is.</returns>
-    [SupportedOSPlatform("linux")]
-    private async Task<string?> AddAsync(TarWriter tar, LocalClaim claim, HashSet<string> silent, CancellationToken stopping)
-    {
-        await using FileStream spool = OpenSpool();
-        string[] others;
-        try
-        {
-            VolumeContent content = await DownloadAsync(claim, spool, stopping);
-            if (content != VolumeContent.Files)
-            {
-                return content == VolumeContent.Missing ? "its folder is missing" : null;
-            }
-
-            others = [.. Entries(spool).Where(entry => !VolumeArchive.IsOf(entry, claim.Volume)).Select(static entry => entry.Name)];
-        }
-        catch (OperationCanceledException) when (!stopping.IsCancellationRequested)
-        {
-            silent.Add(claim.Node);
-            return "the node does not answer";
-        }
-        catch (Exception e) when (e is InvalidDataException or FormatException || Polling.IsTransient(e, stopping))
-        {
-            return Polling.Reason(e);
-        }
-
-        if (others is not [var end] || !end.StartsWith(VolumeArchive.EndPrefix, StringComparison.Ordinal))
-        {
-            return "the node's archive is incomplete, or has entries outside the volume";
-        }
-
-        foreach (TarEntry entry in Entries(spool).Where(entry => entry.Name != end))
-        {
-            entry.Name = $"nodes/{claim.Node}/{entry.Name}";
-            tar.WriteEntry(entry);
-        }
-
-        return end == VolumeArchive.EndPrefix + "0" ? null : "its volume is a link, or has paths that are too deep or not named in UTF-8";
-    }
-
-    private async Task<VolumeContent> DownloadAsync(LocalClaim claim, FileStream spool, CancellationToken stopping)
+    private async Task<(VolumeContent Content, bool IsTar)> AskAsync(LocalClaim claim, CancellationToken stopping)
     {
         using CancellationTokenSource deadline = new(SilenceMax, time);
         using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
         using HttpResponseMessage answer = await SendAsync(HttpMethod.Get, claim, null, deadline.Token);
-        Stream body = await answer.Content.ReadAsStreamAsync(deadline.Token);
-
-        // The spool and its copy in the backup must leave room for the store.
-        long bytesMax = new DriveInfo(layout.DataDir).AvailableFreeSpace / 3;
-        byte[] buffer = new byte[64 << 10];
-        while (await body.ReadAsync(buffer, deadline.Token) is > 0 and int count)
-        {
-            if (spool.Position > bytesMax)
-            {
-                throw new IOException($"it is larger than a third of the free space in {layout.DataDir}");
-            }
-
-            await spool.WriteAsync(buffer.AsMemory(0, count), stopping);
-            deadline.CancelAfter(SilenceMax);
-        }
-
-        return ContentOf(answer);
+        return (ContentOf(answer), IsTar(answer));
     }
 
     /// <summary>Opens a file without a name, so that no crash leaves a volume's files behind.</summary>
@@ -188,6 +113,7 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
     {
         string path = $"/api/v1/nodes/{Uri.EscapeDataString(claim.Node)}/proxy/localVolumes/{Uri.EscapeDataString(claim.Volume)}";
         using HttpRequestMessage request = new(method, new Uri(path, UriKind.Relative)) { Content = body };
+        request.Headers.Add(TreeArchive.Header, TreeArchive.Version);
         HttpResponseMessage answer = await client.SendAsync(request, deadline);
         if (answer.IsSuccessStatusCode || answer.StatusCode == HttpStatusCode.Gone)
         {
@@ -199,6 +125,28 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
             throw new IOException(answer.StatusCode == HttpStatusCode.NotFound
                 ? $"node {claim.Node} is removed, or runs an older program"
                 : $"node {claim.Node} is unreachable or refuses (HTTP {(int)answer.StatusCode})");
+        }
+    }
+
+    /// <summary>The body of a node's answer, with a deadline for each read. It must leave room for the store.</summary>
+    private sealed class Download(Stream body, CancellationTokenSource deadline, string dataDir) : OneWayStream(FileAccess.Read)
+    {
+        private readonly byte[] _buffer = new byte[Extent.BytesMax];
+        private long _room = new DriveInfo(dataDir).AvailableFreeSpace / 3 * 2;
+
+        public override int Read(Span<byte> buffer)
+        {
+            deadline.CancelAfter(SilenceMax);
+            int count = body.ReadAsync(_buffer, 0, Math.Min(buffer.Length, _buffer.Length), deadline.Token).GetAwaiter().GetResult();
+            deadline.CancelAfter(Timeout.InfiniteTimeSpan); // A slow local disk is not the node's silence.
+            _room -= count;
+            if (_room < 0)
+            {
+                throw new IOException($"it is larger than two thirds of the free space in {dataDir}");
+            }
+
+            _buffer.AsSpan(0, count).CopyTo(buffer);
+            return count;
         }
     }
 }

@@ -21,7 +21,10 @@ internal sealed record VolumeRelocation(string Folder, bool MovesAll)
     /// <summary>The node that gets the volumes whose files are in the folder; null leaves each on its node.</summary>
     public string? Node { get; init; }
 
-    public bool MayMoveAny => MovesAll || (Directory.Exists(Folder) && Directory.EnumerateFileSystemEntries(Folder).Any());
+    /// <summary>The volumes that belong in the folder, but could not be restored. Another backup can fill them there.</summary>
+    public IReadOnlySet<string> Failed { get; init; } = new HashSet<string>();
+
+    public bool MayMoveAny => MovesAll || Failed.Count > 0 || (Directory.Exists(Folder) && Directory.EnumerateFileSystemEntries(Folder).Any());
 
     /// <summary>True if the local-path provisioner made the volume, and its folder still has the volume's name.</summary>
     public static bool IsLocalPath(KubeObject volume) =>
@@ -48,14 +51,15 @@ internal sealed record VolumeRelocation(string Folder, bool MovesAll)
 
         KubeObject volume = new(stored);
         string path = volume.Spec.Get("local").Text("path"), moved = Path.Combine(Folder, volume.Name);
-        if (!IsLocalPath(volume) || (path == moved && Node is null) || !(MovesAll || Directory.Exists(moved)))
+        bool isHere = Directory.Exists(moved) || Failed.Contains(volume.Name);
+        if (!IsLocalPath(volume) || (path == moved && Node is null) || !(MovesAll || isHere))
         {
             return null;
         }
 
         JsonObject json = volume.ToNode();
         json.ObjectOrNew("spec").ObjectOrNew("local")["path"] = moved;
-        if (Node is not null && Directory.Exists(moved))
+        if (Node is not null && isHere)
         {
             TieTo(Node, json.ObjectOrNew("spec"));
         }

@@ -65,7 +65,7 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
         {
             string backup = From.Has("backup") ? await DownloadAsync(draft.Backups, stopping)
                 : ClusterBackup.Choose(TenantSettings.LayoutIn(source).Backups, phrase, at!.Value);
-            ClusterBackup reader = new(draft, time) { ExtractsVolumes = false };
+            ClusterBackup reader = new(draft, time);
             BackupFacts facts = await reader.RestoreAsync(backup, phrase, at, new Dictionary<string, string>(),
                 (snapshot, changes) =>
                 {

@@ -21,6 +21,9 @@ internal sealed class SavedStates(NamedCluster cluster, TimeProvider time) : ISt
     public IEnumerable<string> Names =>
         ClusterBackup.List(Folder).Select(static f => Path.GetFileNameWithoutExtension(f.Name)).Where(ClusterCatalog.IsName).Reverse();
 
+    /// <summary>Is told every few seconds how far the volumes have come.</summary>
+    public Action<string>? Progress { get; init; }
+
     private ClusterLayout Layout => cluster.Layout;
 
     private string Folder => Path.Combine(Layout.DataDir, "states");
@@ -35,7 +38,7 @@ internal sealed class SavedStates(NamedCluster cluster, TimeProvider time) : ISt
         RefuseIfNotResettable();
         Directory.CreateDirectory(Folder);
         PrivateFile.SetMode(Folder, OwnerOnly); // a reset unpacks the store here
-        return new ClusterBackup(Layout, time).SaveAsync(file, etcdPort, withVolumes: true, stopping);
+        return new ClusterBackup(Layout, time) { Progress = Progress }.SaveAsync(file, etcdPort, withVolumes: true, stopping);
     }
 
     /// <summary>The file of a state.</summary>
@@ -68,14 +71,23 @@ internal sealed class SavedStates(NamedCluster cluster, TimeProvider time) : ISt
 
     /// <summary>Unpacks a state, which finds any damage. The cluster may run meanwhile.</summary>
     /// <param name="peerUrl">The peer URL of the cluster's store.</param>
-    public async Task StageAsync(string state, string nodeName, string peerUrl)
+    /// <param name="acceptsDamage">True does without the volumes that cannot be unpacked; false refuses them.</param>
+    public async Task StageAsync(string state, string nodeName, string peerUrl, bool acceptsDamage, TextWriter output)
     {
         BackupFacts facts = Check(state);
         FolderTree.Delete(Staged.DataDir);
         Directory.CreateDirectory(Staged.Volumes);
         PrivateFile.SetMode(Staged.Volumes, OwnerOnly);
         string snapshot = Path.Combine(Staged.DataDir, "store.db");
-        await ClusterBackup.ExtractAsync(FileOf(state), BackupPhrase.Ensure(Layout), snapshot, Staged.Volumes, static _ => true);
+        VolumeRestore volumes = new(Staged.Volumes, new VolumeProgress(time, Progress));
+        ClusterBackup.Extract(FileOf(state), BackupPhrase.Ensure(Layout), snapshot, volumes);
+        volumes.Report(output);
+        if (volumes.Faults.Count > 0 && !acceptsDamage)
+        {
+            FolderTree.Delete(Staged.DataDir);
+            throw new UpException($"nothing was changed, because the state \"{state}\" cannot bring back the volumes above",
+                $"choose another state; or add --{ClusterBackup.AcceptDamageFlag}, which loses all files of those volumes");
+        }
 
         // Each reset begins above all earlier revisions, so that the watches of running tools list again.
         string counter = Path.Combine(Folder, "revision");

@@ -23,7 +23,6 @@ internal static partial class FileCalls
     private const int CreateNew = 0x40 | 0x80; // O_CREAT | O_EXCL
     private const int WriteOnly = 1;
     private const int EmptyPath = 0x1000;
-    private const int FolderNameAt = 19; // offset of d_name in struct dirent64 (64-bit glibc and musl)
     private static readonly bool Arm = RuntimeInformation.ProcessArchitecture == Architecture.Arm64;
     private static readonly int FolderOnly = Arm ? 0x4000 : 0x10000;
     private static readonly int NoFollow = Arm ? 0x8000 : 0x20000;
@@ -54,7 +53,22 @@ internal static partial class FileCalls
     public static bool Rename(SafeFileHandle from, byte[] name, SafeFileHandle to, byte[] newName) =>
         RenameAt(from, name, to, newName) == 0;
 
-    public static bool MakeLink(string target, SafeFileHandle parent, byte[] name) => LinkAt(Name(target), parent, name) == 0;
+    public static bool MakeLink(string target, SafeFileHandle parent, byte[] name) => MakeLink(Name(target), parent, name);
+
+    public static bool MakeLink(byte[] target, SafeFileHandle parent, byte[] name) => LinkAt(target, parent, name) == 0;
+
+    /// <summary>Returns the NUL-terminated target of a symlink from <see cref="OpenName"/>.</summary>
+    public static byte[] TargetOf(SafeFileHandle link)
+    {
+        byte[] target = new byte[4097];
+        int length = (int)ReadLinkAt(link, [0], target, target.Length - 1);
+        if (length < 0)
+        {
+            throw Error("reading a link");
+        }
+
+        return target[..(length + 1)];
+    }
 
     /// <summary>Returns a symlink's target, or null if the name is missing or not a symlink.</summary>
     public static string? ReadLink(SafeFileHandle parent, byte[] name)
@@ -73,6 +87,26 @@ internal static partial class FileCalls
             : (0, 0, 0);
     }
 
+    public static FileStatus StatusOf(SafeFileHandle file)
+    {
+        const uint Basics = 0x7FF, BirthTime = 0x800, MountId = 0x1000;
+        byte[] statx = new byte[256];
+        if (Statx(file, [0], EmptyPath, Basics | BirthTime | MountId, statx) != 0)
+        {
+            throw Error("reading a file's status");
+        }
+
+        uint Word(int offset) => BitConverter.ToUInt32(statx, offset);
+        long Long(int offset) => BitConverter.ToInt64(statx, offset);
+        FileTime Time(int offset) => new(Long(offset), (int)Word(offset + 8));
+        uint Device(int offset) => (Word(offset) << 8) | (Word(offset + 4) & 0xFF) | (Word(offset + 4) >> 8 << 20); // as mknod takes it
+        (uint known, int mode) = (Word(0), BitConverter.ToUInt16(statx, 28));
+        FileMetadata metadata = new(
+            (FileType)(mode & 0xF000), mode & 0xFFF, User: Word(20), Group: Word(24), Accessed: Time(64), Modified: Time(112), Device(128));
+        FileIdentity identity = new(Inode: (ulong)Long(32), Device(136), Birth: (known & BirthTime) == 0 ? 0 : Time(80).GetHashCode());
+        return new(metadata, identity, Length: Long(40), Links: (int)Word(16), Mount: (known & MountId) == 0 ? 0 : (ulong)Long(144));
+    }
+
     /// <summary>The id of the user who owns the file.</summary>
     public static int UserOf(SafeFileHandle file)
     {
@@ -81,41 +115,7 @@ internal static partial class FileCalls
     }
 
     /// <summary>The NUL-terminated names in a directory, without <c>.</c> and <c>..</c>.</summary>
-    public static List<byte[]> List(SafeFileHandle folder)
-    {
-        List<byte[]> names = [];
-        int copy = OpenAtNumber(folder, Name("."), FolderOnly | CloseOnExec, 0); // A new descriptor has its own read position.
-        nint stream = copy < 0 ? 0 : FolderStream(copy);
-        if (stream == 0)
-        {
-            throw Error("reading a folder");
-        }
-
-        try
-        {
-            while (ReadFolder(stream) is var entry and not 0)
-            {
-                int length = 0;
-                while (Marshal.ReadByte(entry, FolderNameAt + length) != 0)
-                {
-                    length++;
-                }
-
-                byte[] name = new byte[length + 1];
-                Marshal.Copy(entry + FolderNameAt, name, 0, length);
-                if (name is not ([(byte)'.', 0] or [(byte)'.', (byte)'.', 0]))
-                {
-                    names.Add(name);
-                }
-            }
-        }
-        finally
-        {
-            _ = CloseFolder(stream);
-        }
-
-        return names;
-    }
+    public static List<byte[]> List(SafeFileHandle folder) => [.. FolderListing.Of(folder)];
 
     /// <param name="file">Any open handle, including an O_PATH one from <see cref="OpenName"/>.</param>
     /// <param name="user">The new owner; -1 keeps the current one.</param>
@@ -137,9 +137,6 @@ internal static partial class FileCalls
     [LibraryImport("libc", EntryPoint = "openat", SetLastError = true)]
     private static partial SafeFileHandle OpenAt(SafeFileHandle folder, byte[] name, int flags, int mode);
 
-    [LibraryImport("libc", EntryPoint = "openat", SetLastError = true)]
-    private static partial int OpenAtNumber(SafeFileHandle folder, byte[] name, int flags, int mode);
-
     [LibraryImport("libc", EntryPoint = "mkdirat", SetLastError = true)]
     private static partial int MakeFolderAt(SafeFileHandle folder, byte[] name, int mode);
 
@@ -157,13 +154,4 @@ internal static partial class FileCalls
 
     [LibraryImport("libc", EntryPoint = "fchownat", SetLastError = true)]
     private static partial int ChangeOwnerAt(SafeFileHandle folder, byte[] name, int user, int group, int flags);
-
-    [LibraryImport("libc", EntryPoint = "fdopendir", SetLastError = true)]
-    private static partial nint FolderStream(int folder);
-
-    [LibraryImport("libc", EntryPoint = "readdir")]
-    private static partial nint ReadFolder(nint stream);
-
-    [LibraryImport("libc", EntryPoint = "closedir")]
-    private static partial int CloseFolder(nint stream);
 }

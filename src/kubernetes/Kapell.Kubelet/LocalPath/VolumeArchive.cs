@@ -4,13 +4,14 @@ using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Unicode;
 using Kapell.Kubelet.Files;
+using Kapell.Kubelet.Trees;
 using Kapell.Storage;
 using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Kubelet.LocalPath;
 
 /// <summary>
-/// Archives and extracts the local-path volumes of a backup, with owners, modes and symbolic links. Pods change the files while they are
+/// A local-path volume as tar, for a server or kubelet of a release without <see cref="TreeArchive"/>. Pods change the files while they are
 /// read, so links are not followed and each size is read only once. Sockets, pipes and devices are skipped.
 /// </summary>
 /// <param name="root">The folder of all volumes.</param>
@@ -23,11 +24,6 @@ internal sealed class VolumeArchive(string root)
     private const string Prefix = "volumes/";
     private const int DepthMax = 256; // each level holds a file descriptor
     private const int TypeBits = 0xF000, Folder = 0x4000, Regular = 0x8000, Link = 0xA000; // S_IFMT and its values
-    private readonly List<(string Path, TarEntry Entry)> _links = [];
-
-    /// <summary>True if an entry from another machine is a file, folder or link within the given volume.</summary>
-    public static bool IsOf(TarEntry entry, string volume) => PlaceOf(entry).Volume == volume && !entry.Name.Split('/').Contains("..")
-        && entry.EntryType is TarEntryType.RegularFile or TarEntryType.Directory or TarEntryType.SymbolicLink;
 
     /// <param name="only">The name of one volume; null for all.</param>
     /// <returns>The paths whose files are left out: too deep, not named in UTF-8, or a volume that is a link.</returns>
@@ -43,57 +39,31 @@ internal sealed class VolumeArchive(string root)
         return leftOut;
     }
 
-    /// <summary>Splits an entry's path into the volume's name and the path within it. Both are empty for other entries.</summary>
-    public static (string Volume, string Within) PlaceOf(TarEntry entry) =>
-        entry.Name.Split('/', 3) is ["volumes", var volume, .. var rest] ? (volume, rest.FirstOrDefault("")) : ("", "");
-
-    /// <summary>Extracts one entry, unless its path is outside the volumes. Call <see cref="Complete"/> after the last entry.</summary>
-    public async Task ExtractAsync(TarEntry entry)
+    /// <summary>Reads the archive of one volume from another machine.</summary>
+    /// <param name="isFromKubelet">True if the archive must end with <see cref="EndPrefix"/>.</param>
+    public static IEnumerable<TreeEntry> Read(Stream source, string volume, bool isFromKubelet)
     {
-        string path = entry.Name.StartsWith(Prefix, StringComparison.Ordinal) ? Path.GetFullPath(entry.Name[Prefix.Length..], root) : "";
-        if (!path.StartsWith(root + Path.DirectorySeparatorChar, StringComparison.Ordinal))
+        PaxReader tar = new(source);
+        if (tar.Next()?.Path != Prefix + volume)
         {
-            return;
+            throw new InvalidDataException("the archive does not begin with the volume");
         }
 
-        path = Path.TrimEndingDirectorySeparator(path);
-        Directory.CreateDirectory(Path.GetDirectoryName(path)!); // a path below the root has a parent
-        switch (entry.EntryType)
+        foreach (TreeEntry entry in TarTree.Read(tar))
         {
-            case TarEntryType.SymbolicLink:
-                _links.Add((path, entry));
-                return;
-            case TarEntryType.Directory:
-                Directory.CreateDirectory(path);
-                break;
-            default:
-                await entry.ExtractToFileAsync(path, overwrite: true);
-                break;
+            yield return entry;
         }
 
-        SetOwner(path, entry);
-        File.SetUnixFileMode(path, entry.Mode); // after the owner, whose change clears the setuid and setgid bits
-    }
-
-    /// <summary>Creates the symbolic links. Creating them last ensures that no file is extracted through a link.</summary>
-    public void Complete()
-    {
-        foreach ((string path, TarEntry entry) in _links)
+        string? end = tar.Current?.Path;
+        if (isFromKubelet ? end?.StartsWith(EndPrefix, StringComparison.Ordinal) != true : end is not null)
         {
-            if (new FileInfo(path).LinkTarget != entry.LinkName) // an interrupted restore may have created it
-            {
-                File.CreateSymbolicLink(path, entry.LinkName);
-            }
-
-            SetOwner(path, entry);
+            throw new InvalidDataException("the archive is incomplete, or has entries outside the volume");
         }
-    }
 
-    private static void SetOwner(string path, TarEntry entry)
-    {
-        using SafeFileHandle parent = FileCalls.OpenFolder(Path.GetDirectoryName(path)!); // a path below the root has a parent
-        using SafeFileHandle file = FileCalls.OpenName(parent, FileCalls.Name(Path.GetFileName(path)));
-        FileCalls.ChangeOwner(file, entry.Uid, entry.Gid);
+        if (isFromKubelet && end != EndPrefix + "0")
+        {
+            yield return new Omission("its volume is a link, or has paths that are too deep or not named in UTF-8; upgrade its node");
+        }
     }
 
     private static void WriteFolder(TarWriter tar, SafeFileHandle folder, string prefix, int depth, List<string> leftOut, string? only)

@@ -1,7 +1,8 @@
+using System.Collections.Concurrent;
 using System.Formats.Tar;
 using System.Runtime.Versioning;
 using Kapell.Kubelet.LocalPath;
-using Kapell.Storage;
+using Kapell.Kubelet.Trees;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 
@@ -15,8 +16,11 @@ namespace Kapell.Kubelet.Server;
 [SupportedOSPlatform("linux")]
 internal sealed class VolumeEndpoint(string root)
 {
+    private static readonly ConcurrentDictionary<string, bool> Receiving = new(StringComparer.Ordinal); // the staging folders in use
+
     /// <summary>
-    /// GET returns a tar archive; 204 if the volume is empty, and 410 if its folder is missing. PUT fills a volume that has no files.
+    /// GET returns an archive; 204 if the volume is empty, and 410 if its folder is missing. PUT fills a volume that has no files. The
+    /// archive is a <see cref="TreeArchive"/> if the request has that format's header, and tar otherwise.
     /// </summary>
     public async Task ServeAsync(HttpContext context, string volume)
     {
@@ -28,12 +32,18 @@ internal sealed class VolumeEndpoint(string root)
 
         string folder = Path.Combine(root, volume);
         bool hasFiles = Directory.Exists(folder) && Directory.EnumerateFileSystemEntries(folder).Any();
+        bool isTar = context.Request.Headers[TreeArchive.Header].FirstOrDefault() != TreeArchive.Version;
+        if (!isTar)
+        {
+            context.Response.Headers[TreeArchive.Header] = TreeArchive.Version;
+        }
+
+        context.Features.GetRequiredFeature<IHttpBodyControlFeature>().AllowSynchronousIO = true;
         switch (context.Request.Method, hasFiles)
         {
             case ("GET", true):
-                context.Features.GetRequiredFeature<IHttpBodyControlFeature>().AllowSynchronousIO = true;
-                context.Response.ContentType = "application/x-tar";
-                await Task.Run(() => Send(context, volume), context.RequestAborted);
+                context.Response.ContentType = isTar ? "application/x-tar" : "application/octet-stream";
+                await Task.Run(() => Send(context, volume, isTar), context.RequestAborted);
                 break;
             case ("GET", false):
                 context.Response.StatusCode = Directory.Exists(folder) ? 204 : 410;
@@ -42,7 +52,7 @@ internal sealed class VolumeEndpoint(string root)
                 await KubeletServer.TextAsync(context, 409, "the volume has files, and none is overwritten");
                 break;
             case ("PUT", false):
-                await ReceiveAsync(context, volume);
+                await ReceiveAsync(context, volume, isTar);
                 break;
             default:
                 await KubeletServer.TextAsync(context, 405, "use GET or PUT");
@@ -50,12 +60,18 @@ internal sealed class VolumeEndpoint(string root)
         }
     }
 
-    private void Send(HttpContext context, string volume)
+    private void Send(HttpContext context, string volume, bool isTar)
     {
-        using TarWriter tar = new(context.Response.Body, TarEntryFormat.Pax, leaveOpen: true);
         try
         {
+            if (!isTar)
+            {
+                TreeArchive.Write(context.Response.Body, TreeWalker.Read(root, volume), context.RequestAborted);
+                return;
+            }
+
             // The last entry tells the reader that the archive is complete, and how many paths it lacks.
+            using TarWriter tar = new(context.Response.Body, TarEntryFormat.Pax, leaveOpen: true);
             int leftOut = new VolumeArchive(root).Write(tar, volume).Count;
             tar.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, $"{VolumeArchive.EndPrefix}{leftOut}"));
         }
@@ -66,37 +82,35 @@ internal sealed class VolumeEndpoint(string root)
         }
     }
 
-    /// <summary>Extracts beside the volume and renames, so that the volume appears whole or not at all.</summary>
-    private async Task ReceiveAsync(HttpContext context, string volume)
+    /// <summary>Builds the volume, and answers with its <see cref="TreeBuilder.Shortfall"/>.</summary>
+    private async Task ReceiveAsync(HttpContext context, string volume, bool isTar)
     {
         string staging = Path.Combine(root, ".receiving-" + volume);
-        string folder = Path.Combine(root, volume);
-        FolderTree.Delete(staging); // left by a crash
+        if (!Receiving.TryAdd(staging, true))
+        {
+            await KubeletServer.TextAsync(context, 409, "another request is filling the volume");
+            return;
+        }
+
+        string? shortfall;
         try
         {
-            VolumeArchive archive = new(staging);
-            await using TarReader tar = new(context.Request.Body, leaveOpen: true);
-            while (await tar.GetNextEntryAsync(copyData: false, context.RequestAborted) is { } entry)
-            {
-                if (!VolumeArchive.IsOf(entry, volume))
-                {
-                    throw new InvalidDataException("the archive has an entry that is no file, folder or link of this volume");
-                }
-
-                await archive.ExtractAsync(entry);
-            }
-
-            archive.Complete();
-            if (Directory.Exists(folder))
-            {
-                Directory.Delete(folder); // fails unless it is empty
-            }
-
-            DurableFile.Rename(Path.Combine(staging, volume), folder);
+            shortfall = await Task.Run(Build, context.RequestAborted);
         }
         finally
         {
-            FolderTree.Delete(staging);
+            Receiving.TryRemove(staging, out _);
+        }
+
+        await context.Response.WriteAsync(shortfall ?? "", context.RequestAborted);
+
+        string? Build()
+        {
+            Stream body = context.Request.Body;
+            using TreeBuilder builder = new(staging);
+            builder.Build(isTar ? VolumeArchive.Read(body, volume, isFromKubelet: false) : TreeArchive.Read(body));
+            builder.Commit(Path.Combine(root, volume));
+            return builder.Shortfall.Summary;
         }
     }
 }

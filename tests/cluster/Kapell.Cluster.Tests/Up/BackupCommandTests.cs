@@ -134,6 +134,22 @@ public sealed class BackupCommandTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_damaged_volume_fails_verify_and_only_its_own_claim()
+    {
+        await ClaimAsync("a", "Delete", "a row");
+        await ClaimAsync("b", "Delete", "a row");
+        await RunAsync(0, "backup", "save");
+        byte[] backup = await File.ReadAllBytesAsync(Backup, None);
+        backup[^1] ^= 1;
+        await File.WriteAllBytesAsync(Backup, backup, None);
+        Storage.FolderTree.Delete(_layout.Volumes);
+
+        Assert.Matches("(?s)with the files of the claim shop/a.*pvc-b cannot be restored", await RunAsync(1, "backup", "verify"));
+        Assert.Contains("persistentvolumeclaims/b was not restored", await RunAsync(1, "restore", Backup, "--only", "shop"));
+        Assert.Equal([Path.Combine(_layout.Volumes, "pvc-a")], Directory.GetFileSystemEntries(_layout.Volumes));
+    }
+
+    [Fact]
     public async Task A_stateful_set_is_not_restored_without_its_claim()
     {
         await ClaimAsync("data-db-0", "Retain", "a row");

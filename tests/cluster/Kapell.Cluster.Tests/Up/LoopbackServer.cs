@@ -81,12 +81,13 @@ internal sealed class LoopbackServer : IAsyncDisposable
         _folder.Dispose();
     }
 
-    private async Task StopAsync()
+    public async Task StopAsync()
     {
         if (_host is not null)
         {
             Client?.Dispose();
             await _host.DisposeAsync();
+            _host = null;
         }
     }
 }

@@ -4,6 +4,8 @@ using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Kubelet.LocalPath;
+using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Storage;
@@ -32,6 +34,7 @@ public sealed class NodeVolumesTests
         byte[] rows = new byte[5 << 20]; // more than the API server accepts for an object
         rows[^1] = 1;
         await File.WriteAllBytesAsync(file, rows, None);
+        await TestProcess.RunAsync("ln", file, file + "\nagain");
 
         // Another server's folder has the cluster's keys, but none of its volumes.
         using TestFolder folder = new();
@@ -44,7 +47,9 @@ public sealed class NodeVolumesTests
             saved.LeftOut);
 
         NodeVolumes nodes = new(client, other, TimeProvider.System);
-        using BackupVolumes files = new(other.Volumes, backup, BackupPhrase.Ensure(layout), new HashSet<string> { claim.Volume });
+        using StringWriter warnings = new();
+        using BackupVolumes files = new(other.Volumes, backup, BackupPhrase.Ensure(layout), claim.Volume.Equals,
+            new VolumeProgress(TimeProvider.System, null), warnings);
         Assert.Equal(VolumeContent.Files, await nodes.LookAsync(claim, None));
         FolderTree.Delete(layout.Volumes);
         Assert.Equal(VolumeContent.Missing, await nodes.LookAsync(claim, None));
@@ -53,7 +58,14 @@ public sealed class NodeVolumesTests
 
         await File.WriteAllTextAsync(file, "newer", None);
         await Assert.ThrowsAnyAsync<Exception>(() => files.SendAsync(claim, nodes, None));
-        Assert.Equal("newer", await File.ReadAllTextAsync(file, None));
+        Assert.Equal("newer", await File.ReadAllTextAsync(file + "\nagain", None));
+        Assert.Empty(warnings.ToString());
+
+        // A server of an earlier release asks without the header, and gets tar.
+        Uri route = new("/api/v1/nodes/one/proxy/localVolumes/pvc-one", UriKind.Relative);
+        using HttpResponseMessage tar = await client.SendAsync(new HttpRequestMessage(HttpMethod.Get, route), None);
+        using MemoryStream sent = new(await tar.Content.ReadAsByteArrayAsync(None));
+        Assert.Equal(2, VolumeArchive.Read(sent, claim.Volume, isFromKubelet: true).OfType<FileEntry>().Count());
 
         // A deleted claim returns to its node. The cluster plays the backup, and an empty one is where the claim is missing.
         FolderTree.Delete(layout.Volumes);

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Formats.Tar;
 using System.Net.Sockets;
 using Kapell.Kubelet.LocalPath;
+using Kapell.Kubelet.Trees;
 using Kapell.Storage;
 using Microsoft.Win32.SafeHandles;
 using Xunit;
@@ -15,7 +16,7 @@ public sealed class VolumeArchiveTests : IDisposable
     public void Dispose() => Shell("rm -rf ./*; rmdir \"$PWD\""); // .NET cannot delete a file whose name is not UTF-8
 
     [Fact]
-    public async Task A_database_folder_comes_back_with_owners_modes_and_links()
+    public void A_database_folder_comes_back_with_owners_modes_and_links()
     {
         Shell("""
             mkdir -p from/pvc/pg/empty; cd from/pvc; echo 15 >pg/PG_VERSION; ln -s /etc pg/outside; ln -s PG_VERSION pg/version
@@ -31,20 +32,41 @@ public sealed class VolumeArchiveTests : IDisposable
         using (TarWriter writer = new(archive, TarEntryFormat.Pax, leaveOpen: true))
         {
             Assert.Equal(["volumes/pvc/caf\uFFFD"], new VolumeArchive(Path.Combine(_folder.FullName, "from")).Write(writer));
-            writer.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, "volumes/../escaped"));
         }
 
         archive.Position = 0;
-        VolumeArchive restored = new(Path.Combine(_folder.FullName, "to"));
-        using TarReader reader = new(archive);
-        while (await reader.GetNextEntryAsync(cancellationToken: TestContext.Current.CancellationToken) is { } entry)
+        using (TreeBuilder restored = new(Path.Combine(_folder.FullName, "to/staging")))
         {
-            await restored.ExtractAsync(entry);
+            restored.Build(VolumeArchive.Read(archive, "pvc", isFromKubelet: false));
+            restored.Commit(Path.Combine(_folder.FullName, "to/pvc"));
         }
 
-        restored.Complete();
         Assert.Equal(before, Shell("cd to; " + Listing));
         Assert.Equal("15\nfrom\nto\n", Shell("cat to/pvc/pg/version; ls"));
+    }
+
+    [Theory]
+    [InlineData("volumes/../escaped")]
+    [InlineData("volumes/pvc/../../escaped")]
+    [InlineData("volumes/pvc/link/escaped")]
+    [InlineData("volumes/other")]
+    public void An_entry_outside_the_volume_is_refused(string path)
+    {
+        using MemoryStream archive = new();
+        using (TarWriter writer = new(archive, TarEntryFormat.Pax, leaveOpen: true))
+        {
+            writer.WriteEntry(new PaxTarEntry(TarEntryType.Directory, "volumes/pvc"));
+            writer.WriteEntry(new PaxTarEntry(TarEntryType.SymbolicLink, "volumes/pvc/link") { LinkName = _folder.FullName });
+            writer.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, path));
+        }
+
+        archive.Position = 0;
+        using (TreeBuilder restored = new(Path.Combine(_folder.FullName, "staging")))
+        {
+            Assert.Throws<InvalidDataException>(() => restored.Build(VolumeArchive.Read(archive, "pvc", isFromKubelet: false)));
+        }
+
+        Assert.Empty(_folder.GetFileSystemInfos());
     }
 
     [Theory]

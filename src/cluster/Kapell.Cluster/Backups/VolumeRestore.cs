@@ -1,0 +1,185 @@
+using System.Runtime.Versioning;
+using System.Text;
+using Kapell.Base;
+using Kapell.Kubelet.Trees;
+using Kapell.Storage;
+
+namespace Kapell.Cluster.Backups;
+
+/// <summary>Unpacks the volumes of a backup. Each appears whole or not at all, and one that fails costs only itself.</summary>
+/// <param name="folder">The folder that gets a folder for each wanted volume. The caller ensures that no other restore uses it.</param>
+internal sealed class VolumeRestore(string folder, VolumeProgress progress, CancellationToken stopping = default)
+{
+    /// <summary>The name of the folder in which a volume is built, beside the volumes.</summary>
+    public const string Staging = ".restoring";
+
+    private const string Replaced = ".replaced-";
+    private readonly HashSet<string> _unpacked = [];
+    private bool _mayHideVolumes;
+
+    public Func<string, bool> IsWanted { get; init; } = static _ => true;
+
+    /// <summary>False unpacks only the volumes of the backup's server.</summary>
+    public bool WithOtherNodes { get; init; } = true;
+
+    /// <summary>True builds each volume and deletes it again. Its data are authenticated but become holes, which need no space.</summary>
+    public bool IsTrial { get; init; }
+
+    /// <summary>The names of all volumes of which the backup holds files, wanted or not.</summary>
+    public HashSet<string> Found { get; } = [];
+
+    /// <summary>A line for each wanted volume that is not restored, and for damage that hides volumes.</summary>
+    public List<string> Faults { get; } = [];
+
+    /// <summary>The volumes that <see cref="Faults"/> names.</summary>
+    public HashSet<string> Failed { get; } = [];
+
+    /// <summary>A line for each volume that is restored with a difference, or whose former files were moved away.</summary>
+    public List<string> Warnings { get; } = [];
+
+    /// <summary>True for the folders that restores keep beside the volumes, on a server or a kubelet.</summary>
+    public static bool IsWorkFolder(string name) => name == Staging || name.StartsWith(Replaced, StringComparison.Ordinal)
+        || name.StartsWith(".receiving-", StringComparison.Ordinal);
+
+    /// <summary>True if the backup holds files of a volume, or has damage that may hide them.</summary>
+    public bool MayHold(string volume) => _mayHideVolumes || Found.Contains(volume);
+
+    public void Report(TextWriter output)
+    {
+        Warnings.ForEach(output.WriteLine);
+        Faults.ForEach(output.WriteLine);
+    }
+
+    public void Read(VolumeSections sections)
+    {
+        try
+        {
+            foreach (VolumeSection row in sections.ReadTable())
+            {
+                if (row.HasFiles)
+                {
+                    Found.Add(row.Volume);
+                }
+
+                if (row.Offset > 0)
+                {
+                    Unpack(row.Volume, row.Node is not null, sections.Read(row));
+                }
+                else if (row.HasFailed && IsWanted(row.Volume))
+                {
+                    Fail(row.Volume, "it could not be saved");
+                }
+            }
+        }
+        catch (Exception e) when (TreeArchive.IsFault(e))
+        {
+            Faults.Add($"the table of volumes cannot be read: {e.Message}");
+            _mayHideVolumes = true;
+        }
+    }
+
+    /// <summary>Reads the rest of a backup in format 1. That is one compressed stream, so damage also costs the later volumes.</summary>
+    public void Read(PaxReader tar)
+    {
+        try
+        {
+            tar.Next();
+            while (tar.Current is { } root)
+            {
+                string[] path = Encoding.UTF8.GetString(Encoding.Latin1.GetBytes(root.Path)).Split('/');
+                bool isVolume = path is ["volumes", _] or ["nodes", _, "volumes", _] && !IsWorkFolder(path[^1]);
+                long first = tar.Count;
+                if (isVolume)
+                {
+                    Unpack(path[^1], path[0] == "nodes", TarTree.Read(tar));
+                }
+
+                while (tar.Count == first || TarTree.IsBelow(tar.Current, root.Path))
+                {
+                    tar.Next();
+                }
+
+                if (isVolume && tar.Count > first + 1)
+                {
+                    Found.Add(path[^1]);
+                }
+            }
+        }
+        catch (Exception e) when (TreeArchive.IsFault(e))
+        {
+            Faults.Add($"no further volume can be read: {e.Message}");
+            _mayHideVolumes = true;
+        }
+    }
+
+    private void Unpack(string volume, bool isOfOtherNode, IEnumerable<TreeEntry> entries)
+    {
+        // Format 1 may hold the server's stale copy after the volume of another node.
+        if ((isOfOtherNode && !WithOtherNodes) || !IsWanted(volume) || !_unpacked.Add(volume))
+        {
+            return;
+        }
+
+        entries = progress.Follow($"{(IsTrial ? "verifying" : "restoring")} the volume {volume}", entries, stopping);
+        try
+        {
+            if (Platform.IsLinux)
+            {
+                Build(volume, IsTrial ? entries.Select(WithoutData) : entries);
+            }
+            else
+            {
+                TreeArchive.Write(Stream.Null, entries, stopping); // Other systems can only verify, by reading.
+            }
+        }
+        catch (Exception e) when (TreeArchive.IsFault(e))
+        {
+            Fail(volume, e.Message);
+        }
+    }
+
+    [SupportedOSPlatform("linux")]
+    private void Build(string volume, IEnumerable<TreeEntry> entries)
+    {
+        if (!TreeEntry.IsName(Encoding.UTF8.GetBytes(volume + "\0")))
+        {
+            throw new InvalidDataException("its name leads out of the folder of volumes");
+        }
+
+        using TreeBuilder builder = new(Path.Combine(folder, Staging));
+        builder.Build(entries);
+        if (builder.Shortfall.Summary is { } reason)
+        {
+            Warnings.Add(VisibleText.Line($"warning: the volume {volume} differs from its original: {reason}"));
+        }
+
+        if (!IsTrial)
+        {
+            MoveAway(volume);
+            builder.Commit(Path.Combine(folder, volume));
+        }
+    }
+
+    /// <summary>Keeps the files that a volume has already, because they may be newer than the backup.</summary>
+    private void MoveAway(string volume)
+    {
+        DirectoryInfo present = new(Path.Combine(folder, volume));
+        bool isEmptyFolder = present is { Exists: true, LinkTarget: null } && !present.EnumerateFileSystemInfos().Any();
+        if (Path.Exists(present.FullName) && !isEmptyFolder)
+        {
+            string kept = Path.Combine(folder, $"{Replaced}{Guid.NewGuid().ToString()[..8]}-{volume}");
+            DurableFile.Rename(present.FullName, kept);
+            Warnings.Add(VisibleText.Line($"warning: the volume {volume} had files; they are in {kept} until you delete that folder"));
+        }
+    }
+
+    private static TreeEntry WithoutData(TreeEntry entry) => entry is FileEntry file
+        ? file with { Content = file.Content.Select(static extent => new Extent(extent.Offset + extent.Data.Length, default)).TakeLast(1) }
+        : entry;
+
+    private void Fail(string volume, string reason)
+    {
+        Failed.Add(volume);
+        Faults.Add(VisibleText.Line($"the volume {volume} cannot be restored: {reason}"));
+    }
+}

@@ -1,0 +1,122 @@
+using System.IO.Compression;
+using Kapell.Kubelet.Trees;
+using Kapell.Storage.Backups;
+
+namespace Kapell.Cluster.Backups;
+
+/// <summary>A row of a backup's table of volumes.</summary>
+/// <param name="Node">The node that had the volume; null for the backup's server.</param>
+internal sealed record VolumeSection(string Volume, string? Node)
+{
+    /// <summary>The section's position in the file; 0 if the backup has none.</summary>
+    public long Offset { get; init; }
+
+    public bool HasFiles { get; init; }
+
+    /// <summary>True if the server had the volume, but could not save it.</summary>
+    public bool HasFailed { get; init; }
+}
+
+/// <summary>
+/// The volumes of a backup in format 2: a table, then a gzip'd <see cref="TreeArchive"/> for each volume. Each is a
+/// <see cref="SealedFile"/> of its own, so damage ends with its section. A section's key depends on the backup and the offset, so sections
+/// cannot be swapped.
+/// </summary>
+internal sealed class VolumeSections
+{
+    private readonly Stream _file;
+    private readonly string _secret;
+    private readonly long _tableOffset;
+
+    /// <param name="file">A backup, positioned after its first section.</param>
+    public VolumeSections(Stream file, string phrase)
+    {
+        (_file, _tableOffset) = (file, file.Position);
+        byte[] header = new byte[SealedFile.HeaderBytes];
+        file.Position = 0;
+        file.ReadExactly(header);
+        _secret = $"{phrase} {SealedFile.IdOf(header)}";
+    }
+
+    /// <summary>Writes the table, before the volumes and again after them. Its length depends only on the names.</summary>
+    public void WriteTable(IReadOnlyList<VolumeSection> table)
+    {
+        using BinaryWriter writer = new(SealedFile.Write(_file, SeekTo(_tableOffset)));
+        writer.Write(table.Count);
+        foreach (VolumeSection row in table)
+        {
+            writer.Write(row.Volume);
+            writer.Write(row.Node ?? "");
+            writer.Write(row.Offset);
+            writer.Write(row.HasFiles);
+            writer.Write(row.HasFailed);
+        }
+    }
+
+    /// <exception cref="InvalidDataException">The table is damaged.</exception>
+    public List<VolumeSection> ReadTable()
+    {
+        using BinaryReader reader = new(Open(_tableOffset));
+        List<VolumeSection> table = [];
+        for (int count = reader.ReadInt32(); table.Count < count;)
+        {
+            (string volume, string node) = (reader.ReadString(), reader.ReadString());
+            table.Add(new VolumeSection(volume, node.Length > 0 ? node : null)
+            {
+                Offset = reader.ReadInt64(),
+                HasFiles = reader.ReadBoolean(),
+                HasFailed = reader.ReadBoolean(),
+            });
+        }
+
+        return table;
+    }
+
+    /// <summary>Appends a volume and returns its offset. A failure leaves the file as it was.</summary>
+    public long Append(IEnumerable<TreeEntry> entries, CancellationToken stopping)
+    {
+        long offset = _file.Length;
+        try
+        {
+            using GZipStream packed = new(SealedFile.Write(_file, SeekTo(offset)), CompressionLevel.Fastest);
+            TreeArchive.Write(packed, entries, stopping);
+            return offset;
+        }
+        catch
+        {
+            _file.SetLength(offset);
+            throw;
+        }
+    }
+
+    public IEnumerable<TreeEntry> Read(VolumeSection section)
+    {
+        using GZipStream unpacked = new(Open(section.Offset), CompressionMode.Decompress);
+        foreach (TreeEntry entry in TreeArchive.Read(unpacked))
+        {
+            yield return entry;
+        }
+    }
+
+    private Stream Open(long offset)
+    {
+        try
+        {
+            Stream plain = SealedFile.Read(_file, SeekTo(offset));
+            _ = plain.Read([]); // authenticates the first chunk
+            return plain;
+        }
+        catch (InvalidDataException e)
+        {
+            // The first section has proved the phrase, which the reader's own message doubts.
+            throw new InvalidDataException("its part of the backup is damaged or cut off", e);
+        }
+    }
+
+    /// <returns>The secret of the section at this offset.</returns>
+    private string SeekTo(long offset)
+    {
+        _file.Position = offset;
+        return $"{_secret} {offset}";
+    }
+}

@@ -1,0 +1,60 @@
+using System.Runtime.InteropServices;
+using System.Runtime.Versioning;
+using Microsoft.Win32.SafeHandles;
+
+namespace Kapell.Kubelet.Trees;
+
+/// <summary>The system calls that only the copy of a tree needs. Each returns a negative number on failure.</summary>
+[SupportedOSPlatform("linux")]
+internal static partial class TreeCalls
+{
+    public const int NoMoreData = 6; // ENXIO
+    public const int LinkCountFull = 31; // EMLINK
+    public const int NoAttribute = 61; // ENODATA
+    public const int Unsupported = 95; // EOPNOTSUPP
+    public const int SeekData = 3, SeekHole = 4;
+    public const int NoFollow = 0x100; // AT_SYMLINK_NOFOLLOW
+
+    [LibraryImport("libc", EntryPoint = "lseek", SetLastError = true)]
+    public static partial long Seek(SafeFileHandle file, long offset, int whence);
+
+    [LibraryImport("libc", EntryPoint = "pread", SetLastError = true)]
+    public static partial nint Read(SafeFileHandle file, byte[] buffer, nint count, long offset);
+
+    [LibraryImport("libc", EntryPoint = "pwrite", SetLastError = true)]
+    public static partial nint Write(SafeFileHandle file, ReadOnlySpan<byte> data, nint count, long offset);
+
+    [LibraryImport("libc", EntryPoint = "ftruncate", SetLastError = true)]
+    public static partial int SetLength(SafeFileHandle file, long length);
+
+    [LibraryImport("libc", EntryPoint = "listxattr", SetLastError = true)]
+    public static partial nint ListAttributes(byte[] path, byte[] names, nint size);
+
+    [LibraryImport("libc", EntryPoint = "getxattr", SetLastError = true)]
+    public static partial nint GetAttribute(byte[] path, byte[] name, byte[] value, nint size);
+
+    [LibraryImport("libc", EntryPoint = "lsetxattr", SetLastError = true)]
+    public static partial int SetAttribute(byte[] path, byte[] name, byte[] value, nint size, int flags);
+
+    [LibraryImport("libc", EntryPoint = "linkat", SetLastError = true)]
+    public static partial int MakeHardLink(SafeFileHandle from, byte[] name, SafeFileHandle to, byte[] newName, int flags);
+
+    /// <remarks>glibc exports no mknodat before 2.33.</remarks>
+    public static long MakeNode(SafeFileHandle folder, byte[] name, int mode, long device) =>
+        Call(RuntimeInformation.ProcessArchitecture == Architecture.Arm64 ? 33 : 259, folder, name, mode, device);
+
+    [LibraryImport("libc", EntryPoint = "fchownat", SetLastError = true)]
+    public static partial int SetOwner(SafeFileHandle folder, byte[] name, uint user, uint group, int flags);
+
+    [LibraryImport("libc", EntryPoint = "fchmodat", SetLastError = true)]
+    public static partial int SetMode(SafeFileHandle folder, byte[] name, int mode, int flags);
+
+    [LibraryImport("libc", EntryPoint = "utimensat", SetLastError = true)]
+    public static partial int SetTimes(SafeFileHandle folder, byte[] name, ReadOnlySpan<long> times, int flags);
+
+    [LibraryImport("libc", EntryPoint = "syncfs", SetLastError = true)]
+    public static partial int SyncFileSystem(SafeFileHandle file);
+
+    [LibraryImport("libc", EntryPoint = "syscall", SetLastError = true)]
+    private static partial long Call(long number, SafeFileHandle folder, byte[] name, long mode, long device);
+}
