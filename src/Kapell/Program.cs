@@ -145,6 +145,8 @@ internal static class Program
             case "upgrade":
                 return Platform.IsLinux ? await UpgradeCommand.RunAsync(args, MachineClock.Current, output, CancellationToken.None)
                     : throw new UpException("rolling upgrades need Linux", "kapell down, and kapell up with the new program");
+            case UpgradeCheckCommand.Name:
+                return await UpgradeCheckCommand.RunAsync(args, MachineClock.Current, output, CancellationToken.None);
             case "upgrade-guard" when Platform.IsLinux:
                 return await UpgradeGuard.RunAsync(args, MachineClock.Current, output);
             case "status":

@@ -5,7 +5,6 @@ using System.Runtime.Versioning;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
 using Kapell.Lifecycle;
-using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
@@ -25,8 +24,9 @@ internal static partial class ProgramExchange
         string[] command = File.ReadAllText("/proc/self/cmdline").TrimEnd('\0').Split('\0');
         try
         {
-            DurableFile.Copy("/proc/self/exe", FormerOf(installed));
-            DurableFile.Copy(new ProgramFolder(layout, TimeProvider.System).PathOf(next.Digest), program);
+            string like = File.Exists(installed) ? installed : "/proc/self/exe";
+            ProgramTrial.Copy("/proc/self/exe", FormerOf(installed), like);
+            ProgramTrial.Copy(new ProgramFolder(layout, TimeProvider.System).PathOf(next.Digest), program, like);
             StartGuard(layout, installed, next.OrderId, command);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

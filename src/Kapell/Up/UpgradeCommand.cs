@@ -22,6 +22,8 @@ internal static class UpgradeCommand
                 "running.\n" +
                 "A machine on which it does not become ready rolls back, and the upgrade stops there. Run it on a server.");
         DataDirFlag dataDir = new(flags, "The server's folder.");
+        FlagValue<bool> accepts = flags.Bool(UpgradeCheckCommand.AcceptFlag, false,
+            "Upgrade although the new program names stored objects that would stop working, or fails to check them.");
         flags.Examples.Add("kapell upgrade /tmp/kapell-new");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -43,7 +45,7 @@ internal static class UpgradeCommand
         }
 
         string file = Path.GetFullPath(flags.Arguments[0]);
-        output.WriteLine($"{await VersionAsync(file, stopping)} takes the place of kapell {BuildFacts.Version}");
+        await TryAsync(file, layout, accepts.Value, output, stopping);
         string digest = await new ProgramFolder(layout, time).AddAsync(file, stopping);
         await RunningServer.Runner(layout, facts, time, output).RunAsync(new ClusterUpgrade(digest), stopping);
         return 0;
@@ -51,8 +53,10 @@ internal static class UpgradeCommand
 
     /// <summary>
     /// Runs the new program's <c>version</c> from an empty folder, which proves that it is self-contained and runs on this machine.
+    /// Then has it check the stored objects.
     /// </summary>
-    private static async Task<string> VersionAsync(string file, CancellationToken stopping)
+    private static async Task TryAsync(string file, ClusterLayout layout, bool acceptsBreakage, TextWriter output,
+        CancellationToken stopping)
     {
         if (!File.Exists(file))
         {
@@ -66,10 +70,16 @@ internal static class UpgradeCommand
             UnsyncedFile.Copy(file, alone);
             PrivateFile.SetMode(alone, UnixFileMode.UserRead | UnixFileMode.UserExecute);
             ProcessResult said = await HostProcess.RunAsync(alone, ["version"], stopping);
-            return said.ExitCode == 0 && said.Output.StartsWith("kapell ", StringComparison.Ordinal) ? said.Output.Trim()
-                : throw new UpException($"{file} is not a self-contained kapell that runs on this machine: " +
+            if (said.ExitCode != 0 || !said.Output.StartsWith("kapell ", StringComparison.Ordinal))
+            {
+                throw new UpException($"{file} is not a self-contained kapell that runs on this machine: " +
                     $"{(said.Error + said.Output).Trim().Split('\n')[0]}",
                     "take the program of a release, or what ./native has made of the sources");
+            }
+
+            output.WriteLine($"{said.Output.Trim()} takes the place of kapell {BuildFacts.Version}");
+            ProcessResult check = await HostProcess.RunAsync(alone, [UpgradeCheckCommand.Name, layout.DataDir], stopping);
+            UpgradeCheckCommand.Judge(check, acceptsBreakage, output);
         }
         finally
         {

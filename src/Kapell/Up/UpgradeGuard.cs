@@ -4,7 +4,6 @@ using System.Runtime.Versioning;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
 using Kapell.Node.Runtime;
-using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
@@ -33,7 +32,8 @@ internal static class UpgradeGuard
         string fault = await FaultAsync(layout, pid, time);
         if (fault.Length == 0)
         {
-            DurableFile.Copy(ProgramTrial.OnTrialFor(program), program); // an older program does not install itself
+            string tried = ProgramTrial.OnTrialFor(program);
+            ProgramTrial.Copy(tried, program, like: tried); // an older program does not install itself
             return 0;
         }
 

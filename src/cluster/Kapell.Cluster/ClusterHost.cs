@@ -64,6 +64,11 @@ internal sealed class ClusterHost : IAsyncDisposable
         _role.CheckFolder();
         FormatStamp.Check(_layout, BuildFacts.Version);
         _lock = InstanceLock.Take(_layout);
+        if (Platform.IsLinux)
+        {
+            ProgramTrial.AdoptInstalledMode();
+        }
+
         MachineCheck.Prepare(_layout);
         new VolumesLink(_layout, options.LocalVolumesDir).Ensure();
         MachineCheck.Ports(_role.Ports);
@@ -258,7 +263,7 @@ internal sealed class ClusterHost : IAsyncDisposable
                     await programs.FetchAsync(fetch.Digest,
                         new ApiServers(_layout).Known.Select(s => client.Config with { Server = new Uri("https://" + s) }), token);
                     break;
-                case InstallProgram when !_isInstalled: // an interrupted kapell upgrade leaves its order behind
+                case InstallProgram when Platform.IsLinux && !_isInstalled: // an interrupted kapell upgrade leaves its order behind
                     ProgramTrial.InstallRunning();
                     _isInstalled = true;
                     break;

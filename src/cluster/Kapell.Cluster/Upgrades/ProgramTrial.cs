@@ -1,6 +1,9 @@
+using System.Runtime.Versioning;
 using System.Text;
 using Kapell.Cluster.DataFolder;
+using Kapell.Kubelet.Files;
 using Kapell.Storage;
+using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Cluster.Upgrades;
 
@@ -20,12 +23,38 @@ internal static class ProgramTrial
     public static string OnTrialFor(string installed) => installed + Ending;
 
     /// <summary>Installs the running program, unless it was started as the installed one.</summary>
+    [SupportedOSPlatform("linux")]
     public static void InstallRunning()
     {
         if (Running != Installed)
         {
-            DurableFile.Copy("/proc/self/exe", Installed);
+            Copy("/proc/self/exe", Installed, like: "/proc/self/exe");
         }
+    }
+
+    /// <summary>
+    /// Gives a program on trial the mode and owner of the installed one. An earlier release starts it with mode 0700, and that release's
+    /// guard installs it with the mode that it has once it is ready.
+    /// </summary>
+    [SupportedOSPlatform("linux")]
+    public static void AdoptInstalledMode()
+    {
+        if (Running != Installed && File.Exists(Installed))
+        {
+            using SafeFileHandle running = File.OpenHandle(Running);
+            SetModeAndOwner(running, like: Installed);
+        }
+    }
+
+    /// <summary>Creates or replaces a program, with the mode and owner of the file <paramref name="like"/>.</summary>
+    [SupportedOSPlatform("linux")]
+    public static void Copy(string from, string to, string like)
+    {
+        using FileStream source = File.OpenRead(from);
+        using FileDraft draft = new(to);
+        source.CopyTo(draft.Stream);
+        SetModeAndOwner(((FileStream)draft.Stream).SafeFileHandle, like);
+        draft.Commit();
     }
 
     /// <summary>Says why an upgrade's program failed, in the file that the former program reads.</summary>
@@ -35,6 +64,31 @@ internal static class ProgramTrial
     /// <returns>Null if no reason was saved for this upgrade.</returns>
     public static string? FailureOf(ClusterLayout layout, string orderId) => File.Exists(FaultFile(layout))
         && File.ReadAllText(FaultFile(layout)).Trim().Split(Failed, 2) is [var id, var why] && id == orderId ? why : null;
+
+    [SupportedOSPlatform("linux")]
+    private static void SetModeAndOwner(SafeFileHandle file, string like)
+    {
+        using SafeFileHandle model = File.OpenHandle(like);
+        (FileMetadata wanted, FileMetadata present) = (FileCalls.StatusOf(model).Metadata, FileCalls.StatusOf(file).Metadata);
+        UnixFileMode mode = (UnixFileMode)wanted.Mode;
+        try
+        {
+            if ((present.User, present.Group) != (wanted.User, wanted.Group))
+            {
+                FileCalls.ChangeOwner(file, (int)wanted.User, (int)wanted.Group);
+            }
+        }
+        catch (IOException) when (!Environment.IsPrivilegedProcess)
+        {
+            // Only root can give a file away. The program stays this user's, and must not run as this user for others.
+            mode &= ~(UnixFileMode.SetUser | UnixFileMode.SetGroup);
+        }
+
+        if (File.GetUnixFileMode(file) != mode)
+        {
+            File.SetUnixFileMode(file, mode);
+        }
+    }
 
     private static string FaultFile(ClusterLayout layout) => layout.ConfFile("upgrade-fault");
 }

@@ -1,0 +1,96 @@
+using System.Net;
+using System.Text.Json.Nodes;
+using Kapell.Cli.Up;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Upgrades;
+using Kapell.Storage;
+using Kapell.TestKit;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+public sealed class UpgradeCheckTests
+{
+    [Theory]
+    [InlineData(HttpStatusCode.Created, 2)]
+    [InlineData(HttpStatusCode.Forbidden, 2)]
+    [InlineData(HttpStatusCode.UnprocessableEntity, 0)]
+    public async Task A_workload_is_named_unless_the_running_server_refuses_its_pods_too(HttpStatusCode dryRun, int count)
+    {
+        using KubeClient client = new(new RestConfig { Server = new("http://127.0.0.1") }, new OlderServer(dryRun), TimeProvider.System);
+
+        List<string> findings = await new StoredObjectCheck(client, TimeProvider.System).RunAsync(TestContext.Current.CancellationToken);
+
+        Assert.Equal(count, findings.Count);
+        Assert.All(findings, static line => Assert.Matches("^(Deployment|CronJob) shop/odd: its next Pod .*procMount", line));
+    }
+
+    [Theory]
+    [InlineData(0, "checking the stored objects", false)]
+    [InlineData(2, "", false)]
+    [InlineData(1, "", false)]
+    [InlineData(1, "checking the stored objects", true)]
+    [InlineData(3, "checking the stored objects", true)]
+    [InlineData(137, "", true)]
+    public void Findings_and_a_failed_check_stop_an_upgrade_but_a_missing_check_does_not(int exitCode, string output, bool stops)
+    {
+        ProcessResult check = new(exitCode, output, "");
+        Assert.Equal(stops, Record.Exception(() => UpgradeCheckCommand.Judge(check, isAccepted: false, TextWriter.Null)) is UpException);
+        UpgradeCheckCommand.Judge(check, isAccepted: true, TextWriter.Null);
+    }
+
+    [Fact]
+    public async Task A_new_program_gets_the_mode_and_owner_of_the_installed_one()
+    {
+        using TestFolder folder = new();
+        string installed = folder.Write("kapell", "old");
+        string before = await TestProcess.RunAsync("sh", "-ec", """
+            [ "$(id -u)" != 0 ] || chown 105:1000 "$0"; chmod 2751 "$0"; stat -c '%a %u %g' "$0"
+            """, installed);
+
+        ProgramTrial.Copy(folder.Write("download", "new"), installed, like: installed);
+
+        Assert.Equal((before, "new"), (await TestProcess.RunAsync("stat", "-c", "%a %u %g", installed), File.ReadAllText(installed)));
+    }
+
+    /// <summary>An API server that has accepted <c>procMount: Unmasked</c> without <c>hostUsers: false</c>.</summary>
+    private sealed class OlderServer(HttpStatusCode dryRun) : HttpMessageHandler
+    {
+        private const string Odd = """ "securityContext":{"procMount":"Unmasked"} """;
+
+        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellation)
+        {
+            if (request.Method != HttpMethod.Get)
+            {
+                Assert.Contains("dryRun=All", request.RequestUri!.Query);
+                return new(dryRun) { Content = new StringContent(await request.Content!.ReadAsStringAsync(cancellation)) };
+            }
+
+            bool isFirstPage = !request.RequestUri!.Query.Contains("continue=");
+            string items = (request.RequestUri.Segments[^1], isFirstPage) switch
+            {
+                ("deployments", false) => Workload("odd", Template(Odd)),
+                ("cronjobs", false) => Workload("odd", $$""" "jobTemplate":{"spec":{ {{Template(Odd)}} } } """),
+                ("cronjobs", true) => Workload("fine", $$""" "jobTemplate":{"spec":{ {{Template("\"tty\":true")}} } } """),
+                ("statefulsets", true) => Workload("fine", Template(""" "volumeMounts":[{"name":"d","mountPath":"/d"}] """) + """
+                    ,"volumeClaimTemplates":[{"metadata":{"name":"d"},"spec":{"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1"}}}}]
+                    """),
+                _ => "",
+            };
+            JsonObject list = new()
+            {
+                ["metadata"] = new JsonObject { ["continue"] = isFirstPage ? "more" : "" },
+                ["kind"] = "List",
+                ["items"] = JsonNode.Parse($"[{items}]"),
+            };
+            return new(HttpStatusCode.OK) { Content = new StringContent(list.ToJsonString()) };
+        }
+
+        private static string Template(string field) =>
+            $$""" "template":{"spec":{"restartPolicy":"Never","containers":[{"name":"a","image":"a",{{field}} }]} } """;
+
+        private static string Workload(string name, string spec) =>
+            $$"""{"metadata":{"namespace":"shop","name":"{{name}}"},"spec":{ {{spec}} } }""";
+    }
+}
