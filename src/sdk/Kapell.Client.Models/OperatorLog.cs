@@ -13,6 +13,9 @@ internal static partial class OperatorLog
     [LoggerMessage(3, LogLevel.Warning, "the installed definition {Name} stays, because this program's would lose {Dropped}")]
     public static partial void DefinitionKept(ILogger log, string name, string dropped);
 
+    [LoggerMessage(7, LogLevel.Warning, "the definition {Name} now serves only {Versions}, because this program converts no others")]
+    public static partial void ServedVersionsChanged(ILogger log, string name, string versions);
+
     [LoggerMessage(4, LogLevel.Warning, "{Reason}; StrictSchemas would refuse this class")]
     public static partial void Unchecked(ILogger log, string reason);
 

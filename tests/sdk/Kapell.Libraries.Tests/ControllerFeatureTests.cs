@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using k8s.Models;
 using Kapell.Client;
 using Kapell.Client.Models;
@@ -197,6 +198,28 @@ public sealed class ControllerFeatureTests : IAsyncLifetime
         await RenameAsync();
         Assert.Equal(2, (await InstalledAsync()).Generation());
         Assert.Equal(["si"], (await InstalledAsync()).Spec.Names.ShortNames);
+    }
+
+    [Fact]
+    public async Task A_release_without_a_webhook_stops_serving_a_newer_version_unless_that_is_stored()
+    {
+        ModelJson json = new(ModelJson.Reflected());
+        DefinitionInstaller installer = new(_cluster.CreateClient(), new KubeOperatorOptions { Name = "sites" }, NullLogger.Instance);
+        JsonObject both = Definitions.Of(json.InfoOf<SiteV1>(), json.InfoOf<SiteV3>());
+        both["spec"]!["conversion"] = JsonNode.Parse("""
+            {"strategy":"Webhook","webhook":{"conversionReviewVersions":["v1"],"clientConfig":{"service":{"namespace":"default","name":"sites"}}}}
+            """);
+        async Task<IEnumerable<bool>> ServedAsync() =>
+            (await _kube.GetAsync<V1CustomResourceDefinition>("sites.example.com"))!.Spec.Versions.Select(static v => v.Served);
+        await installer.InstallAsync(both, default);
+
+        await installer.InstallAsync(Definitions.Of(json.InfoOf<SiteV1>()), default);
+        Assert.Equal([true, false], await ServedAsync());
+        await installer.InstallAsync(both, default);
+        StatusException refused =
+            await Assert.ThrowsAsync<StatusException>(() => installer.InstallAsync(Definitions.Of(json.InfoOf<SiteV3>()), default));
+        Assert.Contains("stores its objects as v1", refused.Message);
+        Assert.Equal([true, true], await ServedAsync());
     }
 
     private static Task Nothing(Widget widget, IKubeApi kube, IKubeCache cache) => Task.CompletedTask;

@@ -23,6 +23,10 @@ internal sealed record ColoredPage(string Name, string? Color, string? Title = n
 [KubernetesEntity(Group = "example.com", ApiVersion = "v1", Kind = "Site", PluralName = "sites")]
 internal sealed class SiteV1 : CustomResource<SiteV1Spec, SiteStatus>;
 
+/// <summary>The version that the second release adds.</summary>
+[KubernetesEntity(Group = "example.com", ApiVersion = "v3", Kind = "Site", PluralName = "sites")]
+internal sealed class SiteV3 : CustomResource<SiteSpec<ColoredPage>, SiteStatus>;
+
 internal sealed class SiteV1Spec
 {
     public required string Login { get; set; }

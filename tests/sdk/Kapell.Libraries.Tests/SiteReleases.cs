@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using k8s.Models;
 using Kapell.Client;
 using Kapell.Client.Models;
+using Kapell.Client.Webhooks;
 using Kapell.Machinery;
 using Kapell.TestKit;
 using Microsoft.Extensions.DependencyInjection;
@@ -23,7 +24,7 @@ internal static class SiteReleases
             await IsRefusedAsync("failed: ", ApplyV1Async(kube, count: -1));
         }
 
-        await using (await start(SiteOperator<ColoredPage>.Add))
+        await using (await start(AddSecondRelease))
         {
             List<ColoredPage> pages = [new("home", "red"), new("about", "blue")];
             await ServedAsync(() => ChangeAsync<Site<ColoredPage>>(kube, site => site.Spec = site.Spec with { Pages = pages }));
@@ -44,8 +45,26 @@ internal static class SiteReleases
             Assert.Equal([new("new", null, "new"), new("about", "blue", "about"), new("home", "red", "Home")], kept.Spec.Pages!);
             Assert.Equal(kept.Generation(), kept.Status!.Conditions!.Single().ObservedGeneration);
             Assert.Null(kept.Metadata.Annotations);
+            Assert.Equal(["v1", "v2"], await ServedVersionsAsync(kube));
+        }
+
+        await using (await start(AddSecondRelease))
+        {
+            await ServedAsync(async () => Assert.Equal(5, (await kube.GetAsync<SiteV3>("shop"))?.Spec.Replicas));
         }
     }
+
+    private static void AddSecondRelease(IServiceCollection services)
+    {
+        SiteOperator<ColoredPage>.Add(services);
+        services.AddKubeConversion<SiteV3, Site<ColoredPage>>(
+            static site => new() { Spec = site.Spec, Status = site.Status },
+            static site => new() { Spec = site.Spec, Status = site.Status });
+    }
+
+    private static async Task<IEnumerable<string>> ServedVersionsAsync(IKubeApi kube) =>
+        (await kube.GetAsync<V1CustomResourceDefinition>("sites.example.com"))!.Spec.Versions
+            .Where(static version => version.Served).Select(static version => version.Name).Order();
 
     private static async Task FollowsItsSecretAsync(IKubeApi kube)
     {
