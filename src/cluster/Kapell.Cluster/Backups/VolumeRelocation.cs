@@ -24,7 +24,8 @@ internal sealed record VolumeRelocation(string Folder, bool MovesAll)
     /// <summary>The volumes that belong in the folder, but could not be restored. Another backup can fill them there.</summary>
     public IReadOnlySet<string> Failed { get; init; } = new HashSet<string>();
 
-    public bool MayMoveAny => MovesAll || Failed.Count > 0 || (Directory.Exists(Folder) && Directory.EnumerateFileSystemEntries(Folder).Any());
+    public bool MayMoveAny => MovesAll || Failed.Count > 0
+        || (Directory.Exists(Folder) && Directory.EnumerateFileSystemEntries(Folder).Any());
 
     /// <summary>True if the local-path provisioner made the volume, and its folder still has the volume's name.</summary>
     public static bool IsLocalPath(KubeObject volume) =>

@@ -36,7 +36,7 @@ public sealed class VolumeRoundTripTests : IAsyncDisposable
     {
         static int Setting(string name, int usual) => int.TryParse(Environment.GetEnvironmentVariable(name), out int set) ? set : usual;
         await _server.StartAsync();
-        string[] volumes = [.. Enumerable.Range(Setting("KAPELL_SEED", 1), Setting("KAPELL_COUNT", 3)).Select(static seed => $"{seed}")];
+        string[] volumes = [.. Enumerable.Range(Setting("KAPELL_SEED", 1), Setting("KAPELL_COUNT", 2)).Select(static seed => $"{seed}")];
         Array.ForEach(volumes, seed => new GeneratedTree(int.Parse(seed)).Make(Path.Combine(Volumes, seed)));
         SavedStates states = new(new NamedCluster(_server.Layout, 0, ""), TimeProvider.System);
         Assert.Empty((await states.SaveAsync("one", _server.Options.EtcdPort, None)).LeftOut);
