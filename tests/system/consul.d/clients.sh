@@ -34,7 +34,7 @@ with_program() {
   says "consul acl token" " - app" consul acl token create -policy-name app
   CONSUL_HTTP_TOKEN=$(awk '/SecretID/ { print $2 }' out)
   says "the token writes its keys" "Success" consul kv put app/x 1
-  says "and no others" "Permission denied" consul kv put other 1
+  says "and no others" "Permission denied" exits 1 consul kv put other 1
 }
 
 with_vault() {
@@ -44,7 +44,7 @@ with_vault() {
       "api_addr = \"http://127.0.0.1:$port\" disable_mlock = true disable_clustering = true" >vault$port.hcl
     start vault$port vault server -config vault$port.hcl; first=${first:-${pids[-1]}}
   done
-  says "Vault listens" "Initialized +false" vault status || return
+  says "Vault listens" "Initialized +false" exits 2 vault status || return
   says "Vault starts on Consul storage" "Root Token" vault operator init -key-shares 1 -key-threshold 1 || return
   key=$(awk '/Unseal Key/ { print $NF }' out) VAULT_TOKEN=$(awk '/Root Token/ { print $NF }' out)
   vault operator unseal "$key" >/dev/null

@@ -11,7 +11,7 @@ remains() {
   pgrep -f "containerd.*/$id/" | sed 's/^/process /'
   [ ! -e "/run/kapell/$id" ] || echo "folder /run/kapell/$id"
   for n in $(ls "$left/kubelet/pods" 2>/dev/null); do find /sys/fs/cgroup -maxdepth 4 -name "pod$n" | sed 's/^/cgroup /'; done
-  nft list tables 2>/dev/null | grep "$id"
+  nft list tables 2>/dev/null | sed -n "/$id/p"
 }
 for how in "is stopped" "has crashed" "has lost its runtime"; do
   check "a cluster that $how: up" quit_up
@@ -23,7 +23,7 @@ for how in "is stopped" "has crashed" "has lost its runtime"; do
   check "a cluster that $how: down" "$kapell" down --now --data-dir "$left"
   want "a cluster that $how leaves nothing" "^0$" bash -c "$(declare -f remains); left=$left id=$id; remains | tee /dev/stderr | wc -l"
 done
-want "a start that fails" "not ready after" "$kapell" up --offline --data-dir "$left" --images "$images" --node-name=node1 --etcd-port=12479 --etcd-peer-port=12480 --secure-port=16543 --kubelet-port=20350 --ready-timeout 1ms
+want "a start that fails" "not ready after" fails "$kapell" up --offline --data-dir "$left" --images "$images" --node-name=node1 --etcd-port=12479 --etcd-peer-port=12480 --secure-port=16543 --kubelet-port=20350 --ready-timeout 1ms
 want "a start that fails leaves nothing" "^0$" bash -c "$(declare -f remains); left=$left id=$id; remains | grep -v folder | tee /dev/stderr | wc -l"
 "$kapell" down --now --data-dir "$left" >/dev/null; rm -rf "$left" # its node would keep the former pod range
 check "a cluster that crashes without pods" quit_up --cluster-cidr=10.71.0.0/16
@@ -36,7 +36,7 @@ check "a cluster in a folder with blanks: up" quit_up
 KUBECONFIG="$left/kubeconfig" kubectl run web --image=nginx >/dev/null
 KUBECONFIG=$left/kubeconfig kubectl_waits "a cluster in a folder with blanks: a pod with a secret runs" wait --for=condition=Ready pod/web
 "$kapell" down --now --data-dir "$left" >/dev/null
-want "a cluster in a folder with blanks leaves no mount" "^0$" grep -c 'kapell-left.*040with' /proc/mounts
+want "a cluster in a folder with blanks leaves no mount" "^0$" exits 1 grep -c 'kapell-left.*040with' /proc/mounts
 rm -rf "$left"; left=$before-next
 check "its range is free for the next cluster" quit_up --cluster-cidr=10.71.0.0/16
 "$kapell" down --now --data-dir "$left" >/dev/null; rm -rf "$left"; left=$before
@@ -57,7 +57,7 @@ done
 check "a pod with a subPath is deleted" env KUBECONFIG="$left/kubeconfig" kubectl delete pod deleted --timeout=180s
 want "down says what it waits for" "waiting for pod default/stopped" "$kapell" down --data-dir "$before-disk/data/"
 want "both pods had their hook and their signal" "^start hook signal start hook signal$" bash -c "cat '$before-disk'/host/photos/* | xargs"
-want "a cluster behind a link leaves no mount" "^0$" grep -c "$before-disk" /proc/mounts
+want "a cluster behind a link leaves no mount" "^0$" exits 1 grep -c "$before-disk" /proc/mounts
 left=$before; rm -rf "$left-link" "$left-disk"
 
 # The same data path in another mount namespace is a different cluster, although its processes have the same command lines.

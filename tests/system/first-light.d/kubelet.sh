@@ -128,10 +128,10 @@ soon "init containers, then sidecars, then the others" 15 "2/2 +Running" kubectl
 soon "in order, with the hook after the start" 10 "first side (main post|post main)" bash -c 'kubectl exec k-init -c main -- cat /data/order | tr "\n" " "'
 want "environment from objects, fields and resources" "^red hush $(kubectl get nodes -o jsonpath='{.items[0].metadata.name}') 100 red-hush-\\$\\(X\\)$" kubectl exec k-init -c main -- sh -c 'echo $COLOR $WORD $NODE $CPU "$BOTH"'
 want "user, group and the volume's group" "uid=1000.* gid=3000.* groups=.*2000" kubectl exec k-init -c main -- id
-want "a read-only root" "Read-only file system" kubectl exec k-init -c main -- touch /x
+want "a read-only root" "Read-only file system" exits 1 kubectl exec k-init -c main -- touch /x
 want "a volume in memory with its limit" "tmpfs +1024" kubectl exec k-init -c main -- df -k /mem
 want "projected labels and secrets" 'a="b"hush' kubectl exec k-init -c main -- sh -c 'cat /info/labels /info/word'
-want "containers see each other's processes" "side-ended" kubectl exec k-init -c main -- sh -c 'cat /proc/*/cmdline 2>/dev/null'
+want "containers see each other's processes" "side-ended" kubectl exec k-init -c main -- sh -c 'cat /proc/*/cmdline 2>/dev/null | tr "\0" " "'
 kubectl patch configmap conf --type merge -p '{"data":{"file.txt":"two"}}' >/dev/null
 soon "a changed config map reaches the running pod" 75 "^two$" kubectl exec k-init -c main -- cat /conf/file.txt
 want "but not a subPath of it" "^one$" kubectl exec k-init -c main -- cat /sub/file.txt
@@ -143,7 +143,7 @@ soon "a root image is refused" 10 'container has runAsNonRoot and image will run
 soon "a missing key" 10 "CreateContainerConfigError couldn't find key none in ConfigMap default/conf" field pod k-nokey '.status.containerStatuses[0].state.waiting.reason} {.status.containerStatuses[0].state.waiting.message'
 soon "ImagePullBackOff" 20 'ImagePullBackOff Back-off pulling image "nosuch/image:1": ErrImagePull' field pod k-pull '.status.containerStatuses[0].state.waiting.reason} {.status.containerStatuses[0].state.waiting.message'
 soon "an image that is never pulled" 10 "ErrImageNeverPull" field pod k-never '.status.containerStatuses[0].state.waiting.reason'
-want "logs of a pod whose image cannot be had" "is waiting to start: (trying and failing to pull image|image can't be pulled)" kubectl logs k-pull
+want "logs of a pod whose image cannot be had" "is waiting to start: (trying and failing to pull image|image can't be pulled)" exits 1 kubectl logs k-pull
 soon "a failing liveness probe restarts" 20 "^[1-9]" field pod k-live '.status.containerStatuses[0].restartCount'
 soon "and says so" 10 "Liveness probe failed: HTTP probe failed with statuscode: 404" kubectl describe pod k-live
 soon "with the kill" 10 "Container a failed liveness probe, will be restarted" kubectl describe pod k-live
@@ -162,10 +162,11 @@ still=still-$(kubectl get nodes -o jsonpath='{.items[0].metadata.name}')
 soon "a static pod has its image at the API server" 15 "1/1 +Running" kubectl get pod "$still"
 first=$(field pod "$still" .metadata.uid)
 kubectl delete pod "$still" --wait=false >/dev/null
-soon "which comes back when it is deleted" 15 "1/1 +Running" bash -c "kubectl get pod $still --no-headers | grep -v Terminating; [ \"\$(kubectl get pod $still -o jsonpath={.metadata.uid})\" != $first ]"
-soon "and can be looked into" 10 "nginx" kubectl exec "$still" -- ls /etc/nginx
+has_new_mirror() { output_lacks "^$first$" field pod "$still" .metadata.uid && output_matches "1/1 +Running" kubectl get pod "$still"; }
+eventually "which comes back when it is deleted" 15 has_new_mirror
+soon "and can be looked into" 10 "^nginx\.conf$" kubectl exec "$still" -- ls /etc/nginx
 rm "$dir/manifests/still.yaml"
-eventually "and goes with its file" 15 bash -c "! kubectl get pod $still"
+eventually "and goes with its file" 15 not_found pod "$still"
 kubectl logs -f k-init -c side >"$dir/side.log" 2>&1 &
 follower=$!
 soon "the sidecar's log is followed" 10 side-began cat "$dir/side.log"

@@ -44,7 +44,11 @@ soon "leaders: the other scheduler takes over" 20 "^$([ "$second" = one ] && ech
 eventually "leaders: all pods are made and bound" 40 bash -c "[ \"\$(kubectl --kubeconfig=$ha/admin get pods -o jsonpath='{range .items[?(@.spec.nodeName)]}{.metadata.name}{\"\\n\"}{end}' | wc -l)\" = 120 ]"
 sleep 1
 soon "leaders: no pod was made twice" 10 "^120$" bash -c "sort -u $ha/seen | wc -l"
-want "leaders: no pod was bound twice" "^0$" bash -c "kubectl --kubeconfig=$ha/admin get events --field-selector reason=Scheduled -o jsonpath='{range .items[*]}{.involvedObject.name}{\"\\n\"}{end}' | sort | uniq -d | wc -l"
+most_bindings() {
+  h get events --field-selector reason=Scheduled -o jsonpath='{range .items[*]}{.involvedObject.name}{"\n"}{end}' |
+    awk '++seen[$0] > most { most = seen[$0] } END { print most + 0 }'
+}
+soon "leaders: no pod was bound twice" 10 "^1$" most_bindings
 kill "${started[@]}" 2>/dev/null
 wait "${started[@]}" 2>/dev/null
 rm -rf "$ha"

@@ -26,5 +26,5 @@ soon "and is tainted" 10 "node.kubernetes.io/unreachable:NoExecute" bash -c "kub
 soon "its pods are evicted after their patience" 20 "DeletionByTaintManager" field pod haunted '.status.conditions[?(@.type=="DisruptionTarget")].reason'
 soon "and marked for deletion" 10 "^20" field pod haunted .metadata.deletionTimestamp
 kubectl delete node ghost >/dev/null
-eventually "with the node they are gone" 60 bash -c '! kubectl get pod haunted'
+eventually "with the node they are gone" 60 not_found pod haunted
 kubectl delete lease -n kube-node-lease ghost >/dev/null 2>&1

@@ -107,7 +107,7 @@ kind: NetworkPolicy
 metadata: {name: only-members, namespace: net}
 spec: {podSelector: {matchLabels: {app: web}}, ingress: [{from: [{podSelector: {matchLabels: {app: crew}}}], ports: [{port: 8080}]}]}
 Y
-refused() { ! get http://web/ >/dev/null; }
+refused() { output_matches '^refused$' in_pod sh -c 'timeout 3 wget -q -O - http://web/ || echo refused'; }
 eventually "a policy keeps others out" 10 refused
 soon "and lets in whom it names" 10 "^web-" kubectl -n net exec member -- wget -q -O - http://web/
 kubectl -n net delete networkpolicy only-members >/dev/null

@@ -27,15 +27,15 @@ want "$name: logs --tail" "^1$" bash -c "$kubectl logs two-$tag -c a --tail=1 | 
 soon "$name: logs --since" 10 "^[3-6]$" bash -c "sleep 2; $kubectl logs two-$tag -c a --since=2s | wc -l"
 want "$name: logs --timestamps" "^20[0-9-]+T[0-9:.]+Z line 0$" u logs "two-$tag" -c a --timestamps
 want "$name: logs of an init container" "^prepared$" u logs "two-$tag" -c prep
-want "$name: logs --all-containers" "prepared" u logs "two-$tag" --all-containers
+soon "$name: logs --all-containers" 10 "prepared" u logs "two-$tag" --all-containers
 want "$name: logs -f goes on" "^3$" bash -c "timeout 120 $kubectl logs -f two-$tag -c a --tail=1 | head -3 | wc -l"
 soon "$name: logs --previous" 10 "^run$" u logs "two-$tag" -c c --previous
-want "$name: no previous container" "previous terminated container \"a\" in pod \"idle-$tag\" not found" u logs "idle-$tag" --previous
-want "$name: no such container" "container nope is not valid for pod two-$tag" u logs "two-$tag" -c nope
+want "$name: no previous container" "previous terminated container \"a\" in pod \"idle-$tag\" not found" exits 1 u logs "idle-$tag" --previous
+want "$name: no such container" "container nope is not valid for pod two-$tag" exits 1 u logs "two-$tag" -c nope
 want "$name: exec carries output" "^out$" u exec "idle-$tag" -- echo out
 u exec "idle-$tag" -- sh -c 'exit 9' >/dev/null 2>&1
 [ $? = 9 ] && ok "$name: exec carries the exit code" || bad "$name: exec carries the exit code"
-want "$name: exec of no program" "executable file not found in \\\$PATH" u exec "idle-$tag" -- nosuchcmd
+want "$name: exec of no program" "executable file not found in \\\$PATH" fails u exec "idle-$tag" -- nosuchcmd
 want "$name: exec with input" "^3000000$" bash -c "head -c 3000000 /dev/zero | $kubectl exec -i idle-$tag -- wc -c"
 if command -v python3 >/dev/null; then
   # A size reaches the container apart from the typed text, so the shell waits for each one.

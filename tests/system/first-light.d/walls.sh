@@ -32,11 +32,11 @@ Y
   done | kubectl apply -f - >/dev/null
   sleep 0.8
 done
-eventually "others mount that folder all the while" 60 bash -c '! kubectl get pods -l walls=look --no-headers | grep -qE "Running|ContainerCreating"'
+eventually "others mount that folder all the while" 60 output_lacks "Running|ContainerCreating" kubectl get pods -l walls=look --no-headers
 # Read the logs pod by pod: a pod that started in the middle of a swap has no log, which would abort one kubectl logs for all.
 seen=$(for pod in $(kubectl get pods -l walls=look -o name); do kubectl logs "$pod" 2>/dev/null; done)
 want "and see it" "of-the-volume" echo "$seen"
-want "none sees the machine's" "^0$" grep -c of-the-machine <<<"$seen"
+want "none sees the machine's" "^0$" exits 1 grep -c of-the-machine <<<"$seen"
 want "nor is anything made there" "^of-the-machine$" ls "$dir/walls/outside/sub"
 kubectl create configmap walls --from-literal=k=v >/dev/null
 apply <<'Y'
@@ -63,7 +63,7 @@ after=$(most)
 want "and is the same process" "^$process\$" cat "$dir/kapell.pid"
 check "which runs" kill -0 "$process"
 soon "and the volume still follows its object" 75 "^v10$" timeout 5 kubectl exec w-plant -- head -c 100 /c/k
-want "which is read-only" "Read-only file system" kubectl exec w-plant -- touch /c/x
+want "which is read-only" "Read-only file system" exits 1 kubectl exec w-plant -- touch /c/x
 kubectl delete pod --force --grace-period=0 w-swap w-plant >/dev/null 2>&1
 kubectl delete pod --force --grace-period=0 -l walls=look >/dev/null 2>&1
 kubectl delete configmap walls >/dev/null 2>&1

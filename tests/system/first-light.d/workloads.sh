@@ -88,7 +88,7 @@ want "its token is the account's" '"username": ?"system:serviceaccount:default:d
 kubectl create serviceaccount brief >/dev/null
 apply <<<'{"apiVersion":"v1","kind":"Secret","metadata":{"name":"brief","annotations":{"kubernetes.io/service-account.name":"brief"}},"type":"kubernetes.io/service-account-token"}'
 kubectl delete serviceaccount brief >/dev/null
-eventually "a token secret goes with its account" 10 bash -c '! kubectl get secret brief'
+eventually "a token secret goes with its account" 10 not_found secret brief
 
 kubectl_waits "daemon set" rollout status ds/ds
 kubectl set env ds/ds A=1 >/dev/null
@@ -115,7 +115,7 @@ want "and no further" "^(db-[a-z0-9]+) \\1 db-[a-z0-9]+$" bash -c "kubectl get p
 soon "the status names both" 10 "^db-[a-z0-9]+ db-[a-z0-9]+ 2 1$" field sts db '.status.currentRevision} {.status.updateRevision} {.status.currentReplicas} {.status.updatedReplicas'
 want "its revisions" "^2 " kubectl rollout history sts/db
 soon "a budget counts" 15 "3 +N/A +0" kubectl get pdb db
-want "an eviction is refused" "Cannot evict pod as it would violate the pod's disruption budget" timeout 120 kubectl drain "$node" --ignore-daemonsets --force --delete-emptydir-data --pod-selector=app=db --timeout=3s
+want "an eviction is refused" "Cannot evict pod as it would violate the pod's disruption budget" exits 1 timeout 120 kubectl drain "$node" --ignore-daemonsets --force --delete-emptydir-data --pod-selector=app=db --timeout=3s
 kubectl uncordon "$node" >/dev/null
 kubectl patch pdb db --type merge -p '{"spec":{"minAvailable":2}}' >/dev/null
 soon "a smaller budget allows one" 5 "2 +N/A +1" kubectl get pdb db
@@ -132,7 +132,7 @@ soon "a suspended job" 10 "Suspended" kubectl get job held
 kubectl patch job held --type merge -p '{"spec":{"suspend":false}}' >/dev/null
 soon "goes on" 15 "Complete" kubectl get job held
 soon "and says so" 10 "Job resumed" kubectl describe job held
-eventually "a finished job goes when its time is over" 25 bash -c '! kubectl get job late'
+eventually "a finished job goes when its time is over" 25 not_found job late
 soon "a cron job runs, under its minute's name" 75 "^tick-[0-9]{8} +Complete" kubectl get jobs --no-headers
 soon "and remembers when" 10 "^20[0-9-]+T[0-9:]+:00Z" field cronjob tick .status.lastScheduleTime
 kubectl delete ds,sts,pdb,cronjobs,jobs --all >/dev/null

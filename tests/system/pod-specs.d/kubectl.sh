@@ -69,7 +69,7 @@ replaced() { kubectl get pod one -o json | sed 's/"image": "busybox"/"image": "n
 check "replace" within 20 replaced
 deployment() { kubectl create deployment shop --image="$1" --replicas=0 --dry-run=client -o yaml; }
 deployment nginx | apply
-differs() { deployment busybox | kubectl diff -f - | grep -cE '^(-.* image: nginx|\+.* image: busybox)$'; }
+differs() { deployment busybox | exits 1 kubectl diff -f - | grep -cE '^(-.* image: nginx|\+.* image: busybox)$'; }
 check "diff" prints 2 differs
 
 # definition KIND SCHEMA
