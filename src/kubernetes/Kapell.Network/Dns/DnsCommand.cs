@@ -113,6 +113,9 @@ public static class DnsCommand
         finally
         {
             await ending.CancelAsync();
+
+            // The caller disposes the informers' client. A loop's failure has been thrown above.
+            await Task.WhenAll(reading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             foreach (StatusServer port in ports)
             {
                 await port.DisposeAsync();

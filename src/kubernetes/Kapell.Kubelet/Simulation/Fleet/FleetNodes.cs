@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using System.Threading.Channels;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Node;
@@ -47,7 +48,7 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
     {
         await EachAsync(Members.All(), (_, number, token) => RegisterAsync(number, token), stopping);
         Log.FleetReady(log, Members.Count);
-        await await Task.WhenAny(KeepAsync(stopping), RegisterNewAsync(stopping));
+        await Supervisor.RunAsync([KeepAsync, RegisterNewAsync], stopping);
     }
 
     /// <summary>Adds nodes, which register at once.</summary>

@@ -91,19 +91,14 @@ public static class SimulatedNodesCommand
 
         await using FleetProvider? provider = providerAddress.Length > 0
             ? await FleetProvider.StartAsync(providerAddress, nodes, options, stopping) : null;
-        using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         try
         {
-            await nodes.BeginAsync(ending.Token);
-            await await Task.WhenAny(loops.Select(loop => loop(ending.Token)));
+            await nodes.BeginAsync(stopping);
+            await Supervisor.RunAsync(loops, stopping);
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
             // Cancellation is the normal result of a requested stop.
-        }
-        finally
-        {
-            await ending.CancelAsync();
         }
     }
 
