@@ -1,5 +1,7 @@
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
+using Kapell.Client;
 using Kapell.Machinery;
 using Kapell.Transport.Tokens;
 using Microsoft.Extensions.Logging;
@@ -19,18 +21,26 @@ internal sealed class IssuerKeys(string issuer, string discoveryUrl, RemoteServe
     // The minimum interval between fetches, so that invalid tokens cannot flood the issuer.
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(10);
 
+    // How long tokens wait for the hourly fetch, once. An issuer that answers in time withdraws a key before its next use.
+    private static readonly TimeSpan RefreshWait = TimeSpan.FromSeconds(1);
+
     private readonly Lock _gate = new();
     private Task? _fetching;
     private long? _triedAt;
-    private long _fetchedAt;
-    private volatile TokenKey[]? _keys;
+    private volatile KeySet? _keys;
 
     /// <summary>Verifies the token's signature with the issuer's keys; returns the error, or null.</summary>
     public async ValueTask<string?> FaultAsync(Jwt token, CancellationToken cancellation)
     {
-        if (_keys is null || time.GetElapsedTime(Volatile.Read(ref _fetchedAt)) > Age)
+        if (_keys is not { } cached)
         {
             await FetchAsync(cancellation);
+        }
+        else if (time.GetElapsedTime(cached.FetchedAt) > Age)
+        {
+            Task refresh = FetchAsync(CancellationToken.None);
+            cached.Refresh ??= Task.WhenAny(refresh, time.DelayAsync(RefreshWait, CancellationToken.None));
+            await cached.Refresh.WaitAsync(cancellation);
         }
 
         if (_keys is null)
@@ -70,7 +80,13 @@ internal sealed class IssuerKeys(string issuer, string discoveryUrl, RemoteServe
         await fetching.WaitAsync(cancellation);
     }
 
-    private bool IsSigned(Jwt token) => token.IsSignedBy(_keys!);
+    private bool IsSigned(Jwt token) => HasNoExtension(token.Header) && token.IsSignedBy(_keys!.Keys);
+
+    // RFC 7515, 4.1.11: an unknown critical header invalidates the signature. Upstream knows only b64 (RFC 7797).
+    private static bool HasNoExtension(JsonElement header) =>
+        header.Get("crit").ValueKind is JsonValueKind.Undefined or JsonValueKind.Null or JsonValueKind.Array
+        && header.Items("crit").All(static name => name.ToString() == "b64")
+        && header.Get("b64").ValueKind != JsonValueKind.False;
 
     private async Task FetchOnceAsync()
     {
@@ -88,12 +104,17 @@ internal sealed class IssuerKeys(string issuer, string discoveryUrl, RemoteServe
             JsonObject set = Uri.TryCreate(document.Text("jwks_uri"), UriKind.Absolute, out Uri? keys) && keys.Scheme is "https" or "http"
                 ? await remote.GetAsync(keys, Patience, CancellationToken.None)
                 : throw new RemoteFailedException($"{url}: jwks_uri \"{document.Text("jwks_uri")}\" is not an HTTP URL", mayPass: false);
-            _keys = [.. (set.Array("keys") ?? []).OfType<JsonObject>().SelectMany(IssuerKey.Read)];
-            Volatile.Write(ref _fetchedAt, time.GetTimestamp());
+            _keys = new KeySet([.. (set.Array("keys") ?? []).OfType<JsonObject>().SelectMany(IssuerKey.Read)], time.GetTimestamp());
         }
         catch (RemoteFailedException e)
         {
             HttpLog.RemoteFailed(log, $"the keys of the token issuer {issuer} cannot be fetched", e.Message);
         }
+    }
+
+    private sealed record KeySet(TokenKey[] Keys, long FetchedAt)
+    {
+        /// <summary>Completes with the first attempt to replace these keys, or after <see cref="RefreshWait"/>.</summary>
+        public Task? Refresh { get; set; }
     }
 }

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
@@ -67,6 +68,15 @@ internal sealed class JwtAuthenticator
 
     private string? Fault(Jwt token)
     {
+        foreach (string claim in (string[])["exp", "nbf", "iat"])
+        {
+            bool isGiven = token.Claims.Get(claim).ValueKind is not (JsonValueKind.Undefined or JsonValueKind.Null);
+            if (isGiven && Seconds(token.Claims, claim) is null)
+            {
+                return $"oidc: verify token: oidc: failed to unmarshal claims: {claim} is not a number";
+            }
+        }
+
         double now = _time.GetUtcNow().ToUnixTimeMilliseconds() / 1000.0;
         return Seconds(token.Claims, "exp") is not { } expires || now > expires ? "oidc: verify token: oidc: token is expired"
             : Seconds(token.Claims, "nbf") is { } from && now + Leeway.TotalSeconds < from
@@ -76,12 +86,17 @@ internal sealed class JwtAuthenticator
                     + $"[{string.Join(' ', token.Audiences)}]" : null;
     }
 
-    private static double? Seconds(JsonElement claims, string name) =>
-        claims.Get(name) is { ValueKind: JsonValueKind.Number } number ? number.GetDouble() : null;
+    // Upstream reads times as Go's json.Number, which may be quoted.
+    private static double? Seconds(JsonElement claims, string name)
+    {
+        const NumberStyles Style = NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
+        bool isNumber = double.TryParse(claims.Get(name).ToString(), Style, CultureInfo.InvariantCulture, out double seconds);
+        return isNumber && double.IsFinite(seconds) ? seconds : null;
+    }
 
     private UserInfo UserOf(JsonObject claims)
     {
-        if (_settings.Username.Claim == "email" && claims["email_verified"] is { } verified && verified.AsBool() != true)
+        if (_settings.Username.Claim == "email" && claims.ContainsKey("email_verified") && claims["email_verified"].AsBool() != true)
         {
             throw new FormatException("email not verified");
         }

@@ -41,6 +41,9 @@ internal sealed class FakeBackends : IBackendNetwork
     /// <summary>True if connections serve requests without a body until the client closes them.</summary>
     public bool KeepsConnections { get; set; }
 
+    /// <summary>True accepts connections and never answers.</summary>
+    public bool IsSilent { get; set; }
+
     /// <summary>One task for each connection, which completes when that is closed.</summary>
     public ConcurrentQueue<Task> Connections { get; } = new();
 
@@ -52,7 +55,7 @@ internal sealed class FakeBackends : IBackendNetwork
     public Task<Stream> ConnectAsync(IPAddress address, int port, CancellationToken cancel)
     {
         (DuplexStream here, DuplexStream there) = DuplexStream.Pair();
-        Connections.Enqueue(ServeAsync(there, address, port));
+        Connections.Enqueue(IsSilent ? Task.CompletedTask : ServeAsync(there, address, port));
         return Task.FromResult<Stream>(here);
     }
 

@@ -49,7 +49,7 @@ internal sealed class TestIssuer : IDisposable
     /// <summary>
     /// Returns an Authorization header with a one-hour token for the client <c>kubectl</c>. The claims extend or override these.
     /// </summary>
-    public (string, string) Token(string claims, string algorithm = "RS256")
+    public (string, string) Token(string claims, string algorithm = "RS256", string header = "{}")
     {
         JsonObject all = new()
         {
@@ -60,7 +60,9 @@ internal sealed class TestIssuer : IDisposable
             all[name] = value?.DeepClone();
         }
 
-        string body = $"{Encoded($$"""{"alg":"{{algorithm}}","kid":"key{{_number}}"}""")}.{Encoded(all.ToJsonString())}";
+        JsonNode head = JsonNode.Parse(header)!;
+        (head["alg"], head["kid"]) = (algorithm, "key" + _number);
+        string body = $"{Encoded(head.ToJsonString())}.{Encoded(all.ToJsonString())}";
         byte[] signed = Encoding.ASCII.GetBytes(body);
         HashAlgorithmName hash = new("SHA" + algorithm[2..]);
         byte[] signature = _key is RSA rsa

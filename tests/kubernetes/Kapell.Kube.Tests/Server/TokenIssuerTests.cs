@@ -5,6 +5,7 @@ using Kapell.ApiServer.Authentication;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Server;
 using Kapell.Base;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
@@ -55,6 +56,50 @@ public sealed class TokenIssuerTests : IDisposable
         (await server.Post(Reviews, "{}", old)).Is(401);
         issuer.ChangeKey(RSA.Create(2048));
         Assert.Equal("e@f", (await WhoAsync(server, issuer.Token("""{"email":"e@f"}""", "PS512")))["username"]!.GetValue<string>());
+    }
+
+    /// <summary>The expected codes are those of kube-apiserver 1.34.3.</summary>
+    [Fact]
+    public async Task Odd_headers_and_claims_are_judged_as_upstream_judges_them()
+    {
+        await using TestServer server = await StartAsync("--oidc-username-claim=email");
+        using TestIssuer issuer = new(server);
+        await WhoAsync(server, issuer.Token("""{"email":"e"}"""));
+        (string Header, string Claims, int Code)[] cases =
+        [
+            ("crit: [x]", "", 401), ("crit: x", "", 401), ("crit: [1]", "", 401), ("b64: false", "", 401),
+            ("crit: []", "", 201), ("crit: null", "", 201), ("crit: [b64], b64: true", "", 201),
+            ("", "nbf: '9999999999'", 401), ("", "nbf: x", 401), ("", "nbf: ''", 401), ("", "nbf: ' 1'", 401), ("", "nbf: true", 401),
+            ("", "nbf: []", 401), ("", "nbf: '1'", 201), ("", "nbf: '1e3'", 201), ("", "nbf: null", 201),
+            ("", "exp: '9999999999'", 201), ("", "exp: x", 401), ("", "iat: '1'", 201), ("", "iat: x", 401),
+            ("", "email_verified: null", 401), ("", "email_verified: 'true'", 401),
+        ];
+        static string Json(string fields) => YamlObject.Of($"{{{fields}}}").Root.GetRawText();
+        foreach ((string header, string claims, int code) in cases)
+        {
+            TestAnswer answer = await server.Post(Reviews, "{}", issuer.Token(Json("email: e, " + claims), header: Json(header)));
+            Assert.Equal((header, claims, code), (header, claims, answer.Code));
+        }
+    }
+
+    [Fact]
+    public async Task A_silent_issuer_delays_valid_tokens_only_once()
+    {
+        await using TestServer server = await StartAsync();
+        using TestIssuer issuer = new(server);
+        await WhoAsync(server, issuer.Token("""{"sub":"jane"}"""));
+        server.Backends.IsSilent = true;
+        server.Time.Advance(TimeSpan.FromMinutes(61));
+        int connections = server.Backends.Connections.Count;
+
+        Task<TestAnswer> first = server.Post(Reviews, "{}", issuer.Token("""{"sub":"joe"}"""));
+        await Wait.UntilAsync(() => server.Backends.Connections.Count > connections);
+        await Wait.AdvancingAsync(() => server.Time.Advance(TimeSpan.FromMilliseconds(50)), () => Task.FromResult(first.IsCompleted));
+        (await first).Is(201);
+
+        // The clock stands still, so a token that waited for the issuer would wait for ever.
+        Task<TestAnswer> second = server.Post(Reviews, "{}", issuer.Token("""{"sub":"jim"}"""));
+        (await second.WaitAsync(Wait.Deadline, TestContext.Current.CancellationToken)).Is(201);
     }
 
     [Fact]
