@@ -56,6 +56,11 @@ internal sealed class MirrorServer(ImageStore images, FallbackImages standIns, i
         HttpRequest request = context.Request;
         string path = request.Path.Value ?? "";
         context.Response.Headers["Docker-Distribution-Api-Version"] = "registry/2.0";
+        if (await RefuseWebPageAsync(context))
+        {
+            return;
+        }
+
         if (!HttpMethods.IsGet(request.Method) && !HttpMethods.IsHead(request.Method))
         {
             await FailAsync(context, 405, "UNSUPPORTED", "this registry is read-only");
@@ -144,6 +149,21 @@ internal sealed class MirrorServer(ImageStore images, FallbackImages standIns, i
             await context.Response.Body.WriteAsync(buffer.AsMemory(0, read), context.RequestAborted);
             left -= read;
         }
+    }
+
+    /// <summary>Answers 403 to a web page, which can reach loopback by a cross-origin request or by DNS rebinding.</summary>
+    /// <returns>True if the request was refused.</returns>
+    public static async Task<bool> RefuseWebPageAsync(HttpContext context)
+    {
+        string host = context.Request.Host.Host;
+        bool isLocal = host == "localhost" || (IPAddress.TryParse(host, out IPAddress? address) && IPAddress.IsLoopback(address));
+        if (isLocal && context.Request.Headers.Origin.Count == 0)
+        {
+            return false;
+        }
+
+        await FailAsync(context, 403, "DENIED", "this registry answers only to the name localhost, and not to web pages");
+        return true;
     }
 
     public static async Task FailAsync(HttpContext context, int status, string code, string message)

@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Net;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Kapell.Cluster.DataFolder;
@@ -47,17 +46,6 @@ internal sealed partial class RegistryServer(PushedImages images, Func<string, T
         _uploads.Dispose();
     }
 
-    /// <summary>A web page can reach loopback too, by a cross-origin request or by DNS rebinding.</summary>
-    private static void RefuseWebPages(HttpRequest request)
-    {
-        string host = request.Host.Host;
-        bool isLocal = host == "localhost" || (IPAddress.TryParse(host, out IPAddress? address) && IPAddress.IsLoopback(address));
-        if (!isLocal || request.Headers.Origin.Count > 0)
-        {
-            throw new RegistryException(403, "DENIED", "this registry answers only to the name localhost, and not to web pages");
-        }
-    }
-
     private static Task ListAsync(HttpContext context, JsonObject answer, string field, IEnumerable<string> sorted)
     {
         IQueryCollection query = context.Request.Query;
@@ -78,8 +66,10 @@ internal sealed partial class RegistryServer(PushedImages images, Func<string, T
         context.Response.Headers["Docker-Distribution-Api-Version"] = "registry/2.0";
         try
         {
-            RefuseWebPages(context.Request);
-            await RouteAsync(context);
+            if (!await MirrorServer.RefuseWebPageAsync(context))
+            {
+                await RouteAsync(context);
+            }
         }
         catch (RegistryException e)
         {

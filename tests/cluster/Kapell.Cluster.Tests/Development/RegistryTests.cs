@@ -100,6 +100,8 @@ public sealed class RegistryTests : IAsyncLifetime
         Assert.Equal(Manifest("a"), (await SendAsync("GET", $"{manifest}?ns=localhost:{_port}", 200)).Body);
         await SendAsync("GET", manifest + "?ns=registry.k8s.io", 424);
         await SendAsync("GET", manifest, 424);
+        await SendAsync("GET", $"{manifest}?ns=localhost:{_port}", 403, "", ("Origin", "https://example.org"));
+        await SendAsync("GET", $"{manifest}?ns=localhost:{_port}", 403, "", ("Host", "example.org"));
 
         // An import into the shared folder replaces the pushed tag, until the next push.
         ImageBuilder.WritePause(_folder.PathOf("a.tar"), _tagged[0]);
