@@ -18,6 +18,9 @@ internal static partial class Log
     [LoggerMessage(4, LogLevel.Warning, "conntrack entries of UDP flows to {Address} port {Port} could not be deleted: {Why}")]
     public static partial void UdpFailed(ILogger log, string address, int port, string why);
 
+    [LoggerMessage(190, LogLevel.Warning, "conntrack entries could not be listed, so UDP flows may stay with removed endpoints: {Why}")]
+    public static partial void UdpListFailed(ILogger log, string why);
+
     [LoggerMessage(5, LogLevel.Information, "names in {Domain} are answered on {Address}")]
     public static partial void DnsServes(ILogger log, string domain, string address);
 

@@ -16,6 +16,9 @@ namespace Kapell.Network.Dns;
 internal sealed class ClusterZone(string domain, Func<IZoneObjects> source)
 {
     private const int Seconds = 5;
+
+    // More SRV records fit into no DNS message. Without a limit, a headless service has one for each port of each endpoint.
+    private const int SrvRecordsMax = ushort.MaxValue / 24;
     private readonly string _domain = domain.Trim('.').ToLowerInvariant();
 
     private IZoneObjects Objects => source();
@@ -99,8 +102,14 @@ internal sealed class ClusterZone(string domain, Func<IZoneObjects> source)
         List<DnsRecord> more = [];
         if (service.Spec.Text("clusterIP") == "None")
         {
-            (ZoneEndpoint Endpoint, int Port)[] wanted =
-                [.. endpoints.SelectMany(e => e.Ports.Where(p => Wanted(p.Name, p.Protocol)).Select(p => (e, p.Number))).Distinct()];
+            // The endpoints of a slice share its list of ports, which is searched once.
+            IEnumerable<(ZoneEndpoint, int)> all =
+                from slice in endpoints.GroupBy(static e => e.Ports)
+                let numbers = slice.Key.Where(p => Wanted(p.Name, p.Protocol)).Select(static p => p.Number).Distinct().ToArray()
+                from endpoint in slice.Distinct()
+                from number in numbers
+                select (endpoint, number);
+            (ZoneEndpoint Endpoint, int Port)[] wanted = [.. all.Take(SrvRecordsMax)];
             foreach ((ZoneEndpoint endpoint, int number) in wanted)
             {
                 string target = $"{endpoint.Host}.{own}";
@@ -111,7 +120,7 @@ internal sealed class ClusterZone(string domain, Func<IZoneObjects> source)
         else
         {
             JsonElement[] wanted = [.. service.Spec.Items("ports")
-                .Where(p => Wanted(p.Text("name"), p.Text("protocol") is { Length: > 0 } text ? text : "TCP"))];
+                .Where(p => Wanted(p.Text("name"), p.Text("protocol") is { Length: > 0 } text ? text : "TCP")).Take(SrvRecordsMax)];
             answers.AddRange(wanted.Select(p => Srv(name, (int)p.Long("port"), own, wanted.Length)));
             more.AddRange(Texts(service.Spec.Items("clusterIPs")).Select(a => Address(own, a)));
         }
@@ -175,12 +184,9 @@ internal sealed class ClusterZone(string domain, Func<IZoneObjects> source)
     {
         foreach (KubeObject slice in Objects.Slices(service))
         {
-            ZonePort[] ports =
-            [
-                .. slice.Root.Items("ports")
-                    .Select(p => new ZonePort(p.Text("name"), p.Text("protocol") is { Length: > 0 } text ? text : "TCP",
-                        (int)p.Long("port"))),
-            ];
+            // Only SRV queries enumerate the ports.
+            IEnumerable<ZonePort> ports = slice.Root.Items("ports").Select(static p =>
+                new ZonePort(p.Text("name"), p.Text("protocol") is { Length: > 0 } text ? text : "TCP", (int)p.Long("port")));
             foreach (ServiceEndpoint endpoint in ServiceEndpoint.Of(slice).Where(e => e.Ready))
             {
                 foreach (string address in endpoint.Addresses)
@@ -215,5 +221,5 @@ internal sealed class ClusterZone(string domain, Func<IZoneObjects> source)
 
     private sealed record ZonePort(string Name, string Protocol, int Number);
 
-    private sealed record ZoneEndpoint(string Address, string Host, IReadOnlyList<ZonePort> Ports);
+    private sealed record ZoneEndpoint(string Address, string Host, IEnumerable<ZonePort> Ports);
 }

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using Kapell.Base;
 using Kapell.Client;
+using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Component.Metrics;
 using Kapell.Component.Ports;
@@ -109,7 +110,8 @@ public static class ProxyCommand
                     .WithUserAgent($"kube-proxy/{KubernetesVersion.Plain} (linux/amd64) kapell"),
                 time, logs);
             InformerFactory informers = new(client, time, random.Split(), logs);
-            ServiceProxy proxy = new(informers, nft, options, time, random.Split(), log);
+            EventRecorder events = new(client, "kube-proxy", options.NodeName, time, log);
+            ServiceProxy proxy = new(informers, nft, options, events, time, random.Split(), log);
             using MeterText? metrics = flags.MetricsAddress is null ? null : new MeterText();
             await using StatusServer? health = await ServeAsync(flags.HealthAddress,
                 path => path is "/healthz" or "/livez" ? HealthOf(proxy) : null, null, flags.DemandsPorts, log, stopping);
@@ -121,7 +123,7 @@ public static class ProxyCommand
                 _ => null,
             }, pages, flags.DemandsPorts, log, stopping);
             PolicyController? policies = options.PolicyTable.Length > 0
-                ? new PolicyController(informers, nft, options.PolicyTable, options.HasIngress, time, log)
+                ? new PolicyController(informers, nft, options.PolicyTable, options.HasIngress, events, time, log)
                 {
                     Bridge = options.PodInterface,
                     DnsAddress = options.NodeDnsAddress,
@@ -131,7 +133,7 @@ public static class ProxyCommand
                 proxy.Heard(change);
                 policies?.Heard(change);
             }, running);
-            List<Func<CancellationToken, Task>> loops = [informers.RunAsync, WatchAsync, proxy.RunAsync];
+            List<Func<CancellationToken, Task>> loops = [informers.RunAsync, events.RunAsync, WatchAsync, proxy.RunAsync];
             if (policies is not null)
             {
                 loops.Add(policies.RunAsync);

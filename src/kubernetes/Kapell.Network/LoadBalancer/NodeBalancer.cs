@@ -52,6 +52,7 @@ internal sealed class NodeBalancer : IReconciler<string>
     public async Task<ReconcileResult> ReconcileAsync(string key, CancellationToken cancellation)
     {
         bool anyWaits = false;
+        StatusException? failure = null;
         foreach ((KubeObject service, string taken) in Decide(_services.List(), _listening()))
         {
             string[] shown = SharedAddresses.ShownBy(service);
@@ -61,7 +62,14 @@ internal sealed class NodeBalancer : IReconciler<string>
             {
                 JsonObject json = service.ToNode();
                 json["status"] = new JsonObject { ["loadBalancer"] = SharedAddresses.StatusOf(wanted, "VIP") };
-                await _client.UpdateStatusAsync(Resources.Services, service.Key, json, cancellation);
+                try
+                {
+                    await _client.UpdateStatusAsync(Resources.Services, service.Key, json, cancellation);
+                }
+                catch (StatusException e)
+                {
+                    failure ??= e; // A service whose status is refused must not hold up the younger ones.
+                }
             }
 
             if (taken.Length > 0)
@@ -69,6 +77,11 @@ internal sealed class NodeBalancer : IReconciler<string>
                 anyWaits = true;
                 _events.Warning(service, "SyncLoadBalancerFailed", $"{taken} is taken on this node: free it, or choose another port");
             }
+        }
+
+        if (failure is not null)
+        {
+            throw failure;
         }
 
         return anyWaits ? ReconcileResult.After(TimeSpan.FromSeconds(30)) : ReconcileResult.Done; // poll: host ports have no watch

@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using Kapell.Client;
+using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
 using Kapell.Machinery;
@@ -18,15 +19,17 @@ internal sealed class PolicyController : IReconciler<string>
     private readonly Informer _policies, _pods, _namespaces;
     private readonly Informer? _nodes, _slices; // null without the built-in ingress
     private readonly WorkQueue<string> _queue;
+    private readonly EventRecorder _events;
     private readonly ILogger _log;
     private readonly TableCheck _check;
     private string _written = "";
     private bool _lacksIpv6;
     private IReadOnlyList<IpFamily>? _families; // null until the kernel has been probed
 
-    public PolicyController(InformerFactory informers, IRuleset ruleset, string table, bool hasIngress, TimeProvider time, ILogger log)
+    public PolicyController(
+        InformerFactory informers, IRuleset ruleset, string table, bool hasIngress, EventRecorder events, TimeProvider time, ILogger log)
     {
-        (_ruleset, _table, _log) = (ruleset, table, log);
+        (_ruleset, _table, _events, _log) = (ruleset, table, events, log);
         _queue = new WorkQueue<string>(time);
         _check = new TableCheck(ruleset);
         _policies = informers.For(Policies);
@@ -97,12 +100,23 @@ internal sealed class PolicyController : IReconciler<string>
         KubeObject[] ingress = _nodes is null || policies.Count == 0 ? []
             : BuiltInPeers.Ingress(_slices?.Get(BuiltInPeers.Servers), _nodes.List(), _namespaces.List());
         bool isDnsStrict = Labels(BuiltInPeers.Home)?.GetValueOrDefault(BuiltInPeers.StrictDnsLabel) is not (null or "false");
-        string Script(IpFamily family) => new PolicyRules(family == IpFamily.V6, pods, Labels)
+        string Script(IpFamily family)
         {
-            Bridge = Bridge,
-            Ingress = ingress,
-            StrictDns = isDnsStrict ? [BuiltInPeers.Dns(DnsAddress)] : [],
-        }.Write(_table, policies);
+            PolicyRules rules = new(family == IpFamily.V6, pods, Labels)
+            {
+                Bridge = Bridge,
+                Ingress = ingress,
+                StrictDns = isDnsStrict ? [BuiltInPeers.Dns(DnsAddress)] : [],
+            };
+            string text = rules.Write(_table, policies);
+            foreach ((KubeObject policy, string reason) in rules.Refused)
+            {
+                _events.Warning(policy, "RulesRefused", $"The policy isolates its pods, and allows no {family.ApiName} traffic: {reason}");
+            }
+
+            return text;
+        }
+
         bool lacksIpv6 = !_families.Contains(IpFamily.V6) && Script(IpFamily.V6).Contains("@own", StringComparison.Ordinal);
         if (lacksIpv6 && !_lacksIpv6)
         {

@@ -1,10 +1,7 @@
-using System.Net;
-using System.Net.Sockets;
-using System.Security.Cryptography;
 using System.Text;
-using System.Text.Json;
 using Kapell.Core.Services;
 using Kapell.Machinery;
+using Kapell.Network.Proxy;
 
 namespace Kapell.Network.Policies;
 
@@ -17,7 +14,7 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
     Func<string, IReadOnlyDictionary<string, string>?> namespaceLabels)
 {
     private static readonly IReadOnlyDictionary<string, string> NoLabels = new Dictionary<string, string>();
-    private readonly Dictionary<string, string> _sets = new(StringComparer.Ordinal); // set name to its elements
+    private readonly Dictionary<string, string> _sets = new(StringComparer.Ordinal); // set name to its definition
     private readonly Dictionary<string, string> _chains = new(StringComparer.Ordinal); // chain name to its rules
 
     /// <summary>The bridge of this node's pods; empty if it is unknown.</summary>
@@ -29,25 +26,28 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
     /// <summary>This node's DNS server, if egress policies apply to it; else empty.</summary>
     public IReadOnlyList<KubeObject> StrictDns { get; init; } = [];
 
+    /// <summary>The policies that <see cref="Write"/> could not translate. They isolate their pods, and allow nothing.</summary>
+    public List<(KubeObject Policy, string Reason)> Refused { get; } = [];
+
+    private IpFamily Family => isV6 ? IpFamily.V6 : IpFamily.V4;
+
     private string Ip => isV6 ? "ip6" : "ip";
 
     /// <summary>Returns the nft script that replaces the whole table.</summary>
     public string Write(string table, IReadOnlyList<KubeObject> policies)
     {
-        List<string> incoming = [], outgoing = [], own = [];
-        bool isAnySelected = false;
-        ILookup<string, (KubeObject Policy, LabelSelector Selector)> byNamespace =
-            policies.ToLookup(static p => p.Namespace, static p => (p, PolicyMatch.Selector(p.Spec.Get("podSelector"))));
-        foreach (KubeObject pod in pods)
+        PolicyPod[] all = [.. Read(pods)];
+        ILookup<KubeObject, PolicyChain> chains = Isolate(all, policies, out bool isAnySelected);
+        Compile(all, chains);
+
+        List<string> incoming = [], outgoing = [];
+        HashSet<string> own = [];
+        foreach (PolicyChain chain in chains.SelectMany(static c => c).Distinct())
         {
-            KubeObject[] mine = [.. byNamespace[pod.Namespace].Where(p => p.Selector.Matches(pod.Labels)).Select(static p => p.Policy)];
-            isAnySelected |= mine.Length > 0;
-            foreach (string address in Addresses(pod))
-            {
-                own.AddRange(mine.Length > 0 ? [$"{address} . {address}"] : []);
-                Add(incoming, address, pod, [.. mine.Where(static p => PolicyMatch.Restricts(p, "Ingress"))], "ingress");
-                Add(outgoing, address, pod, [.. mine.Where(static p => PolicyMatch.Restricts(p, "Egress"))], "egress");
-            }
+            string rules = string.Concat(chain.Rules), name = PolicyChain.NameOf("rules", rules);
+            _chains[name] = rules;
+            (chain.IsIncoming ? incoming : outgoing).AddRange(chain.Addresses.Select(address => $"{address} : jump {name}"));
+            own.UnionWith(chain.Addresses.Select(static address => $"{address} . {address}"));
         }
 
         StringBuilder text = new($"add table {Ip} {table}\ndelete table {Ip} {table}\n");
@@ -61,9 +61,9 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
 
         string type = isV6 ? "ipv6_addr" : "ipv4_addr";
         text.Append($"table {Ip} {table} {{\n");
-        foreach ((string name, string elements) in _sets)
+        foreach ((string name, string definition) in _sets)
         {
-            text.Append($"set {name} {{ type {type}; elements = {{ {elements} }} }}\n");
+            text.Append($"set {name} {{ {definition} }}\n");
         }
 
         foreach ((string name, string rules) in _chains)
@@ -74,7 +74,7 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
         text.Append($"set own {{ type {type} . {type}; elements = {{ {string.Join(", ", own)} }} }}\n");
         Map(text, "incoming", type, incoming);
         Map(text, "outgoing", type, outgoing);
-        foreach (string server in StrictDns.SelectMany(Addresses))
+        foreach (string server in Read(StrictDns).SelectMany(static p => p.Addresses))
         {
             text.Append("chain input { type filter hook input priority filter; policy accept;\n")
                 .Append($"{Ip} daddr {server} meta l4proto {{ tcp, udp }} th dport 53 {Ip} saddr vmap @outgoing\n}}\n");
@@ -96,87 +96,75 @@ internal sealed class PolicyRules(bool isV6, IReadOnlyList<KubeObject> pods,
         text.Append($"map {name} {{ type {type} : verdict; "
             + $"{(elements.Count > 0 ? $"elements = {{ {string.Join(", ", elements)} }} " : "")}}}\n");
 
-    private void Add(List<string> map, string address, KubeObject pod, KubeObject[] policies, string direction)
-    {
-        if (policies.Length > 0)
-        {
-            string rules = string.Concat(
-                policies.SelectMany(p => p.Spec.Items(direction).SelectMany(r => Rules(p, r, pod, direction == "ingress"))).Distinct()
-                    .Order(StringComparer.Ordinal));
-            map.Add($"{address} : jump {Named(_chains, "rules", rules)}");
-        }
-    }
+    private IEnumerable<PolicyPod> Read(IEnumerable<KubeObject> objects) => objects.Select(pod => new PolicyPod(pod, Family));
 
-    private IEnumerable<string> Rules(KubeObject policy, JsonElement rule, KubeObject pod, bool isIncoming)
+    /// <summary>Gives each selected pod an empty chain for each restricted direction. Returns the chains of each policy.</summary>
+    private static ILookup<KubeObject, PolicyChain> Isolate(PolicyPod[] all, IReadOnlyList<KubeObject> policies, out bool isAnySelected)
     {
-        string side = $"{Ip} {(isIncoming ? "saddr" : "daddr")}";
-        JsonElement[] peers = [.. rule.Items(isIncoming ? "from" : "to")];
-        IReadOnlyList<KubeObject> builtIn = isIncoming ? Ingress : StrictDns;
-        JsonElement[] ports = [.. rule.Items("ports")];
-        foreach ((string match, IEnumerable<KubeObject> matched) in peers.Length == 0 ? [("", pods.Concat(builtIn))]
-            : peers.SelectMany(p => Peer(policy, p, side, pods.Concat(builtIn))))
+        ILookup<string, Target> targets = policies.Select(static (p, i) => new Target(p, i)).ToLookup(static t => t.Policy.Namespace);
+        Dictionary<string, PolicyChain> chains = new(StringComparer.Ordinal);
+        List<(KubeObject Policy, PolicyChain Chain)> uses = [];
+        HashSet<string> taken = [];
+        isAnySelected = false;
+
+        // A stale status can repeat a newer pod's address, and a duplicate key in a map would abort the transaction.
+        foreach (PolicyPod pod in all.Where(p => targets.Contains(p.Object.Namespace)).OrderBy(static p => p.Object.IsDeleting)
+            .ThenByDescending(static p => p.Object.Metadata.Text("creationTimestamp"), StringComparer.Ordinal))
         {
-            foreach (string port in ports.Length == 0 ? [""] : ports.SelectMany(p => Port(p, isIncoming ? [pod] : matched)))
+            Target[] selecting = [.. targets[pod.Object.Namespace].Where(t => t.Selector.Matches(pod.Object.Labels))];
+            isAnySelected |= selecting.Length > 0;
+            if (selecting.Length > 0 && Array.FindAll(pod.Addresses, taken.Add) is { Length: > 0 } addresses)
             {
-                yield return $"{match}{port}return\n";
+                ChainOf(pod, isIncoming: true, Array.FindAll(selecting, static t => t.RestrictsIngress)).Addresses.AddRange(addresses);
+                ChainOf(pod, isIncoming: false, Array.FindAll(selecting, static t => t.RestrictsEgress)).Addresses.AddRange(addresses);
             }
         }
-    }
 
-    private IEnumerable<(string Match, IEnumerable<KubeObject> Pods)> Peer(KubeObject policy, JsonElement peer, string side,
-        IEnumerable<KubeObject> all)
-    {
-        if (peer.Get("ipBlock") is { ValueKind: JsonValueKind.Object } block)
+        return uses.ToLookup(static u => u.Policy, static u => u.Chain);
+
+        // The chain of an unrestricted direction belongs to no policy, and so is never written.
+        PolicyChain ChainOf(PolicyPod pod, bool isIncoming, Target[] restricting)
         {
-            if (block.Text("cidr").Contains(':', StringComparison.Ordinal) == isV6)
+            IEnumerable<string> ports = isIncoming ? pod.NamedPorts.Select(static p => $"{p.Key}={string.Join('+', p)}") : [];
+            string key = $"{isIncoming} {string.Join(',', restricting.Select(static t => t.Index))} {string.Join(',', ports)}";
+            if (!chains.TryGetValue(key, out PolicyChain? chain))
             {
-                string except = string.Join(", ", block.Items("except").Select(static e => e.GetString()));
-                yield return ($"{side} {block.Text("cidr")} {(except.Length > 0 ? $"{side} != {{ {except} }} " : "")}", []);
+                chains[key] = chain = new PolicyChain(isIncoming, pod.NamedPorts);
+                uses.AddRange(restricting.Select(t => (t.Policy, chain)));
             }
 
-            yield break;
-        }
-
-        KubeObject[] matched = [.. all.Where(PolicyMatch.Peer(policy, peer, space => namespaceLabels(space) ?? NoLabels))];
-        string[] addresses = [.. matched.SelectMany(Addresses).Distinct().Order(StringComparer.Ordinal)];
-        if (addresses.Length > 0)
-        {
-            yield return ($"{side} @{Named(_sets, "pods", string.Join(", ", addresses))} ", matched);
+            return chain;
         }
     }
 
-    /// <param name="named">The pods whose container ports resolve a named port.</param>
-    private static IEnumerable<string> Port(JsonElement port, IEnumerable<KubeObject> named)
+    private void Compile(PolicyPod[] all, ILookup<KubeObject, PolicyChain> chains)
     {
-        string protocol = port.Text("protocol") is { Length: > 0 } given ? given.ToLowerInvariant() : "tcp";
-        JsonElement wanted = port.Get("port");
-        switch (wanted.ValueKind)
+        IReadOnlyDictionary<string, string> Labels(string space) => namespaceLabels(space) ?? NoLabels;
+        PolicyPods sources = new([.. all, .. Read(Ingress)], Labels), destinations = new([.. all, .. Read(StrictDns)], Labels);
+        foreach (IGrouping<KubeObject, PolicyChain> policy in chains)
         {
-            case JsonValueKind.Number:
-                yield return $"{protocol} dport {wanted.GetInt64()}{(port.Has("endPort") ? "-" + port.Long("endPort") : "")} ";
-                break;
-            case JsonValueKind.String:
-                foreach (long number in named.SelectMany(static p => p.Spec.Items("containers")).SelectMany(static c => c.Items("ports"))
-                    .Where(p => p.Text("name") == wanted.GetString()).Select(static p => p.Long("containerPort")).Distinct())
+            try
+            {
+                PolicyCompiler compiler = new(policy.Key, Family, [.. policy]);
+                foreach ((string name, string definition) in compiler.Compile(sources, destinations))
                 {
-                    yield return $"{protocol} dport {number} ";
+                    _sets[name] = definition;
                 }
-
-                break;
-            default:
-                yield return $"meta l4proto {protocol} ";
-                break;
+            }
+            catch (Exception e) when (e is not OutOfMemoryException)
+            {
+                Refused.Add((policy.Key, e.Message));
+            }
         }
     }
 
-    private IEnumerable<string> Addresses(KubeObject pod) => pod.Status.Items("podIPs").Select(static i => i.Text("ip"))
-        .Where(a => IPAddress.TryParse(a, out IPAddress? ip) && ip.AddressFamily == AddressFamily.InterNetworkV6 == isV6);
-
-    /// <summary>Registers a set or chain under a name derived from its content's hash, so that identical ones are shared.</summary>
-    private static string Named(Dictionary<string, string> all, string prefix, string content)
+    /// <summary>The pods and directions that a policy restricts.</summary>
+    private sealed record Target(KubeObject Policy, int Index)
     {
-        string name = $"{prefix}_{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(content)))[..12]}";
-        all[name] = content;
-        return name;
+        public LabelSelector Selector { get; } = PolicyMatch.Selector(Policy.Spec.Get("podSelector"));
+
+        public bool RestrictsIngress { get; } = PolicyMatch.Restricts(Policy, "Ingress");
+
+        public bool RestrictsEgress { get; } = PolicyMatch.Restricts(Policy, "Egress");
     }
 }

@@ -1,5 +1,4 @@
 using Kapell.Core.Services;
-using Kapell.Machinery;
 
 namespace Kapell.Network.Proxy;
 
@@ -41,34 +40,6 @@ internal static class EndpointSelector
     public static IReadOnlyList<(Backend Backend, ServiceEndpoint Endpoint)> ForNode(
         IReadOnlyList<(Backend Backend, ServiceEndpoint Endpoint)> all, NodeFacts node) =>
         Usable([.. all.Where(e => e.Endpoint.NodeName == node.Name)]);
-
-    /// <summary>Returns the endpoints of a named port, sorted so that the order of the EndpointSlices does not matter.</summary>
-    public static IReadOnlyList<(Backend Backend, ServiceEndpoint Endpoint)> OfPort(IEnumerable<KubeObject> slices, IpFamily family,
-        string portName, string protocol)
-    {
-        SortedDictionary<string, (Backend, ServiceEndpoint)> found = new(StringComparer.Ordinal);
-        foreach (KubeObject slice in slices.Where(s => s.Root.Text("addressType") == family.ApiName))
-        {
-            foreach (System.Text.Json.JsonElement port in slice.Root.Items("ports"))
-            {
-                string own = port.Text("protocol") is { Length: > 0 } text ? text : "TCP";
-                int number = (int)Math.Clamp(port.Long("port"), 0, ushort.MaxValue);
-                if (port.Text("name") != portName || own != protocol || number == 0)
-                {
-                    continue;
-                }
-
-                foreach (ServiceEndpoint endpoint in ServiceEndpoint.Of(slice)
-                    .Where(e => e.Addresses.Count > 0 && IpFamily.Of(e.Addresses[0]) == family))
-                {
-                    // An endpoint's addresses are interchangeable, so only the first is used.
-                    found[$"{endpoint.Addresses[0]} {number}"] = (new Backend(endpoint.Addresses[0], number), endpoint);
-                }
-            }
-        }
-
-        return [.. found.Values];
-    }
 
     // Terminating endpoints that still serve are used only if no endpoint is ready.
     private static IReadOnlyList<(Backend Backend, ServiceEndpoint Endpoint)> Usable(

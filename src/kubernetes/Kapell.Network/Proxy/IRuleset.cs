@@ -26,6 +26,9 @@ internal interface IRuleset
     /// Deletes the conntrack entries of UDP flows to a service address, which would otherwise keep going to a removed endpoint.
     /// </summary>
     Task ForgetUdpAsync(string address, int port, CancellationToken cancellation);
+
+    /// <summary>Lists the original destinations of the UDP flows in the conntrack table.</summary>
+    Task<IReadOnlySet<(string Address, int Port)>> ListUdpAsync(IEnumerable<IpFamily> families, CancellationToken cancellation);
 }
 
 /// <summary>Thrown when the kernel or a network tool such as nft refuses a change, or the tool is not installed.</summary>

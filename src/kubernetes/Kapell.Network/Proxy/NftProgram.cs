@@ -1,12 +1,13 @@
 using System.Globalization;
 using System.Runtime.Versioning;
+using System.Text.RegularExpressions;
 using Kapell.Storage;
 
 namespace Kapell.Network.Proxy;
 
 /// <summary>Implements <see cref="IRuleset"/> by running the programs nft and conntrack.</summary>
 [SupportedOSPlatform("linux")]
-internal sealed class NftProgram : IRuleset
+internal sealed partial class NftProgram : IRuleset
 {
     private const int MessageMax = 500;
 
@@ -59,6 +60,32 @@ internal sealed class NftProgram : IRuleset
             throw new RulesetException(said);
         }
     }
+
+    public async Task<IReadOnlySet<(string Address, int Port)>> ListUdpAsync(IEnumerable<IpFamily> families, CancellationToken cancellation)
+    {
+        HashSet<(string, int)> destinations = [];
+        foreach (IpFamily family in families)
+        {
+            string[] arguments = ["-L", "-p", "udp", "-f", family.ApiName.ToLowerInvariant()];
+            (int code, string output, string errors) = await MachineProgram.RunAsync("conntrack", arguments, "", cancellation);
+            if (code != 0)
+            {
+                throw new RulesetException(errors.Trim());
+            }
+
+            for (Match flow = OriginalDestination().Match(output); flow.Success; flow = flow.NextMatch())
+            {
+                string address = flow.Groups[1].Value;
+                destinations.Add((NftAddress.Of(address) ?? address, int.Parse(flow.Groups[2].ValueSpan, CultureInfo.InvariantCulture)));
+            }
+        }
+
+        return destinations;
+    }
+
+    // A line has the original direction first, then the reply's.
+    [GeneratedRegex(@" dst=(\S+) sport=\d+ dport=(\d+).*")]
+    private static partial Regex OriginalDestination();
 
     private static async Task<(int Code, string Said)> RunAsync(string program, IReadOnlyList<string> arguments, string input,
         CancellationToken cancellation)

@@ -38,12 +38,13 @@ internal sealed class RuleTable
             Change(key, owner, value, changes);
         }
 
-        foreach (OwnChain chain in now.Chains.Where(c => !before.Chains.Any(b => b.SameAs(c))))
+        ILookup<string, OwnChain> oldChains = before.Chains.ToLookup(static c => c.Name);
+        foreach (OwnChain chain in now.Chains.Where(c => !oldChains[c.Name].Any(b => b.SameAs(c))))
         {
             changes.Put(chain);
         }
 
-        foreach (OwnChain chain in before.Chains.Where(c => !now.Chains.Any(n => n.Name == c.Name && n.Family == c.Family)))
+        foreach (OwnChain chain in before.Chains.ExceptBy(now.Chains.Select(c => (c.Family, c.Name)), c => (c.Family, c.Name)))
         {
             changes.Remove(chain);
         }

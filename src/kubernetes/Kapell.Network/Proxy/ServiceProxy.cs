@@ -1,6 +1,7 @@
 using System.Net.Sockets;
 using Kapell.Base;
 using Kapell.Client;
+using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
 using Kapell.Machinery;
@@ -14,12 +15,14 @@ namespace Kapell.Network.Proxy;
 /// </summary>
 internal sealed class ServiceProxy
 {
+    private const int BlindUdpDeletionsMax = 16;
     private const string ServiceIndex = "service";
     private const string ServiceName = "kubernetes.io/service-name";
     private static readonly ObjectKey NodeChanged = new("", "node");
     private static readonly ObjectKey Compare = new("", "compare");
     private readonly ProxyOptions _options;
     private readonly IRuleset _ruleset;
+    private readonly EventRecorder _events;
     private readonly TimeProvider _time;
     private readonly ILogger _log;
     private readonly Informer _services;
@@ -35,8 +38,11 @@ internal sealed class ServiceProxy
     private readonly Dictionary<ObjectKey, ServicePart> _checked = []; // services whose health check port needs an update
     private NodeFacts _node;
 
-    public ServiceProxy(InformerFactory informers, IRuleset ruleset, ProxyOptions options, TimeProvider time, Prng random, ILogger log)
+    public ServiceProxy(
+        InformerFactory informers, IRuleset ruleset, ProxyOptions options, EventRecorder events, TimeProvider time, Prng random,
+        ILogger log)
     {
+        _events = events;
         _options = options;
         _ruleset = ruleset;
         _time = time;
@@ -149,16 +155,27 @@ internal sealed class ServiceProxy
     {
         try
         {
-            ServicePart part = _services.Get(key) is { } service
-                ? ServiceRules.Of(service, _own.Slices(key, _slices.Store.ByIndex(ServiceIndex, key.ToString())), _node,
-                    _options.MasqueradeAll)
-                : ServicePart.None;
+            ServicePart part = _services.Get(key) is { } service ? PartOf(service) : ServicePart.None;
             _table.Replace(key, part, changes);
             _checked[key] = part;
         }
         catch (Exception e)
         {
             Log.ServiceFailed(_log, e, key.ToString());
+        }
+    }
+
+    private ServicePart PartOf(KubeObject service)
+    {
+        try
+        {
+            IReadOnlyList<KubeObject> slices = _own.Slices(service.Key, _slices.Store.ByIndex(ServiceIndex, service.Key.ToString()));
+            return ServiceRules.Of(service, slices, _node, _options.MasqueradeAll);
+        }
+        catch (RulesRefusedException e)
+        {
+            _events.Warning(service, "RulesRefused", "The Service gets no traffic: " + e.Message);
+            return ServicePart.None;
         }
     }
 
@@ -230,6 +247,21 @@ internal sealed class ServiceProxy
             if (parts is [.., "udp", string port])
             {
                 flows.Add((parts.Length == 3 ? parts[0] : "", int.Parse(port, System.Globalization.CultureInfo.InvariantCulture)));
+            }
+        }
+
+        // Each deletion starts a process, and one service can have thousands of ports, nearly all without traffic.
+        if (flows.Count > BlindUdpDeletionsMax)
+        {
+            try
+            {
+                IReadOnlySet<(string Address, int Port)> tracked = await _ruleset.ListUdpAsync(_script.Families, stopping);
+                flows.IntersectWith(tracked.Concat(tracked.Select(static t => ("", t.Port))));
+            }
+            catch (RulesetException e)
+            {
+                Log.UdpListFailed(_log, e.Message);
+                return;
             }
         }
 

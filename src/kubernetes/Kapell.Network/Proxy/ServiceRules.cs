@@ -4,7 +4,6 @@ using System.Text;
 using System.Text.Json;
 using Kapell.Core.Services;
 using Kapell.Machinery;
-using Kapell.Network.Addresses;
 
 namespace Kapell.Network.Proxy;
 
@@ -13,8 +12,17 @@ internal sealed class ServiceRules
 {
     private const int AffinitySecondsDefault = 10800;
     private const string SourceRangesAnnotation = "service.beta.kubernetes.io/load-balancer-source-ranges";
+    private const int EntriesMax = 200_000;
+
+    // The kernel finds sets by a linear search, so thousands of them take seconds to load.
+    private const int EntriesPerAffinitySet = 50;
+
+    private readonly RuleBudget _budget = new(EntriesMax, $"its ports times its addresses times its endpoints need more than {EntriesMax} "
+        + $"entries in a node's rules (with sessionAffinity, each endpoint counts {EntriesPerAffinitySet} times); split the Service");
+
     private readonly KubeObject _service;
-    private readonly IReadOnlyList<KubeObject> _slices;
+    private readonly SlicePorts _slices;
+    private readonly HashSet<string> _hairpins = [];
     private readonly NodeFacts _node;
     private readonly bool _masqueradeAll;
     private readonly List<Element> _elements = [];
@@ -24,11 +32,12 @@ internal sealed class ServiceRules
     {
         _service = service;
         // A slice with this label is for DNS only. Kubernetes: the EndpointSlice informer in cmd/kube-proxy/app/server.go
-        _slices = [.. slices.Where(static s => !s.Labels.ContainsKey("service.kubernetes.io/headless"))];
+        _slices = new SlicePorts(slices.Where(static s => !s.Labels.ContainsKey("service.kubernetes.io/headless")));
         _node = node;
         _masqueradeAll = masqueradeAll;
     }
 
+    /// <exception cref="RulesRefusedException">The service needs too many rules.</exception>
     public static ServicePart Of(KubeObject service, IReadOnlyList<KubeObject> slices, NodeFacts node, bool masqueradeAll = false) =>
         IsProxied(service) ? new ServiceRules(service, slices, node, masqueradeAll).Build() : ServicePart.None;
 
@@ -39,14 +48,23 @@ internal sealed class ServiceRules
 
     private ServicePart Build()
     {
-        string[] clusterIps = Texts("clusterIPs") is { Length: > 0 } all ? all : [_service.Spec.Text("clusterIP")];
+        string[] clusterIps = NftAddress.All(Texts("clusterIPs") is { Length: > 0 } all ? all : [_service.Spec.Text("clusterIP")]);
         int local = 0;
-        foreach (JsonElement port in _service.Spec.Items("ports"))
+        foreach (IGrouping<IpFamily, string> family in clusterIps.GroupBy(IpFamily.Of))
         {
-            foreach (IpFamily family in clusterIps.Select(IpFamily.Of).Distinct())
+            string[] Ours(IEnumerable<string> ips) => NftAddress.All(ips.Where(ip => IpFamily.Of(ip) == family.Key));
+            string[] balancers = Ours(BalancerIps());
+            string[] external = Ours(Texts("externalIPs").Concat(balancers));
+            string? guard = balancers.Length > 0 ? GuardChain(family.Key) : null;
+            foreach (JsonElement port in _service.Spec.Items("ports"))
             {
-                PortRules rules = new(this, port, family);
-                rules.Add(clusterIps);
+                PortRules rules = new(this, port, family.Key);
+                rules.Add(family, external);
+                if (guard is not null)
+                {
+                    rules.Guard(balancers, guard);
+                }
+
                 local = Math.Max(local, rules.LocalEndpoints);
             }
         }
@@ -57,6 +75,29 @@ internal sealed class ServiceRules
             LocalEndpoints = local,
         };
     }
+
+    /// <summary>
+    /// Builds the chain that restricts the load balancer's addresses to the source ranges. An invalid range, or one of the other family,
+    /// admits no client.
+    /// </summary>
+    /// <returns>The chain's name; null if all clients are admitted.</returns>
+    private string? GuardChain(IpFamily family)
+    {
+        string[] given = SourceRanges();
+        string[] ranges = [.. given.Select(NftAddress.OfRange).OfType<string>().Where(r => IpFamily.Of(r) == family)];
+        if (given.Length == 0 || ranges.Any(static r => r.EndsWith("/0", StringComparison.Ordinal)))
+        {
+            return null;
+        }
+
+        string chain = "from_" + Hash(string.Join(' ', ranges));
+        string admit = $"{family.Table} saddr {{ {string.Join(", ", ranges)} }} return";
+        _chains.Add(new OwnChain(family, chain, [], ranges.Length == 0 ? ["drop"] : [admit, "drop"]));
+        return chain;
+    }
+
+    // Derives the names of this service's chains and sets. The hash is deterministic, so a restart produces the same names.
+    private string Hash(string text) => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{_service.Key} {text}")))[..16];
 
     private bool IsExternalLocal => _service.Spec.Text("externalTrafficPolicy") == "Local";
 
@@ -83,25 +124,29 @@ internal sealed class ServiceRules
         private readonly string _protocol = port.Text("protocol") is { Length: > 0 } text ? text : "TCP";
         private readonly int _number = (int)port.Long("port");
         private readonly int _nodePort = (int)port.Long("nodePort");
+        private readonly HashSet<string> _stickyChains = [];
 
         public int LocalEndpoints { get; private set; }
 
-        public void Add(string[] clusterIps)
+        public void Add(IEnumerable<string> clusterIps, string[] externalIps)
         {
-            IReadOnlyList<(Backend, ServiceEndpoint)> all = EndpointSelector.OfPort(of._slices, family, port.Text("name"), _protocol);
+            IReadOnlyList<(Backend, ServiceEndpoint)> all = of._slices.Of(family, port.Text("name"), _protocol);
+
+            // Unready and remote endpoints count too, so that all nodes refuse the same services.
+            int externalKeys = (externalIps.Length + (_nodePort > 0 ? 1 : 0)) * (of.IsExternalLocal ? 2 : 1);
+            of._budget.Spend((1L + externalKeys) * (1 + all.Count));
             IReadOnlyList<(Backend Backend, ServiceEndpoint Endpoint)> onNode = EndpointSelector.ForNode(all, of._node);
             Backend[] local = Backends(onNode);
             Backend[] cluster = of._service.Spec.Text("internalTrafficPolicy") == "Local" ? local
                 : Backends(EndpointSelector.ForCluster(all, of._node));
             // Terminating endpoints still get traffic, but the health check must fail, so that the load balancer drains this node.
             LocalEndpoints = onNode.Count(static e => e.Endpoint.Ready);
-            foreach (string ip in clusterIps.Where(Ours))
+            foreach (string ip in clusterIps)
             {
                 Lead(Lookup.Ips, Lookup.Key(ip, _protocol, _number), cluster, masquerade: of._masqueradeAll);
             }
 
-            string[] balancers = [.. of.BalancerIps().Where(Ours)];
-            foreach (string ip in of.Texts("externalIPs").Concat(balancers).Where(Ours).Distinct())
+            foreach (string ip in externalIps)
             {
                 LeadExternal(Lookup.Ips, Lookup.NearIps, Lookup.Key(ip, _protocol, _number), cluster, local);
             }
@@ -111,15 +156,12 @@ internal sealed class ServiceRules
                 LeadExternal(Lookup.Ports, Lookup.NearPorts, Lookup.Key(_protocol, _nodePort), cluster, local);
             }
 
-            Guard(balancers);
             // Hairpin traffic must be masqueraded: otherwise the pod would reply to itself directly, bypassing the reverse NAT.
-            foreach (string address in cluster.Concat(local).Select(b => b.Address).Distinct())
+            foreach (string address in cluster.Concat(local).Select(b => b.Address).Where(of._hairpins.Add))
             {
                 of._elements.Add(new Element(new ElementKey(family, NftNames.Hairpin, $"{address} . {address}"), ""));
             }
         }
-
-        private bool Ours(string ip) => IpFamily.Of(ip) == family;
 
         private static Backend[] Backends(IEnumerable<(Backend Backend, ServiceEndpoint Endpoint)> endpoints) =>
             [.. endpoints.Select(e => e.Backend)];
@@ -171,11 +213,12 @@ internal sealed class ServiceRules
             long seconds = Math.Clamp(
                 of._service.Spec.Get("sessionAffinityConfig", "clientIP").Long("timeoutSeconds", AffinitySecondsDefault), 1, 86400);
             string name = $"sticky_{Hash(string.Join(' ', backends))}{(masquerade ? "_masq" : "")}";
-            if (of._chains.Exists(c => c.Name == name && c.Family == family))
+            if (!_stickyChains.Add(name))
             {
                 return name;
             }
 
+            of._budget.Spend((backends.Length + 1L) * EntriesPerAffinitySet);
             string address = $"{family.Table} saddr";
             List<string> sets = [];
             List<string> rules = [];
@@ -184,7 +227,9 @@ internal sealed class ServiceRules
             {
                 string known = $"known_{Hash($"{backends[i]}{masquerade}")}";
                 targets[i] = $"to_{Hash($"{backends[i]}{masquerade}")}";
-                sets.Add($"set {known} {{ type {family.AddressType}; size 65535; flags dynamic,timeout; timeout {seconds}s; }}");
+
+                // The kernel limits such a set to 65,535 clients. With an explicit size, it would allocate 2 MiB at once.
+                sets.Add($"set {known} {{ type {family.AddressType}; flags dynamic,timeout; timeout {seconds}s; }}");
                 rules.Add($"{address} @{known} goto {targets[i]}");
                 string[] to =
                 [
@@ -199,21 +244,8 @@ internal sealed class ServiceRules
             return name;
         }
 
-        /// <summary>
-        /// Restricts the load balancer's addresses to the source ranges. An invalid range, or one of the other family, admits no client.
-        /// </summary>
-        private void Guard(string[] balancers)
+        public void Guard(string[] balancers, string chain)
         {
-            string[] given = of.SourceRanges();
-            string[] ranges = [.. given.Select(static r => AddressRange.Parse(r)?.ToString()).OfType<string>().Where(Ours)];
-            if (given.Length == 0 || balancers.Length == 0 || ranges.Any(static r => r.EndsWith("/0", StringComparison.Ordinal)))
-            {
-                return;
-            }
-
-            string chain = "from_" + Hash(string.Join(' ', ranges));
-            string admit = $"{family.Table} saddr {{ {string.Join(", ", ranges)} }} return";
-            of._chains.Add(new OwnChain(family, chain, [], ranges.Length == 0 ? ["drop"] : [admit, "drop"]));
             foreach (string ip in balancers)
             {
                 of._elements.Add(new Element(new ElementKey(family, NftNames.GuardedIps, Lookup.Key(ip, _protocol, _number)),
@@ -221,8 +253,6 @@ internal sealed class ServiceRules
             }
         }
 
-        // Derives the names of this port's chains and sets. The hash is deterministic, so a restart produces the same names.
-        private string Hash(string text) => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(
-            string.Create(CultureInfo.InvariantCulture, $"{of._service.Key} {_protocol} {_number} {text}"))))[..16];
+        private string Hash(string text) => of.Hash(string.Create(CultureInfo.InvariantCulture, $"{_protocol} {_number} {text}"));
     }
 }

@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using Kapell.Machinery;
 using Kapell.Network.Policies;
 using Xunit;
@@ -55,7 +56,7 @@ public sealed class PolicyRulesTests
     }
 
     [Theory]
-    [InlineData("{podSelector: {matchLabels: {app: db}}}", "chain rules_e3b0c44298fc {\ndrop\n}")]
+    [InlineData("{podSelector: {matchLabels: {app: db}}}", "chain rules_e3b0c44298fc1c149afbf4c8 {\ndrop\n}")]
     [InlineData("{podSelector: {matchLabels: {app: db}}, ingress: [{}]}", "{\nreturn\ndrop\n}")]
     [InlineData("{podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {matchLabels: {app: web}}}], ports: [{port: "
         + "sql}]}]}", "tcp dport 5432 return")]
@@ -64,7 +65,7 @@ public sealed class PolicyRulesTests
     [InlineData("{podSelector: {matchLabels: {app: db}}, ingress: [{from: [{namespaceSelector: {matchLabels: {name: b}}}]}]}",
         "elements = { 10.0.0.3 } }")]
     [InlineData("{podSelector: {}, policyTypes: [Egress], egress: [{to: [{ipBlock: {cidr: 192.0.2.0/24, except: [192.0.2.9/32]}}], ports: "
-        + "[{protocol: UDP, port: 53, endPort: 54}]}]}", "ip daddr 192.0.2.0/24 ip daddr != { 192.0.2.9/32 } udp dport 53-54 return")]
+        + "[{protocol: UDP, port: 53, endPort: 54}]}]}", "ip daddr 192.0.2.0/24 ip daddr != 192.0.2.9/32 udp dport 53-54 return")]
     public void A_policy_lets_through_only_what_it_names(string spec, string wanted) =>
         Assert.Contains(wanted, Write(YamlObject.Of($"{{metadata: {{name: p, namespace: a}}, spec: {spec}}}")), StringComparison.Ordinal);
 
@@ -87,6 +88,54 @@ public sealed class PolicyRulesTests
         long before = GC.GetAllocatedBytesForCurrentThread();
         new PolicyRules(false, pods, static _ => null).Write("t", policies);
         Assert.InRange((GC.GetAllocatedBytesForCurrentThread() - before) / (pods.Length * policies.Length), 0, 150);
+    }
+
+    [Fact]
+    public void A_refused_policy_closes_its_own_pods_and_no_others()
+    {
+        KubeObject bad = Policy("a", "ingress: [{}, {from: [{ipBlock: {cidr: 10.0.0.0/8, except: [010.1.0.0/16]}}]}]");
+        PolicyRules rules = new(false, Pods, static _ => null);
+        string text = rules.Write("t", [bad, Policy("b", "ingress: [{ports: [{port: 80}]}]")]);
+
+        Assert.Same(bad, Assert.Single(rules.Refused).Policy);
+        Assert.Equal(("drop", "tcp dport 80 return\ndrop"), (ChainOf(text, "10.0.0.1"), ChainOf(text, "10.0.0.3")));
+    }
+
+    [Fact]
+    public void Long_lists_of_peers_and_ports_make_one_rule()
+    {
+        string peers = string.Join(", ", Enumerable.Range(1, 200).Select(static i => $"{{ipBlock: {{cidr: 10.{i}.0.0/16}}}}"));
+        string ports = string.Join(", ", Enumerable.Range(1, 200).Select(static i => $"{{port: {i}}}"));
+        string text = Write(Policy("b", $"ingress: [{{from: [{peers}], ports: [{ports}]}}]"));
+        Assert.Matches(@"^ip saddr @\w+ tcp dport @\w+ return\ndrop$", ChainOf(text, "10.0.0.3"));
+    }
+
+    [Fact]
+    public void A_named_port_opens_only_the_pods_that_declare_it()
+    {
+        string incoming = Write(Policy("a", "ingress: [{ports: [{port: sql}]}]"));
+        Assert.Equal(("tcp dport 5432 return\ndrop", "drop"), (ChainOf(incoming, "10.0.0.1"), ChainOf(incoming, "10.0.0.2")));
+
+        string outgoing = Write(Policy("b", "policyTypes: [Egress], egress: [{to: [{namespaceSelector: {}}], ports: [{port: sql}]}]"));
+        string set = Regex.Match(outgoing, @"set (\w+) .* = { 10.0.0.1 }").Groups[1].Value;
+        Assert.Equal($"ip daddr @{set} tcp dport 5432 return\ndrop", ChainOf(outgoing, "10.0.0.3"));
+    }
+
+    [Fact]
+    public void An_address_that_two_pods_report_is_one_key()
+    {
+        string text = new PolicyRules(false, [Pod("old", "a", "10.0.0.1"), Pod("new", "b", "10.0.0.1")], static _ => null)
+            .Write("t", [Policy("a", "ingress: []"), Policy("b", "ingress: [{}]")]);
+        Assert.Equal(1, text.AsSpan().Count("10.0.0.1 : jump"));
+    }
+
+    private static KubeObject Policy(string ns, string spec) =>
+        YamlObject.Of($"{{metadata: {{name: p, namespace: {ns}}}, spec: {{podSelector: {{}}, {spec}}}}}");
+
+    private static string ChainOf(string script, string address)
+    {
+        string name = Regex.Match(script, address + @" : jump (\w+)").Groups[1].Value;
+        return script.Split($"chain {name} {{\n")[1].Split("\n}")[0];
     }
 
     private static string Write(params KubeObject[] policies) =>

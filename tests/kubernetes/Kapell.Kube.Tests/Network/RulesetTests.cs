@@ -90,5 +90,8 @@ public sealed class RulesetTests
         public Task OpenLoopbackAsync(string podInterface, CancellationToken cancellation) => Task.CompletedTask;
 
         public Task ForgetUdpAsync(string address, int port, CancellationToken cancellation) => Task.CompletedTask;
+
+        public Task<IReadOnlySet<(string Address, int Port)>> ListUdpAsync(
+            IEnumerable<IpFamily> families, CancellationToken cancellation) => throw new NotSupportedException();
     }
 }

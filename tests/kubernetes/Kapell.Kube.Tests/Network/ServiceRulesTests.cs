@@ -164,6 +164,32 @@ public sealed class ServiceRulesTests
         Assert.Empty(table.Elements);
     }
 
+    [Fact]
+    public void The_kernel_accepts_two_spellings_of_one_address_and_a_dotted_IPv6_address()
+    {
+        Assert.SkipUnless(File.Exists("/usr/sbin/nft") && MayUnshare(), "needs root and nftables");
+        RuleTable table = new();
+        KubeObject[] services =
+        [
+            Named("a", "fd00:1::5", 0, "externalIPs: ['2001:db8::a', '2001:db8::5efe:1.2.3.4']"),
+            Named("b", "fd00:1::6", 0, "externalIPs: ['2001:DB8:0::A'], externalTrafficPolicy: Local"),
+        ];
+        foreach (KubeObject service in services)
+        {
+            table.Replace(service.Key, ServiceRules.Of(service, [], Node), new RuleChanges());
+        }
+
+        Assert.Equal(4, table.Elements.Count());
+        Assert.Equal("", Nft(new NftScript(Options).Everything(table)));
+    }
+
+    [Fact]
+    public void Affinity_sets_have_no_size_for_which_the_kernel_would_allocate()
+    {
+        ServicePart part = ServiceRules.Of(Service("sessionAffinity: ClientIP"), [Slice(Endpoint("10.244.0.2"))], Node);
+        Assert.DoesNotContain("size", part.Chains.SelectMany(static c => c.Sets).First(), StringComparison.Ordinal);
+    }
+
     private static string Nft(string commands)
     {
         using Process nft = Process.Start(
