@@ -10,11 +10,14 @@ namespace Kapell.Core.Devices;
 public readonly record struct PodClaim(string Name, string Template, string? Claim)
 {
     /// <summary>Returns the pod's resource claims. The names of generated claims come from status.resourceClaimStatuses.</summary>
-    public static IReadOnlyList<PodClaim> Of(KubeObject pod) => [.. pod.Spec.Items("resourceClaims").Select(c =>
+    public static IReadOnlyList<PodClaim> Of(KubeObject pod)
     {
-        string name = c.Text("name"), named = c.Text("resourceClaimName");
-        string? made = pod.Status.Items("resourceClaimStatuses").Where(s => s.Text("name") == name)
-            .Select(static s => s.Text("resourceClaimName")).FirstOrDefault();
-        return new PodClaim(name, c.Text("resourceClaimTemplateName"), named.Length > 0 ? named : made);
-    })];
+        ILookup<string, string> made = pod.Status.Items("resourceClaimStatuses")
+            .ToLookup(static s => s.Text("name"), static s => s.Text("resourceClaimName"));
+        return [.. pod.Spec.Items("resourceClaims").Select(c =>
+        {
+            string name = c.Text("name"), named = c.Text("resourceClaimName");
+            return new PodClaim(name, c.Text("resourceClaimTemplateName"), named.Length > 0 ? named : made[name].FirstOrDefault());
+        })];
+    }
 }

@@ -21,7 +21,11 @@ public sealed class NodeCollection(NodeInfo[] all, Func<string, NodeInfo?> byNam
     {
         if (!_places.TryGetValue(label, out HashSet<string>? places))
         {
-            _places.Add(label, places = [.. all.Where(static n => n.Node is not null).Select(n => n.Place(label)).OfType<string>()]);
+            places = [.. all.Where(static n => n.Node is not null).Select(n => n.Place(label)).OfType<string>()];
+            if (places.Count > 0 || _places.Count < PodKind.CachedLabelsMax)
+            {
+                _places.Add(label, places);
+            }
         }
 
         return places;

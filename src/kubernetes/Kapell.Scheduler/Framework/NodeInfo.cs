@@ -133,12 +133,13 @@ public sealed class NodeInfo(string name)
     public void Remove(string uid)
     {
         Check.That(_pods.Remove(uid, out PodInfo? pod));
-        Requested = Requested.IsOverfull ? Sum(p => p.Requests) : Requested.Minus(pod.Requests);
-        NonZeroRequested = NonZeroRequested.IsOverfull ? Sum(p => p.NonZeroRequests) : NonZeroRequested.Minus(pod.NonZeroRequests);
+        Requested = Requested.IsOverfull ? Sum(p => p.Requests) : Subtract(Requested, pod.Requests);
+        NonZeroRequested = NonZeroRequested.IsOverfull ? Sum(p => p.NonZeroRequests) : Subtract(NonZeroRequested, pod.NonZeroRequests);
         _affine.Remove(pod);
-        foreach (HostPort port in pod.HostPorts)
+        if (pod.HostPorts.Count > 0)
         {
-            _ports.Remove(port);
+            _ports.Clear();
+            _ports.AddRange(_pods.Values.SelectMany(static p => p.HostPorts));
         }
 
         CountRoom();
@@ -155,6 +156,13 @@ public sealed class NodeInfo(string name)
         Allocatable.MilliCpu, Allocatable.Memory, Allocatable.EphemeralStorage, Allocatable.Pods, Requested.MilliCpu, Requested.Memory,
         Requested.EphemeralStorage, _pods.Count,
         NonZeroRequested.MilliCpu, NonZeroRequested.Memory);
+
+    // Pods choose the names of extended resources. A name that stayed with a sum of zero would be copied for every later pod.
+    private static ComputeResources Subtract(ComputeResources sum, ComputeResources part)
+    {
+        ComputeResources rest = sum.Minus(part);
+        return part.Scalar.Count == 0 ? rest : rest with { Scalar = rest.Scalar.Where(static r => r.Value != 0).ToDictionary() };
+    }
 
     private ComputeResources Sum(Func<PodInfo, ComputeResources> of) =>
         _pods.Values.Aggregate(ComputeResources.None, (sum, pod) => sum.Plus(of(pod)));

@@ -5,6 +5,9 @@ namespace Kapell.Scheduler.Framework;
 /// <param name="example">Any pod of the group.</param>
 public sealed class PodKind(PodKinds all, PodInfo example)
 {
+    /// <summary>From this many cached labels on, those that no node has are not cached: a pod can name any number of them.</summary>
+    internal const int CachedLabelsMax = 8;
+
     private readonly Dictionary<NodeInfo, int> _nodes = [];
     private readonly Dictionary<string, Dictionary<string, long>> _byLabel = new(StringComparer.Ordinal);
     private long _places;
@@ -37,10 +40,15 @@ public sealed class PodKind(PodKinds all, PodInfo example)
 
         if (!_byLabel.TryGetValue(label, out Dictionary<string, long>? counts))
         {
-            _byLabel.Add(label, counts = new(StringComparer.Ordinal));
+            counts = new(StringComparer.Ordinal);
             foreach ((NodeInfo node, int pods) in _nodes)
             {
                 Add(counts, label, node, pods);
+            }
+
+            if (counts.Count > 0 || _byLabel.Count < CachedLabelsMax)
+            {
+                _byLabel.Add(label, counts);
             }
         }
 

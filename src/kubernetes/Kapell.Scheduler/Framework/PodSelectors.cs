@@ -18,6 +18,7 @@ internal static class PodSelectors
     {
         LabelSelector selector = Read(rule.Get("labelSelector"));
         List<LabelRequirement> more = [];
+        HashSet<(string Key, string Value)>? named = null;
         Add("matchLabelKeys", LabelOperator.In);
         Add("mismatchLabelKeys", LabelOperator.NotIn);
         return more.Count == 0 || selector.IsNothing ? selector : LabelSelector.Of([.. selector.Requirements, .. more]);
@@ -26,8 +27,8 @@ internal static class PodSelectors
         {
             foreach (string key in rule.Items(field).Select(static k => k.GetString() ?? ""))
             {
-                if (pod.Labels.TryGetValue(key, out string? value)
-                    && !selector.Requirements.Any(r => r.Key == key && r.Values.Contains(value)))
+                named ??= [.. selector.Requirements.SelectMany(static r => r.Values.Select(v => (r.Key, v)))];
+                if (pod.Labels.TryGetValue(key, out string? value) && !named.Contains((key, value)))
                 {
                     more.Add(new LabelRequirement(key, how, [value]));
                 }

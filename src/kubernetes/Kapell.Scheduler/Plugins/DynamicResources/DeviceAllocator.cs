@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text.Json;
 using Kapell.Machinery;
 
@@ -58,6 +59,11 @@ internal sealed class DeviceAllocator(DevicePools pools, DeviceUsage taken, Devi
         if (left == 0)
         {
             return Serve(request + 1);
+        }
+
+        if (!RuntimeHelpers.TryEnsureSufficientExecutionStack())
+        {
+            throw new DeviceException("the pod's claims ask for too many devices at once");
         }
 
         if (late())

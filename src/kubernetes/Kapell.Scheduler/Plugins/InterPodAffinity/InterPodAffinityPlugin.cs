@@ -9,9 +9,10 @@ namespace Kapell.Scheduler.Plugins.InterPodAffinity;
 public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnlyDictionary<string, string>?> namespaceLabels)
     : IFilterPlugin, IScorePlugin, ICyclePlugin
 {
-    // Rebuilt for each pod, by topology domain. _near: pods that match its required terms.
+    // Rebuilt for each pod, by topology domain. _near: pods that match its required affinity; _avoided: its anti-affinity.
     // _shunned: existing pods whose anti-affinity rejects it. _liked: summed score weights.
-    private readonly Dictionary<PodAffinityTerm, DomainCounts> _near = [];
+    private readonly Dictionary<string, DomainCounts> _near = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, DomainCounts> _avoided = new(StringComparer.Ordinal);
     private readonly Dictionary<string, DomainCounts> _shunned = new(StringComparer.Ordinal);
     private readonly Dictionary<string, DomainCounts> _liked = new(StringComparer.Ordinal);
     private bool _isFirst;
@@ -37,6 +38,7 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
     public void Begin(PodInfo pod, IReadOnlyCollection<NodeInfo> nodes)
     {
         _near.Clear();
+        _avoided.Clear();
         _shunned.Clear();
         _liked.Clear();
         bool saysNothing = ReferenceEquals(pod.Affinity, PodAffinity.None);
@@ -62,7 +64,7 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
 
         // The first pod of a group with affinity to itself has no match yet, and may be scheduled to any domain.
         _isFirst = pod.Affinity.Required.All(
-            t => (!_near.TryGetValue(t, out DomainCounts? sums) || sums.IsEmpty)
+            t => (!_near.TryGetValue(t.TopologyKey, out DomainCounts? sums) || sums.IsEmpty)
                 && t.Matches(pod.Object.Namespace, pod.Object.Labels, namespaceLabels));
     }
 
@@ -82,12 +84,12 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
     /// <inheritdoc/>
     public FilterResult Filter(PodInfo pod, NodeInfo node)
     {
-        if (!pod.Affinity.Required.All(t => node.Place(t.TopologyKey) is { } place && (_isFirst || IsNear(t, place))))
+        if (!pod.Affinity.Required.All(t => node.Place(t.TopologyKey) is { } place && (_isFirst || HasPods(_near, t, place))))
         {
             return FilterResult.Never("node(s) didn't match pod affinity rules");
         }
 
-        if (pod.Affinity.RequiredAnti.Any(t => node.Place(t.TopologyKey) is { } place && IsNear(t, place)))
+        if (pod.Affinity.RequiredAnti.Any(t => node.Place(t.TopologyKey) is { } place && HasPods(_avoided, t, place)))
         {
             return FilterResult.Unschedulable("node(s) didn't match pod anti-affinity rules");
         }
@@ -133,17 +135,23 @@ public sealed class InterPodAffinityPlugin(PodKinds kinds, Func<string, IReadOnl
         }
     }
 
-    private bool IsNear(PodAffinityTerm term, string place) => _near.TryGetValue(term, out DomainCounts? sums) && sums.Of(place) > 0;
+    private static bool HasPods(Dictionary<string, DomainCounts> counts, PodAffinityTerm term, string place) =>
+        counts.TryGetValue(term.TopologyKey, out DomainCounts? sums) && sums.Of(place) > 0;
 
     private void Count(PodInfo pod, Others others, Sum sum)
     {
         // An existing pod satisfies the required affinity only if it matches all required terms.
         bool isWanted = pod.Affinity.Required.All(t => Means(t, others));
-        foreach (PodAffinityTerm term in isWanted ? pod.Affinity.Required.Concat(pod.Affinity.RequiredAnti) : pod.Affinity.RequiredAnti)
+        foreach (PodAffinityTerm term in isWanted ? pod.Affinity.Required : [])
+        {
+            sum(Of(_near, term.TopologyKey), term.TopologyKey, 1);
+        }
+
+        foreach (PodAffinityTerm term in pod.Affinity.RequiredAnti)
         {
             if (Means(term, others))
             {
-                sum(Of(_near, term), term.TopologyKey, 1);
+                sum(Of(_avoided, term.TopologyKey), term.TopologyKey, 1);
             }
         }
 

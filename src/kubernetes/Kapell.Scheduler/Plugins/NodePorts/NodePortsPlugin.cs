@@ -1,3 +1,4 @@
+using Kapell.Core.Pods;
 using Kapell.Scheduler.Framework;
 
 namespace Kapell.Scheduler.Plugins.NodePorts;
@@ -16,7 +17,7 @@ public sealed class NodePortsPlugin : IFilterPlugin
 
     /// <inheritdoc/>
     public FilterResult Filter(PodInfo pod, NodeInfo node) =>
-        pod.HostPorts.Any(want => node.UsedPorts.Any(want.ConflictsWith))
+        HostPort.AnyConflict(pod.HostPorts, node.UsedPorts)
             ? FilterResult.Unschedulable("node(s) didn't have free ports for the requested pod ports")
             : FilterResult.Fits;
 }

@@ -139,7 +139,7 @@ internal sealed class VolumeBindingPlugin(
         }
 
         bool isOwner = claim.Metadata.Items("ownerReferences").Any(o => o.Bool("controller") && o.Text("uid") == pod.Uid);
-        return IsEphemeral(pod, claim.Name) && !isOwner ? $"PVC {claim.Key} was not created for pod {pod.Key} (pod is not owner)" : null;
+        return !isOwner && IsEphemeral(pod, claim.Name) ? $"PVC {claim.Key} was not created for pod {pod.Key} (pod is not owner)" : null;
     }
 
     private static string LostVolume(KubeObject claim) =>

@@ -1,4 +1,3 @@
-using System.Text.Json;
 using Kapell.Client.Informers;
 using Kapell.Machinery;
 using Kapell.Scheduler.Framework;
@@ -11,16 +10,15 @@ namespace Kapell.Scheduler.Plugins.VolumeRestrictions;
 /// <remarks>Kubernetes: pkg/scheduler/framework/plugins/volumerestrictions</remarks>
 internal sealed class VolumeRestrictionsPlugin(Informer claims) : IFilterPlugin, ICyclePlugin
 {
-    private static readonly string[] Disks = ["gcePersistentDisk", "awsElasticBlockStore", "iscsi", "rbd"];
     private readonly HashSet<string> _exclusive = new(StringComparer.Ordinal);
-    private JsonElement[] _disks = [];
+    private readonly InTreeDisks _disks = new();
     private bool _isTaken;
 
     public string Name => "VolumeRestrictions";
 
     public void Begin(PodInfo pod, IReadOnlyCollection<NodeInfo> nodes)
     {
-        _disks = [.. pod.Object.Spec.Items("volumes").Where(static v => Disks.Any(d => v.Has(d)))];
+        _disks.Reset(pod.Object);
         _exclusive.Clear();
         foreach (string name in ClaimsOf(pod.Object))
         {
@@ -37,7 +35,7 @@ internal sealed class VolumeRestrictionsPlugin(Informer claims) : IFilterPlugin,
 
     public bool Minds(PodInfo pod, NodeInfo node) => _exclusive.Count > 0;
 
-    public bool Concerns(PodInfo pod) => _isTaken || _disks.Length > 0;
+    public bool Concerns(PodInfo pod) => _isTaken || !_disks.IsEmpty;
 
     public bool MayHelp(PodInfo pod, ClusterChange change) =>
         change.Node is not null || change.Gone?.Object.Spec.Has("volumes") == true || change.IsAboutVolumes;
@@ -50,36 +48,11 @@ internal sealed class VolumeRestrictionsPlugin(Informer claims) : IFilterPlugin,
                 "node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode");
         }
 
-        return _disks.Length > 0
-            && node.Pods.Any(p => p.Object.Spec.Items("volumes").Any(theirs => _disks.Any(ours => IsSameDisk(ours, theirs))))
+        return !_disks.IsEmpty && node.Pods.Any(p => _disks.ConflictWith(p.Object))
             ? FilterResult.Unschedulable("node(s) had no available disk") : FilterResult.Fits;
     }
 
     private static IEnumerable<string> ClaimsOf(KubeObject pod) => pod.Spec.Items("volumes")
         .Select(v => v.Has("ephemeral") ? $"{pod.Name}-{v.Text("name")}" : v.Get("persistentVolumeClaim").Text("claimName"))
         .Where(static n => n.Length > 0);
-
-    private static bool IsSameDisk(JsonElement a, JsonElement b) => Disks.Any(kind =>
-    {
-        JsonElement ours = a.Get(kind), theirs = b.Get(kind);
-        if (ours.ValueKind != JsonValueKind.Object || theirs.ValueKind != JsonValueKind.Object)
-        {
-            return false;
-        }
-
-        bool same = kind switch
-        {
-            "gcePersistentDisk" => ours.Text("pdName") == theirs.Text("pdName"),
-            "awsElasticBlockStore" => ours.Text("volumeID") == theirs.Text("volumeID"),
-            "iscsi" => ours.Text("iqn") == theirs.Text("iqn"),
-            _ => PoolOf(ours) == PoolOf(theirs) && ours.Text("image") == theirs.Text("image")
-                && ours.Items("monitors").Select(static m => m.GetString())
-                    .Intersect(theirs.Items("monitors").Select(static m => m.GetString())).Any(),
-        };
-
-        // Disks can be shared if both pods mount them read-only, except for AWS EBS volumes.
-        return same && (kind == "awsElasticBlockStore" || !(ours.Bool("readOnly") && theirs.Bool("readOnly")));
-    });
-
-    private static string PoolOf(JsonElement disk) => disk.Text("pool") is { Length: > 0 } pool ? pool : "rbd";
 }
