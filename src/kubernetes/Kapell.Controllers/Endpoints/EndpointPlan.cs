@@ -24,8 +24,12 @@ internal static class EndpointPlan
     public static IReadOnlyList<EndpointGroup> Of(KubeObject service, IEnumerable<KubeObject> pods, Func<string, string> zoneOf)
     {
         bool publishNotReady = service.Spec.Bool("publishNotReadyAddresses");
-        Dictionary<string, (string Family, IReadOnlyList<EndpointPort> Ports,
-            SortedDictionary<string, EndpointEntry> Entries)> groups = new(StringComparer.Ordinal);
+        Dictionary<(string Family, string Ports), (string Family, IReadOnlyList<EndpointPort> Ports,
+            SortedDictionary<string, EndpointEntry> Entries)> groups = [];
+
+        // Pods with the same named ports resolve the Service's ports alike, so that is done once for them.
+        Dictionary<string, (IReadOnlyList<EndpointPort> Ports, string Text)> resolved = new(StringComparer.Ordinal);
+        HashSet<string> names = [.. service.Spec.Items("ports").Select(static p => p.Text("targetPort")).Where(static n => n.Length > 0)];
         foreach (KubeObject pod in pods)
         {
             if (pod.IsFinished())
@@ -33,10 +37,18 @@ internal static class EndpointPlan
                 continue;
             }
 
-            IReadOnlyList<EndpointPort> ports = PortsOf(service, pod);
+            Dictionary<(string, string), int> declared = NamedPortsOf(pod, names);
+            string signature = string.Join('|', declared);
+            if (!resolved.ContainsKey(signature))
+            {
+                List<EndpointPort> own = PortsOf(service, declared);
+                resolved[signature] = (own, string.Join('|', own));
+            }
+
+            (IReadOnlyList<EndpointPort> ports, string text) = resolved[signature];
             foreach ((string family, string address) in AddressesOf(service, pod))
             {
-                string key = family + "|" + string.Join('|', ports);
+                (string, string) key = (family, text);
                 if (!groups.TryGetValue(key,
                     out (string Family, IReadOnlyList<EndpointPort> Ports, SortedDictionary<string, EndpointEntry> Entries) group))
                 {
@@ -50,7 +62,7 @@ internal static class EndpointPlan
             }
         }
 
-        return [.. groups.OrderBy(g => g.Key, StringComparer.Ordinal)
+        return [.. groups.OrderBy(g => g.Key.Family, StringComparer.Ordinal).ThenBy(g => g.Key.Ports, StringComparer.Ordinal)
             .Select(g => new EndpointGroup(g.Value.Family, g.Value.Ports, [.. g.Value.Entries.Values]))];
     }
 
@@ -76,13 +88,13 @@ internal static class EndpointPlan
         }
     }
 
-    private static List<EndpointPort> PortsOf(KubeObject service, KubeObject pod)
+    private static List<EndpointPort> PortsOf(KubeObject service, Dictionary<(string, string), int> declared)
     {
         List<EndpointPort> ports = [];
         foreach (JsonElement p in service.Spec.Items("ports"))
         {
             string protocol = p.Text("protocol") is { Length: > 0 } text ? text : "TCP";
-            if (FindPort(p.Get("targetPort"), p.Long("port"), protocol, pod) is { } number)
+            if (FindPort(p.Get("targetPort"), p.Long("port"), protocol, declared) is { } number)
             {
                 ports.Add(new EndpointPort(p.Text("name"), protocol, number, p.Text("appProtocol")));
             }
@@ -93,7 +105,7 @@ internal static class EndpointPlan
 
     // A numeric targetPort is used as it is; a name is looked up among the container ports of the same protocol.
     // Kubernetes: pkg/api/v1/pod/util.go FindPort
-    private static int? FindPort(JsonElement target, long servicePort, string protocol, KubeObject pod)
+    private static int? FindPort(JsonElement target, long servicePort, string protocol, Dictionary<(string, string), int> declared)
     {
         if (target.ValueKind == JsonValueKind.Number && target.TryGetInt32(out int number))
         {
@@ -105,17 +117,23 @@ internal static class EndpointPlan
             return (int)servicePort;
         }
 
+        return declared.TryGetValue((target.ToString(), protocol), out int named) ? named : null;
+    }
+
+    private static Dictionary<(string Name, string Protocol), int> NamedPortsOf(KubeObject pod, HashSet<string> names)
+    {
+        Dictionary<(string, string), int> ports = [];
         IEnumerable<JsonElement> sidecars = pod.Spec.Items("initContainers").Where(c => c.Text("restartPolicy") == "Always");
         foreach (JsonElement port in pod.Spec.Items("containers").Concat(sidecars).SelectMany(c => c.Items("ports")))
         {
             string declared = port.Text("protocol") is { Length: > 0 } text ? text : "TCP";
-            if (port.Text("name") == target.GetString() && declared == protocol)
+            if (names.Contains(port.Text("name")))
             {
-                return (int)port.Long("containerPort");
+                ports.TryAdd((port.Text("name"), declared), (int)port.Long("containerPort"));
             }
         }
 
-        return null;
+        return ports;
     }
 
     public static JsonObject TargetRef(EndpointEntry e) => new()

@@ -166,10 +166,11 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
     /// <remarks>Kubernetes: pkg/api/v1/endpoints RepackSubsets</remarks>
     private static IEnumerable<EndpointGroup> ByPort(EndpointGroup[] groups)
     {
-        IEnumerable<EndpointPort> all = groups.SelectMany(static g => g.Ports).Distinct();
-        foreach (IGrouping<string, EndpointPort> ports in all.GroupBy(port => string.Concat(groups.Select(g => g.Ports.Contains(port)))))
+        ILookup<EndpointPort, int> groupsOf = groups.SelectMany(static (g, i) => g.Ports.Select(port => (Port: port, Group: i)))
+            .ToLookup(static p => p.Port, static p => p.Group);
+        foreach (IGrouping<string, EndpointPort> ports in groupsOf.GroupBy(static having => string.Join(',', having), static p => p.Key))
         {
-            IEnumerable<EndpointEntry> pods = groups.Where(g => g.Ports.Contains(ports.First())).SelectMany(static g => g.Endpoints);
+            IEnumerable<EndpointEntry> pods = groupsOf[ports.First()].SelectMany(i => groups[i].Endpoints);
             yield return new EndpointGroup(groups[0].Family, [.. ports], [.. pods]);
         }
     }

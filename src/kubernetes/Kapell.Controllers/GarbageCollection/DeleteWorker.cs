@@ -125,7 +125,7 @@ internal sealed class DeleteWorker(KubeClient client, GarbageCollector collector
             if (states.Values.Any(s => s != OwnerState.Solid))
             {
                 await RemoveOwnersAsync(client, resource.Resource, live,
-                    [.. states.Where(s => s.Value != OwnerState.Solid).Select(s => s.Key)], cancellation);
+                    states.Where(s => s.Value != OwnerState.Solid).Select(s => s.Key).ToHashSet(), cancellation);
             }
 
             return;

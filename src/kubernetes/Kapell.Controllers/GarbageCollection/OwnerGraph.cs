@@ -43,6 +43,8 @@ internal sealed class OwnerGraph
 {
     public const string OrphanFinalizer = "orphan";
     public const string ForegroundFinalizer = "foregroundDeletion";
+    private const int OwnersQueuedMax = 16;
+
     private readonly Dictionary<string, Node> _nodes = new(StringComparer.Ordinal);
 
     public int Count => _nodes.Count;
@@ -143,9 +145,10 @@ internal sealed class OwnerGraph
 
     private void SetOwners(Node node, OwnerReference[] owners, Func<OwnerReference, string, ObjectKey> ownerKey, GraphWork work)
     {
+        Dictionary<string, OwnerReference> byUid = owners.ToDictionary(static r => r.Uid, StringComparer.Ordinal);
         foreach (OwnerReference was in node.Owners)
         {
-            OwnerReference now = Array.Find(owners, r => r.Uid == was.Uid);
+            OwnerReference now = byUid.GetValueOrDefault(was.Uid);
             bool removed = now.Uid is null;
             if (_nodes.TryGetValue(was.Uid, out Node? owner))
             {
@@ -170,12 +173,14 @@ internal sealed class OwnerGraph
 
         foreach (OwnerReference r in owners)
         {
+            // Thousands of unknown owners would fill the queue. A check of their dependent reads them all, with one worker.
+            string suspect = owners.Length > OwnersQueuedMax ? node.Identity.Uid : r.Uid;
             if (!_nodes.TryGetValue(r.Uid, out Node? owner))
             {
                 owner = new Node(new ObjectIdentity(r.ApiVersion, r.Kind, ownerKey(r, node.Identity.Key.Namespace),
                     r.Uid)) { IsVirtual = true };
                 _nodes.Add(r.Uid, owner);
-                work.Delete.Add(r.Uid);
+                work.Delete.Add(suspect);
             }
 
             if (owner.Dependents.Add(node.Identity.Uid))
@@ -187,7 +192,7 @@ internal sealed class OwnerGraph
                 else if (owner.IsVirtual)
                 {
                     // The owner may have been deleted just before this dependent was created: check it again.
-                    work.Delete.Add(r.Uid);
+                    work.Delete.Add(suspect);
                 }
                 else if (IsElsewhere(node.Identity, owner.Identity))
                 {

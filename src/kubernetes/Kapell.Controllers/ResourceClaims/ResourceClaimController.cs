@@ -92,12 +92,12 @@ internal sealed class ResourceClaimController : IReconciler<ClaimWork>
     private async Task MakeAsync(KubeObject pod, CancellationToken cancellation)
     {
         JsonArray statuses = [];
+        ILookup<string?, KubeObject> made =
+            _claims.Store.ByIndex(Owner, pod.Uid).ToLookup(static c => c.Annotations.GetValueOrDefault(ClaimMarks.PodClaimName));
         foreach (PodClaim one in PodClaim.Of(pod).Where(static c => c.Claim is null))
         {
             // The claim may exist from an earlier sync that failed before it updated the pod's status.
-            KubeObject claim = _claims.Store.ByIndex(Owner, pod.Uid)
-                .FirstOrDefault(c => c.Annotations.GetValueOrDefault(ClaimMarks.PodClaimName) == one.Name)
-                ?? await CreateAsync(pod, one, cancellation);
+            KubeObject claim = made[one.Name].FirstOrDefault() ?? await CreateAsync(pod, one, cancellation);
             statuses.Add((JsonNode)new JsonObject { ["name"] = one.Name, ["resourceClaimName"] = claim.Name });
         }
 

@@ -47,16 +47,14 @@ internal static class StatefulPlan
         StatefulStep step = new();
         int start = StatefulPods.Start(set);
         long count = set.Spec.Long("replicas", 1);
-        // spec.replicas can be two billion, so a sync covers only the ordinals up to the highest existing pod, plus one burst.
-        long highest = pods.Select(p => (long)StatefulPods.Ordinal(set, p.Name)).Where(o => o - start < count).DefaultIfEmpty(-1).Max();
-        KubeObject?[] replicas = new KubeObject?[Math.Min(count, Math.Max(0, highest + 1 - start) + BurstReplicas)];
+        SortedDictionary<int, KubeObject?> replicas = [];
         List<KubeObject> condemned = [];
         foreach (KubeObject pod in pods)
         {
             int ordinal = StatefulPods.Ordinal(set, pod.Name);
             if (ordinal >= start && ordinal - start < count)
             {
-                replicas[ordinal - start] = pod;
+                replicas[ordinal] = pod;
             }
             else if (ordinal >= 0)
             {
@@ -64,9 +62,16 @@ internal static class StatefulPlan
             }
         }
 
+        // spec.replicas and a pod's ordinal can be two billion, so a sync covers only the existing pods, plus one burst of missing ones.
+        int covered = replicas.Count + BurstReplicas;
+        for (long ordinal = start; ordinal - start < count && ordinal <= int.MaxValue && replicas.Count < covered; ordinal++)
+        {
+            replicas.TryAdd((int)ordinal, null);
+        }
+
         condemned.Sort((a, b) => StatefulPods.Ordinal(set, b.Name).CompareTo(StatefulPods.Ordinal(set, a.Name)));
         bool ordered = set.Spec.Text("podManagementPolicy") != "Parallel";
-        bool blocked = Replicas(set, replicas, start, ordered, now, step);
+        bool blocked = Replicas(set, replicas, ordered, now, step);
         blocked = blocked || Condemned(set, condemned, ordered, now, step);
         if (!blocked && set.Spec.Get("updateStrategy").Text("type") != "OnDelete")
         {
@@ -126,12 +131,13 @@ internal static class StatefulPlan
     }
 
     // Returns true if the sync must stop here: with OrderedReady, each pod must be available before the next is processed.
-    private static bool Replicas(KubeObject set, KubeObject?[] replicas, int start, bool ordered, DateTimeOffset now, StatefulStep step)
+    private static bool Replicas(
+        KubeObject set, SortedDictionary<int, KubeObject?> replicas, bool ordered, DateTimeOffset now, StatefulStep step)
     {
-        for (int i = 0; i < replicas.Length; i++)
+        foreach ((int ordinal, KubeObject? pod) in replicas)
         {
-            ReplicaAction action = ActionFor(set, replicas[i], ordered, now);
-            step.Replicas.Add((start + i, replicas[i], action));
+            ReplicaAction action = ActionFor(set, pod, ordered, now);
+            step.Replicas.Add((ordinal, pod, action));
             if (ordered && action != ReplicaAction.Repair)
             {
                 return true;
@@ -191,20 +197,22 @@ internal static class StatefulPlan
     }
 
     // Updates pods from the highest ordinal down to the partition, within maxUnavailable (default 1).
-    private static void Update(KubeObject set, KubeObject?[] replicas, KubeObject update, DateTimeOffset now, StatefulStep step)
+    private static void Update(
+        KubeObject set, SortedDictionary<int, KubeObject?> replicas, KubeObject update, DateTimeOffset now, StatefulStep step)
     {
         JsonElement rolling = set.Spec.Get("updateStrategy", "rollingUpdate");
         long partition = Math.Max(0, rolling.Long("partition"));
         long max = Math.Max(1, IntOrPercent.Scale(rolling.Get("maxUnavailable"), set.Spec.Long("replicas", 1), roundUp: false, absent: 1));
 
         // Pods beyond this sync's range do not exist yet, so they are unavailable.
-        long beyond = set.Spec.Long("replicas", 1) - replicas.Length;
-        long left = max - beyond - replicas.Count(p => p is null || !IsAvailable(set, p, now));
-        for (int i = replicas.Length - 1; i >= partition; i--)
+        long beyond = set.Spec.Long("replicas", 1) - replicas.Count;
+        long left = max - beyond - replicas.Values.Count(p => p is null || !IsAvailable(set, p, now));
+        long lowest = StatefulPods.Start(set) + partition;
+        foreach ((_, KubeObject? replica) in replicas.Reverse().TakeWhile(r => r.Key >= lowest))
         {
             // An outdated pod that is unavailable is replaced at once: that costs no availability, and a broken revision could otherwise
             // never be rolled back. With OrderedReady, an unavailable pod ends the sync before this point.
-            if (replicas[i] is { IsDeleting: false } pod && StatefulPods.RevisionOf(pod) != update.Name && !pod.IsFinished()
+            if (replica is { IsDeleting: false } pod && StatefulPods.RevisionOf(pod) != update.Name && !pod.IsFinished()
                 && (!IsAvailable(set, pod, now) || left-- > 0))
             {
                 step.Updated.Add(pod);

@@ -61,9 +61,9 @@ internal static class StatefulPods
     public static string ClaimName(KubeObject set, string template, int ordinal) => $"{template}-{set.Name}-{Text(ordinal)}";
 
     /// <summary>Builds the PersistentVolumeClaims for the pod of an ordinal.</summary>
-    public static IReadOnlyList<JsonObject> Claims(KubeObject set, int ordinal)
+    /// <remarks>Lazy, because each claim copies all labels of the selector.</remarks>
+    public static IEnumerable<JsonObject> Claims(KubeObject set, int ordinal)
     {
-        List<JsonObject> claims = [];
         foreach (JsonElement template in set.Spec.Items("volumeClaimTemplates"))
         {
             JsonObject claim = template.Object();
@@ -80,10 +80,8 @@ internal static class StatefulPods
                 labels[key] = value;
             }
 
-            claims.Add(claim);
+            yield return claim;
         }
-
-        return claims;
     }
 
     /// <summary>True if the pod has its name label. An adopted or edited pod may lack it.</summary>

@@ -62,10 +62,10 @@ internal sealed record FieldChange(string Path, string? From, string? To)
 
         if (IsBranch(before, JsonValueKind.Object) && IsBranch(after, JsonValueKind.Object))
         {
-            IEnumerable<string> names = Names(before).Union(Names(after));
-            foreach (string name in names)
+            Dictionary<string, JsonElement> old = ByName(before), now = ByName(after);
+            foreach (string name in old.Keys.Union(now.Keys))
             {
-                Compare(changes, path.Length == 0 ? name : $"{path}.{name}", before.Get(name), after.Get(name));
+                Compare(changes, path.Length == 0 ? name : $"{path}.{name}", old.GetValueOrDefault(name), now.GetValueOrDefault(name));
             }
         }
         else if (IsBranch(before, JsonValueKind.Array) && IsBranch(after, JsonValueKind.Array) && KeyOf(before, after) is { } key)
@@ -90,8 +90,8 @@ internal sealed record FieldChange(string Path, string? From, string? To)
     private static bool IsBranch(JsonElement value, JsonValueKind kind) =>
         value.ValueKind == kind || value.ValueKind == JsonValueKind.Undefined;
 
-    private static IEnumerable<string> Names(JsonElement value) =>
-        value.ValueKind == JsonValueKind.Object ? value.EnumerateObject().Select(static p => p.Name) : [];
+    private static Dictionary<string, JsonElement> ByName(JsonElement value) => value.ValueKind != JsonValueKind.Object ? []
+        : value.EnumerateObject().DistinctBy(static p => p.Name).ToDictionary(static p => p.Name, static p => p.Value);
 
     private static IEnumerable<JsonElement> Items(JsonElement value) =>
         value.ValueKind == JsonValueKind.Array ? value.EnumerateArray() : [];

@@ -72,7 +72,10 @@ public sealed class ExtremeValueTests
             """{"apiVersion":"apps/v1","kind":"ControllerRevision","metadata":{"name":"s-1","namespace":"default"}}""");
         KubeObject[] pods = [Ready(n, time), Doc.Pod("s-2147483647")];
         StatefulStep step = StatefulPlan.Next(set, revision, pods, Now);
-        Assert.InRange(step.Replicas.Count(r => r.Action == ReplicaAction.Create), size > 0 ? 1 : 0, 500);
+
+        // No ordinal follows the highest one, whose pod exists.
+        Assert.InRange(step.Replicas.Count(r => r.Action == ReplicaAction.Create), size is > 0 and < int.MaxValue ? 1 : 0, 500);
+        Assert.All(step.Replicas, r => Assert.InRange(r.Ordinal, size, int.MaxValue));
         _ = StatefulPlan.Status(set, revision.Name, revision.Name, pods, Now);
         _ = StatefulPlan.RevisionFor(set, revision, revision, 0);
     }
