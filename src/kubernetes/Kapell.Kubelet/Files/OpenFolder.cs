@@ -55,6 +55,12 @@ internal sealed class OpenFolder : IDisposable
         return made;
     }
 
+    public bool Has(string name)
+    {
+        using SafeFileHandle entry = FileCalls.OpenName(Handle, FileCalls.Name(name));
+        return !entry.IsInvalid;
+    }
+
     public IReadOnlyList<string> Names() => [.. FileCalls.List(Handle).Select(n => Encoding.UTF8.GetString(n, 0, n.Length - 1))];
 
     /// <summary>Reads a regular file; null if it is missing, has another type, or exceeds the size limit.</summary>

@@ -131,7 +131,10 @@ internal sealed class Pod
 
     public bool IsDeleting => Object.IsDeleting;
 
-    public bool IsStatic => Object.Annotations.TryGetValue(ConfigSource, out string? source) && source == StaticSource;
+    /// <summary>True for a pod from the API server, whose author can write any annotation.</summary>
+    public bool IsFromApi { get; init; }
+
+    public bool IsStatic => !IsFromApi && Object.Annotations.TryGetValue(ConfigSource, out string? source) && source == StaticSource;
 
     /// <summary>The pod's priority. Static pods bypass admission, so their priority class is resolved here.</summary>
     public long Priority => Spec.Long("priority", Spec.Text("priorityClassName") switch
@@ -164,8 +167,19 @@ internal sealed class Pod
     public IEnumerable<JsonElement> ImageVolumes => Spec.Items("volumes").Where(static v => v.Has("image"));
 
     /// <summary>True if a container lists the volume in that field: <c>volumeMounts</c> or <c>volumeDevices</c>.</summary>
-    public bool Names(JsonElement volume, string field) =>
-        AllContainers.Any(c => c.Json.Items(field).Any(m => m.Text("name") == volume.Text("name")));
+    public bool Names(JsonElement volume, string field) => VolumeUses.Contains((field, volume.Text("name")));
 
-    public ContainerSpec? Find(string container) => AllContainers.FirstOrDefault(c => c.Name == container);
+    public ContainerSpec? Find(string container) => ContainersByName[container].FirstOrDefault();
+
+    /// <summary>Returns the volume of that name; undefined if the pod has none.</summary>
+    public JsonElement Volume(string name) => VolumesByName[name].FirstOrDefault();
+
+    private ILookup<string, ContainerSpec> ContainersByName => field ??= AllContainers.ToLookup(static c => c.Name);
+
+    private ILookup<string, JsonElement> VolumesByName => field ??= Spec.Items("volumes").ToLookup(static v => v.Text("name"));
+
+    private HashSet<(string List, string Volume)> VolumeUses => field ??= [.. UsesIn("volumeMounts"), .. UsesIn("volumeDevices")];
+
+    private IEnumerable<(string, string)> UsesIn(string list) =>
+        AllContainers.SelectMany(c => c.Json.Items(list)).Select(use => (list, use.Text("name")));
 }

@@ -85,7 +85,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
 
     private void Observe(KubeObject copy)
     {
-        Pod pod = new(copy);
+        Pod pod = new(copy) { IsFromApi = true };
         Update(pod);
         services.Statuses.Compare(pod.MirrorOf ?? pod.Uid, copy);
     }

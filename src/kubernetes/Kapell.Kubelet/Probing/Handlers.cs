@@ -59,11 +59,16 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
     /// <summary>An exec action's command. Only a probe expands <c>$(NAME)</c>, and only with the literal values in the spec.</summary>
     public static IEnumerable<string> CommandOf(HandlerUse use, JsonElement exec, ContainerSpec spec)
     {
-        string? ValueOf(string name) =>
-            spec.Json.Items("env").Where(v => v.Text("name") == name).Select(static v => v.Text("value")).LastOrDefault();
-
         IEnumerable<string> words = exec.Items("command").Select(static c => c.GetString() ?? "");
-        return use == HandlerUse.Probe ? words.Select(word => Expansion.Expand("a word of the probe", word, ValueOf)) : words;
+        if (use != HandlerUse.Probe)
+        {
+            return words;
+        }
+
+        const string What = "a word of the probe";
+        ILookup<string, string> values = spec.Json.Items("env").ToLookup(static v => v.Text("name"), static v => v.Text("value"));
+        ProcessLimits limits = new();
+        return [.. words.Select(word => limits.Add(What, Expansion.Expand(What, word, name => values[name].LastOrDefault())))];
     }
 
     public void Dispose() => _http.Dispose();

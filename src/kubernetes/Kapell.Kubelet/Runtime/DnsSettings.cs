@@ -19,19 +19,16 @@ internal static class DnsSettings
     {
         DNSConfig inherited = OfPolicy(pod, options, ParseResolvConf(hostResolvConf));
         JsonElement own = pod.Spec.Get("dnsConfig");
-        DNSConfig result = new()
+        IEnumerable<string> ownOptions = own.Items("options")
+            .Select(static o => o.Text("value") is { Length: > 0 } value ? $"{o.Text("name")}:{value}" : o.Text("name"));
+        return new DNSConfig
         {
             Servers = { LimitServers([.. inherited.Servers.Union(Strings(own, "nameservers"))], warn) },
             Searches = { LimitSearches([.. inherited.Searches.Union(Strings(own, "searches"))], warn) },
-            Options = { inherited.Options },
-        };
-        foreach (JsonElement option in own.Items("options"))
-        {
-            string name = option.Text("name");
-            SetOption(result, option.Text("value") is { Length: > 0 } value ? $"{name}:{value}" : name);
-        }
 
-        return result;
+            // The last option of each name wins.
+            Options = { inherited.Options.Concat(ownOptions).Reverse().DistinctBy(static o => o.Split(':')[0]).Reverse() },
+        };
     }
 
     private static DNSConfig OfPolicy(Pod pod, KubeletOptions options, DNSConfig host)
@@ -76,27 +73,12 @@ internal static class DnsSettings
                     config.Searches.AddRange(searches.Select(static s => s.TrimEnd('.')).Where(static s => s.Length > 0));
                     break;
                 case ["options", .. string[] options]:
-                    foreach (string option in options)
-                    {
-                        SetOption(config, option);
-                    }
-
+                    config.Options.AddRange(options);
                     break;
             }
         }
 
         return config;
-    }
-
-    private static void SetOption(DNSConfig config, string option)
-    {
-        string name = option.Split(':')[0];
-        if (config.Options.FirstOrDefault(o => o.Split(':')[0] == name) is { } earlier)
-        {
-            config.Options.Remove(earlier);
-        }
-
-        config.Options.Add(option);
     }
 
     private static string[] LimitServers(string[] servers, Action<string> warn)

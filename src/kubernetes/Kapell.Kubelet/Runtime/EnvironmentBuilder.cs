@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Json;
-using Kapell.Client;
 using Kapell.Kubelet.Model;
 using Kapell.Machinery;
 
@@ -20,9 +19,10 @@ internal sealed class EnvironmentBuilder(IObjectSource objects, KubeletOptions o
     {
         Dictionary<string, string> result = new(StringComparer.Ordinal);
         ProcessLimits limits = new();
+        SourceData sources = new(objects, pod.Namespace);
         foreach (JsonElement from in spec.Json.Items("envFrom"))
         {
-            await AddAllAsync(pod, from, result, cancellation);
+            await AddAllAsync(sources, from, result, limits, cancellation);
         }
 
         IReadOnlyDictionary<string, string> services = ServiceVariables.For(
@@ -39,7 +39,7 @@ internal sealed class EnvironmentBuilder(IObjectSource objects, KubeletOptions o
         {
             string name = variable.Text("name");
             string? value = variable.Has("valueFrom")
-                ? await ValueFromAsync(pod, spec, variable.Get("valueFrom"), podIps, cancellation)
+                ? await ValueFromAsync(pod, spec, variable.Get("valueFrom"), podIps, sources, cancellation)
                 : Expansion.Expand("the variable " + name, variable.Text("value"), known);
             if (value is not null)
             {
@@ -57,7 +57,7 @@ internal sealed class EnvironmentBuilder(IObjectSource objects, KubeletOptions o
     }
 
     private async Task<string?> ValueFromAsync(
-        Pod pod, ContainerSpec spec, JsonElement from, IReadOnlyList<string> podIps, CancellationToken cancellation)
+        Pod pod, ContainerSpec spec, JsonElement from, IReadOnlyList<string> podIps, SourceData sources, CancellationToken cancellation)
     {
         if (from.Has("fieldRef"))
         {
@@ -76,8 +76,7 @@ internal sealed class EnvironmentBuilder(IObjectSource objects, KubeletOptions o
 
         bool secret = from.Has("secretKeyRef");
         JsonElement reference = from.Get(secret ? "secretKeyRef" : "configMapKeyRef");
-        KubeObject? source = await objects.GetAsync(secret ? Resources.Secrets : Resources.ConfigMaps, pod.Namespace,
-            reference.Text("name"), cancellation);
+        IReadOnlyDictionary<string, byte[]>? source = await sources.GetAsync(secret, reference.Text("name"), cancellation);
         bool optional = reference.Bool("optional");
         string kind = secret ? "secret" : "configmap";
         if (source is null)
@@ -86,19 +85,20 @@ internal sealed class EnvironmentBuilder(IObjectSource objects, KubeletOptions o
         }
 
         string key = reference.Text("key");
-        string? value = secret ? Decode(source.Root.Get("data"), key) : source.Root.Get("data").TextMapValue(key);
+        string? value = source.TryGetValue(key, out byte[]? bytes) ? Encoding.UTF8.GetString(bytes) : null;
         return value is not null || optional
             ? value
             : throw new StartException(ConfigError,
                 $"couldn't find key {key} in {(secret ? "Secret" : "ConfigMap")} {pod.Namespace}/{reference.Text("name")}");
     }
 
-    private async Task AddAllAsync(Pod pod, JsonElement from, Dictionary<string, string> result, CancellationToken cancellation)
+    private static async Task AddAllAsync(
+        SourceData sources, JsonElement from, Dictionary<string, string> result, ProcessLimits limits, CancellationToken cancellation)
     {
         bool secret = from.Has("secretRef");
         JsonElement reference = from.Get(secret ? "secretRef" : "configMapRef");
         string name = reference.Text("name");
-        KubeObject? source = await objects.GetAsync(secret ? Resources.Secrets : Resources.ConfigMaps, pod.Namespace, name, cancellation);
+        IReadOnlyDictionary<string, byte[]>? source = await sources.GetAsync(secret, name, cancellation);
         if (source is null)
         {
             if (!reference.Bool("optional"))
@@ -109,18 +109,12 @@ internal sealed class EnvironmentBuilder(IObjectSource objects, KubeletOptions o
             return;
         }
 
-        JsonElement data = source.Root.Get("data");
-        foreach (string key in data.TextMap2().Keys)
+        string prefix = from.Text("prefix");
+        foreach ((string key, byte[] value) in source)
         {
-            result[from.Text("prefix") + key] = (secret ? Decode(data, key) : data.TextMapValue(key)) ?? "";
+            string what = $"the variable for the key {key}";
+            result[limits.Add(what, prefix + key)] = limits.Add(what, Encoding.UTF8.GetString(value));
         }
-    }
-
-    private static string? Decode(JsonElement data, string key)
-    {
-        JsonElement value = data.Get(key);
-        return value.ValueKind == JsonValueKind.String && value.TryGetBytesFromBase64(out byte[]? bytes) ? Encoding.UTF8.GetString(bytes)
-            : null;
     }
 }
 
@@ -196,9 +190,6 @@ internal static class ServiceVariables
 /// <summary>Extension methods that read JSON string maps, such as the data of a ConfigMap or Secret.</summary>
 internal static class DataMaps
 {
-    public static string? TextMapValue(this JsonElement map, string key) =>
-        map.Get(key) is { ValueKind: JsonValueKind.String } v ? v.GetString() : null;
-
     public static IReadOnlyDictionary<string, string> TextMap2(this JsonElement map)
     {
         SortedDictionary<string, string> result = new(StringComparer.Ordinal);

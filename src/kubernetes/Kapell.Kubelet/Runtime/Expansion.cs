@@ -22,6 +22,7 @@ internal static class Expansion
         }
 
         StringBuilder result = new(text.Length);
+        int lastClose = text.LastIndexOf(')'); // or each of many unclosed references would search the whole rest
         for (int i = 0; i < text.Length; i++)
         {
             if (text[i] != '$' || i + 1 >= text.Length)
@@ -31,7 +32,7 @@ internal static class Expansion
             }
 
             char next = text[i + 1];
-            int close = next == '(' ? text.IndexOf(')', i + 2) : -1;
+            int close = next == '(' && i < lastClose ? text.IndexOf(')', i + 2) : -1;
             if (next == '$')
             {
                 result.Append('$');

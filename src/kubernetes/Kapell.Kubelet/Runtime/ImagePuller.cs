@@ -190,7 +190,7 @@ internal sealed class ImagePuller(
     private async Task<IReadOnlyList<AuthConfig>> CredentialsAsync(Pod pod, string image, CancellationToken cancellation)
     {
         RegistryKeyring keyring = new();
-        foreach (string name in pod.Spec.Items("imagePullSecrets").Select(r => r.Text("name")).Where(n => n.Length > 0))
+        foreach (string name in pod.Spec.Items("imagePullSecrets").Select(r => r.Text("name")).Where(n => n.Length > 0).Distinct())
         {
             try
             {

@@ -22,7 +22,7 @@ internal sealed class ProcessLimits
             throw TooLong(what);
         }
 
-        _bytes += bytes;
+        _bytes += bytes + sizeof(long); // The kernel counts the pointer to each string too.
         return _bytes <= AllBytesMax ? text
             : throw new StartException("CreateContainerConfigError",
                 $"the container's command, arguments and environment are longer than {AllBytesMax} bytes, the kernel's limit");

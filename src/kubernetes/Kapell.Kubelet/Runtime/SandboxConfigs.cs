@@ -31,7 +31,7 @@ internal static class SandboxConfigs
         config.Labels[RuntimeLabels.PodName] = pod.Name;
         config.Labels[RuntimeLabels.PodNamespace] = pod.Namespace;
         config.Labels[RuntimeLabels.PodUid] = pod.Uid;
-        if (!config.Annotations.ContainsKey(RuntimeLabels.ConfigSource))
+        if (!pod.IsStatic)
         {
             config.Annotations[RuntimeLabels.ConfigSource] = "api";
         }

@@ -59,7 +59,7 @@ internal static class AtomicWriter
         Dictionary<string, PayloadFile> clean = new(StringComparer.Ordinal);
         foreach ((string path, PayloadFile file) in payload)
         {
-            string[] parts = [.. path.Split('/').Where(static p => p is not ("" or "."))];
+            string[] parts = VolumePath.Split(path);
             bool good = parts.Length > 0 && path.Length <= 4096 && !Path.IsPathRooted(path) && !parts.Contains("..")
                 && !parts[0].StartsWith("..", StringComparison.Ordinal) && parts.All(static p => p.Length <= 255);
             if (!good)

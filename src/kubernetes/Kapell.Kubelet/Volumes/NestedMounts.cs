@@ -9,22 +9,40 @@ namespace Kapell.Kubelet.Volumes;
 /// <summary>Creates the mount points for other volumes inside a read-only volume, where the runtime cannot create them.</summary>
 /// <remarks>Kubernetes: pkg/volume/util/nested_volumes.go</remarks>
 [SupportedOSPlatform("linux")]
-internal static class NestedMounts
+internal sealed class NestedMounts(Pod pod)
 {
     private const UnixFileMode FolderMode = (UnixFileMode)0x1ED; // 0755
 
-    public static void MakePoints(Pod pod, string volumeName, OpenFolder volume, FileOwner owner)
+    private readonly ILookup<string, string> _points =
+        pod.AllContainers.SelectMany(PointsOf).Distinct().ToLookup(static p => p.Volume, static p => p.Path);
+
+    /// <exception cref="VolumeException">A mount point is nested too deeply.</exception>
+    public void MakePoints(string volumeName, OpenFolder volume, FileOwner owner)
     {
-        foreach (ContainerSpec container in pod.AllContainers)
+        foreach (string path in _points[volumeName])
         {
-            JsonElement[] mounts = [.. container.Json.Items("volumeMounts")];
-            foreach (string outer in mounts.Where(m => m.Text("name") == volumeName).Select(PathOf))
+            Make(volume, VolumePath.Split(path), owner);
+        }
+    }
+
+    /// <summary>Returns each mount that lies inside another: the volume of the innermost one around it, and the path in there.</summary>
+    private static IEnumerable<(string Volume, string Path)> PointsOf(ContainerSpec container)
+    {
+        Stack<(string Volume, string Path)> around = [];
+        foreach ((string volume, string path) in container.Json.Items("volumeMounts")
+            .Select(static m => (Volume: m.Text("name"), Path: PathOf(m) + "/")).OrderBy(static m => m.Path, StringComparer.Ordinal))
+        {
+            while (around.Count > 0 && !path.StartsWith(around.Peek().Path, StringComparison.Ordinal))
             {
-                foreach (string inner in mounts.Select(PathOf).Where(p => p.StartsWith(outer + "/", StringComparison.Ordinal)))
-                {
-                    Make(volume, inner[(outer.Length + 1)..].Split('/'), owner);
-                }
+                around.Pop();
             }
+
+            if (around.TryPeek(out (string Volume, string Path) outer))
+            {
+                yield return (outer.Volume, path[outer.Path.Length..]);
+            }
+
+            around.Push((volume, path));
         }
     }
 
@@ -39,7 +57,7 @@ internal static class NestedMounts
         }
 
         using OpenFolder? existing = parent.Find(path[0]);
-        if (existing is null && parent.Names().Contains(path[0]))
+        if (existing is null && parent.Has(path[0]))
         {
             return; // The runtime has made a file as the mount point.
         }

@@ -125,6 +125,5 @@ internal sealed class SubPaths(IHostFiles files, KubeletOptions options)
     }
 
     /// <summary>The path's components in reverse order, for pushing onto a stack.</summary>
-    private static IEnumerable<string> Parts(string path) =>
-        path.Split('/', StringSplitOptions.RemoveEmptyEntries).Where(p => p != ".").Reverse();
+    private static IEnumerable<string> Parts(string path) => Enumerable.Reverse(VolumePath.Split(path));
 }

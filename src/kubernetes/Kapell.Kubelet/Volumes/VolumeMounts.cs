@@ -37,7 +37,7 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
             }
 
             string path = mount.Text("mountPath") is ['/', ..] absolute ? absolute : "/" + mount.Text("mountPath");
-            if (VolumeOf(pod, name).Get("image") is { ValueKind: JsonValueKind.Object } image)
+            if (pod.Volume(name).Get("image") is { ValueKind: JsonValueKind.Object } image)
             {
                 mounts.Add(new Mount
                 {
@@ -54,7 +54,7 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
                 ContainerPath = path,
                 Readonly = fromApi || mount.Bool("readOnly") || IsClaimedToRead(pod, name) || HostPathMapping.Protects(HostPathMap, source),
                 RecursiveReadOnly = IsRecursive(mount, name, recursive),
-                SelinuxRelabel = Labels is not null && await Labels.AppliesAsync(pod, VolumeOf(pod, name), cancellation),
+                SelinuxRelabel = Labels is not null && await Labels.AppliesAsync(pod, pod.Volume(name), cancellation),
                 HostPath = Part(pod, spec, mount, mounts.Count, source, environment),
                 Propagation = mount.Text("mountPropagation") switch
                 {
@@ -154,10 +154,8 @@ internal sealed class VolumeMounts(SubPaths subPaths, RuntimeAbilities features,
         }
     }
 
-    private static bool IsClaimedToRead(Pod pod, string name) => VolumeOf(pod, name).Get("persistentVolumeClaim").Bool("readOnly");
+    private static bool IsClaimedToRead(Pod pod, string name) => pod.Volume(name).Get("persistentVolumeClaim").Bool("readOnly");
 
-    private static JsonElement VolumeOf(Pod pod, string name) => pod.Spec.Items("volumes").FirstOrDefault(v => v.Text("name") == name);
-
-    private static bool IsObjectVolume(Pod pod, string name) => VolumeOf(pod, name) is var v
+    private static bool IsObjectVolume(Pod pod, string name) => pod.Volume(name) is var v
         && (v.Has("configMap") || v.Has("secret") || v.Has("projected") || v.Has("downwardAPI"));
 }

@@ -1,7 +1,6 @@
 using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Json;
-using Kapell.Client;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Runtime;
 using Kapell.Machinery;
@@ -16,10 +15,13 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, T
     private const long DefaultMode = 0x1A4; // 0644
     private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
+    /// <summary>Begins a pass over a pod's volumes.</summary>
+    public PodPayload Begin(Pod pod) => new(new SourceData(objects, pod.Namespace) { HasBinaryData = true });
+
     public async Task<Dictionary<string, PayloadFile>> BuildAsync(
-        Pod pod, JsonElement volume, IReadOnlyList<string> podIps, CancellationToken cancellation)
+        Pod pod, JsonElement volume, PodPayload files, IReadOnlyList<string> podIps, CancellationToken cancellation)
     {
-        Dictionary<string, PayloadFile> files = new(StringComparer.Ordinal);
+        files.BeginVolume();
         JsonElement projected = volume.Get("projected");
         if (projected.ValueKind != JsonValueKind.Object)
         {
@@ -34,7 +36,7 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, T
                 }
             }
 
-            return files;
+            return files.Files;
         }
 
         long mode = projected.Long("defaultMode", DefaultMode);
@@ -58,7 +60,7 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, T
             }
         }
 
-        return files;
+        return files.Files;
     }
 
     public void Forget(string uid)
@@ -68,19 +70,19 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, T
     }
 
     /// <param name="path">Empty if the projection does not ask for this file.</param>
-    private static void AddCredential(Pod pod, string path, string content, long mode, Dictionary<string, PayloadFile> files)
+    private static void AddCredential(Pod pod, string path, string content, long mode, PodPayload files)
     {
         if (path.Length > 0)
         {
             // With a known user or an fsGroup the file gets mode 0600; applying the fsGroup later adds group read access.
             int? user = CommonUser(pod);
             bool narrow = user is not null || pod.Spec.Get("securityContext").Has("fsGroup");
-            files[path] = new PayloadFile(Encoding.UTF8.GetBytes(content), narrow ? Private : (UnixFileMode)mode, user);
+            files.Add(path, new PayloadFile(Encoding.UTF8.GetBytes(content), narrow ? Private : (UnixFileMode)mode, user));
         }
     }
 
     private async Task AddAsync(
-        Pod pod, string field, JsonElement source, string name, long mode, Dictionary<string, PayloadFile> files,
+        Pod pod, string field, JsonElement source, string name, long mode, PodPayload files,
         IReadOnlyList<string> podIps,
         CancellationToken cancellation)
     {
@@ -88,15 +90,13 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, T
         {
             case "configMap":
             case "secret":
-                await AddObjectAsync(pod, field == "secret", source, name, mode, files, cancellation);
+                await AddObjectAsync(field == "secret", source, name, mode, files, cancellation);
                 break;
             case "downwardAPI":
                 foreach (JsonElement item in source.Items("items"))
                 {
-                    string text = item.Has("fieldRef")
-                        ? Downward.Field(pod, item.Get("fieldRef").Text("fieldPath"), podIps, options)
-                        : Downward.Resource(pod, item.Get("resourceFieldRef"), "", allocatable);
-                    files[item.Text("path")] = new PayloadFile(Encoding.UTF8.GetBytes(text), (UnixFileMode)item.Long("mode", mode));
+                    files.Add(item.Text("path"),
+                        new PayloadFile(DownwardData(pod, item, podIps, files), (UnixFileMode)item.Long("mode", mode)));
                 }
 
                 break;
@@ -112,14 +112,13 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, T
         }
     }
 
-    private async Task AddObjectAsync(
-        Pod pod, bool secret, JsonElement source, string name, long mode, Dictionary<string, PayloadFile> files,
-        CancellationToken cancellation)
+    private static async Task AddObjectAsync(
+        bool secret, JsonElement source, string name, long mode, PodPayload files, CancellationToken cancellation)
     {
-        KubeObject? found = await objects.GetAsync(secret ? Resources.Secrets : Resources.ConfigMaps, pod.Namespace, name, cancellation);
+        IReadOnlyDictionary<string, byte[]>? data = await files.Sources.GetAsync(secret, name, cancellation);
         bool optional = source.Bool("optional");
         string kind = secret ? "secret" : "configmap";
-        if (found is null)
+        if (data is null)
         {
             if (!optional)
             {
@@ -129,13 +128,12 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, T
             return;
         }
 
-        Dictionary<string, byte[]> data = Data(found, secret);
         JsonElement[] items = [.. source.Items("items")];
         if (items.Length == 0)
         {
             foreach ((string key, byte[] value) in data)
             {
-                files[key] = new PayloadFile(value, (UnixFileMode)mode);
+                files.Add(key, new PayloadFile(value, (UnixFileMode)mode));
             }
 
             return;
@@ -146,7 +144,7 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, T
             string key = item.Text("key");
             if (data.TryGetValue(key, out byte[]? value))
             {
-                files[item.Text("path")] = new PayloadFile(value, (UnixFileMode)item.Long("mode", mode));
+                files.Add(item.Text("path"), new PayloadFile(value, (UnixFileMode)item.Long("mode", mode)));
             }
             else if (!optional)
             {
@@ -156,17 +154,17 @@ internal sealed class VolumePayloads(IObjectSource objects, TokenCache tokens, T
         }
     }
 
-    private static Dictionary<string, byte[]> Data(KubeObject source, bool secret)
+    private byte[] DownwardData(Pod pod, JsonElement item, IReadOnlyList<string> podIps, PodPayload files)
     {
-        Dictionary<string, byte[]> data = new(StringComparer.Ordinal);
-        foreach ((string key, string value) in source.Root.Get("data").TextMap2())
+        if (!item.Has("fieldRef"))
         {
-            data[key] = secret ? Convert.FromBase64String(value) : Encoding.UTF8.GetBytes(value);
+            return Encoding.UTF8.GetBytes(Downward.Resource(pod, item.Get("resourceFieldRef"), "", allocatable));
         }
 
-        foreach ((string key, string value) in source.Root.Get("binaryData").TextMap2())
+        string path = item.Get("fieldRef").Text("fieldPath");
+        if (!files.Fields.TryGetValue(path, out byte[]? data))
         {
-            data[key] = Convert.FromBase64String(value);
+            files.Fields[path] = data = Encoding.UTF8.GetBytes(Downward.Field(pod, path, podIps, options));
         }
 
         return data;

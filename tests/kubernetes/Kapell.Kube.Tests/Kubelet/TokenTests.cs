@@ -29,7 +29,8 @@ public sealed class TokenTests
         Pod source = PodFixtures.Pod(
             $$"""{"securityContext":{{pod}},"containers":[{"name":"a"},{"name":"b","securityContext":{{second}}}]}""");
         JsonElement volume = JsonDocument.Parse("""{"projected":{"sources":[{"serviceAccountToken":{"path":"token"}}]}}""").RootElement;
-        PayloadFile file = (await payloads.BuildAsync(source, volume, [], TestContext.Current.CancellationToken))["token"];
+        PayloadFile file = (await payloads.BuildAsync(source, volume, payloads.Begin(source), [],
+            TestContext.Current.CancellationToken))["token"];
         Assert.Equal("token", Encoding.UTF8.GetString(file.Data));
         Assert.Equal(((UnixFileMode)mode, user), (file.Mode, file.User));
     }
