@@ -39,13 +39,13 @@ internal static class EndpointPlan
 
             Dictionary<(string, string), int> declared = NamedPortsOf(pod, names);
             string signature = string.Join('|', declared);
-            if (!resolved.ContainsKey(signature))
+            if (!resolved.TryGetValue(signature, out (IReadOnlyList<EndpointPort> Ports, string Text) known))
             {
                 List<EndpointPort> own = PortsOf(service, declared);
-                resolved[signature] = (own, string.Join('|', own));
+                resolved[signature] = known = (own, string.Join('|', own));
             }
 
-            (IReadOnlyList<EndpointPort> ports, string text) = resolved[signature];
+            (IReadOnlyList<EndpointPort> ports, string text) = known;
             foreach ((string family, string address) in AddressesOf(service, pod))
             {
                 (string, string) key = (family, text);
