@@ -53,7 +53,7 @@ internal sealed record TrafficProcesses(ITrafficProcess Ingress, ITrafficProcess
     }
 
     /// <summary>The round of a duty.</summary>
-    public Task CheckAsync(CancellationToken stopping)
+    public Task CheckAsync(CancellationToken _)
     {
         if (Ingress.Fault is { } ofIngress)
         {

@@ -23,14 +23,10 @@ internal sealed class CappedLog(string path) : IDisposable
         {
             if (_file.Length + lines.Length > BytesMax)
             {
-                _older.SetLength(0);
-                _file.Position = 0;
-                _file.CopyTo(_older);
-                _file.SetLength(0);
+                Rotate();
             }
 
-            _file.Seek(0, SeekOrigin.End);
-            _file.Write(lines);
+            Append(lines);
         }
         finally
         {
@@ -52,6 +48,40 @@ internal sealed class CappedLog(string path) : IDisposable
         BufferSize = 0,
         UnixCreateMode = DurableFile.Private,
     });
+
+    /// <summary>Without room for the copy, the old lines are given up: half a copy would keep the disk full.</summary>
+    private void Rotate()
+    {
+        try
+        {
+            _older.SetLength(0);
+            _file.Position = 0;
+            _file.CopyTo(_older);
+        }
+        catch (IOException)
+        {
+            _older.SetLength(0);
+            throw;
+        }
+        finally
+        {
+            _file.SetLength(0);
+        }
+    }
+
+    private void Append(ReadOnlySpan<byte> lines)
+    {
+        long end = _file.Seek(0, SeekOrigin.End);
+        try
+        {
+            _file.Write(lines);
+        }
+        catch (IOException)
+        {
+            _file.SetLength(end); // A torn line would spoil the next one.
+            throw;
+        }
+    }
 
     private void TakeLock()
     {

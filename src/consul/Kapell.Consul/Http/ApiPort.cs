@@ -62,7 +62,7 @@ internal sealed class ApiPort(IPortRules rules, bool isIndented, TimeProvider ti
         });
         if (tls is null && addresses.All(static a => a is IPEndPoint)) // Checking a client's certificate may block.
         {
-            _sockets.AddTo(builder.Services);
+            _sockets.AddTo(builder.Services, CancellationToken.None);
         }
 
         _application = builder.Build();

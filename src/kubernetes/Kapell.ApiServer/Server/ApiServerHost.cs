@@ -92,7 +92,7 @@ public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeP
             listener.AddTo(builder.WebHost, new IPEndPoint(IPAddress.Loopback, options.SecurePort));
         }
 
-        new PolledSockets(NetworkTime.Real, isShared: true).AddTo(builder.Services);
+        new PolledSockets(NetworkTime.Real, isShared: true).AddTo(builder.Services, CancellationToken.None);
         WebApplication app = builder.Build();
         app.Run(handle);
         return app;

@@ -78,7 +78,9 @@ internal sealed class IngressController : IReconciler<string>
         try
         {
             await RebuildAsync(cancellation);
-            Outlet.Fault = null;
+
+            // The usual ports may be another program's on purpose, but not those of addresses that the administrator has chosen.
+            Outlet.Fault = OnlyAddresses.Count > 0 ? _taken.Values.FirstOrDefault() : null;
         }
         catch (Exception e) when (!cancellation.IsCancellationRequested)
         {

@@ -5,6 +5,7 @@ using Kapell.Client.Informers;
 using Kapell.Client.Queues;
 using Kapell.Machinery;
 using Kapell.Network.ApiServers;
+using Kapell.Network.LoadBalancer;
 using Kapell.Network.Proxy;
 using Microsoft.Extensions.Logging;
 
@@ -23,7 +24,7 @@ internal sealed class IngressService(KubeClient client, Informer services, Infor
     private readonly WorkQueue<string> _queue = new(time);
     private volatile bool _isServing;
 
-    public static ObjectKey Key { get; } = new("kube-system", "kapell-ingress");
+    public static ObjectKey Key => NodeBalancer.OfIngress;
 
     public string Name => "ingress-service";
 

@@ -40,6 +40,9 @@ internal sealed class NodeBalancer : IReconciler<string>
         _addresses = new SharedAddresses(address, _servers);
     }
 
+    /// <summary>The Service in front of the built-in ingress. The listener on its ports is its own endpoint.</summary>
+    public static ObjectKey OfIngress { get; } = new("kube-system", "kapell-ingress");
+
     public string Name => "loadbalancer";
 
     public async Task RunAsync(CancellationToken stopping)
@@ -101,7 +104,8 @@ internal sealed class NodeBalancer : IReconciler<string>
                 StringComparer.Ordinal))
         {
             (string Protocol, int Port)[] ports = [.. service.Spec.Items("ports").Select(static p => (ProtocolOf(p), (int)p.Long("port")))];
-            (string Protocol, int Port) taken = ports.FirstOrDefault(p => owners.ContainsKey(p) || listening.Contains(p));
+            (string Protocol, int Port) taken =
+                ports.FirstOrDefault(p => owners.ContainsKey(p) || (listening.Contains(p) && service.Key != OfIngress));
             if (taken.Port == 0)
             {
                 foreach ((string, int) port in ports)

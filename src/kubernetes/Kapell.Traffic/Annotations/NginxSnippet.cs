@@ -10,6 +10,7 @@ internal sealed partial class NginxSnippet
     private const int NameLengthMax = 64;
     private readonly Dictionary<string, RequestText> _variables = [];
     private readonly List<string> _ignored = [];
+    private bool _forbidsCaching; // under a condition, which is not evaluated
 
     /// <summary>The variables of <c>auth_request_set</c>. They are empty until a request is admitted.</summary>
     public IReadOnlyDictionary<string, RequestText> Variables => _variables;
@@ -28,9 +29,15 @@ internal sealed partial class NginxSnippet
             snippet.Take(directive);
         }
 
+        if (snippet._forbidsCaching)
+        {
+            snippet.ResponseHeaders.Insert(0, new ResponseHeader("Cache-Control", RequestText.Literal("no-store")));
+        }
+
         if (snippet._ignored.Count > 0)
         {
-            into.Warn(annotations.Prefix + name, "has directives without effect here: " + string.Join(", ", snippet._ignored.Distinct()));
+            into.Warn(annotations.Prefix + name, "has directives without effect here: " + string.Join(", ", snippet._ignored.Distinct())
+                + (snippet._forbidsCaching ? ". They forbid caching for some responses, so all get Cache-Control: no-store" : ""));
         }
 
         return snippet;
@@ -71,6 +78,7 @@ internal sealed partial class NginxSnippet
                     break;
                 case (";", _) when TunesCaching([.. words]):
                     tuned++;
+                    _forbidsCaching |= words.Any(NoCaching().IsMatch);
                     break;
                 case ("{", ["if" or "location", ..]):
                     blocks.Push((words[0], tuned));
@@ -130,6 +138,7 @@ internal sealed partial class NginxSnippet
                 break;
             default:
                 AnnotationValue.Require(TunesCaching(directive), Refusal(directive[0]));
+                _forbidsCaching |= directive is ["set", _, var assigned] && NoCaching().IsMatch(assigned);
                 _ignored.Add(directive[0]);
                 break;
         }
@@ -157,6 +166,9 @@ internal sealed partial class NginxSnippet
 
     [GeneratedRegex(@"\$\{?(\w{0,32}cache|date_gmt)")]
     private static partial Regex CacheVariable();
+
+    [GeneratedRegex(@"\b(private|no-store|no-cache)\b", RegexOptions.IgnoreCase)]
+    private static partial Regex NoCaching();
 
     [GeneratedRegex("""
         ^( gzip\w* | brotli\w* | \w+_timeout | \w*buffer\w* | proxy_(no_)?cache\w* | proxy_(http_version|redirect|max_temp_file_size)

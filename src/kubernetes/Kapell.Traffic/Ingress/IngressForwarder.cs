@@ -81,6 +81,11 @@ internal sealed class IngressForwarder : IDisposable
         }
         finally
         {
+            if (!context.Response.HasStarted && context.RequestAborted.IsCancellationRequested)
+            {
+                context.Response.StatusCode = StatusCodes.Status499ClientClosedRequest;
+            }
+
             Finished?.Invoke(context, backend, _time.GetElapsedTime(began));
         }
     }

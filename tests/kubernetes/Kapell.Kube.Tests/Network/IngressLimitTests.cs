@@ -134,4 +134,14 @@ public sealed class IngressLimitTests : IAsyncDisposable
         Assert.StartsWith($"HTTP/1.1 {code}", await _site.GetAsync(), StringComparison.Ordinal);
         Assert.Equal(code == 200 ? "AnnotationIgnored" : "RouteNotServed", Assert.Single(table.Events).Reason);
     }
+
+    [Fact]
+    public async Task An_exception_that_forbids_caching_holds_for_the_whole_route()
+    {
+        const string Snippet = """more_set_headers "Cache-Control: public"; if ($http_a) { more_set_headers "Cache-Control: private"; }""";
+        await _site.ServeAsync(Ingress("nginx", $"n/configuration-snippet: '{Snippet}'"));
+        string response = await _site.GetAsync();
+        Assert.Contains("Cache-Control: no-store", response, StringComparison.Ordinal);
+        Assert.DoesNotContain("public", response, StringComparison.Ordinal);
+    }
 }
