@@ -1,6 +1,7 @@
 using System.Text;
 using Kapell.Machinery;
 using Kapell.Network.LoadBalancer;
+using Xunit;
 
 namespace Kapell.Kube.Tests.Network;
 
