@@ -16,4 +16,6 @@ internal sealed record RouterPass(string Token, bool NamesVisitor)
     /// <param name="application">See <see cref="Destination.Application"/>.</param>
     public string LineFor(string application, IPEndPoint visitor) =>
         NamesVisitor ? $"{Token} {application} {visitor}" : $"{Token} {application}";
+
+    public override string ToString() => nameof(RouterPass);
 }

@@ -108,8 +108,7 @@ internal sealed partial class TrafficCommand(IReadOnlyList<string> args, TimePro
             await predecessor.AskAsync(ControlMessage.Drain, [], stopping).WaitAsync(AnswerMax, time, stopping);
         }
 
-        Stream keeper = Console.OpenStandardOutput();
-        return (plane, new ControlServer(sockets[0], plane, ports, identity, () => keeper.Write("\n"u8), time));
+        return (plane, new ControlServer(sockets[0], plane, ports, identity, () => output.WriteLine("no server"), time));
     }
 
     private static Socket Listen(TrafficFolder folder)
