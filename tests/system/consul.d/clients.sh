@@ -111,7 +111,9 @@ with_prometheus() {
   echo '{scrape_configs: [{job_name: c, consul_sd_configs: [{server: "127.0.0.1:8500", refresh_interval: 1s}]}]}' >prometheus.yml
   start prometheus prometheus --web.listen-address 127.0.0.1:9090
   says "Prometheus discovers a service" '"__meta_consul_service":"web"' get 127.0.0.1:9090/api/v1/targets
-  says "another service is registered" '^200$' get -w '%{http_code}' -X PUT -d '{"Name": "later"}' 127.0.0.1:8500/v1/agent/service/register
+  # Prometheus shows only one of the services that share an address and a port.
+  says "another service is registered" '^200$' get -w '%{http_code}' -X PUT -d '{"Name": "later", "Port": 8599}' \
+    127.0.0.1:8500/v1/agent/service/register
   says "and Prometheus discovers it" '"__meta_consul_service":"later"' get 127.0.0.1:9090/api/v1/targets
   kill "${pids[-1]}"
 }
