@@ -25,6 +25,8 @@ internal sealed class ApiSubject(Func<string, string> programOf, Topology topolo
     /// <summary>True if concurrent calls share one connection, on which the server reads and answers several at once.</summary>
     public bool SharesConnection { get; init; }
 
+    public string Folder => _folder;
+
     public string StoreUrl => $"http://127.0.0.1:{_ports[2]}";
 
     /// <summary>The usage of each process: the stores, then the API servers.</summary>

@@ -56,6 +56,34 @@ internal sealed class LargeStore(Contenders programs, CancellationToken cancella
         table.Add("start after a kill, s", side, Stopwatch.GetElapsedTime(began).TotalSeconds);
         table.Add("memory at that moment, MB", side, subject.Usage.ResidentBytes / 1e6);
         table.Add("that without mapped files, MB", side, subject.AnonymousBytes / 1e6);
+
+        // The kernel keeps the pages that a process has mapped, so etcd's stay cached.
+        using Process evicting = Process.Start(
+            "find", [subject.Folder, "-type", "f", "-exec", "dd", "if={}", "iflag=nocache", "count=0", "status=none", ";"]);
+        await evicting.WaitForExitAsync(cancellation);
+        foreach (string pass in (string[])["a get after the page cache was dropped", "the same get again"])
+        {
+            double[] micros = await ReadAsync(subject.StoreUrl);
+            table.Add($"{pass}: median, µs", side, micros[micros.Length / 2]);
+            table.Add($"{pass}: p99, µs", side, micros[micros.Length * 99 / 100]);
+        }
+    }
+
+    /// <returns>The sorted latencies of one client that reads scattered keys.</returns>
+    private async Task<double[]> ReadAsync(string url)
+    {
+        using LightInvoker connection = new(new Uri(url));
+        KV.KVClient store = new(connection);
+        double[] micros = new double[2000];
+        for (int i = 0; i < micros.Length; i++)
+        {
+            RangeRequest get = new() { Key = ByteString.CopyFromUtf8($"/large/{i * 7919 % Keys:D6}") };
+            long began = Stopwatch.GetTimestamp();
+            await store.RangeAsync(get, cancellationToken: cancellation);
+            micros[i] = Stopwatch.GetElapsedTime(began).TotalMicroseconds;
+        }
+
+        return [.. micros.Order()];
     }
 
     private async Task FillAsync(string url)

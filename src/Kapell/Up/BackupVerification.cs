@@ -9,6 +9,7 @@ using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 using Kapell.Lifecycle;
 using Kapell.Storage.Backups;
+using Kapell.Storage.Memory;
 
 namespace Kapell.Cli.Up;
 
@@ -37,7 +38,7 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
                 Timeline.End, time, stopping, inspect: snapshot => digests = BackupReplay.Digests(snapshot), volumes: volumes))
             {
                 facts = aside.Facts;
-                KubeList secrets = await aside.Client.ListAsync(Resources.Secrets, "", stopping);
+                KubeList secrets = await aside.Client.ListAsync(Resources.Secrets, "", new ListOptions { MetadataOnly = true }, stopping);
                 output.WriteLine($"{source} restores to revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z: "
                     + $"{CountedNoun.Of(digests.Count, "key")}, {CountedNoun.Of(secrets.Items.Count, "Secret")} decrypted, "
                     + $"{CountedNoun.Of(volumes.Found.Except(volumes.Failed).Count(), "volume")} read");
@@ -76,7 +77,12 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
         int port = (int)(await InviteCommand.RunningAsync(layout, stopping))["etcdPort"]!; // always in a server's ready file
         StoreMembers members = new(layout, port, time);
         await using EtcdClient store = new(members.Options([members.LocalUrl]) with { CallTimeout = TimeSpan.FromSeconds(30) }, time);
-        EtcdRange range = EtcdRange.Prefix(BackupLogWriter.Registry.ToArray()) with { Limit = PageKeys, Serializable = true };
+        EtcdRange range = EtcdRange.Prefix(BackupLogWriter.Registry.ToArray()) with
+        {
+            Limit = PageKeys,
+            PageBytes = MemoryBudget.OfProcess.PageBytes,
+            Serializable = true,
+        };
         List<string> different = [];
         (int same, int changed) = (0, 0);
         for (bool more = true; more;)

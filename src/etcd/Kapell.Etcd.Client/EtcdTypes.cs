@@ -209,6 +209,10 @@ public sealed class EtcdException(EtcdErrorKind kind, string message, Exception?
     /// </summary>
     public bool IsOfMember => Kind is EtcdErrorKind.Unavailable or EtcdErrorKind.Timeout;
 
+    /// <summary>True if Kapell's store cannot read a value of the response from its disk. Other keys can still be read.</summary>
+    internal bool IsOfDamagedValue => InnerException is Grpc.Core.RpcException { StatusCode: Grpc.Core.StatusCode.DataLoss } refusal
+        && refusal.Status.Detail != "etcdserver: corrupt cluster";
+
     /// <summary>True when the request cannot have reached a server, so that even a write may be sent again.</summary>
     public bool NothingSent { get; init; }
 }

@@ -18,6 +18,7 @@ using Kapell.Etcd.Server.Logging;
 using Kapell.Etcd.Server.Metrics;
 using Kapell.Etcd.Server.Peers;
 using Kapell.Etcd.Server.Services;
+using Kapell.Mvcc.Values;
 using Kapell.Storage;
 using Kapell.Storage.Memory;
 using Kapell.Transport.Tls;
@@ -192,6 +193,13 @@ public static class EtcdCommand
             SlowApplyAfter = options.SlowApplyAfter,
             RecordsRaft = options.RecordsRaft,
         };
+        ValueFolder values = new(disk, settings.CheckpointDirectory, options.ValuesInMemoryBytes ?? options.Memory.ValueBytes)
+        {
+            Beside = static sync => Task.Factory.StartNew(sync, default, TaskCreationOptions.LongRunning, TaskScheduler.Default),
+            RequestBytesMax = options.Memory.Share(16, 512 << 20),
+            Damaged = damage => ServerLog.ValueDamaged(logger, damage),
+        };
+        settings = settings with { Values = values };
         await Task.Run(() => EtcdTakeover.Run(disk, settings, logger), stopping);
         TlsSettings? peerTls = TlsSettings.Load(options.PeerTls);
         if (peerTls is not null)
@@ -226,13 +234,14 @@ public static class EtcdCommand
             OtherAddresses = options.Membership.PeerAddressesFile is { Length: > 0 } others ? new PeerAddressFile(others, logger) : null,
             Redirect = options.Embedding?.PeerUrls ?? (static (_, urls) => urls),
         };
-        await using PeerTransport transport = new(context, disk, settings.CheckpointDirectory);
+        await using PeerTransport transport = new(context, disk, settings.CheckpointDirectory, values);
         host.Connect(transport);
         loaded.Replica.Applier.Tokens.Lifetime = options.Auth.SimpleTokenLifetime;
         SnapshotReceiver receiver = new(disk, settings.CheckpointDirectory, loaded.Replica.ClusterId, host.Times, time)
         {
             // With its index and the unused ends of its pages, a store takes up to three times the size of its checkpoint.
             HasMemoryFor = bytes => 3 * bytes <= options.Memory.RoomNow(),
+            Values = values,
         };
         receiver.CleanUp();
         LeaderCalls leader = new(host.Client, host.Shared, transport, prng.NextUInt64());
@@ -249,7 +258,10 @@ public static class EtcdCommand
         host.Start();
         backups?.Start();
         using EmbeddedMember embedded =
-            new(host.Shared, host.Reserve, settings.LearnersMax, TimeSpan.FromMilliseconds(options.ElectionMilliseconds));
+            new(host.Shared, host.Reserve, settings.LearnersMax, TimeSpan.FromMilliseconds(options.ElectionMilliseconds))
+            {
+                Memory = options.QuotaFollowsMemory ? new MemoryGuard(options.Memory, time, logger) : null,
+            };
         options.Embedding?.Started(embedded);
         ComparisonState comparison = new();
         if (options.InitialCorruptCheck)
@@ -271,7 +283,8 @@ public static class EtcdCommand
         Task loops = Supervisor.RunAllAsync(
         [
             running => AnnounceAsync(host, options, opened, logger, running), compactor.RunAsync, comparing.RunAsync,
-            running => reserve?.RunAsync(() => host.Shared.Store.LiveBytes, running) ?? Task.CompletedTask,
+            running => reserve?.RunAsync(() => host.CheckpointBytes, running) ?? Task.CompletedTask,
+            new ValueScrubber(host.Shared).RunAsync,
             running => Task.Delay(Timeout.InfiniteTimeSpan, time, running),
         ], ending.Token);
         await Task.WhenAny(Task.Delay(Timeout.InfiniteTimeSpan, time, ending.Token), loops, host.Ended);

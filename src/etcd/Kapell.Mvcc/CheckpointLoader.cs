@@ -1,28 +1,31 @@
-using System.Buffers.Binary;
+using Kapell.Mvcc.Values;
 
 namespace Kapell.Mvcc;
 
 /// <summary>Loads an <see cref="MvccStore"/> from the bytes that <see cref="CheckpointSource"/> wrote.</summary>
 public static class CheckpointLoader
 {
-    private const int RecordBytesMax = 0x3FFF_FFFF;
+    private const int PlaceBytes = 32;
 
     /// <summary>Loads the store, reading the input up to the checkpoint's end mark and no further.</summary>
     /// <param name="beside">Runs background work for the store, also while it is loaded; null for none.</param>
     /// <exception cref="InvalidDataException">The bytes are not a checkpoint, or are truncated.</exception>
-    public static MvccStore Load(Stream input, Func<Action, Task>? beside = null) => Read(input, beside, keepsRecords: true);
+    public static MvccStore Load(Stream input, Func<Action, Task>? beside = null) => Load(input, beside, null, out _);
 
-    /// <summary>Parses the header and each record as <see cref="Load"/> does, in constant memory. Their order is not checked.</summary>
-    /// <exception cref="InvalidDataException">The bytes are not a checkpoint, or are truncated.</exception>
-    public static void Verify(Stream input) => Read(input, null, keepsRecords: false).Dispose();
+    /// <summary>Parses the header and each record as a load does, in constant memory. Their order is not checked.</summary>
+    /// <exception cref="InvalidDataException">The bytes are not a checkpoint with all its values, or are truncated.</exception>
+    public static void Verify(Stream input) => Measure(input, null);
 
-    private static MvccStore Read(Stream input, Func<Action, Task>? beside, bool keepsRecords)
+    /// <param name="folder">The value files that the checkpoint may name, and the place for new ones; null keeps all in memory.</param>
+    internal static MvccStore Load(Stream input, Func<Action, Task>? beside, ValueFolder? folder, out bool namesFiles)
     {
-        MvccStore store = new(beside);
+        MvccStore store = new(beside, folder);
         try
         {
-            ReadHeader(input, store);
-            ReadRecords(input, keepsRecords ? store : null);
+            CheckpointReader reader = new(input);
+            namesFiles = reader.Files is not null;
+            Begin(reader, store, folder);
+            ReadRecords(reader, store, folder);
             store.RestoreEnd(store.Revision);
             return store;
         }
@@ -38,22 +41,40 @@ public static class CheckpointLoader
         }
     }
 
-    private static void ReadHeader(Stream input, MvccStore store)
+    /// <summary>Does <see cref="Verify"/>, and returns the bytes of records that a load with this folder would keep in memory.</summary>
+    internal static long Measure(Stream input, ValueFolder? folder)
     {
-        Span<byte> header = stackalloc byte[32];
-        input.ReadExactly(header);
-        if (!header[..8].SequenceEqual(CheckpointSource.Magic))
+        try
         {
-            throw new FormatException("the magic number or format version is unknown");
+            using MvccStore empty = new();
+            CheckpointReader reader = new(input);
+            Begin(reader, empty, folder: null);
+            long bytes = 0;
+            while (reader.MoveNext())
+            {
+                KeyValueRecord record = KeyValueRecord.ParseWithKey(reader.Record);
+                bool goesToFile = bytes > folder?.MemoryBytes && record.Value.Length >= folder.ValueBytesMin;
+                bytes += reader.Record.Length + PlaceBytes - (goesToFile ? record.Value.Length : 0);
+            }
+
+            return bytes;
+        }
+        catch (Exception e) when (e is EndOfStreamException or FormatException)
+        {
+            throw new InvalidDataException($"checkpoint: {e.Message}", e);
+        }
+    }
+
+    private static void Begin(CheckpointReader reader, MvccStore store, ValueFolder? folder)
+    {
+        if (reader.Files is not null && folder is null)
+        {
+            throw new FormatException("its values are in the files of a member's data directory");
         }
 
-        store.RestoreBegin(BinaryPrimitives.ReadInt64LittleEndian(header[8..]), BinaryPrimitives.ReadInt64LittleEndian(header[16..]));
-        Span<byte> lease = stackalloc byte[16];
-        for (long left = BinaryPrimitives.ReadInt64LittleEndian(header[24..]); left > 0; left--)
+        store.RestoreBegin(reader.Revision, reader.CompactRevision);
+        foreach ((long id, long ttl) in reader.Leases)
         {
-            input.ReadExactly(lease);
-            long id = BinaryPrimitives.ReadInt64LittleEndian(lease);
-            long ttl = BinaryPrimitives.ReadInt64LittleEndian(lease[8..]);
             if (id == 0 || ttl <= 0 || !store.Leases.Grant(id, ttl, now: 0))
             {
                 throw new FormatException($"lease {id:x} of {ttl} s is a duplicate or invalid");
@@ -61,48 +82,21 @@ public static class CheckpointLoader
         }
     }
 
-    private static void ReadRecords(Stream input, MvccStore? store)
+    private static void ReadRecords(CheckpointReader reader, MvccStore store, ValueFolder? folder)
     {
-        Span<byte> prefix = stackalloc byte[4];
-        byte[] buffer = new byte[4096];
-        while (true)
+        if (reader.Files is { } files)
         {
-            input.ReadExactly(prefix);
-            uint word = BinaryPrimitives.ReadUInt32LittleEndian(prefix);
-            if (word == 0)
-            {
-                return;
-            }
+            files.ForEach(store.Pages.UseFiles().Open);
 
-            input.ReadExactly(prefix);
-            uint sub = BinaryPrimitives.ReadUInt32LittleEndian(prefix);
-            int length = (int)(word & RecordBytesMax);
-            ReadInto(ref buffer, length, input);
-            if (store is null && KeyValueRecord.Parse(buffer.AsSpan(0, length)).Key.IsEmpty)
-            {
-                throw new FormatException("a record has no key");
-            }
-
-            store?.RestoreRecord(buffer.AsSpan(0, length), sub, (word & CheckpointSource.TombstoneFlag) != 0,
-                (word & CheckpointSource.BaseFlag) == 0);
+            // A store that has shrunk, or was given more memory, returns to memory and so to the format of earlier releases.
+            store.Pages.LeavesFiles = reader.RecordBytes <= folder!.MemoryBytes / 2;
         }
-    }
 
-    /// <summary>
-    /// Reads <paramref name="length"/> bytes, growing the buffer only as data arrives, because the length may be corrupt.
-    /// </summary>
-    private static void ReadInto(ref byte[] buffer, int length, Stream input)
-    {
-        for (int have = 0; have < length;)
+        while (reader.MoveNext())
         {
-            if (have == buffer.Length)
-            {
-                Array.Resize(ref buffer, (int)Math.Min(length, 2L * buffer.Length));
-            }
-
-            int next = Math.Min(length, buffer.Length);
-            input.ReadExactly(buffer.AsSpan(have, next - have));
-            have = next;
+            bool isTombstone = (reader.Flags & CheckpointSource.TombstoneFlag) != 0;
+            bool inLog = (reader.Flags & CheckpointSource.BaseFlag) == 0;
+            store.RestoreRecord(reader.Record, reader.Sub, isTombstone, inLog, reader.Place);
         }
     }
 }

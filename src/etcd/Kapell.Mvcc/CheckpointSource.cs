@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using Kapell.Base;
+using Kapell.Mvcc.Values;
 
 namespace Kapell.Mvcc;
 
@@ -10,22 +11,33 @@ namespace Kapell.Mvcc;
 /// length (4 bytes, including two flags), its sub-revision (4) and its bytes. Call <see cref="WriteNext"/> as a reader of the store and
 /// <see cref="End"/> as its writer.
 /// </summary>
+/// <remarks>
+/// Content 3 names value files. Its header goes on with the records' whole size, the count of the files and their numbers (8 bytes each).
+/// A record with a third flag lacks its value, and is followed by its <see cref="ValuePlace"/> (four times 4 bytes).
+/// </remarks>
 public sealed unsafe class CheckpointSource
 {
     internal const uint TombstoneFlag = 0x8000_0000;
     internal const uint BaseFlag = 0x4000_0000;
+    internal const uint PlaceFlag = 0x2000_0000;
     internal static ReadOnlySpan<byte> Magic => "KMVCC\0\0\u0002"u8;
+    internal static ReadOnlySpan<byte> MagicWithFiles => "KMVCC\0\0\u0003"u8;
 
     private readonly MvccStore _store;
     private readonly long _compactRevision;
     private readonly IReadOnlyList<LeaseInfo> _leases;
+    private readonly ValueFile[]? _files;
+    private readonly long _recordBytes;
     private readonly long _endPosition;
     private long _position;
     private byte[] _lastKey = [];
     private Stage _stage = Stage.Header;
 
-    internal CheckpointSource(MvccStore store)
+    /// <param name="files">The complete value files to name; null to write all values.</param>
+    internal CheckpointSource(MvccStore store, ValueFile[]? files)
     {
+        _files = files;
+        _recordBytes = store.RecordBytes;
         _store = store;
         Revision = store.Revision;
         _compactRevision = store.CompactRevision;
@@ -49,6 +61,20 @@ public sealed unsafe class CheckpointSource
 
     /// <summary>The store's compacted revision when the checkpoint began.</summary>
     public long CompactRevision => _compactRevision;
+
+    internal bool NamesFiles => _files is not null;
+
+    internal IReadOnlySet<int> FileNumbers => (_files ?? []).Select(static file => file.Number).ToHashSet();
+
+    /// <summary>Makes the named files durable. Call it without the store's lock, before the checkpoint is committed.</summary>
+    internal void PublishFiles()
+    {
+        if (_files is not null)
+        {
+            Array.ForEach(_files, static file => file.Publish());
+            _store.Values!.Folder.SyncDirectory();
+        }
+    }
 
     /// <summary>Writes about <paramref name="budget"/> more bytes; false once everything is written.</summary>
     public bool WriteNext(IBufferWriter<byte> output, int budget)
@@ -79,32 +105,65 @@ public sealed unsafe class CheckpointSource
         _store.Unpin();
     }
 
-    private void WriteRecord(IBufferWriter<byte> output, RecordAddress address, uint flags)
+    internal static void WriteHeader(
+        IBufferWriter<byte> output, ReadOnlySpan<byte> magic, long revision, long compactRevision, List<(long Id, long Ttl)> leases)
     {
+        output.Write(magic);
+        WriteNumbers(output, revision, compactRevision, leases.Count);
+        foreach ((long id, long ttl) in leases)
+        {
+            WriteNumbers(output, id, ttl);
+        }
+    }
+
+    internal static void WriteWords(IBufferWriter<byte> output, params ReadOnlySpan<uint> words)
+    {
+        Span<byte> into = output.GetSpan(words.Length * sizeof(uint));
+        for (int i = 0; i < words.Length; i++)
+        {
+            BinaryPrimitives.WriteUInt32LittleEndian(into[(i * sizeof(uint))..], words[i]);
+        }
+
+        output.Advance(words.Length * sizeof(uint));
+    }
+
+    private static void WriteNumbers(IBufferWriter<byte> output, params ReadOnlySpan<long> numbers)
+    {
+        foreach (long number in numbers)
+        {
+            BinaryPrimitives.WriteInt64LittleEndian(output.GetSpan(sizeof(long)), number);
+            output.Advance(sizeof(long));
+        }
+    }
+
+    /// <returns>The length of the written record.</returns>
+    private int WriteRecord(IBufferWriter<byte> output, RecordAddress address, uint flags)
+    {
+        if (NamesFiles && RecordPages.PlaceOf(address) is { } place)
+        {
+            ReadOnlySpan<byte> head = _store.Read(address).BeforeValue;
+            WriteWords(output, (uint)head.Length | flags | PlaceFlag, RecordPages.SubOf(address));
+            output.Write(head);
+            WriteWords(output, (uint)place.File, (uint)place.Offset, (uint)place.Length, place.Crc);
+            return head.Length;
+        }
+
         int length = _store.LengthOf(address);
-        Span<byte> into = output.GetSpan(length + 8);
-        BinaryPrimitives.WriteUInt32LittleEndian(into, (uint)length | flags);
-        BinaryPrimitives.WriteUInt32LittleEndian(into[4..], RecordPages.SubOf(address));
-        _store.CopyTo(address, into[8..]);
-        output.Advance(length + 8);
+        Check.That(!NamesFiles || length < PlaceFlag);
+        WriteWords(output, (uint)length | flags, RecordPages.SubOf(address));
+        _store.CopyTo(address, output.GetSpan(length));
+        output.Advance(length);
+        return length;
     }
 
     private void WriteHeader(IBufferWriter<byte> output)
     {
-        int size = Magic.Length + 24 + (_leases.Count * 16);
-        Span<byte> into = output.GetSpan(size);
-        Magic.CopyTo(into);
-        Span<byte> rest = into[Magic.Length..];
-        BinaryPrimitives.WriteInt64LittleEndian(rest, Revision);
-        BinaryPrimitives.WriteInt64LittleEndian(rest[8..], _compactRevision);
-        BinaryPrimitives.WriteInt64LittleEndian(rest[16..], _leases.Count);
-        for (int i = 0; i < _leases.Count; i++)
+        ReadOnlySpan<byte> magic = NamesFiles ? MagicWithFiles : Magic;
+        WriteHeader(output, magic, Revision, _compactRevision, [.. _leases.Select(static l => (l.Id, l.Ttl))]);
+        if (_files is not null)
         {
-            BinaryPrimitives.WriteInt64LittleEndian(rest[(24 + (i * 16))..], _leases[i].Id);
-            BinaryPrimitives.WriteInt64LittleEndian(rest[(32 + (i * 16))..], _leases[i].Ttl);
+            WriteNumbers(output, [_recordBytes, _files.Length, .. _files.Select(static file => (long)file.Number)]);
         }
-
-        output.Advance(size);
     }
 
     private void WriteBase(IBufferWriter<byte> output, int budget)
@@ -122,8 +181,7 @@ public sealed unsafe class CheckpointSource
             int at = KeyEntry.IndexAt(entry, _compactRevision - 1);
             if (at >= 0 && !entry->Items[at].Address.IsTombstone)
             {
-                WriteRecord(output, entry->Items[at].Address, BaseFlag);
-                budget -= _store.LengthOf(entry->Items[at].Address);
+                budget -= WriteRecord(output, entry->Items[at].Address, BaseFlag);
             }
 
             budget -= 16;
@@ -143,12 +201,10 @@ public sealed unsafe class CheckpointSource
             }
 
             RecordAddress address = _store.Log[_position].Address;
-            WriteRecord(output, address, address.IsTombstone ? TombstoneFlag : 0);
-            budget -= _store.LengthOf(address);
+            budget -= WriteRecord(output, address, address.IsTombstone ? TombstoneFlag : 0);
         }
 
-        BinaryPrimitives.WriteUInt32LittleEndian(output.GetSpan(4), 0);
-        output.Advance(4);
+        WriteWords(output, 0);
         _stage = Stage.Done;
     }
 }

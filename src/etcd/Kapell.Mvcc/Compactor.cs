@@ -12,6 +12,7 @@ internal sealed unsafe class Compactor(RecordPages pages, KeyIndex index, Revisi
 {
     private const int SparseLookups = 64;
 
+    private readonly ValueMover _values = new(pages);
     private int _pins;
     private long _next;
     private bool _pruning;
@@ -69,6 +70,13 @@ internal sealed unsafe class Compactor(RecordPages pages, KeyIndex index, Revisi
         {
             IsTidying = false;
             Prune(budget);
+            return true;
+        }
+
+        // Values move first: their pass over the pages would miss the records that an evacuation moves.
+        if (_values.Step(budget))
+        {
+            IsTidying = false;
             return true;
         }
 
@@ -138,14 +146,12 @@ internal sealed unsafe class Compactor(RecordPages pages, KeyIndex index, Revisi
 
     private void Move(RecordAddress from)
     {
-        KeyValueRecord record = RecordPages.Parse(from);
+        KeyValueRecord record = pages.Parse(from);
         KeyEntry* entry = index.Find(record.Key);
         Check.That(entry != null);
         int at = KeyEntry.IndexOf(entry, new LogItem { Main = record.ModRevision, Address = from });
         RecordAddress old = entry->Items[at].Address;
-        RecordAddress moved = pages.Append(RecordPages.LengthOf(old), RecordPages.SubOf(old), old.IsTombstone, out Span<byte> into);
-        RecordPages.CopyTo(old, into);
-        pages.Pack(moved);
+        RecordAddress moved = pages.Move(old);
         entry->Items[at].Address = moved;
         for (long position = log.LowerBound(record.ModRevision);
             position < log.End && log[position].Main == record.ModRevision;
@@ -156,7 +162,5 @@ internal sealed unsafe class Compactor(RecordPages pages, KeyIndex index, Revisi
                 log[position].Address = moved;
             }
         }
-
-        pages.Release(old);
     }
 }

@@ -37,7 +37,7 @@ public readonly ref struct KeyValueRecord
     }
 
     /// <summary>The whole encoded record. If the store has packed it, each call allocates.</summary>
-    public ReadOnlySpan<byte> Bytes => Packed == default ? _parsed : RecordPages.Read(Packed);
+    public ReadOnlySpan<byte> Bytes => Packed == default ? _parsed : Pages!.Read(Packed);
 
     /// <summary>The bytes of the key.</summary>
     public ReadOnlySpan<byte> Key { get; }
@@ -68,6 +68,37 @@ public readonly ref struct KeyValueRecord
 
     /// <summary>The record's address if the store has packed it; otherwise the default.</summary>
     internal RecordAddress Packed { get; init; }
+
+    /// <summary>The owner of <see cref="Packed"/>.</summary>
+    internal RecordPages? Pages { get; init; }
+
+    /// <summary>The length of <see cref="Value"/>, which is not unpacked or read for it.</summary>
+    internal int ValueLength
+    {
+        get
+        {
+            if (Packed == default)
+            {
+                return _value.Length;
+            }
+
+            int withVarint = RecordPages.LengthOf(Packed) - _parsed.Length - 1;
+            int length = withVarint - 1;
+            while (length > 0 && length + VarintSize((ulong)length) > withVarint)
+            {
+                length--;
+            }
+
+            return length;
+        }
+    }
+
+    /// <exception cref="FormatException">The bytes are not a valid record, or it has no key.</exception>
+    internal static KeyValueRecord ParseWithKey(ReadOnlySpan<byte> bytes)
+    {
+        KeyValueRecord record = Parse(bytes);
+        return record.Key.IsEmpty ? throw new FormatException("a record has no key") : record;
+    }
 
     /// <summary>Extracts the key without parsing the rest. Only for records written by this type, whose first field is the key.</summary>
     internal static ReadOnlySpan<byte> KeyOf(ReadOnlySpan<byte> bytes)

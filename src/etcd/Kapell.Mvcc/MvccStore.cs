@@ -1,4 +1,5 @@
 using Kapell.Base;
+using Kapell.Mvcc.Values;
 
 namespace Kapell.Mvcc;
 
@@ -6,9 +7,9 @@ namespace Kapell.Mvcc;
 public readonly record struct WriteResult(long Revision, long FirstPosition, long EndPosition);
 
 /// <summary>
-/// The multi-version key-value store: all keys at all revisions since the last compaction, in unmanaged memory. It has a single writer (its
-/// owner) and no lock of its own; any number of threads may read while the writer is idle. A write is <see cref="BeginWrite"/>, any number
-/// of <see cref="Put"/> and <see cref="DeleteRange"/>, then <see cref="EndWrite"/>.
+/// The multi-version key-value store: all keys at all revisions since the last compaction, in unmanaged memory and, for a large store, in
+/// value files. It has a single writer (its owner) and no lock of its own; any number of threads may read while the writer is idle.
+/// A write is <see cref="BeginWrite"/>, any number of <see cref="Put"/> and <see cref="DeleteRange"/>, then <see cref="EndWrite"/>.
 /// </summary>
 public sealed unsafe class MvccStore : IDisposable
 {
@@ -34,9 +35,15 @@ public sealed unsafe class MvccStore : IDisposable
     /// Runs short background tasks, which prefault memory and index a checkpoint while it is loaded. Null: the writer does all work.
     /// </param>
     public MvccStore(Func<Action, Task>? beside = null)
+        : this(beside, null)
+    {
+    }
+
+    /// <param name="folder">Takes the values once the store outgrows its limit; null keeps them all in memory.</param>
+    internal MvccStore(Func<Action, Task>? beside, ValueFolder? folder)
     {
         _beside = beside;
-        _pages = new RecordPages(beside);
+        _pages = new RecordPages(beside, folder);
         _compactor = new Compactor(_pages, _index, _log);
     }
 
@@ -67,13 +74,21 @@ public sealed unsafe class MvccStore : IDisposable
     /// <summary>The same with the dead and the free space of the record pages.</summary>
     public long AllocatedBytes => _pages.AllocatedBytes + SavedBytes + _index.Bytes;
 
-    /// <summary>The part of <see cref="LiveBytes"/> that takes no memory, because records are kept as deltas from similar ones.</summary>
+    /// <summary>The part of <see cref="LiveBytes"/> that takes no memory, because values are kept as deltas or in files.</summary>
     public long SavedBytes => _pages.SavedBytes;
 
     /// <summary>The position in the revision log that the next change will get.</summary>
     public long LogEnd => _log.End;
 
-    private long RecordBytes => _pages.LiveBytes + SavedBytes;
+    /// <summary>Null while all values are in memory.</summary>
+    internal ValueLog? Values => _pages.Values;
+
+    /// <summary>About the size of a checkpoint that names the value files.</summary>
+    internal long BytesWithoutFiles => Values is null ? LiveBytes : LiveBytes - SavedBytes;
+
+    internal RecordPages Pages => _pages;
+
+    internal long RecordBytes => _pages.LiveBytes + SavedBytes;
 
     private uint NextSub => checked((uint)(_log.End - _firstPosition));
 
@@ -100,16 +115,16 @@ public sealed unsafe class MvccStore : IDisposable
     }
 
     /// <summary>Parses the record at an address. The result is valid only until the store is next changed.</summary>
-    public KeyValueRecord Read(RecordAddress address) => RecordPages.Parse(address);
+    public KeyValueRecord Read(RecordAddress address) => _pages.Parse(address);
 
     /// <summary>The encoded record at an address, valid only until the store is next changed. May allocate.</summary>
-    public ReadOnlySpan<byte> ReadBytes(RecordAddress address) => RecordPages.Read(address);
+    public ReadOnlySpan<byte> ReadBytes(RecordAddress address) => _pages.Read(address);
 
     /// <summary>The length of the encoded record at an address.</summary>
     public int LengthOf(RecordAddress address) => RecordPages.LengthOf(address);
 
     /// <summary>Copies the encoded record at an address, without an allocation.</summary>
-    public void CopyTo(RecordAddress address, Span<byte> into) => RecordPages.CopyTo(address, into);
+    public void CopyTo(RecordAddress address, Span<byte> into) => _pages.CopyTo(address, into);
 
     /// <summary>Checks whether a revision can be read; zero or less means the current one.</summary>
     public RevisionStatus CheckRevision(long revision) =>
@@ -170,6 +185,7 @@ public sealed unsafe class MvccStore : IDisposable
     public void BeginWrite()
     {
         Check.That(!_writing);
+        Values?.WriteIfDue();
         _writing = true;
         _firstPosition = _log.End;
     }
@@ -196,9 +212,9 @@ public sealed unsafe class MvccStore : IDisposable
         }
 
         int size = KeyValueRecord.SizeOf(key.Length, value.Length, create, main, version, lease);
-        RecordAddress address = _pages.Append(size, NextSub, tombstone: false, out Span<byte> into);
-        KeyValueRecord.Write(into, key, value, create, main, version, lease);
-        _pages.Pack(address);
+        NewRecord record = _pages.Reserve(size, value.Length, NextSub, tombstone: false);
+        KeyValueRecord.Write(record.Bytes, key, value, create, main, version, lease);
+        RecordAddress address = _pages.Add(record);
         _grownBytes += RecordPages.BytesOf(address);
         RevisionItem item = new() { Main = main, Address = address };
         if (known)
@@ -385,7 +401,10 @@ public sealed unsafe class MvccStore : IDisposable
     /// <summary>
     /// Starts a consistent checkpoint that is read incrementally while writes continue. Pins the store until it is ended.
     /// </summary>
-    public CheckpointSource BeginCheckpoint() => new(this);
+    public CheckpointSource BeginCheckpoint() => new(this, files: null);
+
+    /// <summary>Starts a checkpoint that names the store's value files, if it has any. Only the store's writer may call it.</summary>
+    internal CheckpointSource BeginLocalCheckpoint() => new(this, Values?.Seal());
 
     /// <summary>Takes over the watchers of the store that this one replaces, and notifies them.</summary>
     public void AdoptWatchers(MvccStore former)
@@ -458,17 +477,23 @@ public sealed unsafe class MvccStore : IDisposable
     /// Restores one record of a checkpoint. A record older than the compaction goes into the index but not the revision log.
     /// </summary>
     /// <exception cref="FormatException">The record is malformed or out of order.</exception>
-    internal void RestoreRecord(ReadOnlySpan<byte> bytes, uint sub, bool tombstone, bool inLog)
+    /// <param name="place">The place of the whole record, if <paramref name="bytes"/> lack the value.</param>
+    internal void RestoreRecord(ReadOnlySpan<byte> bytes, uint sub, bool tombstone, bool inLog, ValuePlace? place = null)
     {
-        KeyValueRecord record = KeyValueRecord.Parse(bytes);
-        if (record.Key.IsEmpty)
+        KeyValueRecord record = KeyValueRecord.ParseWithKey(bytes);
+        RecordAddress address;
+        if (place is not null)
         {
-            throw new FormatException("a record has no key");
+            address = _pages.Restore(record, place.Value, sub);
+        }
+        else
+        {
+            Values?.WriteIfDue();
+            NewRecord copy = _pages.Reserve(bytes.Length, record.Value.Length, sub, tombstone);
+            bytes.CopyTo(copy.Bytes);
+            address = _pages.Add(copy);
         }
 
-        RecordAddress address = _pages.Append(bytes.Length, sub, tombstone, out Span<byte> into);
-        bytes.CopyTo(into);
-        _pages.Pack(address);
         RevisionItem item = new() { Main = record.ModRevision, Address = address };
         if (inLog)
         {

@@ -1,12 +1,13 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using Kapell.Base;
+using Kapell.Mvcc.Values;
 
 namespace Kapell.Mvcc;
 
 /// <summary>
-/// A record that is kept as a <see cref="Delta"/> from a whole record of the same page, its model. The bytes are the record without its
-/// value, the delta, and a trailer. This form exists only in memory: files and responses have whole records.
+/// A record that is kept as a <see cref="Delta"/> from a whole record of the same page, its model, or whose value is in a value file. The
+/// bytes are the record without its value, the delta or the place, and a trailer. This form exists only in memory.
 /// </summary>
 internal readonly ref struct PackedRecord(ReadOnlySpan<byte> stored)
 {
@@ -20,6 +21,24 @@ internal readonly ref struct PackedRecord(ReadOnlySpan<byte> stored)
 
     /// <summary>The model's offset in the page.</summary>
     public int Model => _trailer.Model;
+
+    /// <summary>The place of the whole record; null for a delta.</summary>
+    public ValuePlace? Place
+    {
+        get
+        {
+            if (_trailer.Model > 0)
+            {
+                return null;
+            }
+
+            InFile inFile = MemoryMarshal.Read<InFile>(_stored[_trailer.HeadLength..]);
+            return new ValuePlace(-_trailer.Model, inFile.Offset, WholeLength, inFile.Crc);
+        }
+    }
+
+    /// <summary>The bytes after the head of a record with a <see cref="Place"/>.</summary>
+    public static int PlaceBytes => Unsafe.SizeOf<InFile>() + TrailerBytes;
 
     private static int TrailerBytes => Unsafe.SizeOf<Trailer>();
 
@@ -36,7 +55,17 @@ internal readonly ref struct PackedRecord(ReadOnlySpan<byte> stored)
         return length;
     }
 
+    /// <summary>Writes a place after the head, into the last <see cref="PlaceBytes"/>.</summary>
+    public static void WritePlace(Span<byte> stored, ValuePlace place)
+    {
+        MemoryMarshal.Write(stored[^PlaceBytes..], new InFile(place.Offset, place.Crc));
+        MemoryMarshal.Write(stored[^TrailerBytes..], new Trailer(stored.Length - PlaceBytes, place.Length, -place.File));
+    }
+
     public void Unpack(ReadOnlySpan<byte> model, Span<byte> into) => Delta.Apply(model, _stored[_trailer.HeadLength..^TrailerBytes], into);
 
+    private readonly record struct InFile(int Offset, uint Crc);
+
+    /// <param name="Model">The model's offset, or the negated number of the value file.</param>
     private readonly record struct Trailer(int HeadLength, int WholeLength, int Model);
 }

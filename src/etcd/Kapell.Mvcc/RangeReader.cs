@@ -111,6 +111,12 @@ internal static unsafe class RangeReader
             return unpacked.TryGetValue(record.Packed, out byte[]? value) ? value : unpacked[record.Packed] = record.Value.ToArray();
         }
 
+        if (target == SortTarget.Value && store.Values is not null)
+        {
+            store.RequireRoomFor(records);
+            records.ForEach(address => ValueOf(store.Read(address))); // List.Sort would wrap the exception of a damaged value
+        }
+
         records.Sort((left, right) =>
         {
             KeyValueRecord a = store.Read(left);

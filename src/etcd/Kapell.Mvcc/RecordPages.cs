@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.X86;
 using Kapell.Base;
+using Kapell.Mvcc.Values;
 
 namespace Kapell.Mvcc;
 
@@ -11,7 +12,8 @@ namespace Kapell.Mvcc;
 /// of its page, so masking a record's address gives the page.
 /// </summary>
 /// <param name="beside">Runs a short task on another thread, to prefault new pages; null for no prefaulting.</param>
-internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : IDisposable
+/// <param name="folder">Takes the values once the records outgrow its limit; null keeps them all in memory.</param>
+internal sealed unsafe class RecordPages(Func<Action, Task>? beside, ValueFolder? folder) : IDisposable
 {
     private const int PageBytes = HugePages.Bytes;
     private const int HeaderBytes = 8;
@@ -58,6 +60,15 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     /// <summary>The bytes allocated from the system, except for the few prefaulted pages.</summary>
     public long AllocatedBytes => _openBytes + ((long)_spare.Count * PageBytes);
 
+    /// <summary>Null while all values are in memory.</summary>
+    public ValueLog? Values { get; private set; }
+
+    /// <summary>True while a checkpoint's values are read back into memory, until <see cref="EndStart"/>.</summary>
+    public bool LeavesFiles { get; set; }
+
+    /// <summary>Sends new values to files from now on. The compactor moves the older ones there.</summary>
+    public ValueLog UseFiles() => Values ??= new ValueLog(folder!);
+
     /// <summary>Prefaults more pages ahead until <see cref="EndStart"/>, for loading a checkpoint.</summary>
     public void BeginStart() => _readyWanted = ReadyInStart;
 
@@ -65,16 +76,29 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     {
         _readyWanted = ReadyInService;
         _ahead?.Keep(ReadyInService);
+        Values?.CloseEmptyFiles();
+        if (LeavesFiles && Values!.LiveBytes == 0)
+        {
+            Values = null;
+        }
+
+        LeavesFiles = false;
     }
 
     public static ReadOnlySpan<byte> KeyOf(RecordAddress address) => KeyValueRecord.KeyOf(Stored(address));
 
-    public static KeyValueRecord Parse(RecordAddress address) => IsPacked(address)
-        ? KeyValueRecord.Parse(new PackedRecord(Stored(address)).Head) with { Packed = address }
+    /// <summary>The place of the whole record in a value file; null if the value is in memory.</summary>
+    public static ValuePlace? PlaceOf(RecordAddress address) => IsPacked(address) ? new PackedRecord(Stored(address)).Place : null;
+
+    public static void SetPlace(RecordAddress address, ValuePlace place) =>
+        PackedRecord.WritePlace(new Span<byte>(address.Record + HeaderBytes, Stored(address).Length), place);
+
+    public KeyValueRecord Parse(RecordAddress address) => IsPacked(address)
+        ? KeyValueRecord.Parse(new PackedRecord(Stored(address)).Head) with { Packed = address, Pages = this }
         : KeyValueRecord.Parse(Stored(address));
 
     /// <summary>The whole record. Allocates if it is packed.</summary>
-    public static ReadOnlySpan<byte> Read(RecordAddress address)
+    public ReadOnlySpan<byte> Read(RecordAddress address)
     {
         if (!IsPacked(address))
         {
@@ -90,7 +114,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     public static int LengthOf(RecordAddress address) =>
         IsPacked(address) ? new PackedRecord(Stored(address)).WholeLength : Stored(address).Length;
 
-    public static void CopyTo(RecordAddress address, Span<byte> into)
+    public void CopyTo(RecordAddress address, Span<byte> into)
     {
         if (!IsPacked(address))
         {
@@ -99,6 +123,12 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
         }
 
         PackedRecord packed = new(Stored(address));
+        if (packed.Place is { } place)
+        {
+            Values!.Read(place, KeyOf(address), into[..place.Length]);
+            return;
+        }
+
         packed.Unpack(ModelAt(new ReadOnlySpan<byte>(PageOf(address), OffsetOf(address)), packed.Model), into);
     }
 
@@ -145,6 +175,117 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
         return false;
     }
 
+    /// <summary>Gets the next live record of this page or a later slot. Records that are appended meanwhile may be missed.</summary>
+    public bool WalkAll(ref PageWalk walk, out RecordAddress address)
+    {
+        address = default;
+        while (walk.Slot < _pages.Count && !Walk(ref walk, out address))
+        {
+            walk = WalkOf(walk.Slot + 1);
+        }
+
+        return walk.Slot < _pages.Count;
+    }
+
+    public PageWalk WalkOf(int slot)
+    {
+        Page* page = slot < _pages.Count ? (Page*)_pages[slot] : null;
+        return new PageWalk { Slot = slot, PageId = page == null ? 0 : page->Id, Offset = sizeof(Page) };
+    }
+
+    /// <summary>Returns room for a whole record, in a page or a value file. The caller fills it and calls <see cref="Add"/>.</summary>
+    public NewRecord Reserve(int length, int valueLength, uint sub, bool tombstone)
+    {
+        bool isLarge = valueLength >= folder?.ValueBytesMin;
+        if (isLarge && !LeavesFiles && (Values is not null || LiveBytes + length > folder!.MemoryBytes))
+        {
+            return new NewRecord(UseFiles().Reserve(length), sub, address: null);
+        }
+
+        RecordAddress address = Append(length, sub, tombstone, out Span<byte> into);
+        _current->HasLargeValues |= isLarge;
+        return new NewRecord(into, sub, address);
+    }
+
+    public RecordAddress Add(NewRecord filled)
+    {
+        if (filled.Address is not { } address)
+        {
+            return AddHead(KeyValueRecord.Parse(filled.Bytes), Values!.Append(filled.Bytes), filled.Sub);
+        }
+
+        Pack(address);
+        return address;
+    }
+
+    /// <summary>Adds a checkpoint's record whose value is in a file.</summary>
+    public RecordAddress Restore(KeyValueRecord head, ValuePlace place, uint sub)
+    {
+        Values!.Adopt(place);
+        RecordAddress address = AddHead(head, place, sub);
+        if (!LeavesFiles)
+        {
+            return address;
+        }
+
+        try
+        {
+            ReadOnlySpan<byte> whole = Read(address);
+            NewRecord copy = Reserve(whole.Length, Parse(address).ValueLength, sub, tombstone: false);
+            whole.CopyTo(copy.Bytes);
+            RecordAddress inMemory = Add(copy);
+            Values.Forget(place);
+            ReleaseInPage(address);
+            return inMemory;
+        }
+        catch (DamagedValueException)
+        {
+            return address; // The file has reported the damage. The store keeps its files, so that only this key fails.
+        }
+    }
+
+    /// <summary>Moves a record to the current page, and releases the old one. A value in a file stays there.</summary>
+    public RecordAddress Move(RecordAddress from)
+    {
+        RecordAddress moved;
+        if (PlaceOf(from) is { } place)
+        {
+            moved = AddHead(Parse(from), place, SubOf(from));
+        }
+        else
+        {
+            Values?.WriteIfDue();
+            NewRecord copy = Reserve(LengthOf(from), Parse(from).ValueLength, SubOf(from), from.IsTombstone);
+            CopyTo(from, copy.Bytes);
+            moved = Add(copy);
+        }
+
+        ReleaseInPage(from);
+        return moved;
+    }
+
+    public void Release(RecordAddress address)
+    {
+        if (PlaceOf(address) is { } place)
+        {
+            Values!.Release(place);
+        }
+
+        ReleaseInPage(address);
+    }
+
+    private RecordAddress AddHead(KeyValueRecord record, ValuePlace place, uint sub)
+    {
+        int length = record.BeforeValue.Length + record.AfterValue.Length + PackedRecord.PlaceBytes;
+        RecordAddress address = Append(length, sub, tombstone: false, out Span<byte> into);
+        record.BeforeValue.CopyTo(into);
+        record.AfterValue.CopyTo(into[record.BeforeValue.Length..]);
+        PackedRecord.WritePlace(into, place);
+        *(uint*)address.Record |= PackedBit;
+        SavedBytes += SizeOf(place.Length) - SizeOf(length);
+        return address;
+    }
+
     /// <param name="sub">The sub-revision: the index of this change within its revision.</param>
     public RecordAddress Append(int length, uint sub, bool tombstone, out Span<byte> into)
     {
@@ -164,7 +305,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     }
 
     /// <summary>Packs the record that was appended last, once its bytes are written. Its address stays the same.</summary>
-    public void Pack(RecordAddress last)
+    private void Pack(RecordAddress last)
     {
         int length = Stored(last).Length;
         if (length < RecordPacker.ValueBytesMin)
@@ -184,7 +325,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
         }
     }
 
-    public void Release(RecordAddress address)
+    private void ReleaseInPage(RecordAddress address)
     {
         Page* page = PageOf(address);
         int bytes = SizeOf(Stored(address).Length);
@@ -201,6 +342,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     /// <summary>
     /// Finds a page to evacuate among the next <paramref name="budget"/> pages: one that is less than half live or, while there is too much
     /// dead space overall, one whose live share is at most the average. The page being appended to is never chosen.
+    /// A page with values that belong into files counts as sparse.
     /// </summary>
     public bool FindSparse(int budget, out PageWalk walk, out bool isSparse)
     {
@@ -215,10 +357,10 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
                 continue;
             }
 
-            isSparse = page->LiveBytes < page->Used / 2;
+            isSparse = page->LiveBytes < page->Used / 2 || (page->HasLargeValues && Values is not null);
             if (isSparse || page->LiveBytes <= page->Used * average)
             {
-                walk = new PageWalk { Slot = _sparseCursor, PageId = page->Id, Offset = sizeof(Page) };
+                walk = WalkOf(_sparseCursor);
                 return true;
             }
         }
@@ -230,6 +372,7 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
     public void Dispose()
     {
         _ahead?.Keep(0);
+        Values?.Dispose();
         for (int i = 0; i < _pages.Count; i++)
         {
             if (_pages[i] != 0)
@@ -345,7 +488,19 @@ internal sealed unsafe class RecordPages(Func<Action, Task>? beside = null) : ID
         public int Capacity;
         public int Used;
         public int LiveBytes;
+        public bool HasLargeValues;
     }
+}
+
+/// <summary>The room for a record that is being added.</summary>
+internal readonly ref struct NewRecord(Span<byte> bytes, uint sub, RecordAddress? address)
+{
+    public Span<byte> Bytes { get; } = bytes;
+
+    public uint Sub => sub;
+
+    /// <summary>Null if the room is in a value file.</summary>
+    public RecordAddress? Address => address;
 }
 
 /// <summary>A cursor over the records of one page. It holds the page's ID because the slot may be reused for another page.</summary>

@@ -1,4 +1,5 @@
 using Kapell.Base;
+using Kapell.Mvcc.Values;
 
 namespace Kapell.Mvcc;
 
@@ -8,12 +9,21 @@ namespace Kapell.Mvcc;
 /// </summary>
 public sealed class StoreBuilder : IDisposable
 {
-    private readonly MvccStore _store = new();
+    private readonly MvccStore _store;
     private RevisionKey _last;
     private bool _built;
 
     /// <summary>Starts with an empty store.</summary>
-    public StoreBuilder() => _store.RestoreBegin(1, 0);
+    public StoreBuilder()
+        : this(null)
+    {
+    }
+
+    internal StoreBuilder(ValueFolder? folder)
+    {
+        _store = new MvccStore(null, folder);
+        _store.RestoreBegin(1, 0);
+    }
 
     /// <summary>The highest revision added so far; at least 1.</summary>
     public long LastRevision => Math.Max(_last.Main, 1);

@@ -37,7 +37,8 @@ public readonly record struct StretchRecord(byte[] Key, long Revision, bool IsTo
 
 /// <summary>
 /// Checksums of key ranges, for comparing members. They depend only on the applied log, not on when compaction freed memory or whether the
-/// store was loaded from a checkpoint. Records are hashed as raw bytes, so damaged ones can be examined too.
+/// store was loaded from a checkpoint. Records are hashed as raw bytes, so damaged ones can be examined too. A record in a
+/// value file is not read: its stored checksum gives the same result.
 /// </summary>
 public static unsafe class Stretch
 {
@@ -69,10 +70,9 @@ public static unsafe class Stretch
             keys += from <= to ? 1 : 0;
             for (int i = from; i <= to; i++)
             {
-                ReadOnlySpan<byte> record = store.ReadBytes(entry->Items[i].Address);
-                crc = Append(crc, entry->Items[i], record);
+                crc = Append(crc, entry->Items[i], store);
                 records++;
-                bytes += record.Length;
+                bytes += store.LengthOf(entry->Items[i].Address);
             }
 
             index.Next(ref cursor);
@@ -99,7 +99,7 @@ public static unsafe class Stretch
                 }
 
                 RevisionItem item = entry->Items[i];
-                uint crc = Append(0, item, store.ReadBytes(item.Address));
+                uint crc = Append(0, item, store);
                 all.Add(new StretchRecord(KeyIndex.Key(entry).ToArray(), item.Main, item.Address.IsTombstone, crc));
             }
 
@@ -119,13 +119,16 @@ public static unsafe class Stretch
 
     private static bool IsBefore(ReadOnlySpan<byte> key, ReadOnlySpan<byte> end) => end.IsEmpty || key.SequenceCompareTo(end) < 0;
 
-    private static uint Append(uint crc, RevisionItem item, ReadOnlySpan<byte> record)
+    private static uint Append(uint crc, RevisionItem item, MvccStore store)
     {
         Span<byte> place = stackalloc byte[17];
         BinaryPrimitives.WriteInt64LittleEndian(place, item.Main);
         BinaryPrimitives.WriteUInt32LittleEndian(place[8..], RecordPages.SubOf(item.Address));
-        BinaryPrimitives.WriteInt32LittleEndian(place[12..], record.Length);
+        BinaryPrimitives.WriteInt32LittleEndian(place[12..], store.LengthOf(item.Address));
         place[16] = item.Address.IsTombstone ? (byte)1 : (byte)0;
-        return Crc32C.Append(Crc32C.Append(crc, place), record);
+        crc = Crc32C.Append(crc, place);
+        return RecordPages.PlaceOf(item.Address) is { } inFile
+            ? Crc32C.Combine(crc, inFile.Crc, inFile.Length)
+            : Crc32C.Append(crc, store.ReadBytes(item.Address));
     }
 }

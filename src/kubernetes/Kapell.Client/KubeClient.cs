@@ -180,7 +180,7 @@ public sealed class KubeClient : IDisposable
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(selection);
         return ReadAsync(HttpMethod.Delete, KubeUrls.List(resource, ns, selection), options.ToJson(), "application/json",
-            "application/json", resource, "", cancellation);
+            selection.MetadataOnly ? KubeUrls.AcceptMetadataList : "application/json", resource, "", cancellation);
     }
 
     /// <summary>Reads a JSON object from any path, such as <c>/apis</c> or <c>/version</c>.</summary>

@@ -34,4 +34,31 @@ public static class Crc32C
         BinaryPrimitives.WriteUInt64LittleEndian(bytes, value);
         return Append(crc, bytes);
     }
+
+    /// <summary>Extends a checksum with bytes of which only the own checksum and the length are known.</summary>
+    internal static uint Combine(uint crc, uint appended, int appendedLength)
+    {
+        // Appending n bytes multiplies the remainder by x^(8n). The highest bit is the coefficient of x^0.
+        uint power = 1u << (31 - 8);
+        for (int left = appendedLength; left != 0; left >>= 1)
+        {
+            crc = (left & 1) == 0 ? crc : Multiply(crc, power);
+            power = Multiply(power, power);
+        }
+
+        return crc ^ appended;
+    }
+
+    private static uint Multiply(uint left, uint right)
+    {
+        const uint Polynomial = 0x82F6_3B78;
+        uint product = 0;
+        for (; left != 0; left <<= 1)
+        {
+            product ^= (left >> 31) * right;
+            right = (right >> 1) ^ ((right & 1) * Polynomial);
+        }
+
+        return product;
+    }
 }

@@ -154,6 +154,8 @@ public sealed class FileDisk : IDisk
             return total;
         }
 
+        public bool TryReadCached(long offset, Span<byte> buffer) => Platform.IsLinux && Native.ReadCached(handle, offset, buffer);
+
         public void Write(long offset, ReadOnlySpan<byte> bytes)
         {
             try

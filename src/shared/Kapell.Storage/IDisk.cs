@@ -3,7 +3,7 @@ namespace Kapell.Storage;
 /// <summary>
 /// The file system as the store uses it; synchronous, because its callers have dedicated threads. Creating, renaming or deleting a file is
 /// durable only after <see cref="SyncDirectory"/>, and written data only after <see cref="IDiskFile.Flush"/>. Failures are
-/// <see cref="DiskFullException"/> and <see cref="DiskFailedException"/>. Thread-safe, but each file is used by one thread at a time.
+/// <see cref="DiskFullException"/> and <see cref="DiskFailedException"/>. Thread-safe; a file may have many readers, but one writer.
 /// </summary>
 public interface IDisk
 {
@@ -61,6 +61,9 @@ public interface IDiskFile : IDisposable
 
     /// <summary>Reads at the offset and returns the number of bytes; fewer than the buffer holds only at the end of the file.</summary>
     int Read(long offset, Span<byte> buffer);
+
+    /// <summary>Fills the buffer from the page cache; false if that would wait for the device, or the system cannot tell.</summary>
+    bool TryReadCached(long offset, Span<byte> buffer) => false;
 
     /// <summary>Writes at the offset, extending the file if necessary. The data is durable only after <see cref="Flush"/>.</summary>
     void Write(long offset, ReadOnlySpan<byte> bytes);

@@ -28,6 +28,24 @@ internal static partial class Native
     /// <summary>Writes a range back from the page cache and waits for it; returns zero on success.</summary>
     public static int SyncFileRange(SafeFileHandle file, long offset, long length) => SyncFileRange(file, offset, length, WriteAndWait);
 
+    /// <summary>Fills the buffer without waiting for the device; false if that is not possible.</summary>
+    public static unsafe bool ReadCached(SafeFileHandle file, long offset, Span<byte> buffer)
+    {
+        const int NoWait = 8; // RWF_NOWAIT
+        fixed (byte* start = buffer)
+        {
+            nint* vector = stackalloc nint[] { (nint)start, buffer.Length };
+            return HasReadVector && ReadVector(file, vector, 1, offset, NoWait) == buffer.Length;
+        }
+    }
+
+    // musl has the function only since 1.2.5.
+    private static bool HasReadVector { get; } =
+        Environment.Is64BitProcess && NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "preadv2", out _);
+
+    [LibraryImport("libc", EntryPoint = "preadv2")]
+    private static unsafe partial nint ReadVector(SafeFileHandle file, nint* vector, int count, long offset, int flags);
+
     /// <summary>Opens a directory read-only; the handle is invalid on failure.</summary>
     public static SafeFileHandle OpenDirectory(string path) => new(OpenFile(path, OpenDirectoryFlags), ownsHandle: true);
 

@@ -39,6 +39,8 @@ public abstract class PassThroughDisk(IDisk disk) : IDisk
         /// <inheritdoc/>
         public int Read(long offset, Span<byte> buffer) => file.Read(offset, buffer);
 
+        bool IDiskFile.TryReadCached(long offset, Span<byte> buffer) => file.TryReadCached(offset, buffer);
+
         /// <inheritdoc/>
         public virtual void Write(long offset, ReadOnlySpan<byte> bytes) => file.Write(offset, bytes);
 

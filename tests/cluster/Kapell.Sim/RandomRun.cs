@@ -33,6 +33,7 @@ internal static class RandomRun
             PromoteAfterMilliseconds = keepVoters == 0 && prng.Chance(0.3) ? prng.NextInt(100, 3000) : 0,
             KeepVoters = keepVoters,
             IsShortOfMemory = breakage is null && seed % 7 < 4,
+            HasValueFiles = breakage is null && seed % 11 < 7,
             Moves = seed % 3 == 0,
             MarksStarts = seed % 5 < 2,
             ClockDriftMillionths = prng.Chance(0.4) ? prng.NextInt(1, 50_000) : 0,

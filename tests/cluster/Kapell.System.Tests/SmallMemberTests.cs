@@ -11,6 +11,7 @@ namespace Kapell.SystemTests;
 public sealed class SmallMemberTests : IDisposable
 {
     private const int Large = 0, Small = 2, ValueBytes = 500_000;
+    private const string AllInMemory = "--values-in-memory-bytes=-1";
 
     private readonly int _firstPort = Ports.Consecutive(6);
     private readonly TestFolder _folder = new();
@@ -24,7 +25,7 @@ public sealed class SmallMemberTests : IDisposable
         await using TestProcess first = TestProcess.Start(Programs.Kapell, FlagsOf(0));
         await using TestProcess second = TestProcess.Start(Programs.Kapell, FlagsOf(1));
         int taken = 0;
-        await using (TestProcess small = group.Start(Programs.Kapell, FlagsOf(Small)))
+        await using (TestProcess small = group.Start(Programs.Kapell, [.. FlagsOf(Small), AllInMemory]))
         {
             while (await CallAsync(small, Small, "kv/put", Put($"k{taken}", ValueBytes)) is not null)
             {
@@ -46,7 +47,7 @@ public sealed class SmallMemberTests : IDisposable
         await first.DisposeAsync();
         await second.DisposeAsync();
         await using TestProcess firstAgain = TestProcess.Start(Programs.Kapell, FlagsOf(0));
-        await using TestProcess again = group.Start(Programs.Kapell, FlagsOf(Small));
+        await using TestProcess again = group.Start(Programs.Kapell, [.. FlagsOf(Small), AllInMemory]);
         JsonObject all = new() { ["key"] = Encode("k"), ["range_end"] = Encode("l"), ["count_only"] = true };
         JsonNode? counted = await CallAsync(again, Small, "kv/range", all);
         Assert.Contains((string?)counted!["count"], (string[])[$"{taken}", $"{taken + 1}"]); // a put may time out before it is refused
@@ -56,6 +57,42 @@ public sealed class SmallMemberTests : IDisposable
         JsonNode? deleted = await CallAsync(again, Small, "kv/deleterange", all);
         await CallAsync(again, Small, "kv/compaction", new() { ["revision"] = (string?)deleted!["header"]!["revision"] });
         await again.UntilAsync(async () => await CallAsync(again, Small, "kv/put", Put("new", ValueBytes)) is not null);
+    }
+
+    [Fact]
+    public async Task A_member_catches_up_with_more_data_than_its_memory_and_serves_it_after_a_kill()
+    {
+        const int Count = 560;
+        using MemoryGroup group = new(256 << 20);
+        string[] firstFlags = [.. FlagsOf(0), "--values-in-memory-bytes=1000000"];
+        await using (TestProcess first = TestProcess.Start(Programs.Kapell, firstFlags))
+        {
+            await using TestProcess second = TestProcess.Start(Programs.Kapell, FlagsOf(1));
+            for (int i = 0; i < Count; i++)
+            {
+                Assert.NotNull(await CallAsync(first, Large, "kv/put", Put($"k{i}", ValueBytes)));
+            }
+        }
+
+        await using TestProcess leader = TestProcess.Start(Programs.Kapell, firstFlags);
+        JsonObject one = new() { ["key"] = Encode("k300") };
+        await using (TestProcess small = group.Start(Programs.Kapell, FlagsOf(Small)))
+        {
+            Assert.NotNull(await CallAsync(small, Small, "kv/put", Put("more", ValueBytes)));
+            Assert.Contains("applied snapshot", small.Output, StringComparison.Ordinal);
+        }
+
+        await using TestProcess again = group.Start(Programs.Kapell, FlagsOf(Small));
+        JsonNode expected = (await CallAsync(leader, Large, "kv/range", one))!;
+        Assert.True(JsonNode.DeepEquals(expected["kvs"]![0], (await CallAsync(again, Small, "kv/range", one))!["kvs"]![0]));
+        JsonObject at = new() { ["revision"] = (string?)expected["header"]!["revision"] };
+        Assert.Equal((uint)(await CallAsync(leader, Large, "maintenance/hashkv", at))!["hash"]!,
+            (uint)(await CallAsync(again, Small, "maintenance/hashkv", at))!["hash"]!);
+
+        JsonObject all = new() { ["key"] = Encode("k"), ["range_end"] = Encode("l"), ["serializable"] = true };
+        using StringContent body = new(all.ToJsonString());
+        using HttpResponseMessage refusal = await _http.PostAsync($"{Url(Small)}/v3/kv/range", body);
+        Assert.Contains("read the range in pages", await refusal.Content.ReadAsStringAsync(), StringComparison.Ordinal);
     }
 
     public void Dispose()

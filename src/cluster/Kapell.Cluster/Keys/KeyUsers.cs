@@ -39,12 +39,13 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
     /// <returns>The number of secrets.</returns>
     public async Task<int> RenewSecretsAsync(CancellationToken stopping)
     {
-        KubeList secrets = await client.ListAsync(Resources.Secrets, "", stopping);
+        KubeList secrets = await client.ListAsync(Resources.Secrets, "", new ListOptions { MetadataOnly = true }, stopping);
         foreach (KubeObject secret in secrets.Items)
         {
             try
             {
-                await client.UpdateAsync(Resources.Secrets, secret.Key, secret.ToNode(), stopping);
+                KubeObject whole = await client.GetAsync(Resources.Secrets, secret.Key, stopping);
+                await client.UpdateAsync(Resources.Secrets, secret.Key, whole.ToNode(), stopping);
             }
             catch (StatusException e) when (e.IsConflict || e.IsNotFound)
             {

@@ -28,16 +28,22 @@ internal sealed class StoreRoom(KeptClient<EtcdClient> store)
     private const int NamesPerPage = 8192;
     private const int ValuesPerPage = 256;
     private const int Named = 3;
+    private const string DamagePrefix = Etcd.Server.Services.MaintenanceService.DamagePrefix;
 
     private (long Bytes, string Largest)? _counted;
 
     /// <summary>The memory of the process that holds the store; null to check only the quota.</summary>
     public (MemoryBudget Budget, TimeProvider Time)? Memory { get; init; }
 
-    /// <exception cref="UpException">The store is full, or nearly.</exception>
+    /// <exception cref="UpException">The store is full, or nearly, or has a damaged value.</exception>
     public async Task CheckAsync(CancellationToken stopping)
     {
         StatusResponse status = await store.UseAsync(client => StoreMembers.StatusAsync(client, stopping));
+        if (status.Errors.FirstOrDefault(static e => e.StartsWith(DamagePrefix, StringComparison.Ordinal)) is { } damage)
+        {
+            throw new UpException(damage[DamagePrefix.Length..], "check this server's disk with dmesg");
+        }
+
         long percent = status.DbSizeQuota > 0 ? 100 * status.DbSizeInUse / status.DbSizeQuota : 0;
         string? shortage = MemoryShortage(status.DbSizeInUse);
         if (percent < WarningPercent && shortage is null)

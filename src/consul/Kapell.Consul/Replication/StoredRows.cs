@@ -4,7 +4,7 @@ using Kapell.Etcd.Server.Embedded;
 namespace Kapell.Consul.Replication;
 
 /// <summary>
-/// The rows of the local member at one revision. The member holds all values in memory, so the mirror keeps no second copy of the larger
+/// The rows of the local member at one revision. The member holds all values, so the mirror keeps no second copy of the larger
 /// values of keys.
 /// </summary>
 internal sealed class StoredRows(EmbeddedMember member, int generation, long revision) : IRowSource

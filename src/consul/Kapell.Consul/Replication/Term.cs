@@ -14,6 +14,7 @@ internal sealed class Term(
 {
     public const string NoSpace = "the store has reached 8 GiB";
     private const string DiskFull = "the write was not made: the disk of the leader's data folder is full; free some space";
+    private const string MemoryFull = "the write was not made: the memory of the leader is full; delete keys, or give it more memory";
     private const int BatchBytes = 1 << 20, BatchWrites = 1024, QueueMax = 50_000;
     private const int CompactAfterRevisions = 5000, CompactAfterBytes = 32 << 20, RevisionsKept = 50;
     private readonly Channel<Write> _queue = Channel.CreateBounded<Write>(new BoundedChannelOptions(QueueMax) { SingleReader = true });
@@ -98,6 +99,8 @@ internal sealed class Term(
             {
                 apply(draft);
                 ConsulException.ThrowIf(local.IsDiskFull && AddsPlainKey(draft), DiskFull, 507);
+                ConsulException.ThrowIf(!local.HasMemoryFor(draft.Changed.Sum(static key => key.Length)) && AddsPlainKey(draft),
+                    MemoryFull, 507);
             }
             catch (Exception e)
             {

@@ -2,6 +2,7 @@ using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Mvcc;
+using Kapell.Mvcc.Values;
 using Kapell.Raft;
 using Kapell.Storage;
 using Kapell.Storage.Backups;
@@ -29,7 +30,7 @@ internal sealed record ReplayedBackup(
 /// Loads a full backup and applies the logs after it, as a member would. Consecutive logs are contiguous, so a damaged full backup in
 /// between does no harm. Modifies no files.
 /// </summary>
-internal sealed class BackupReplay(IDisk disk, RestorePoint point)
+internal sealed class BackupReplay(IDisk disk, RestorePoint point, ValueFolder values)
 {
     private Applier _content = new(new MvccStore(), leaseTtlSecondsMin: 1);
     private ulong _last;
@@ -106,7 +107,7 @@ internal sealed class BackupReplay(IDisk disk, RestorePoint point)
     private Applier Load(BackupFolder place, BackupInfo info)
     {
         using CheckpointReadStream reader = CheckpointFile.Open(disk, place.CheckpointPath);
-        (CheckpointHead head, MvccStore store) = CheckpointContent.Read(reader);
+        (CheckpointHead head, MvccStore store) = CheckpointContent.Read(reader, values);
         bool fits = head.ClusterId == info.ClusterId && head.Index == info.Index && reader.Tag == info.Index
             && store.Revision == info.Revision
             && reader.Read(new byte[1]) == 0;

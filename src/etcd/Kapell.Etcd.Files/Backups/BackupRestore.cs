@@ -3,6 +3,7 @@ using Kapell.Etcd.Files.Snapshots;
 using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Mvcc;
+using Kapell.Mvcc.Values;
 using Kapell.Storage;
 using Kapell.Storage.Backups;
 using Kapell.Storage.Checkpoints;
@@ -26,12 +27,13 @@ internal static class BackupRestore
     public static RestoredBackup Run(IDisk disk, string root, RestorePoint point, RestoreSettings settings, Action<string> warn)
     {
         SnapshotRestore.VerifySettings(settings);
-        using ReplayedBackup replayed = Find(disk, root, point, warn);
+        using ReplayedBackup replayed = Find(disk, root, point, ScratchValues.In(disk, settings.DataDirectory), warn);
         MvccStore store = replayed.Content.Store;
         long restored = store.Revision;
         SnapshotRestore.Write(disk, settings, store, AuthRecordsCodec.Save(replayed.Content.Auth));
         uint expected = StoreHash.Compute(store, store.Revision);
         ContentSum sum = ContentSum.Of(store, store.Revision, store.CompactRevision, Alone);
+        store.FreeRecords(); // so that a restore needs the memory of one store
         (uint hash, ContentSum written) = ReadBack(disk, settings);
         return hash == expected && written == sum
             ? new RestoredBackup(replayed, settings.DataDirectory, store.Revision, hash, restored)
@@ -43,8 +45,9 @@ internal static class BackupRestore
     private static (uint Hash, ContentSum Sum) ReadBack(IDisk disk, RestoreSettings settings)
     {
         string directory = new ReplicaSettings { DataDirectory = settings.DataDirectory }.CheckpointDirectory;
+        ValueFolder values = ScratchValues.In(disk, directory);
         _ = CheckpointFile.ReadLatestGood(
-            disk, directory, static reader => CheckpointContent.Read(reader), static content => content.Store.Dispose(), out _,
+            disk, directory, reader => CheckpointContent.Read(reader, values), static content => content.Store.Dispose(), out _,
             out LoadedCheckpoint? content);
         using (MvccStore store = content?.Store ?? throw new InvalidDataException($"{directory} has no checkpoint"))
         {
@@ -56,7 +59,7 @@ internal static class BackupRestore
     /// Replays each member's backups up to the restore point and picks the one that gets furthest. Of several histories it uses the newest
     /// by default, the one being written at a given time, or the newest that has a given revision.
     /// </summary>
-    private static ReplayedBackup Find(IDisk disk, string root, RestorePoint point, Action<string> warn)
+    private static ReplayedBackup Find(IDisk disk, string root, RestorePoint point, ValueFolder values, Action<string> warn)
     {
         List<Chain> all = [.. Chains(root, warn)];
         if (all.SelectMany(static c => c.Wholes).Select(static a => a.Info.ClusterId).Distinct().Count() > 1)
@@ -86,7 +89,7 @@ internal static class BackupRestore
         bool reached = false;
         foreach (Chain chain in usable)
         {
-            ReplayedBackup? replayed = Replay(disk, chain, point, troubles);
+            ReplayedBackup? replayed = Replay(() => new BackupReplay(disk, point, values), chain, point, troubles);
             if (replayed is null)
             {
                 continue;
@@ -124,14 +127,14 @@ internal static class BackupRestore
     }
 
     /// <summary>Replays one member's history from its newest readable full backup.</summary>
-    private static ReplayedBackup? Replay(IDisk disk, Chain chain, RestorePoint point, List<string> troubles)
+    private static ReplayedBackup? Replay(Func<BackupReplay> newReplay, Chain chain, RestorePoint point, List<string> troubles)
     {
         ReplayedBackup? furthest = null;
         int newest = Timeline.Find([.. chain.Wholes.Select(static w => w.Info.TakenAt)], point.Time ?? Timeline.End);
         foreach ((BackupFolder place, _, BackupFolder[] later) in
             chain.Wholes.Take(newest + 1).Where(w => point.IsReachableFrom(w.Info)).Reverse())
         {
-            ReplayedBackup? replayed = Try(disk, point, place, later, troubles);
+            ReplayedBackup? replayed = Try(newReplay(), place, later, troubles);
             bool whole = replayed is { Reached: true }
                 && (point.Revision is not null || point.Time is not null || replayed.EndsBecause.Length == 0);
             bool better = replayed is not null && (whole || furthest is null || replayed.Revision > furthest.Revision);
@@ -173,11 +176,11 @@ internal static class BackupRestore
                 + $"--to-time the newest available state is restored");
     }
 
-    private static ReplayedBackup? Try(IDisk disk, RestorePoint point, BackupFolder place, BackupFolder[] later, List<string> troubles)
+    private static ReplayedBackup? Try(BackupReplay replay, BackupFolder place, BackupFolder[] later, List<string> troubles)
     {
         try
         {
-            return new BackupReplay(disk, point).Run(place, later);
+            return replay.Run(place, later);
         }
         catch (CorruptLogException e)
         {

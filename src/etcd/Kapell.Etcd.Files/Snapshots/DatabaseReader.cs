@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using Google.Protobuf;
 using Kapell.Etcd.Protocol;
 using Kapell.Mvcc;
+using Kapell.Mvcc.Values;
 using Kapell.Storage;
 using Kapell.Storage.Bolt;
 
@@ -17,9 +18,10 @@ internal sealed class DatabaseReader(IDiskFile file, string path, long length)
     private readonly BoltReader _bolt = new(file, path, length);
 
     /// <exception cref="CorruptDatabaseException">The file is damaged or is not an etcd database.</exception>
-    public MvccStore ReadStore()
+    /// <param name="values">Takes the values of a large store; null keeps them all in memory.</param>
+    public MvccStore ReadStore(ValueFolder? values = null)
     {
-        using StoreBuilder builder = new();
+        using StoreBuilder builder = new(values);
         try
         {
             _bolt.Visit(DatabaseBuckets.Lease, (key, value) =>

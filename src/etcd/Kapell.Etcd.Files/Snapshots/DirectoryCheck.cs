@@ -3,6 +3,7 @@ using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Mvcc;
+using Kapell.Mvcc.Values;
 using Kapell.Raft;
 using Kapell.Storage;
 using Kapell.Storage.Checkpoints;
@@ -64,6 +65,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
     private const string Newer = "start the newer version of Kapell that wrote it";
 
     private readonly DirectoryFindings _found = new();
+    private readonly ValueFolder _values = ScratchValues.In(disk, settings.CheckpointDirectory);
     private ulong? _cluster;
     private ulong? _member;
     private Term _term;
@@ -71,7 +73,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
     public DirectoryFindings Run()
     {
         LoadedCheckpoint? newest = ReadCheckpoints();
-        using Applier content = new(newest?.Store ?? new MvccStore(), leaseTtlSecondsMin: 1);
+        using Applier content = new(newest?.Store ?? new MvccStore(null, _values), leaseTtlSecondsMin: 1);
         int before = _found.Faults.Count;
         try
         {
@@ -86,7 +88,10 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
                 Replay(entry, content, committed: entry.Index <= log.State.Commit);
             }
 
-            Describe(content);
+            if (VerifyValues(content.Store))
+            {
+                Describe(content);
+            }
         }
         catch (Exception e) when (IsDamage(e))
         {
@@ -143,7 +148,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         try
         {
             using CheckpointReadStream reader = CheckpointFile.Open(disk, path);
-            content = CheckpointContent.Read(reader);
+            content = CheckpointContent.Read(reader, _values);
             reader.CopyTo(Stream.Null); // Reading to the end verifies the checksum.
             if (reader.Tag != content.Head.Index || name != CheckpointFile.NameOf(reader.Tag))
             {
@@ -253,6 +258,22 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
         }
     }
 
+    /// <summary>Reads all values in files, and reports the first damaged ones; true if there is none.</summary>
+    private bool VerifyValues(MvccStore store)
+    {
+        const int KeysAtOnce = 65536, ReportedMax = 100;
+        List<DamagedValueException> damaged = [];
+        for (byte[]? next = []; next is not null && store.Values is not null && damaged.Count < ReportedMax;)
+        {
+            using DeferredReads reads = new();
+            next = store.DeferFrom(next, KeysAtOnce, long.MaxValue, reads);
+            damaged.AddRange(reads.Verify(CancellationToken.None));
+        }
+
+        _found.Faults.AddRange(damaged.Take(ReportedMax).Select(static d => new DirectoryFault(d.File, d.Offset, d.Reason, Replace)));
+        return damaged.Count == 0;
+    }
+
     private void Describe(Applier content)
     {
         MvccStore store = content.Store;
@@ -272,7 +293,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
 
     private static bool IsDamage(Exception e) =>
         e is CorruptLogException or UnknownFormatException or InvalidDataException or InvalidProtocolBufferException
-            or EndOfStreamException;
+            or EndOfStreamException or DamagedValueException;
 
     private void Add(string file, Exception e, string next) => _found.Faults.Add(e switch
     {

@@ -5,7 +5,7 @@ using Kapell.Storage;
 
 namespace Kapell.Etcd.Files.Snapshots;
 
-/// <summary>Changes keys of a saved snapshot in memory, without running a member.</summary>
+/// <summary>Changes keys of a saved snapshot without running a member.</summary>
 internal sealed class SnapshotEditor : IDisposable
 {
     private readonly IDisk _disk;
@@ -18,7 +18,7 @@ internal sealed class SnapshotEditor : IDisposable
     public SnapshotEditor(IDisk disk, string path)
     {
         (_disk, _path) = (disk, path);
-        (_store, _auth) = SnapshotFile.Load(disk, path, checksHash: true);
+        (_store, _auth) = SnapshotFile.Load(disk, path, checksHash: true, ScratchValues.Beside(disk, path));
     }
 
     /// <summary>Writes a key without a lease in a revision of its own. A null value deletes the key.</summary>

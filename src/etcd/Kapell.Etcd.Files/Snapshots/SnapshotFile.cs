@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using Kapell.Etcd.Protocol;
 using Kapell.Mvcc;
+using Kapell.Mvcc.Values;
 using Kapell.Storage;
 
 namespace Kapell.Etcd.Files.Snapshots;
@@ -37,10 +38,10 @@ internal static class SnapshotFile
         }
     }
 
-    /// <summary>Reads a snapshot's content into memory. The caller must dispose of the store.</summary>
+    /// <summary>Reads a snapshot's content. The caller must dispose of the store.</summary>
     /// <exception cref="InvalidDataException">The digest is missing or does not match the content.</exception>
     /// <exception cref="IOException">A disk operation failed, or the file is damaged.</exception>
-    public static (MvccStore Store, AuthTables Auth) Load(IDisk disk, string path, bool checksHash)
+    public static (MvccStore Store, AuthTables Auth) Load(IDisk disk, string path, bool checksHash, ValueFolder values)
     {
         using IDiskFile file = disk.Open(path, DiskOpen.Read);
         if (checksHash)
@@ -49,7 +50,7 @@ internal static class SnapshotFile
         }
 
         DatabaseReader reader = new(file, path, DatabaseBytes(file));
-        MvccStore store = reader.ReadStore();
+        MvccStore store = reader.ReadStore(values);
         try
         {
             return (store, reader.ReadAuth());

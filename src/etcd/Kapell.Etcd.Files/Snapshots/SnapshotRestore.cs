@@ -50,7 +50,8 @@ internal static class SnapshotRestore
     public static void Run(IDisk disk, RestoreSettings settings)
     {
         VerifySettings(settings);
-        (MvccStore store, AuthTables auth) = SnapshotFile.Load(disk, settings.SnapshotPath, !settings.SkipHashCheck);
+        (MvccStore store, AuthTables auth) =
+            SnapshotFile.Load(disk, settings.SnapshotPath, !settings.SkipHashCheck, ScratchValues.In(disk, settings.DataDirectory));
         using (store)
         {
             Write(disk, settings, store, auth);

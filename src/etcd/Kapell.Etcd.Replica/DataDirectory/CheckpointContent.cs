@@ -4,12 +4,19 @@ using Google.Protobuf;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Mvcc;
+using Kapell.Mvcc.Values;
 using Kapell.Raft;
+using Kapell.Storage;
+using Kapell.Storage.Checkpoints;
 
 namespace Kapell.Etcd.Replica.DataDirectory;
 
 /// <summary>A checkpoint that was read into memory. Its receiver must dispose of the store.</summary>
-internal sealed record LoadedCheckpoint(CheckpointHead Head, MvccStore Store);
+internal sealed record LoadedCheckpoint(CheckpointHead Head, MvccStore Store)
+{
+    /// <summary>True if the checkpoint names value files; earlier releases cannot read such a one.</summary>
+    public bool NamesFiles { get; init; }
+}
 
 /// <summary>Reads and writes a checkpoint's content: length (4) and <see cref="CheckpointHead"/>, then the serialized store.</summary>
 internal static class CheckpointContent
@@ -83,10 +90,7 @@ internal static class CheckpointContent
     public static IEnumerable<long> WritePieces(Stream output, CheckpointHead head, CheckpointSource source, Action<Action> guarded,
         int pieceBytes)
     {
-        byte[] encoded = head.ToByteArray();
-        byte[] length = new byte[4];
-        BinaryPrimitives.WriteInt32LittleEndian(length, encoded.Length);
-        output.Write(length);
+        byte[] encoded = Encode(head);
         output.Write(encoded);
         yield return encoded.Length;
         ArrayBufferWriter<byte> piece = new(pieceBytes);
@@ -102,18 +106,79 @@ internal static class CheckpointContent
             yield return piece.WrittenCount;
             piece.ResetWrittenCount();
         }
+
+        source.PublishFiles();
     }
 
     /// <exception cref="InvalidDataException">The content is not a Kapell checkpoint.</exception>
-    public static LoadedCheckpoint Read(Stream input) => new(ReadHead(input), CheckpointLoader.Load(input, Task.Run));
+    /// <param name="values">Has the checkpoint's value files, and takes new ones; null keeps all values in memory.</param>
+    public static LoadedCheckpoint Read(Stream input, ValueFolder? values = null) =>
+        new(ReadHead(input), CheckpointLoader.Load(input, Task.Run, values, out bool namesFiles)) { NamesFiles = namesFiles };
 
-    /// <summary>Parses the whole content without keeping the store.</summary>
+    /// <summary>Parses the whole content without keeping the store, and returns the memory that its records would take.</summary>
     /// <exception cref="InvalidDataException">The content is not a Kapell checkpoint.</exception>
-    public static CheckpointHead Verify(Stream input)
+    public static (CheckpointHead Head, long Bytes) Measure(Stream input, ValueFolder? values) =>
+        (ReadHead(input), CheckpointLoader.Measure(input, values));
+
+    /// <summary>Yields a checkpoint file for a peer, with all values in it. Each piece is valid until the next.</summary>
+    /// <exception cref="IOException">A file is damaged, or was deleted in favour of a newer checkpoint.</exception>
+    public static IEnumerable<ReadOnlyMemory<byte>> Export(IDisk disk, string path, ValueFolder values)
     {
-        CheckpointHead head = ReadHead(input);
-        CheckpointLoader.Verify(input);
-        return head;
+        using CheckpointReadStream file = CheckpointFile.Open(disk, path);
+        byte[] head = Encode(ReadHead(file));
+        IEnumerable<ReadOnlyMemory<byte>> store = CheckpointExpander.Expand(new CheckpointReader(file), values);
+        foreach (ReadOnlyMemory<byte> piece in CheckpointFormat.Frame(file.Tag, store.Prepend(head)))
+        {
+            yield return piece;
+        }
+    }
+
+    /// <summary>Deletes the checkpoints and value files that a new, durable checkpoint has replaced.</summary>
+    /// <param name="rest">Throttles the deletions; null deletes at once, which keeps the files readable for their senders.</param>
+    public static void DeleteReplaced(IDisk disk, string directory, ulong index, CheckpointSource source, ValueFolder values, Action? rest)
+    {
+        void DeleteOlder() => CheckpointFile.DeleteBefore(disk, directory, index, rest);
+        if (source.NamesFiles)
+        {
+            DeleteOlder(); // An older one may hold all values, and so double the space.
+        }
+        else
+        {
+            CheckpointFile.DeleteOld(disk, directory, keep: 2, rest);
+        }
+
+        values.DeleteUnused(source.FileNumbers, DeleteOlder, () => rest?.Invoke());
+    }
+
+    /// <summary>Deletes what an interrupted checkpoint has left, so that a start has the same room each time.</summary>
+    public static void Recover(IDisk disk, string directory, ValueFolder values) => values.Recover(() =>
+    {
+        HashSet<int>? named = null;
+        try
+        {
+            foreach (ulong tag in CheckpointFile.Tags(disk, directory))
+            {
+                using CheckpointReadStream file = CheckpointFile.Open(disk, Path.Combine(directory, CheckpointFile.NameOf(tag)));
+                ReadHead(file);
+                (named ??= []).UnionWith(new CheckpointReader(file).Files ?? []);
+            }
+        }
+        catch (Exception e) when (e is IOException or InvalidDataException or FormatException)
+        {
+            return null; // The load reports the damage.
+        }
+
+        // This also syncs the directory: a checkpoint whose deletion is not durable yet may name other files.
+        CheckpointFile.DeleteBefore(disk, directory, kept: 0, rest: null);
+        return named;
+    });
+
+    private static byte[] Encode(CheckpointHead head)
+    {
+        byte[] encoded = new byte[sizeof(int) + head.CalculateSize()];
+        BinaryPrimitives.WriteInt32LittleEndian(encoded, encoded.Length - sizeof(int));
+        head.WriteTo(encoded.AsSpan(sizeof(int)));
+        return encoded;
     }
 
     private static CheckpointHead ReadHead(Stream input)

@@ -2,6 +2,7 @@ using Kapell.Base;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Mvcc;
+using Kapell.Mvcc.Values;
 using Kapell.Raft;
 using Kapell.Storage;
 using Kapell.Storage.Checkpoints;
@@ -25,6 +26,11 @@ internal sealed record LoadedReplica(ReplicaMachine Replica, WriteAheadLog Log, 
 
     /// <summary>The bytes of the log's entries after that checkpoint.</summary>
     public long LogBytes { get; init; }
+
+    /// <summary>True if that checkpoint names value files.</summary>
+    public bool CheckpointNamesFiles { get; init; }
+
+    public required ValueFolder Values { get; init; }
 }
 
 /// <summary>The identity and hard state that are repeated at the start of every log segment.</summary>
@@ -53,16 +59,18 @@ internal static class ReplicaLoader
     {
         ulong self = settings.Founding?.MemberId ?? 0;
         ulong cluster = settings.Founding?.ClusterId ?? 0;
+        ValueFolder values = settings.Values ?? new ValueFolder(disk, settings.CheckpointDirectory, long.MaxValue);
+        CheckpointContent.Recover(disk, settings.CheckpointDirectory, values);
         CheckpointFile.ReadLatestGood(
             disk,
             settings.CheckpointDirectory,
-            static reader => CheckpointContent.Read(reader),
+            reader => CheckpointContent.Read(reader, values),
             static content => content.Store.Dispose(),
             out IReadOnlyList<CorruptLogException> damaged,
             out LoadedCheckpoint? checkpoint);
         CheckpointHead? head = checkpoint?.Head;
         LogIndex checkpointIndex = new(head?.Index ?? 0);
-        Applier applier = Restore(checkpoint, settings);
+        Applier applier = Restore(checkpoint, settings, values);
         ReplayedState replayed = new(applier, head);
         LogContent content = new(checkpointIndex.Value, head?.Term ?? 0, settings.ReplayBytesMax, replayed.Apply);
         LogHead logHead = new() { Identity = (cluster, self) };
@@ -131,12 +139,19 @@ internal static class ReplicaLoader
         string story = isNew ? "new member"
             : $"checkpoint at {checkpointIndex}, {CountedNoun.Of(entries, "entry", "entries")} of the log after it"
             + (log.Recovery.TornFile is null ? "" : $", torn end of {log.Recovery.TornFile} cut at {log.Recovery.TornOffset}");
-        return new(replica, log, state, isNew, story) { LogHead = logHead, Checkpoint = checkpointIndex, LogBytes = content.Bytes };
+        return new(replica, log, state, isNew, story)
+        {
+            LogHead = logHead,
+            Checkpoint = checkpointIndex,
+            CheckpointNamesFiles = checkpoint?.NamesFiles == true,
+            LogBytes = content.Bytes,
+            Values = values,
+        };
     }
 
-    private static Applier Restore(LoadedCheckpoint? checkpoint, ReplicaSettings settings)
+    private static Applier Restore(LoadedCheckpoint? checkpoint, ReplicaSettings settings, ValueFolder values)
     {
-        Applier applier = new(checkpoint?.Store ?? new MvccStore(Task.Run), settings.LeaseTtlSecondsMin);
+        Applier applier = new(checkpoint?.Store ?? new MvccStore(Task.Run, values), settings.LeaseTtlSecondsMin);
         if (checkpoint is not null)
         {
             MembershipCheck.Verify(checkpoint.Head, settings.CheckpointDirectory);

@@ -1,4 +1,5 @@
 using Kapell.Etcd.Replica.Machine;
+using Kapell.Mvcc.Values;
 
 namespace Kapell.Etcd.Replica.DataDirectory;
 
@@ -72,6 +73,9 @@ public sealed record ReplicaSettings
 
     /// <summary>The bytes of committed entries that a start holds in memory. It applies older ones while it reads the log.</summary>
     internal long ReplayBytesMax { get; init; } = 16 << 20;
+
+    /// <summary>The value files in <see cref="CheckpointDirectory"/>; null keeps all values in memory.</summary>
+    internal ValueFolder? Values { get; init; }
 
     /// <summary>A separate directory for the write-ahead log; null to keep it in the data directory.</summary>
     public string? DedicatedWalDirectory { get; init; }

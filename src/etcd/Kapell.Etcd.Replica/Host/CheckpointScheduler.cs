@@ -18,7 +18,6 @@ internal sealed class CheckpointScheduler(
     IDisk disk, string directory, ulong entriesBetween, LoadedReplica loaded, SharedStore shared, MemberTimes times, LogWriter log,
     ILogger logger) : IDisposable
 {
-    private const int Kept = 2;
     private const long BytesBetweenMin = 64 << 20;
     private const long BytesBetweenOfSmallMax = 128 << 20;
     private const double BytesPerSecondMin = 24 << 20;
@@ -33,9 +32,16 @@ internal sealed class CheckpointScheduler(
     // Back off after a failure: a full disk is still full at the next entry, and each attempt reads the whole store.
     private const long PauseAfterFailureMilliseconds = 30_000;
 
+    // A failed upgrade falls back to the former release within this time, so checkpoints keep the format that the start has found.
+    private const long FallbackMilliseconds = 10 * 60_000;
+
+    private readonly long _namesFilesFrom =
+        loaded.IsNew || loaded.CheckpointNamesFiles ? long.MinValue : shared.NowMilliseconds + FallbackMilliseconds;
+
     private readonly CancellationTokenSource _stopping = new();
     private LogIndex _last = loaded.Checkpoint;
     private long _lastBytes = -loaded.LogBytes;
+    private bool _lastNamesFiles = loaded.CheckpointNamesFiles;
     private long _begun;
     private long _pieceBegun;
     private bool _isWanted; // The leader needs a checkpoint for a lagging member, so throttle less.
@@ -46,6 +52,16 @@ internal sealed class CheckpointScheduler(
 
     public LogIndex Last => _last;
 
+    /// <summary>About the size of the next checkpoint.</summary>
+    public long NextBytes => NamesFiles ? shared.Store.BytesWithoutFiles : shared.Store.LiveBytes;
+
+    /// <summary>The memory of the process.</summary>
+    public long MemoryBytes { get; init; } = long.MaxValue;
+
+    // Even with deltas, no former release has run a store of four times its memory.
+    private bool NamesFiles => shared.Store.Values is not null
+        && (shared.NowMilliseconds >= _namesFilesFrom || _lastNamesFiles || shared.Store.LiveBytes / 4 > MemoryBytes);
+
     /// <summary>The transport to the other members. Set it before the replica starts.</summary>
     public IPeerTransport Peers { get; set; } = new NoPeers();
 
@@ -54,7 +70,7 @@ internal sealed class CheckpointScheduler(
     /// </summary>
     public void Installed(LogIndex index)
     {
-        _last = index;
+        (_last, _lastNamesFiles) = (index, false);
         _lastBytes = log.BytesWritten;
         log.ReleaseBelow(index.Value + 1);
     }
@@ -65,12 +81,16 @@ internal sealed class CheckpointScheduler(
         ulong entries = shared.Replica.AppliedPosition.Index - _last;
         long bytes = log.BytesWritten - _lastBytes;
 
-        long live = shared.Replica.Applier.Store.LiveBytes;
+        long live = NextBytes;
         long between = BytesBetween(live);
         bool due = entries >= entriesBetween && bytes + ((long)entries * BytesOfAnEntry) >= between;
 
         // Few large entries replay about as fast as a checkpoint loads, so only the log's space on disk counts for them.
         due |= entries > 0 && bytes >= Math.Max(between, live);
+
+        // Only a checkpoint frees value files, and spares the next start a conversion.
+        bool namesFiles = NamesFiles;
+        due |= namesFiles != _lastNamesFiles || loaded.Values.UnusedBytes >= Math.Max(BytesBetweenMin / 2, live);
         Volatile.Write(ref _isWanted, shared.Replica.Raft.CheckpointWanted);
         due |= _isWanted && entries > 0;
         if (!due || !_running.IsCompleted || shared.NowMilliseconds < Interlocked.Read(ref _pausedUntil))
@@ -81,7 +101,8 @@ internal sealed class CheckpointScheduler(
         Volatile.Write(ref _isLate, (long)entries * BytesOfAnEntry >= between);
         _lastBytes = log.BytesWritten;
         CheckpointHead head = CheckpointContent.HeadOf(shared.Replica);
-        CheckpointSource source = shared.Replica.Applier.Store.BeginCheckpoint();
+        CheckpointSource source = null!;
+        shared.Change(() => source = namesFiles ? shared.Store.BeginLocalCheckpoint() : shared.Store.BeginCheckpoint());
         shared.Replica.CheckpointBegun();
         _running = Task.Run(() => TakeAsync(head, source));
     }
@@ -114,6 +135,7 @@ internal sealed class CheckpointScheduler(
                 {
                     // A snapshot installed from the leader in the meantime is newer.
                     _last = LogIndex.Max(_last, metadata.Index);
+                    _lastNamesFiles = source.NamesFiles && _last == metadata.Index;
                     r.CheckpointTaken(metadata);
                     return true;
                 },
@@ -123,7 +145,8 @@ internal sealed class CheckpointScheduler(
 
             // Stepwise deletion truncates a file, which would break a transfer in progress. Unlinked at once, it stays readable for the
             // sender.
-            CheckpointFile.DeleteOld(disk, directory, Kept, Peers.IsSendingSnapshot ? null : RestWhileDeleting);
+            Action? rest = Peers.IsSendingSnapshot ? null : RestWhileDeleting;
+            CheckpointContent.DeleteReplaced(disk, directory, head.Index, source, loaded.Values, rest);
         }
         catch (OperationCanceledException) when (_stopping.IsCancellationRequested)
         {

@@ -17,6 +17,7 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
     private readonly Lock _lock = new(); // Guards the reserve file, _held and _hadNone.
     private readonly string _file = Path.Combine(directory, FileName);
     private long _held = HeldBefore(disk, directory);
+    private long _room = long.MaxValue; // the free space with the reserve, less what was admitted since the last look
     private bool _hadNone; // true if the disk filled up without a reserve
     // An empty reserve file means that the disk was full before the last stop.
     private volatile bool _isFull = disk.List(directory).Contains(FileName) && HeldBefore(disk, directory) == 0;
@@ -32,6 +33,10 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
 
     /// <summary>True while the disk is treated as full and new keys are refused.</summary>
     public bool IsFull => _isFull;
+
+    /// <summary>Admits a write of so many bytes, unless less than <paramref name="keptBytes"/> would stay free. Thread-safe.</summary>
+    internal bool TryAdmit(long bytes, long keptBytes) =>
+        Volatile.Read(ref _room) - bytes >= keptBytes && Interlocked.Add(ref _room, -bytes) >= keptBytes;
 
     /// <summary>Marks the disk as full and releases the reserve. Called when a write finds no space, or free space is low.</summary>
     /// <returns>False if no reserve was held.</returns>
@@ -92,6 +97,14 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
         lock (_lock)
         {
             long free = disk.FreeBytes(directory);
+            Volatile.Write(ref _room, free + Math.Min(_held, long.MaxValue - free));
+            if (_held > wanted + (8 * StepBytes))
+            {
+                using IDiskFile file = disk.Open(_file, DiskOpen.ReadWrite);
+                file.SetLength(wanted);
+                (free, _held) = (disk.FreeBytes(directory), wanted);
+            }
+
             if (_hadNone && free >= SmallDiskFreeBytes)
             {
                 ReplicaLog.ReserveBack(logger, directory);

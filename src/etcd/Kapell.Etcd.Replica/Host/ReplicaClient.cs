@@ -34,7 +34,7 @@ public sealed class ReplicaClient
             return Task.FromCanceled<ApplyOutcome>(cancellation);
         }
 
-        if (_turns.IsFull)
+        if (_turns.RefusesProposals)
         {
             return Task.FromResult(new ApplyOutcome(EtcdError.TooManyRequests, null));
         }

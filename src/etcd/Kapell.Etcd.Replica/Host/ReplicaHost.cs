@@ -30,7 +30,9 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
     private readonly TimeSpan _slowApply;
     private readonly ILogger _logger;
     private readonly TaskCompletionSource _ready = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TimeSpan _tick;
     private IPeerTransport _transport = new NoPeers();
+    private HeartbeatRepeater? _heartbeats;
 
     internal ReplicaHost(
         LoadedReplica loaded, IDisk disk, ReplicaSettings settings, ulong checkpointEntries, TimeProvider time, Prng prng, ILogger logger)
@@ -38,9 +40,10 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         (_replica, _time, _slowApply, _logger) = (loaded.Replica, time, settings.SlowApplyAfter, logger);
         Times = new MemberTimes(time);
         _replica.Applier.Times = Times.Applies;
+        _tick = TimeSpan.FromMilliseconds(settings.TickMilliseconds);
         _clock = new TickClock(time, settings.TickMilliseconds);
         _maintenance = new MaintenanceSteps(_replica, Times.Compactions, time);
-        _taker = new TurnTaker(this, _clock, _maintenance);
+        _taker = new TurnTaker(this, _clock, _maintenance) { ProposalBytesMax = settings.MemoryBytes / 8 };
         Shared = new SharedStore(_replica, _taker, time);
         _log = new LogWriter(disk, loaded.Log, loaded.LogHead, number => _taker.Post(new Persisted(number)), _taker.Fail, time, Times,
             logger);
@@ -51,7 +54,10 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
             Recorder = settings.RecordsRaft ? new RaftRecorder(time) : null,
         };
         Client = new ReplicaClient(_taker, settings.LearnersMax, prng);
-        _checkpoints = new CheckpointScheduler(disk, settings.CheckpointDirectory, checkpointEntries, loaded, Shared, Times, _log, logger);
+        _checkpoints = new CheckpointScheduler(disk, settings.CheckpointDirectory, checkpointEntries, loaded, Shared, Times, _log, logger)
+        {
+            MemoryBytes = settings.MemoryBytes,
+        };
         Hashes = new StoreHashes(Shared);
     }
 
@@ -103,6 +109,9 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
     /// <summary>The number of automatic learner promotions that this member proposed as leader.</summary>
     public long Promotions { get; private set; }
 
+    /// <summary>The disk space that a checkpoint needs, with room for the value files that updates fill until then.</summary>
+    internal long CheckpointBytes => Math.Min(Shared.Store.LiveBytes, _checkpoints.NextBytes + (256L << 20));
+
     /// <summary>The latency histograms of this member.</summary>
     internal MemberTimes Times { get; }
 
@@ -125,7 +134,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
     internal void Connect(IPeerTransport transport)
     {
         _transport = transport;
-        _turns.Peers = transport;
+        _turns.Peers = _heartbeats = new HeartbeatRepeater(transport, _tick, _time);
         _checkpoints.Peers = transport;
     }
 
@@ -142,6 +151,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
     public async ValueTask DisposeAsync()
     {
         await _taker.StopAsync();
+        _heartbeats?.Dispose();
         await Hashes.DisposeAsync();
         _checkpoints.Dispose();
         _log.Dispose();
@@ -321,6 +331,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
             return false;
         }
 
+        _heartbeats?.Ticked(Shared.Store.Values);
         LateHeartbeats += isLate && _replica.Raft.Role == Role.Leader ? 1 : 0;
         MemberId promoted = _replica.LastPromoted;
         _maintenance.Measured(_time.GetTimestamp(), () => _turns.Tick(Shared.NowMilliseconds));

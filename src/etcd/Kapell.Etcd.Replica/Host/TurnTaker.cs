@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Kapell.Etcd.Replica.Machine;
 using Kapell.Transport;
 
 namespace Kapell.Etcd.Replica.Host;
@@ -32,6 +33,7 @@ internal sealed class TurnTaker : IDeferred, IDisposable
     private readonly AutoResetEvent _wake = new(false);
     private readonly TaskCompletionSource<Exception?> _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _queued;
+    private long _proposalBytes;
     private int _turn; // 1 while a thread holds the turn.
     private int _signaled;
     private int _isLookDue; // 1 while a ClockMark is in the inbox.
@@ -53,6 +55,11 @@ internal sealed class TurnTaker : IDeferred, IDisposable
 
     /// <summary>True if the inbox is over its limit.</summary>
     public bool IsFull => Volatile.Read(ref _queued) > InboxMax;
+
+    public long ProposalBytesMax { get; init; } = long.MaxValue;
+
+    /// <summary>True if the inbox takes no more proposals. Peers' messages are limited by Raft's flow control instead.</summary>
+    public bool RefusesProposals => IsFull || Volatile.Read(ref _proposalBytes) > ProposalBytesMax;
 
     /// <summary>For tests: true if the inbox is empty and the dedicated thread is waiting.</summary>
     public bool IsResting => _thread.ThreadState.HasFlag(ThreadState.WaitSleepJoin) && _inbox.IsEmpty;
@@ -86,6 +93,11 @@ internal sealed class TurnTaker : IDeferred, IDisposable
     public void Post(object item)
     {
         Interlocked.Increment(ref _queued);
+        if (item is Proposal proposal)
+        {
+            Interlocked.Add(ref _proposalBytes, proposal.Data.Length);
+        }
+
         _inbox.Enqueue(item);
         if (!Answers.IsOwner && !WorkBatch.TakesTurn(this))
         {
@@ -101,7 +113,11 @@ internal sealed class TurnTaker : IDeferred, IDisposable
         }
 
         Interlocked.Decrement(ref _queued);
-        if (item is ClockMark)
+        if (item is Proposal proposal)
+        {
+            Interlocked.Add(ref _proposalBytes, -proposal.Data.Length);
+        }
+        else if (item is ClockMark)
         {
             Volatile.Write(ref _isLookDue, 0);
         }

@@ -61,6 +61,9 @@ public sealed class Applier : IDisposable
     /// <summary>The index of the log entry being applied; it is the suffix of a new simple token.</summary>
     public ulong EntryIndex { get; set; }
 
+    /// <summary><see cref="ReplyBytesMax"/>, or less if the store may exceed the memory.</summary>
+    internal int ReplyLimit => (int)Math.Min(ReplyBytesMax, _store.Values?.Folder.RequestBytesMax ?? ReplyBytesMax);
+
     internal AuthGate Gate { get; private set; }
 
     /// <summary>Records the latency of commands; null to record none.</summary>
@@ -117,7 +120,7 @@ public sealed class Applier : IDisposable
             return new ApplyOutcome(refusal, null);
         }
 
-        ReplyWriter? writer = wantsReply ? new ReplyWriter(bytesMax: ReplyBytesMax) : null;
+        ReplyWriter? writer = wantsReply ? new ReplyWriter(bytesMax: ReplyLimit) : null;
         EtcdError? error = command.Request switch
         {
             PutRequest request => Put(request, header, writer),
@@ -132,10 +135,17 @@ public sealed class Applier : IDisposable
             Member attributes => SetAttributes(attributes),
             _ => ChangeAuth(command, header, writer),
         };
+        if (_txn.ReplyFault is { } fault)
+        {
+            _txn.ReplyFault = null;
+            writer?.Release();
+            return new ApplyOutcome(ReplyEncoder.ToError(fault, "what was asked for is done, but "), null);
+        }
+
         if (writer?.IsTooLarge == true)
         {
             writer.Release();
-            return new ApplyOutcome(EtcdError.ReplyTooLarge(ReplyBytesMax, "; what was asked for is done"), null);
+            return new ApplyOutcome(EtcdError.ReplyTooLarge(ReplyLimit, "; what was asked for is done"), null);
         }
 
         return new ApplyOutcome(error, error is null ? writer?.Finish() : null);

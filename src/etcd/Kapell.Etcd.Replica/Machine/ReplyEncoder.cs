@@ -1,7 +1,9 @@
+using Grpc.Core;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Calls;
 using Kapell.Mvcc;
+using Kapell.Mvcc.Values;
 
 namespace Kapell.Etcd.Replica.Machine;
 
@@ -58,6 +60,9 @@ internal static class ReplyEncoder
         _ => null,
     };
 
+    public static EtcdError ToError(ValueReadException fault, string outcome = "") =>
+        new(fault is DamagedValueException ? StatusCode.DataLoss : StatusCode.ResourceExhausted, $"etcdserver: {outcome}{fault.Message}");
+
     public static void RangeBody(ReplyWriter writer, MvccStore store, RangeResult result, bool keysOnly)
     {
         RangeRecords(writer, store, result, keysOnly);
@@ -72,12 +77,15 @@ internal static class ReplyEncoder
 
     /// <summary>Writes the records of a range. With keys_only, the values are skipped without being read.</summary>
     public static void RangeRecords(ReplyWriter writer, MvccStore store, RangeResult result, bool keysOnly) =>
-        RangeRecords(writer, store, result, keysOnly, 0, result.Records.Count);
+        RangeRecords(writer, store, result, keysOnly, 0, result.Records.Count, later: null, offset: 0);
 
     /// <summary>Writes the records of a range from index <paramref name="first"/> up to, but excluding, <paramref name="end"/>.</summary>
-    public static void RangeRecords(ReplyWriter writer, MvccStore store, RangeResult result, bool keysOnly, int first, int end)
+    /// <param name="later">Takes the reads that would wait for the device; null makes them now.</param>
+    /// <param name="offset">The position of the writer's first byte in the buffer that those reads will fill.</param>
+    public static void RangeRecords(
+        ReplyWriter writer, MvccStore store, RangeResult result, bool keysOnly, int first, int end, DeferredReads? later, int offset)
     {
-        for (int i = first; i < end; i++)
+        for (int i = first; i < end && !writer.IsTooLarge; i++)
         {
             RecordAddress address = result.Records[i];
             if (keysOnly)
@@ -85,9 +93,13 @@ internal static class ReplyEncoder
                 KeyValueRecord record = store.Read(address);
                 writer.Nested(2, record.BeforeValue, record.AfterValue);
             }
-            else
+            else if (later is null)
             {
                 store.CopyTo(address, writer.Room(2, store.LengthOf(address)));
+            }
+            else if (!store.TryCopyTo(address, writer.Room(2, store.LengthOf(address))))
+            {
+                store.Defer(address, later, offset + writer.Length - store.LengthOf(address));
             }
         }
     }

@@ -4,6 +4,7 @@ using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Calls;
 using Kapell.Mvcc;
+using Kapell.Mvcc.Values;
 
 namespace Kapell.Etcd.Replica.Machine;
 
@@ -16,11 +17,19 @@ internal sealed class TxnExecutor(MvccStore store)
 {
     private readonly RangeResult _range = new();
 
+    /// <summary>Why the last response lacks a value. The command itself was applied. The caller resets it.</summary>
+    public ValueReadException? ReplyFault { get; set; }
+
     public EtcdError? CheckPut(PutRequest request)
     {
         if (request.Lease != 0 && !store.Leases.Contains(request.Lease))
         {
             return EtcdError.LeaseNotFound;
+        }
+
+        if (request.IgnoreValue && store.Values is not null && store.TryGet(request.Key.Span, 0, out RecordAddress kept))
+        {
+            _ = store.ReadBytes(kept); // A damaged value must stop the member before the transaction has changed anything.
         }
 
         bool needsPrevious = request.IgnoreValue || request.IgnoreLease;
@@ -47,7 +56,7 @@ internal sealed class TxnExecutor(MvccStore store)
 
         if (request.PrevKv && had)
         {
-            writer?.Nested(2, store.ReadBytes(previous));
+            WriteRecord(writer, 2, previous);
         }
     }
 
@@ -58,7 +67,7 @@ internal sealed class TxnExecutor(MvccStore store)
         writer?.Number(2, count);
         foreach (RecordAddress address in deleted ?? [])
         {
-            writer?.Nested(3, store.ReadBytes(address));
+            WriteRecord(writer, 3, address);
         }
     }
 
@@ -213,13 +222,38 @@ internal sealed class TxnExecutor(MvccStore store)
         writer?.End(mark);
     }
 
+    private void WriteRecord(ReplyWriter? writer, int field, RecordAddress address)
+    {
+        try
+        {
+            if (writer is { IsTooLarge: false })
+            {
+                store.CopyTo(address, writer.Room(field, store.LengthOf(address)));
+            }
+        }
+        catch (ValueReadException e)
+        {
+            ReplyFault = e;
+        }
+    }
+
     private void Range(RangeRequest request, ReplyWriter? writer)
     {
-        if (writer is null || writer.IsTooLarge)
+        try
         {
-            return;
+            if (writer is { IsTooLarge: false })
+            {
+                WriteRange(request, writer);
+            }
         }
+        catch (ValueReadException e)
+        {
+            ReplyFault = e;
+        }
+    }
 
+    private void WriteRange(RangeRequest request, ReplyWriter writer)
+    {
         RevisionStatus status = store.Range(ReplyEncoder.ToQuery(request), _range);
         Check.That(status == RevisionStatus.Ok);
         int mark = writer.Begin(1);

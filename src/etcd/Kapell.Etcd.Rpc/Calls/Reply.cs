@@ -31,15 +31,24 @@ public sealed class Reply
     /// <summary>The encoded message without the prefix; valid until the reply is sent or taken.</summary>
     public ReadOnlySpan<byte> Span => Owner.Memory.Span.Slice(GrpcPayload.PrefixBytes, Length);
 
+    /// <summary>The message, for filling the gaps that its writer has left.</summary>
+    internal Span<byte> Writable => Owner.Memory.Span.Slice(GrpcPayload.PrefixBytes, Length);
+
     private MessageMemory Owner => _owner ?? throw new InvalidOperationException("the reply was already sent or taken");
 
     /// <summary>Returns a copy of the message and releases the buffer. The reply cannot be sent afterwards.</summary>
     public byte[] Take()
     {
         byte[] message = Span.ToArray();
+        Release();
+        return message;
+    }
+
+    /// <summary>Releases the buffer of a reply that is not sent.</summary>
+    internal void Release()
+    {
         Owner.GiveBack();
         _owner = null;
-        return message;
     }
 
     private void Write(SerializationContext context)

@@ -237,7 +237,7 @@ public sealed class EtcdutlCommand
 
         (uint hash, long at, long compacted) = await Task.Run(() => Read(path, reader =>
         {
-            using MvccStore store = reader.ReadStore();
+            using MvccStore store = reader.ReadStore(ScratchValues.Beside(new FileDisk(), path));
             long asked = revision.Value == 0 ? store.Revision : revision.Value;
             EtcdError? error = ReplyEncoder.ToError(store.CheckRevision(asked));
             return error is null

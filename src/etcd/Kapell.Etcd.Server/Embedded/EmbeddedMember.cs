@@ -1,6 +1,7 @@
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.Host;
 using Kapell.Etcd.Replica.Machine;
+using Kapell.Etcd.Server.Services;
 using Kapell.Mvcc;
 using Kapell.Raft;
 
@@ -11,7 +12,7 @@ internal sealed class EmbeddedMember(SharedStore shared, DiskReserve? reserve, i
 {
     /// <summary>The interval at which a leader's host must call <see cref="TickAsync"/>.</summary>
     public static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(250);
-    private const int PageSize = 1000;
+    private const int PageSize = 1000, PageBytes = 4 << 20;
     private readonly CancellationTokenSource _closed = new();
     private readonly ReaderWriterLockSlim _lifetime = new(); // held for reading while the store's native memory is in use
 
@@ -24,6 +25,12 @@ internal sealed class EmbeddedMember(SharedStore shared, DiskReserve? reserve, i
 
     /// <summary>True while the member lives on its disk reserve. Its host must then refuse the writes that can wait.</summary>
     public bool IsDiskFull => reserve?.IsFull == true;
+
+    /// <summary>Null if only the quota limits the store.</summary>
+    public MemoryGuard? Memory { get; init; }
+
+    /// <summary>False if the process cannot hold this many more bytes. Its host must then refuse the writes that can wait.</summary>
+    public bool HasMemoryFor(int bytes) => !(Memory?.RoomBefore(bytes, shared.Store.LiveBytes) < bytes);
 
     /// <summary>Returns a key's value at a revision, or its oldest value if that revision is compacted.</summary>
     /// <returns>Null if the key does not exist then, or the member has ended.</returns>
@@ -56,6 +63,7 @@ internal sealed class EmbeddedMember(SharedStore shared, DiskReserve? reserve, i
                 return false;
             }
 
+            page.LimitTo(PageBytes);
             foreach (RecordAddress address in page.Records)
             {
                 KeyValueRecord record = store.Read(address);

@@ -45,6 +45,7 @@ internal sealed class EtcdFlags
     private readonly FlagValue<long> _quota;
     private readonly FlagValue<string> _quotaPolicy;
     private readonly FlagValue<bool> _quotaFollowsMemory;
+    private readonly FlagValue<long> _valuesInMemory;
     private readonly FlagValue<IReadOnlyList<string>> _reservedPrefixes;
     private readonly FlagValue<ulong> _maxTxnOps;
     private readonly FlagValue<ulong> _maxRequestBytes;
@@ -125,6 +126,8 @@ internal sealed class EtcdFlags
             "With compact, history is compacted before it fills the quota, and a full store refuses only growth. Not a flag of etcd.");
         _quotaFollowsMemory = _flags.Bool("quota-follows-memory", true,
             "Refuse growth that the memory of the process cannot hold, also below the quota. Not a flag of etcd.");
+        _valuesInMemory = _flags.Long("values-in-memory-bytes", 0, "A larger store keeps its values in files. "
+            + "0 means an eighth of the memory, at most 256 MiB; less than 0 never. Not a flag of etcd.");
         _reservedPrefixes = _flags.List("quota-reserved-prefixes", [],
             "With --quota-policy=compact: prefixes of the keys that a full store still accepts. Not a flag of etcd.");
         _maxTxnOps = _flags.Unsigned("max-txn-ops", 128, "Maximum number of operations permitted in a transaction.");
@@ -346,6 +349,7 @@ internal sealed class EtcdFlags
             PeerAutoTls = _tls.MakesPeerCertificate,
             SelfSignedYears = _tls.SelfSignedYears(_fromFile),
             WalDirectory = _walDir.Value.Length > 0 ? _walDir.Value : null,
+            ValuesInMemoryBytes = _valuesInMemory.Value switch { 0 => null, < 0 => long.MaxValue, var bytes => bytes },
             QuotaFollowsMemory = _quotaFollowsMemory.Value,
             SegmentBytes = _segment.Value is >= 1 and <= 1024 ? _segment.Value << 20
                 : throw new FlagException($"--wal-segment-mib must be from 1 to 1024 (set to {_segment.Value})"),

@@ -103,6 +103,9 @@ internal sealed record EtcdOptions
     /// <summary>True to refuse growth that <see cref="Memory"/> cannot hold (<c>--quota-follows-memory</c>).</summary>
     internal bool QuotaFollowsMemory { get; init; }
 
+    /// <summary>The size from which on the store keeps its values in files; null for a share of <see cref="Memory"/>.</summary>
+    internal long? ValuesInMemoryBytes { get; init; }
+
     /// <summary>
     /// True if the member watches its memory. A quota of up to a sixth of the budget fits it with all copies, and a hosted cluster's is an
     /// eighth. An embedding program is left alone, because its deletions and heartbeats are puts too.

@@ -74,6 +74,7 @@ internal sealed class EtcdServer : IAsyncDisposable
         Authenticator authenticator = new(host.Client, host.Shared, options.Auth);
         builder.Services.AddSingleton(authenticator);
         builder.Services.AddSingleton(ProposerOf(options, host, authenticator, logs));
+        builder.Services.AddSingleton(new ColdReader(host.Shared, options.Memory));
         builder.Services.AddSingleton<RangeReader>();
         builder.Services.AddSingleton<KvService>();
         builder.Services.AddSingleton<WatchService>();

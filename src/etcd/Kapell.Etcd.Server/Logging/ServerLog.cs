@@ -146,6 +146,9 @@ internal static partial class ServerLog
     public static partial void InitialCheckPassed(ILogger logger, int members);
 
     [LoggerMessage(EventId = 1078, Level = LogLevel.Information,
-        Message = "asked to defragment: nothing to do, {Live} of {Held} bytes are in use and space is reclaimed automatically")]
+        Message = "asked to defragment: {Live} of {Held} bytes are in use and space is reclaimed automatically")]
     public static partial void Defragmented(ILogger logger, long live, long held);
+
+    [LoggerMessage(EventId = 1199, Level = LogLevel.Error, Message = "{Damage}")]
+    public static partial void ValueDamaged(ILogger logger, string damage);
 }

@@ -103,6 +103,10 @@ internal sealed class ServerMetrics(
             store.AllocatedBytes);
         text.Gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Total size of the underlying database logically in use in bytes.",
             store.LiveBytes);
+        text.Gauge("kapell_mvcc_value_files_bytes", "Size of the value files in use; 0 while all values are in memory.",
+            store.Values?.FileBytes ?? 0);
+        text.Gauge("kapell_mvcc_damaged_value_files", "Value files with a value that could not be read.",
+            store.Values?.Damages.Count() ?? 0);
         text.Counter("etcd_mvcc_range_total", "Total number of ranges seen by this member.", store.Counts.Ranges);
         text.Counter("etcd_mvcc_put_total", "Total number of puts seen by this member.", store.Counts.Puts);
         text.Counter("etcd_mvcc_delete_total", "Total number of deletes seen by this member.", store.Counts.Deletes);

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.Host;
+using Kapell.Mvcc.Values;
 using Kapell.Raft;
 using Kapell.Storage;
 
@@ -19,10 +20,10 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     private readonly Lock _meeting = new(); // Guards peer creation: both lanes of a member connect concurrently.
     private volatile IReadOnlySet<ulong> _removed = new HashSet<ulong>();
 
-    public PeerTransport(PeerContext context, IDisk disk, string checkpointDirectory)
+    public PeerTransport(PeerContext context, IDisk disk, string checkpointDirectory, ValueFolder values)
     {
         _context = context;
-        _snapshots = new SnapshotSender(context, disk, checkpointDirectory);
+        _snapshots = new SnapshotSender(context, disk, checkpointDirectory, values);
     }
 
     /// <summary>The IDs of removed members, whose requests are refused with that reason.</summary>

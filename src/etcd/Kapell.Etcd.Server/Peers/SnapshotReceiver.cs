@@ -4,6 +4,7 @@ using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Etcd.Replica.Times;
 using Kapell.Mvcc;
+using Kapell.Mvcc.Values;
 using Kapell.Raft;
 using Kapell.Storage;
 using Kapell.Storage.Checkpoints;
@@ -16,7 +17,7 @@ namespace Kapell.Etcd.Server.Peers;
 /// </summary>
 internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clusterId, MemberTimes times, TimeProvider time)
 {
-    private const int PieceBytes = 256 * 1024;
+    private const int PieceBytes = 256 * 1024, WriteBackBytes = 32 * PieceBytes;
     private readonly SemaphoreSlim _one = new(1);
     private long _next;
 
@@ -25,6 +26,9 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
 
     /// <summary>Tells whether a checkpoint of this many bytes fits into memory beside the current store, which then serves on.</summary>
     public Func<long, bool> HasMemoryFor { get; init; } = static _ => true;
+
+    /// <summary>Takes the values of a large checkpoint; null keeps them all in memory.</summary>
+    public ValueFolder? Values { get; init; }
 
     /// <summary>Deletes unfinished transfers of an earlier run.</summary>
     public void CleanUp()
@@ -48,19 +52,28 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
         }
 
         string path = Path.Combine(Incoming, (++_next).ToString("x16", CultureInfo.InvariantCulture));
+        MvccStore? store = null;
         try
         {
             disk.CreateDirectory(Incoming);
-            long bytes = await StoreAsync(path, body, cancellation);
-            (CheckpointHead head, MvccStore? store) = await Task.Run(() => Read(path, loads: HasMemoryFor(bytes)), cancellation);
+            long fileBytes = await StoreAsync(path, body, cancellation);
+            (CheckpointHead head, long bytes) = await Task.Run(() => Verify(path), cancellation);
+            if (bytes > Values?.MemoryBytes && disk.FreeBytes(directory) < fileBytes)
+            {
+                // Once adopted, the checkpoint is loaded at every start.
+                throw new IOException($"{directory} has no room for the {fileBytes >> 20} MiB of the snapshot's value files; free space");
+            }
+
+            store = HasMemoryFor(bytes) ? await Task.Run(() => Load(path), cancellation) : null;
             CheckpointFile.Adopt(disk, path, directory, head.Index);
             return new ReceivedCheckpoint(message with { Snapshot = CheckpointContent.MetadataOf(head) }, head, store)
             {
-                Load = () => Read(Path.Combine(directory, CheckpointFile.NameOf(head.Index)), loads: true).Store!,
+                Load = () => Load(Path.Combine(directory, CheckpointFile.NameOf(head.Index))),
             };
         }
         catch
         {
+            store?.Dispose();
             DeleteQuietly(path);
             throw;
         }
@@ -80,6 +93,10 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
         {
             file.Write(at, piece.AsSpan(0, read));
             at += read;
+            if (at % WriteBackBytes == 0)
+            {
+                file.WriteBack(at - WriteBackBytes, WriteBackBytes); // dirty pages count against a cgroup's limit
+            }
         }
 
         long flushing = time.GetTimestamp();
@@ -89,18 +106,22 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
         return at;
     }
 
-    // Reads to the end of the file, because the trailer proves that the checkpoint is complete.
-    private (CheckpointHead Head, MvccStore? Store) Read(string path, bool loads)
+    private MvccStore Load(string path)
     {
         using CheckpointReadStream reader = CheckpointFile.Open(disk, path);
-        LoadedCheckpoint? loaded = loads ? CheckpointContent.Read(reader) : null;
-        CheckpointHead head = loaded?.Head ?? CheckpointContent.Verify(reader);
+        return CheckpointContent.Read(reader, Values).Store;
+    }
+
+    // Reads to the end of the file, because the trailer proves that the checkpoint is complete.
+    private (CheckpointHead Head, long Bytes) Verify(string path)
+    {
+        using CheckpointReadStream reader = CheckpointFile.Open(disk, path);
+        (CheckpointHead head, long bytes) = CheckpointContent.Measure(reader, Values);
         if (head.ClusterId == clusterId && head.Index == reader.Tag && reader.Read(new byte[1]) == 0)
         {
-            return (head, loaded?.Store);
+            return (head, bytes);
         }
 
-        loaded?.Store.Dispose();
         throw new InvalidDataException(
             $"the checkpoint at {reader.Tag} is of cluster {head.ClusterId:x} at {head.Index}, this member of {clusterId:x}");
     }

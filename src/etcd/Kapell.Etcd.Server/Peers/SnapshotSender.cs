@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
 using System.Net;
+using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Etcd.Server.Logging;
+using Kapell.Mvcc.Values;
 using Kapell.Raft;
 using Kapell.Raft.Encoding;
 using Kapell.Storage;
@@ -9,15 +11,14 @@ using Kapell.Storage.Checkpoints;
 namespace Kapell.Etcd.Server.Peers;
 
 /// <summary>
-/// Streams the newest checkpoint file to a member that is too far behind, rate-limited. The file has its own block checksums. One transfer
+/// Streams the newest checkpoint with all its values to a member that is too far behind, rate-limited and checksummed. One transfer
 /// runs per member, and Raft is notified of success or failure.
 /// </summary>
-internal sealed class SnapshotSender(PeerContext context, IDisk disk, string directory) : IAsyncDisposable
+internal sealed class SnapshotSender(PeerContext context, IDisk disk, string directory, ValueFolder values) : IAsyncDisposable
 {
     // etcd has no rate limit, but a transfer at full speed slows the leader's disk and network for all clients.
     // etcd: server/etcdserver/api/rafthttp/snapshot_sender.go
     private const long BytesPerSecond = 256L << 20;
-    private const int PieceBytes = 256 * 1024;
     private static readonly TimeSpan Timeout = TimeSpan.FromHours(1);
 
     private readonly ConcurrentDictionary<MemberId, Task> _running = new();
@@ -51,18 +52,18 @@ internal sealed class SnapshotSender(PeerContext context, IDisk disk, string dir
         try
         {
             string path = CheckpointFile.NewestPath(disk, directory) ?? throw new IOException("there is no checkpoint to send");
-            using IDiskFile file = disk.Open(path, DiskOpen.Read);
             string url = urls.Count > 0 ? urls[0] : throw new IOException("no peer address is known");
             using HttpRequestMessage request = context.Request(HttpMethod.Post, url, PeerProtocol.SnapshotPath, message.To);
             request.Headers.Add("X-Kapell-Message", Convert.ToBase64String(RaftCodec.Encode(message)));
-            request.Content = new FileContent(file, context.Time, _stopping.Token);
+            FileContent content = new(CheckpointContent.Export(disk, path, values), context.Time, _stopping.Token);
+            request.Content = content;
             using CancellationTokenSource timeout = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token);
             timeout.CancelAfter(Timeout);
             using HttpResponseMessage response = await context.Client.SendAsync(request, timeout.Token);
             whole = response.StatusCode == HttpStatusCode.NoContent;
             if (whole)
             {
-                ServerLog.SnapshotSent(context.Logger, message.To, file.Length);
+                ServerLog.SnapshotSent(context.Logger, message.To, content.Sent);
             }
             else
             {
@@ -71,7 +72,7 @@ internal sealed class SnapshotSender(PeerContext context, IDisk disk, string dir
         }
         catch (Exception e) when (e is IOException or HttpRequestException or OperationCanceledException)
         {
-            ServerLog.SnapshotRefused(context.Logger, message.To, e.Message);
+            ServerLog.SnapshotRefused(context.Logger, message.To, e.GetBaseException().Message);
         }
         finally
         {
@@ -80,19 +81,19 @@ internal sealed class SnapshotSender(PeerContext context, IDisk disk, string dir
         }
     }
 
-    private sealed class FileContent(IDiskFile file, TimeProvider time, CancellationToken stopping) : HttpContent
+    private sealed class FileContent(IEnumerable<ReadOnlyMemory<byte>> pieces, TimeProvider time, CancellationToken stopping) : HttpContent
     {
+        public long Sent { get; private set; }
+
         protected override async Task SerializeToStreamAsync(Stream stream, TransportContext? transport)
         {
-            byte[] piece = new byte[PieceBytes];
             long begun = time.GetTimestamp();
-            long sent = 0;
-            while (sent < file.Length)
+            Sent = 0;
+            foreach (ReadOnlyMemory<byte> piece in pieces)
             {
-                int read = file.Read(sent, piece);
-                await stream.WriteAsync(piece.AsMemory(0, read), stopping);
-                sent += read;
-                TimeSpan due = TimeSpan.FromSeconds((double)sent / BytesPerSecond);
+                await stream.WriteAsync(piece, stopping);
+                Sent += piece.Length;
+                TimeSpan due = TimeSpan.FromSeconds((double)Sent / BytesPerSecond);
                 TimeSpan early = due - time.GetElapsedTime(begun);
                 if (early > TimeSpan.FromMilliseconds(5))
                 {
@@ -103,8 +104,8 @@ internal sealed class SnapshotSender(PeerContext context, IDisk disk, string dir
 
         protected override bool TryComputeLength(out long length)
         {
-            length = file.Length;
-            return true;
+            length = 0;
+            return false;
         }
     }
 }

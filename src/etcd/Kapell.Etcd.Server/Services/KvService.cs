@@ -13,7 +13,8 @@ namespace Kapell.Etcd.Server.Services;
 /// <summary>The KV gRPC service: validates a request, then reads locally or proposes it to Raft.</summary>
 /// <remarks>etcd: server/etcdserver/api/v3rpc/key.go, server/etcdserver/v3_server.go</remarks>
 internal sealed class KvService(
-    ReplicaClient replica, SharedStore shared, EtcdLimits limits, RangeReader ranges, Proposer proposer, Authenticator authenticator)
+    ReplicaClient replica, SharedStore shared, EtcdLimits limits, RangeReader ranges, ColdReader cold, Proposer proposer,
+    Authenticator authenticator)
 {
     private static readonly TimeSpan CompactionLook = TimeSpan.FromMilliseconds(2);
 
@@ -58,7 +59,15 @@ internal sealed class KvService(
     public Task<Reply> Put(PutRequest request, ServerCallContext context)
     {
         EtcdError.ThrowIfAny(RequestChecks.Put(request));
-        return proposer.ProposeAsync(CommandKind.Put, request, request.CalculateSize(), context);
+        return request.IgnoreValue && shared.Store.Values is not null ? PrepareAndProposeAsync() : ProposeAsync();
+
+        Task<Reply> ProposeAsync() => proposer.ProposeAsync(CommandKind.Put, request, request.CalculateSize(), context);
+
+        async Task<Reply> PrepareAndProposeAsync()
+        {
+            await PrepareAsync(new RequestOp { RequestPut = request }, context);
+            return await ProposeAsync();
+        }
     }
 
     public Task<Reply> DeleteRange(DeleteRangeRequest request, ServerCallContext context)
@@ -76,6 +85,11 @@ internal sealed class KvService(
         }
 
         EtcdError.ThrowIfAny(RequestChecks.Txn(request, limits.TxnOperationsMax));
+        if (shared.Store.Values is not null && ColdReader.DependsOnValues(request))
+        {
+            await PrepareAsync(new RequestOp { RequestTxn = request }, context);
+        }
+
         if (!RequestChecks.IsReadOnly(request))
         {
             return await proposer.ProposeAsync(CommandKind.Txn, request, GrowthOf(request), context);
@@ -93,7 +107,7 @@ internal sealed class KvService(
         Caller caller = await authenticator.IdentifyAsync(context);
         bool hasRanges = request.Success.Any(static o => o.RequestRange is { RangeEnd.IsEmpty: false });
         int bytesMax = (hasRanges ? ReplyBytesOf(context) : null) ?? Applier.ReplyBytesMax;
-        return shared.Reading(() => ReadOnlyTxn(request, caller, bytesMax));
+        return shared.Reading(() => ReadOnlyTxn(request, caller, Math.Min(bytesMax, shared.Replica.Applier.ReplyLimit)));
     }
 
     public async Task<Reply> Compact(CompactionRequest request, ServerCallContext context)
@@ -126,6 +140,9 @@ internal sealed class KvService(
             ? Math.Min(bytes, Applier.ReplyBytesMax)
             : null;
 
+    private async Task PrepareAsync(RequestOp write, ServerCallContext context) =>
+        await cold.PrepareAsync(write, await authenticator.IdentifyAsync(context), context.CancellationToken);
+
     private Reply ReadOnlyTxn(TxnRequest request, in Caller caller, int bytesMax)
     {
         EtcdError.ThrowIfAny(shared.Replica.Applier.Gate.Judge(request, caller));
@@ -135,6 +152,12 @@ internal sealed class KvService(
         ReplyWriter writer = new(bytesMax: bytesMax);
         shared.Header.Write(writer, shared.Store.Revision);
         executor.Run(plan, writer);
+        if (executor.ReplyFault is { } fault)
+        {
+            writer.Release();
+            throw ReplyEncoder.ToError(fault).ToException();
+        }
+
         if (writer.IsTooLarge)
         {
             writer.Release();

@@ -23,6 +23,9 @@ internal sealed class MaintenanceService(
     Authenticator authenticator, ComparisonState comparison, ILoggerFactory logs)
     : Maintenance.MaintenanceBase
 {
+    /// <summary>Begins those of a status's errors that name a damaged value.</summary>
+    internal const string DamagePrefix = "damaged value: ";
+
     private const int PieceBytes = 32 * 1024;
 
     // 3.6 is the only downgrade target that etcd 3.7 accepts, so the error for it explains how to move to etcd 3.6.
@@ -87,6 +90,8 @@ internal sealed class MaintenanceService(
         // Matches Go's text format of an AlarmMember message.
         response.Errors.AddRange(replica.Applier.Alarms.Select(static a =>
             $"memberID:{a.Member} alarm:{a.Alarm.ToString().ToUpperInvariant()} "));
+        response.Errors.AddRange(shared.Store.Values?.Damages.Take(3).Select(static damage => DamagePrefix + damage) ?? []);
+
         // On the member that found the corruption, also report where the members diverge.
         if (replica.Applier.HasAlarm(AlarmType.Corrupt))
         {
@@ -96,12 +101,13 @@ internal sealed class MaintenanceService(
         return response;
     }
 
-    /// <summary>Only logs the store's size: Kapell reclaims memory continuously and needs no defragmentation.</summary>
+    /// <summary>Tightens the value files in the background. Memory is reclaimed continuously, and needs no defragmentation.</summary>
     public override async Task<DefragmentResponse> Defragment(DefragmentRequest request, ServerCallContext context)
     {
         await authenticator.RequireAdministratorAsync(context);
         long began = shared.Time.GetTimestamp();
         (long live, long held) = shared.Reading(() => (shared.Store.LiveBytes, shared.Store.AllocatedBytes));
+        shared.Store.Values?.IsDefragmenting = true;
         ServerLog.Defragmented(_logger, live, held);
         times.Defragmentations.Observe(shared.Time.GetElapsedTime(began).TotalSeconds);
         return new DefragmentResponse();

@@ -53,7 +53,7 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
             RequireMemory(request, growth);
         }
 
-        if (growth > 0 && reserve?.IsFull == true && AddsKeys(request))
+        if (growth > 0 && reserve is not null && ((reserve.IsFull && AddsKeys(request)) || !HasRoomForValues(reserve, growth)))
         {
             // The trailer tells Kapell's client that nothing was proposed, and that another member may have room.
             throw new RpcException(EtcdError.NoSpace.ToException().Status, new Metadata { { "kapell-disk-full", "true" } });
@@ -99,6 +99,13 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
         }),
         _ => false,
     };
+
+    /// <summary>
+    /// With value files, updates fill the disk too. They must leave room for the log and the checkpoint that free it, and large ones also
+    /// for small ones.
+    /// </summary>
+    private bool HasRoomForValues(DiskReserve disk, int bytes) => shared.Store.Values is null
+        || disk.TryAdmit(2L * bytes, shared.Store.BytesWithoutFiles + (disk.StepBytes * (bytes > SmallWriteBytes ? 3 : 1)));
 
     /// <summary>With etcd's quota policy every put needs memory, because only clients compact the history.</summary>
     private void RequireMemory(IMessage request, int bytes)

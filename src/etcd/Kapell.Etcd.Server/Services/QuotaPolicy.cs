@@ -166,7 +166,7 @@ internal sealed class QuotaPolicy(long quota, IReadOnlyList<ByteString> reserved
         }
 
         bool exists = store.TryGet(put.Key.Span, 0, out RecordAddress before);
-        long growth = exists ? put.Value.Length - store.Read(before).Value.Length : put.Key.Length + put.Value.Length + KeyOverheadBytes;
+        long growth = exists ? put.Value.Length - store.Read(before).ValueLength : put.Key.Length + put.Value.Length + KeyOverheadBytes;
         return cost with
         {
             Growth = cost.Growth + Math.Max(0, growth),

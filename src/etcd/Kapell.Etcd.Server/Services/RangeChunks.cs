@@ -6,6 +6,7 @@ using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Calls;
 using Kapell.Mvcc;
 using Kapell.Mvcc.Auth;
+using Kapell.Mvcc.Values;
 
 namespace Kapell.Etcd.Server.Services;
 
@@ -52,7 +53,20 @@ internal sealed class RangeChunks(SharedStore shared, RangeRequest request, Call
                 _revision = _revision <= 0 ? _header : _revision;
             }
 
+            if (_whole && !request.KeysOnly)
+            {
+                shared.Store.RequireRoomFor(_result.Records);
+            }
+            else if (!request.KeysOnly && shared.Store.Values is not null)
+            {
+                _result.LimitTo(2L * targetBytes);
+            }
+
             return Write(keys);
+        }
+        catch (ValueReadException e)
+        {
+            throw ReplyEncoder.ToError(e).ToException();
         }
         finally
         {

@@ -7,6 +7,7 @@ using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Calls;
 using Kapell.Mvcc;
 using Kapell.Mvcc.Auth;
+using Kapell.Mvcc.Values;
 using Kapell.Transport.Http2;
 
 namespace Kapell.Etcd.Server.Services;
@@ -14,11 +15,11 @@ namespace Kapell.Etcd.Server.Services;
 /// <summary>
 /// Serves Range requests. A short range is read and encoded under one read lock; a long one in chunks, at the revision of its start.
 /// </summary>
-internal sealed class RangeReader(SharedStore shared, MemberTimes times)
+internal sealed class RangeReader(SharedStore shared, MemberTimes times, ColdReader cold)
 {
     // Limits for the work done under one read lock, which blocks writes.
     private const int KeysAtOnce = 2048;
-    private const int BytesAtOnce = 16 << 20;
+    private const int BytesAtOnce = 16 << 20, BytesFromFilesAtOnce = 2 << 20;
     private const int RecordsPerLook = 16;
     private static readonly TimeSpan PieceTime = TimeSpan.FromMilliseconds(0.5);
 
@@ -33,21 +34,38 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
     private readonly SemaphoreSlim _longRange = new(1);
 
     /// <param name="bytesMax">Shortens the page to about this size; null for no such limit.</param>
-    public ValueTask<Reply> ReadAsync(RangeRequest request, Caller caller, int? bytesMax, CancellationToken cancellation) =>
-        Read(request, caller, bytesMax, mayPin: false) is { } reply ? new ValueTask<Reply>(reply)
-            : new ValueTask<Reply>(WaitAndReadAsync(request, caller, bytesMax, cancellation));
+    public async ValueTask<Reply> ReadAsync(RangeRequest request, Caller caller, int? bytesMax, CancellationToken cancellation)
+    {
+        using Gaps? gaps = shared.Store.Values is null || request.KeysOnly ? null : new Gaps(cold);
+        try
+        {
+            Reply reply = Read(request, caller, bytesMax, gaps, mayPin: false)
+                ?? await WaitAndReadAsync(request, caller, bytesMax, gaps, cancellation);
+            if (gaps is { Reads.Count: > 0 })
+            {
+                await cold.FillAsync(reply, gaps.Reads, cancellation);
+            }
+
+            return reply;
+        }
+        catch (ValueReadException e)
+        {
+            throw ReplyEncoder.ToError(e).ToException();
+        }
+    }
 
     /// <summary>
     /// Runs long ranges one at a time while a compaction is pending, each followed by an equally long pause. They block compaction and
     /// could otherwise starve it.
     /// </summary>
-    private async Task<Reply> WaitAndReadAsync(RangeRequest request, Caller caller, int? bytesMax, CancellationToken cancellation)
+    private async Task<Reply> WaitAndReadAsync(
+        RangeRequest request, Caller caller, int? bytesMax, Gaps? gaps, CancellationToken cancellation)
     {
         await _longRange.WaitAsync(cancellation);
         long began = shared.Time.GetTimestamp();
         try
         {
-            return Read(request, caller, bytesMax, mayPin: true)!;
+            return Read(request, caller, bytesMax, gaps, mayPin: true)!;
         }
         finally
         {
@@ -62,14 +80,14 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
     }
 
     /// <summary>Reads and times a range. Returns null if it is long and must wait because a compaction is pending.</summary>
-    private Reply? Read(RangeRequest request, in Caller caller, int? bytesMax, bool mayPin)
+    private Reply? Read(RangeRequest request, in Caller caller, int? bytesMax, Gaps? gaps, bool mayPin)
     {
         long began = shared.Time.GetTimestamp();
         bool ended = true;
         Reply? reply = null;
         try
         {
-            reply = ReadRange(request, caller, bytesMax, mayPin);
+            reply = ReadRange(request, caller, bytesMax, gaps, mayPin);
 
             // A deferred range is timed when it is retried.
             ended = reply is not null;
@@ -84,7 +102,7 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
         }
     }
 
-    private Reply? ReadRange(RangeRequest request, in Caller caller, int? bytesMax, bool mayPin)
+    private Reply? ReadRange(RangeRequest request, in Caller caller, int? bytesMax, Gaps? gaps, bool mayPin)
     {
         RangeResult result = new();
         MvccStore store;
@@ -99,7 +117,7 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
                 result.LimitTo(limit);
             }
 
-            if (result.IsWhole && WriteAtOnce(store, request, result) is { } whole)
+            if (result.IsWhole && WriteAtOnce(store, request, result, gaps?.Reads) is { } whole)
             {
                 return whole;
             }
@@ -118,7 +136,7 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
 
         try
         {
-            return ReadOn(store, request, result, bytesMax);
+            return ReadOn(store, request, result, bytesMax, gaps);
         }
         finally
         {
@@ -127,20 +145,23 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
     }
 
     /// <summary>Encodes the whole response under the current read lock; null if it is too large for that.</summary>
-    private Reply? WriteAtOnce(MvccStore store, RangeRequest request, RangeResult result)
+    private Reply? WriteAtOnce(MvccStore store, RangeRequest request, RangeResult result, DeferredReads? later)
     {
+        int bytesMax = later is null ? BytesAtOnce : BytesFromFilesAtOnce;
         int estimate = EstimateBytes(store, request, result);
-        if (estimate > BytesAtOnce)
+        if (estimate > bytesMax)
         {
             return null;
         }
 
-        ReplyWriter writer = new(estimate, BytesAtOnce);
+        ReplyWriter writer = new(estimate, bytesMax);
         shared.Header.Write(writer, result.StoreRevision);
-        ReplyEncoder.RangeBody(writer, store, result, request.KeysOnly);
+        ReplyEncoder.RangeRecords(writer, store, result, request.KeysOnly, 0, result.Records.Count, later, offset: 0);
+        ReplyEncoder.RangeEnd(writer, result);
         if (writer.IsTooLarge)
         {
             writer.Release();
+            later?.Clear();
             return null;
         }
 
@@ -148,7 +169,7 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
     }
 
     /// <summary>Reads and encodes the rest of a long range in chunks, so that writes can run in between.</summary>
-    private Reply ReadOn(MvccStore store, RangeRequest request, RangeResult result, int? bytesMax)
+    private Reply ReadOn(MvccStore store, RangeRequest request, RangeResult result, int? bytesMax, Gaps? gaps)
     {
         while (!result.IsWhole)
         {
@@ -172,6 +193,7 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
                 $"grpc: trying to send message larger than max ({size} vs. {Array.MaxLength})"));
         }
 
+        gaps?.Reserve(size);
         NativeBlock block = new(GrpcPayload.PrefixBytes + (int)size);
         ReplyWriter piece = new(MovedBytes);
         int length = 0;
@@ -181,7 +203,7 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
             shared.Header.Write(piece, result.StoreRevision);
             InPieces(result, i =>
             {
-                ReplyEncoder.RangeRecords(piece, store, result, request.KeysOnly, i, i + 1);
+                ReplyEncoder.RangeRecords(piece, store, result, request.KeysOnly, i, i + 1, gaps?.Reads, length);
                 if (piece.Length >= MovedBytes)
                 {
                     Move();
@@ -233,5 +255,25 @@ internal sealed class RangeReader(SharedStore shared, MemberTimes times)
 
         long first = request.KeysOnly ? EstimateMin : store.LengthOf(result.Records[0]) + PairOverhead;
         return (int)Math.Min(EstimateMin + (first * result.Records.Count), int.MaxValue);
+    }
+
+    /// <summary>The values that a response still lacks, and the memory that is reserved for them.</summary>
+    private sealed class Gaps(ColdReader cold) : IDisposable
+    {
+        private long _reservedBytes;
+
+        public DeferredReads Reads { get; } = new();
+
+        public void Reserve(long bytes)
+        {
+            cold.Reserve(bytes);
+            _reservedBytes = bytes;
+        }
+
+        public void Dispose()
+        {
+            Reads.Dispose();
+            cold.Unreserve(_reservedBytes);
+        }
     }
 }

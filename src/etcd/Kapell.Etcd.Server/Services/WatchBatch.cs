@@ -18,7 +18,8 @@ internal static class WatchBatch
     {
         ReplyWriter? writer = null;
         long lastRevision = 0;
-        int revisions = 0;
+        int revisions = 0, repliesBefore = replies.Count;
+        long bytes = 0;
         while (watcher.Peek(store) is { } position)
         {
             if (!store.ReadChange(position, out long revision, out RecordAddress address))
@@ -39,7 +40,7 @@ internal static class WatchBatch
 
             if (revision != lastRevision)
             {
-                if (++revisions > RevisionsMax || writer?.Length > BytesMax)
+                if (++revisions > RevisionsMax || bytes > BytesMax)
                 {
                     break;
                 }
@@ -48,6 +49,15 @@ internal static class WatchBatch
             }
 
             RecordAddress? previous = watcher.PreviousValues ? Previous(store, address, revision) : null;
+            bytes += SizeOf(store, address, previous);
+            if (watcher.PreviousValues && bytes > store.Values?.Folder.RequestBytesMax)
+            {
+                // The previous values of one deleted range can be many times the memory.
+                replies.RemoveRange(repliesBefore, replies.Count - repliesBefore);
+                watcher.ResumesAt = revision + 1;
+                return false;
+            }
+
             if (writer is not null && watcher.Fragments && writer.Length + SizeOf(store, address, previous) > fragmentBytes)
             {
                 writer.Flag(7, true);

@@ -187,7 +187,7 @@ internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action
                 }
                 else
                 {
-                    replies.Add(CompactedReply(store, header, watcher.Id));
+                    replies.Add(CompactedReply(store, header, watcher));
                     compacted.Add(watcher.Id);
                 }
             }
@@ -234,11 +234,11 @@ internal sealed class WatchSession(int fragmentBytes, WatchCounts counts, Action
         }
     }
 
-    private static Reply CompactedReply(MvccStore store, ReplyHeader header, long id)
+    private static Reply CompactedReply(MvccStore store, ReplyHeader header, Watcher watcher)
     {
-        ReplyWriter writer = WatchBatch.Begin(header, store.Revision, id);
+        ReplyWriter writer = WatchBatch.Begin(header, store.Revision, watcher.Id);
         writer.Flag(4, true);
-        writer.Number(5, store.CompactRevision);
+        writer.Number(5, Math.Max(store.CompactRevision, watcher.ResumesAt));
         return writer.Finish();
     }
 

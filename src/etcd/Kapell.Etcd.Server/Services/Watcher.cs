@@ -69,6 +69,9 @@ internal sealed class Watcher : IWatchTarget
 
     public long Next { get; private set; }
 
+    /// <summary>The revision after one that was too large to send. The client is told that the history begins there.</summary>
+    public long ResumesAt { get; set; }
+
     public bool HasWork => Registered && (Lags || _pending is not null);
 
     /// <summary>Sets the start position at registration. Call under the session's lock.</summary>

@@ -49,7 +49,7 @@ internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore sto
     /// <summary>Waits until the mirror and its listeners have seen every object that is in the store now.</summary>
     public async Task CatchUpAsync(CancellationToken cancellation)
     {
-        while (!Has((await store.ListAsync(resource, "", cancellation)).Items.Where(IsWanted)))
+        while (!Has((await store.ListAsync(resource, "", IsWanted, cancellation)).Items.Where(IsWanted)))
         {
             await time.DelayAsync(CatchUpPause, cancellation);
         }
@@ -63,7 +63,7 @@ internal sealed class ObjectMirror(ResourceDefinition resource, IObjectStore sto
             cancellation.ThrowIfCancellationRequested();
             try
             {
-                ObjectList list = await store.ListAsync(resource, only?.Namespace ?? "", cancellation);
+                ObjectList list = await store.ListAsync(resource, only?.Namespace ?? "", IsWanted, cancellation);
                 Replace([.. list.Items.Where(IsWanted)]);
                 _synced.TrySetResult();
                 (_isBehind, _steps) = (false, _steps + 1);

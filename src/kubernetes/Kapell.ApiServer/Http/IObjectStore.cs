@@ -42,6 +42,10 @@ public interface IObjectStore
     /// <summary>Lists the objects of one namespace consistently; "" lists all namespaces.</summary>
     Task<ObjectList> ListAsync(ResourceDefinition resource, string ns, CancellationToken cancel);
 
+    /// <summary>A list that may lack the objects whose metadata <paramref name="mayNeed"/> declines, so that they are not loaded.</summary>
+    internal Task<ObjectList> ListAsync(ResourceDefinition resource, string ns, Func<KubeObject, bool> mayNeed, CancellationToken cancel) =>
+        ListAsync(resource, ns, cancel);
+
     /// <summary>Creates an object under the name and namespace in its metadata. Sets uid and creationTimestamp if absent.</summary>
     Task<KubeObject> CreateAsync(ResourceDefinition resource, JsonObject obj, CancellationToken cancel);
 

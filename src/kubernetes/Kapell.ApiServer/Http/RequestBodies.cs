@@ -6,6 +6,7 @@ using Kapell.Machinery;
 using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Protobuf;
 using Kapell.Machinery.Schemas;
+using Kapell.Storage.Memory;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 
@@ -17,6 +18,8 @@ internal static class RequestBodies
     /// <summary>The size limit of a request body: 3 MiB, as upstream's MaxRequestBodyBytes.</summary>
     public const int BytesMax = 3 * 1024 * 1024;
 
+    public static BodyBudget Budget { get; } = new(MemoryBudget.OfProcess.Share(32));
+
     /// <exception cref="StatusException">413: the body exceeds <see cref="BytesMax"/>. 400: the client broke it off.</exception>
     public static async Task<byte[]> ReadAsync(HttpRequest request, CancellationToken cancellation)
     {
@@ -26,6 +29,7 @@ internal static class RequestBodies
         }
 
         (long? length, Stream stream) = (request.ContentLength, request.Body);
+        Budget.Charge(request.HttpContext, (int)(length ?? 0));
         byte[] body = length is null && !IsSent(request) ? [] : GC.AllocateUninitializedArray<byte>((int)(length ?? 4096));
         try
         {
@@ -35,6 +39,7 @@ internal static class RequestBodies
             while (filled == body.Length && await stream.ReadAsync(next, cancellation) > 0)
             {
                 Array.Resize(ref body, filled < BytesMax ? Math.Clamp(2 * filled, 4096, BytesMax) : throw TooLarge());
+                Budget.Charge(request.HttpContext, body.Length);
                 body[filled++] = next[0];
                 filled += await stream.ReadAtLeastAsync(body.AsMemory(filled), body.Length - filled, throwOnEndOfStream: false,
                     cancellation);

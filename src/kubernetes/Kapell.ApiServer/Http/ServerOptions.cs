@@ -79,6 +79,9 @@ public sealed record ServerOptions
 
     internal EmbeddingHooks? Hooks { get; init; }
 
+    /// <summary>Replaces the share of the memory in which the watch cache holds Secrets and ConfigMaps whole.</summary>
+    internal long? WholeBytesMax { get; init; }
+
     /// <summary>The range of service cluster IPs: one CIDR, or two separated by a comma for dual-stack.</summary>
     public string ServiceClusterIpRange { get; init; } = "10.0.0.0/24";
 

@@ -97,6 +97,7 @@ internal sealed class ApiPipeline(
         }
         finally
         {
+            RequestBodies.Budget.Release(context);
             metrics.Done(measured, context.Response.StatusCode, time.GetElapsedTime(began));
             await WriteAsync(context, "ResponseComplete");
             if (parts.Traces is not null)

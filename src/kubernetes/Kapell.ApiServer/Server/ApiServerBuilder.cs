@@ -68,7 +68,11 @@ internal static class ApiServerBuilder
         EtcdStorage storage = Open(etcd);
         storage.Renewals = options.CoalescesLeaderRenewals ? new LeaderRenewals(storage, options.AdvertiseAddress, time) : null;
         StoreMirror mirror = new(storage, resources, time, log);
-        Compactor compactor = new(etcd, options.EtcdCompactionInterval, time, log);
+        mirror.WholeBytesMax = options.WholeBytesMax ?? mirror.WholeBytesMax;
+        Compactor compactor = new(etcd, options.EtcdCompactionInterval, time, log)
+        {
+            LastChange = options.CoalescesLeaderRenewals ? () => mirror.LastChange : null,
+        };
         Prng random = new(seed);
         CatalogueSource? catalogue = null;
         IEnumerable<KubeObject> Cached(string plural, string space = "") =>

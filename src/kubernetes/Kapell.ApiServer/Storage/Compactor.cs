@@ -13,11 +13,14 @@ namespace Kapell.ApiServer.Storage;
 /// <remarks>Kubernetes: apiserver/pkg/storage/etcd3/compact.go</remarks>
 internal sealed class Compactor(IEtcdClient etcd, TimeSpan interval, TimeProvider time, ILogger log)
 {
-    private const int MarksPerInterval = 4;
+    private const int MarksPerInterval = 4, HeartbeatsPerMark = 100;
     private static readonly byte[] Key = Encoding.ASCII.GetBytes("compact_rev_key");
     private readonly Queue<long> _marks = new(); // one revision for each quarter of the last interval
-    private long _version, _lastMark;
+    private long _version, _lastMark, _compacted;
     private int _idleMarks; // consecutive marks with no other write between them
+
+    /// <summary>Returns the revision of the last write that was no heartbeat. Null compacts heartbeats as soon as other writes.</summary>
+    public Func<long>? LastChange { get; init; }
 
     public async Task RunAsync(CancellationToken stopping)
     {
@@ -47,6 +50,12 @@ internal sealed class Compactor(IEtcdClient etcd, TimeSpan interval, TimeProvide
             return;
         }
 
+        bool isQuiet = _compacted > 0 && LastChange?.Invoke() <= _compacted;
+        if (isQuiet && (await etcd.RangeAsync(new EtcdRange(Key), cancellation)).Revision - _lastMark is >= 0 and < HeartbeatsPerMark)
+        {
+            return;
+        }
+
         long outdated = _marks.Count == MarksPerInterval ? _marks.Dequeue() : 0;
         byte[] value = Encoding.ASCII.GetBytes(outdated.ToString(CultureInfo.InvariantCulture));
         EtcdTxn mark = new([new EtcdCompare(EtcdCompareTarget.Version, Key, _version)], [new EtcdPut(Key, value)],
@@ -68,6 +77,7 @@ internal sealed class Compactor(IEtcdClient etcd, TimeSpan interval, TimeProvide
         if (result.Succeeded && outdated > 0)
         {
             await CompactAsync(outdated, cancellation);
+            _compacted = outdated;
         }
 
         (_idleMarks, _lastMark) = (result.Succeeded && result.Revision == _lastMark + 1 ? _idleMarks + 1 : 0, result.Revision);

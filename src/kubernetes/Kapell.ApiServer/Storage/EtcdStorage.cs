@@ -64,6 +64,23 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         return result.Entries.Count == 0 ? null : await ConvertedAsync(definition, Read(definition, key, result.Entries[0]), cancellation);
     }
 
+    /// <summary>Reads an object of this store as it was at a revision (0: now); null if it did not exist.</summary>
+    /// <exception cref="StatusException">410: the revision was compacted.</exception>
+    public async Task<StoredObject?> GetAtAsync(string storageKey, string key, long revision, CancellationToken cancellation)
+    {
+        try
+        {
+            EtcdRange range = new(Bytes($"{_prefix}{storageKey}/{key}")) { Revision = revision };
+            EtcdRangeResult result = await etcd.RangeAsync(range, cancellation);
+            await PrepareAsync(result.Entries, isPatient: false, cancellation);
+            return result.Entries is [var entry] ? Open(storageKey, key, entry) : null;
+        }
+        catch (EtcdException e)
+        {
+            throw Translate(e);
+        }
+    }
+
     /// <summary>Reads a cluster-wide object of a built-in resource, and the revision that created it; null if it does not exist.</summary>
     public async Task<(StoredObject Object, long Created)?> GetWithCreationAsync(ResourceDefinition definition, string name,
         CancellationToken cancellation)

@@ -15,10 +15,20 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
     public async Task<KubeObject?> GetAsync(ResourceDefinition resource, ObjectKey key, CancellationToken cancellation) =>
         (await storage.GetAsync(resource, key.Namespace, key.Name, cancellation))?.ViewFor(resource).ToKubeObject();
 
-    public async Task<ObjectList> ListAsync(ResourceDefinition resource, string ns, CancellationToken cancellation)
+    public Task<ObjectList> ListAsync(ResourceDefinition resource, string ns, CancellationToken cancellation) =>
+        ListAsync(resource, ns, static _ => true, cancellation);
+
+    public async Task<ObjectList> ListAsync(
+        ResourceDefinition resource, string ns, Func<KubeObject, bool> mayNeed, CancellationToken cancellation)
     {
         (IReadOnlyList<StoredObject> items, long revision) = await ListStoredAsync(resource, ns, cancellation);
-        return new ObjectList([.. items.Select(i => i.ViewFor(resource).ToKubeObject())], revision.ToString());
+        List<KubeObject> objects = new(items.Count);
+        foreach (StoredObject item in items.Where(i => i.Cold is null || mayNeed(KubeObject.Sharing(i.Outline, i.Namespace, i.Name))))
+        {
+            objects.Add((await item.LoadAsync(cancellation)).ViewFor(resource).ToKubeObject());
+        }
+
+        return new ObjectList(objects, revision.ToString());
     }
 
     /// <summary>A consistent list: from the watch cache if it catches up in time, otherwise from etcd.</summary>
@@ -146,7 +156,7 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
             {
                 if (selection.Matches(e.Object))
                 {
-                    StoredObject view = e.Object.ViewFor(resource);
+                    StoredObject view = (await e.Object.LoadAsync(cancellation)).ViewFor(resource);
                     yield return new ObjectEvent(e.Type, view.ToKubeObject(), view.Revision.ToString());
                 }
             }

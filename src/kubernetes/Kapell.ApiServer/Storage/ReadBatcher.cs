@@ -53,6 +53,10 @@ internal sealed class ReadBatcher(IEtcdClient etcd, TimeProvider time)
             {
                 return await etcd.RangeAsync(range, cancellation); // older releases of etcd refuse any transaction beyond their quota
             }
+            catch (EtcdException e) when (e.IsOfDamagedValue || e.Kind == EtcdErrorKind.TooManyRequests)
+            {
+                return await etcd.RangeAsync(range, cancellation); // another reader's value may be the damaged or large one
+            }
             catch (EtcdException e) when (e.Message.Contains("too many operations", StringComparison.Ordinal))
             {
                 lock (_gate)

@@ -10,7 +10,7 @@ namespace Kapell.ApiServer.Storage;
 internal sealed record CacheEvent(ObjectEventType Type, StoredObject Object, StoredObject? Previous, long Revision)
 {
     /// <summary>The memory that the event is charged. A deletion alone keeps both of its objects alive.</summary>
-    public int Bytes => Object.Packed.OwnBytes + (Type == ObjectEventType.Deleted ? Previous!.Packed.OwnBytes : 0);
+    public int Bytes => Object.Outline.OwnBytes + (Type == ObjectEventType.Deleted ? Previous!.Outline.OwnBytes : 0);
 }
 
 /// <summary>All objects of one storage prefix at one revision.</summary>
@@ -73,11 +73,12 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         }
     }
 
+    /// <summary>Returns a whole object; null if only the store can tell.</summary>
     public StoredObject? Get(string key)
     {
         lock (_lock)
         {
-            return _items.Find(key);
+            return _items.Find(key) is { Cold: null } whole ? whole : null;
         }
     }
 
@@ -227,23 +228,31 @@ internal sealed class ResourceCache(TimeProvider time, long since)
         }
     }
 
-    internal void Put(StoredObject stored)
+    /// <returns>The replaced object.</returns>
+    internal StoredObject? Put(StoredObject stored)
     {
         lock (_lock)
         {
             StoredObject? previous = _items.Put(stored);
+            previous?.Cold?.Replaced(stored.Revision);
             Append(new CacheEvent(previous is null ? ObjectEventType.Added : ObjectEventType.Modified, stored, previous, stored.Revision));
+            return previous;
         }
     }
 
-    internal void Delete(string key, long revision)
+    /// <returns>The deleted object.</returns>
+    internal StoredObject? Delete(string key, long revision)
     {
         lock (_lock)
         {
-            if (_items.Remove(key) is { } previous)
+            StoredObject? previous = _items.Remove(key);
+            if (previous is not null)
             {
+                previous.Cold?.Replaced(revision);
                 Append(new CacheEvent(ObjectEventType.Deleted, previous.At(revision).Pack(), previous, revision));
             }
+
+            return previous;
         }
     }
 

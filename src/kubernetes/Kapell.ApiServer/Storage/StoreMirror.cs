@@ -43,6 +43,7 @@ internal sealed class StoreMirror
     private readonly Lock _lock = new();
     private TaskCompletionSource _progress = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _revision;
+    private long _evictableBytes; // of the cached objects of the resources that ColdBody is for
     private long _lostRevision; // the highest revision that this server had seen or written before the store went back
     private volatile bool _isFollowing;
     private long _followingSince, _brokenSince; // timestamps
@@ -67,6 +68,12 @@ internal sealed class StoreMirror
 
     /// <summary>The revision up to which all changes are in the caches; 0 until the first list has loaded, and after a restore.</summary>
     public long Revision => Volatile.Read(ref _revision);
+
+    /// <summary>The bytes of Secrets and ConfigMaps beyond which the caches keep only the outlines of large ones.</summary>
+    public long WholeBytesMax { get; set; } = MemoryBudget.OfProcess.Share(16, 256 << 20);
+
+    /// <summary>The revision of the last change of anything but Leases and Nodes, which heartbeats rewrite.</summary>
+    public long LastChange { get; private set; }
 
     public bool IsReady => Revision > 0;
 
@@ -243,6 +250,7 @@ internal sealed class StoreMirror
         EtcdRange page = EtcdRange.Prefix(prefix) with { Limit = PageSize, PageBytes = MemoryBudget.OfProcess.PageBytes };
         long revision = 0;
         EtcdEntry newest = default;
+        _evictableBytes = 0;
         foreach (ResourceCache cache in _byKey.Values)
         {
             cache.Unreadable = cache.Unreadable.Clear();
@@ -252,7 +260,7 @@ internal sealed class StoreMirror
         {
             while (true)
             {
-                EtcdRangeResult result = await _storage.Etcd.RangeAsync(page, stopping);
+                EtcdRangeResult result = await ReadPageAsync(page, stopping);
                 revision = revision == 0 ? result.Revision : revision;
                 newest = result.Entries.Append(newest).MaxBy(static e => e.ModRevision);
                 await _storage.PrepareAsync(result.Entries, isPatient: true, stopping);
@@ -292,6 +300,22 @@ internal sealed class StoreMirror
         }
 
         Advance(revision);
+    }
+
+    /// <summary>Reads a page. It ends before a value that the store has lost; that one comes alone and empty, and is unreadable.</summary>
+    private async Task<EtcdRangeResult> ReadPageAsync(EtcdRange page, CancellationToken stopping)
+    {
+        while (true)
+        {
+            try
+            {
+                return await _storage.Etcd.RangeAsync(page, stopping);
+            }
+            catch (EtcdException e) when (e.IsOfDamagedValue && !page.KeysOnly)
+            {
+                page = page.Limit > 1 ? page with { Limit = page.Limit / 2 } : page with { KeysOnly = true };
+            }
+        }
     }
 
     private List<(ResourceCache Cache, StoredObject Item)> Decode(IReadOnlyList<EtcdEntry> entries)
@@ -347,14 +371,15 @@ internal sealed class StoreMirror
                     }
 
                     cache.Unreadable = cache.Unreadable.IsEmpty ? cache.Unreadable : cache.Unreadable.Remove(key);
+                    LastChange = storageKey is "leases" or "minions" ? LastChange : e.Entry.ModRevision;
                     long historyBefore = cache.HistoryBytes;
                     if (e.IsDelete)
                     {
-                        cache.Delete(key, e.Entry.ModRevision);
+                        Uncount(storageKey, cache.Delete(key, e.Entry.ModRevision));
                     }
                     else if (ReadOrSkip(cache, storageKey, key, e.Entry) is { } stored)
                     {
-                        cache.Put(stored);
+                        Uncount(storageKey, cache.Put(stored));
                     }
 
                     _history.Grown(cache.HistoryBytes - historyBefore);
@@ -435,6 +460,12 @@ internal sealed class StoreMirror
         return _bySpan.TryGetValue(path.AsSpan(0, slash), out ResourceCache? one) ? one : null;
     }
 
+    private StoredObject EvictIfFull(string storageKey, StoredObject whole) =>
+        Volatile.Read(ref _evictableBytes) < WholeBytesMax ? whole : ColdBody.Evict(_storage, storageKey, whole, () => Revision);
+
+    private void Uncount(string storageKey, StoredObject? replaced) =>
+        _evictableBytes -= replaced is not null && ColdBody.IsFor(storageKey) ? replaced.Outline.OwnBytes : 0;
+
     private StoredObject? ReadOrSkip(ResourceCache cache, string storageKey, string key, EtcdEntry entry)
     {
         try
@@ -442,7 +473,9 @@ internal sealed class StoreMirror
             StoredObject read = _storage.Open(storageKey, key, entry);
 
             // A relist keeps the unchanged objects, instead of holding all twice. A restored store may reuse a revision for other content.
-            return !_isFollowing && cache.Get(key) is { } known && known.IsSameAs(read) ? known : read.Pack();
+            read = !_isFollowing && cache.Get(key) is { } known && known.IsSameAs(read) ? known : EvictIfFull(storageKey, read).Pack();
+            Interlocked.Add(ref _evictableBytes, ColdBody.IsFor(storageKey) ? read.Outline.OwnBytes : 0);
+            return read;
         }
         catch (Exception e) when (e is JsonException or CryptographicException)
         {

@@ -28,7 +28,7 @@ internal sealed class StoredObject
     {
         Key = key;
         Revision = revision;
-        Packed = json;
+        Outline = json;
         _versionAt = versionAt;
         _versionLength = versionLength;
     }
@@ -41,7 +41,7 @@ internal sealed class StoredObject
     public string Name => field ??= Key[(Key.LastIndexOf('/') + 1)..];
 
     /// <summary>The <c>spec.nodeName</c>, by which kubelets watch.</summary>
-    public string NodeName => field ??= RawJson.Text(Json, "spec"u8, "nodeName"u8);
+    public string NodeName => field ??= RawJson.Text(Outline.Unpack(), "spec"u8, "nodeName"u8);
 
     /// <summary>A pod's <c>status.phase</c>, by which the scheduler watches.</summary>
     private string Phase => field ??= RawJson.Text(Json, "status"u8, "phase"u8);
@@ -49,12 +49,19 @@ internal sealed class StoredObject
     public long Revision { get; }
 
     /// <summary>The whole object, resourceVersion included.</summary>
-    public PackedJson Packed { get; private set; }
+    /// <exception cref="InvalidOperationException">The object is <see cref="Cold"/>; use <see cref="LoadAsync"/>.</exception>
+    public PackedJson Packed => Cold is null ? Outline : throw new InvalidOperationException($"{Key} was read before it was loaded");
+
+    /// <summary>The object for selectors, tables and metadata: whole, unless it is <see cref="Cold"/>.</summary>
+    public PackedJson Outline { get; private set; }
+
+    /// <summary>Null unless the object's values are only in the store.</summary>
+    public ColdBody? Cold { get; private init; }
 
     /// <summary><see cref="Packed"/> as an array, which for a cached object is usually a new one.</summary>
     public byte[] Json => Packed.Unpack();
 
-    public IReadOnlyDictionary<string, string> Labels => field ??= ReadLabels(Json);
+    public IReadOnlyDictionary<string, string> Labels => field ??= ReadLabels(Outline.Unpack());
 
     /// <summary>True if the stored encoding or encryption key is outdated, so that even a no-op update rewrites the object.</summary>
     public bool IsStale { get; set; }
@@ -103,17 +110,31 @@ internal sealed class StoredObject
     /// <summary>Packs the JSON of an object that is about to be cached. No other thread may know the object yet.</summary>
     public StoredObject Pack()
     {
-        Packed = PackedJson.Of(Json, Key);
+        Outline = PackedJson.Of(Outline.Unpack(), Key);
         return this;
+    }
+
+    public StoredObject WithoutValues(ColdBody body)
+    {
+        int versionAt = _versionAt;
+        byte[] outline = ColdBody.OutlineOf(Json, ref versionAt);
+        return new StoredObject(Key, Revision, new PackedJson(outline), versionAt, _versionLength) { Cold = body };
+    }
+
+    /// <inheritdoc cref="ColdBody.LoadAsync"/>
+    public async ValueTask<StoredObject> LoadAsync(CancellationToken cancellation)
+    {
+        StoredObject whole = Cold is null ? this : await Cold.LoadAsync(cancellation);
+        return whole.Revision == Revision ? whole : whole.At(Revision);
     }
 
     /// <summary>Copies the object with another resourceVersion, such as the revision of its deletion.</summary>
     public StoredObject At(long revision)
     {
         byte[] digits = Encoding.ASCII.GetBytes(revision.ToString(CultureInfo.InvariantCulture));
-        ReadOnlySpan<byte> old = Json;
+        ReadOnlySpan<byte> old = Outline.Unpack();
         byte[] json = [.. old[.._versionAt], .. digits, .. old[(_versionAt + _versionLength)..]];
-        StoredObject same = new(Key, revision, new PackedJson(json), _versionAt, digits.Length);
+        StoredObject same = new(Key, revision, new PackedJson(json), _versionAt, digits.Length) { Cold = Cold };
         same._shownAs = _shownAs;
         for (Converted? one = _converted; one is not null; one = one.Next)
         {
@@ -226,7 +247,7 @@ internal sealed class StoredObject
 
         if (_fields is not { } known || !ReferenceEquals(known.Definition, definition))
         {
-            using JsonDocument document = JsonDocument.Parse(Json, new JsonDocumentOptions { MaxDepth = JsonDepth.Inner });
+            using JsonDocument document = JsonDocument.Parse(Outline.Unpack(), new JsonDocumentOptions { MaxDepth = JsonDepth.Inner });
             JsonElement root = document.RootElement;
             known = new FieldValues(definition,
                 definition.SelectableFields.ToDictionary(f => f.Key, f => f.Value(root), StringComparer.Ordinal));

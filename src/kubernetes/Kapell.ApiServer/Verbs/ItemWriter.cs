@@ -42,6 +42,12 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
     private static bool Allows(Transform transform, string version) =>
         transform is Transform.Table or Transform.PartialMetadata or Transform.PartialMetadataList && version is "v1" or "v1beta1";
 
+    /// <summary>Returns a cached object with all that this representation shows of it.</summary>
+    public ValueTask<StoredObject> LoadAsync(StoredObject stored, CancellationToken cancellation) =>
+        stored.Cold is not null && (format.Transform == Transform.None || includeObject == "Object")
+            ? stored.LoadAsync(cancellation)
+            : ValueTask.FromResult(stored);
+
     public ReadOnlyMemory<byte> One(StoredObject stored)
     {
         if (format.Transform == Transform.None)
@@ -49,7 +55,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
             return stored.Json;
         }
 
-        ArrayBufferWriter<byte> buffer = new(stored.Packed.Length + 256);
+        ArrayBufferWriter<byte> buffer = new(stored.Outline.Length + 256);
         One(buffer, stored, withColumns: true);
         return buffer.WrittenMemory;
     }
@@ -65,7 +71,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
                 to.Write("]}"u8);
                 break;
             case Transform.PartialMetadata:
-                Partial(to, stored.Json);
+                Partial(to, stored.Outline.Unpack());
                 break;
             default:
                 stored.Packed.WriteTo(to);
@@ -101,7 +107,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
                 TableRow(to, item);
                 break;
             case Transform.PartialMetadataList:
-                Partial(to, item.Json);
+                Partial(to, item.Outline.Unpack());
                 break;
             case Transform.None when definition.Custom is null:
                 WithoutKind(to, item.Packed);
@@ -222,8 +228,9 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
 
     private void TableRow(IBufferWriter<byte> to, StoredObject stored)
     {
-        using PooledBuffer unpacked = new(stored.Packed.Length);
-        stored.Packed.WriteTo(unpacked);
+        PackedJson packed = includeObject == "Object" ? stored.Packed : stored.Outline;
+        using PooledBuffer unpacked = new(packed.Length);
+        packed.WriteTo(unpacked);
         ReadOnlySpan<byte> json = unpacked.Written.Span;
         to.Write("{\"cells\":"u8);
         to.Write(JsonBytes.Of(TableColumns.Cells(definition, json, now())));

@@ -43,7 +43,7 @@ internal static class ListAnswer
             for (int i = 0; i < items.Count; i++)
             {
                 answer.Buffer.Write(i > 0 ? ","u8 : default);
-                writer.ListItem(answer.Buffer, items[i]);
+                writer.ListItem(answer.Buffer, await writer.LoadAsync(items[i], cancellation));
                 await answer.PushAsync(cancellation);
             }
 
@@ -59,14 +59,20 @@ internal static class ListAnswer
         StreamedAnswer answer, ItemWriter writer, IReadOnlyList<StoredObject> items, JsonObject head, CancellationToken cancellation)
     {
         ProtobufEncoder encoder = Responses.NewEncoder();
-        bool keeps = items.Sum(static item => (long)item.Packed.Length) <= RecentEncodings.ListBytesMax;
+        bool keeps = items.Sum(static item => item.Cold is null ? item.Packed.Length : (long)int.MaxValue) <= RecentEncodings.ListBytesMax;
         using PooledBuffer json = new(4096);
         ReadOnlyMemory<byte> Encode(StoredObject stored) => writer.ListItem(encoder, json, stored, keeps);
-        long itemBytes = items.Sum(item => (long)Encode(item).Length);
+        long itemBytes = 0;
+        foreach (StoredObject item in items)
+        {
+            itemBytes += Encode(await writer.LoadAsync(item, cancellation)).Length;
+        }
+
         answer.Buffer.Write(encoder.ListHead(JsonBytes.Of(head), itemBytes).Span);
         foreach (StoredObject item in items)
         {
-            answer.Buffer.Write(Encode(item).Span);
+            ReadOnlyMemory<byte> encoded = Encode(await writer.LoadAsync(item, cancellation));
+            answer.Buffer.Write(encoded.Span);
             await answer.PushAsync(cancellation);
         }
     }
@@ -88,7 +94,7 @@ internal static class ListAnswer
         foreach (StoredObject stored in items)
         {
             item.Clear();
-            writer.ListItem(item, stored);
+            writer.ListItem(item, await writer.LoadAsync(stored, cancellation));
             using (JsonDocument document = JsonDocument.Parse(item.Written, Deep))
             {
                 document.RootElement.WriteTo(json);

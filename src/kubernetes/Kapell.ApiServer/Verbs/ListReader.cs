@@ -157,6 +157,7 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
         ResourceDefinition definition = selection.Definition;
         string from = startKey.Length == 0 ? "" : Absolute(selection, startKey);
         List<StoredObject> items = [];
+        long wholeBytesLeft = mirror.WholeBytesMax / 4;
         bool pinned = revision > 0;
         try
         {
@@ -170,7 +171,8 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
                 {
                     if (selection.Matches(read[i]))
                     {
-                        items.Add(read[i]);
+                        wholeBytesLeft -= read[i].Outline.OwnBytes;
+                        items.Add(wholeBytesLeft > 0 ? read[i] : Evict(definition, read[i], at));
                     }
 
                     if (limit > 0 && items.Count == limit)
@@ -203,6 +205,9 @@ internal sealed class ListReader(EtcdStorage storage, StoreMirror mirror)
             throw EtcdStorage.Translate(e);
         }
     }
+
+    private StoredObject Evict(ResourceDefinition definition, StoredObject whole, long revision) =>
+        ColdBody.Evict(storage.Of(definition), definition.StorageKey, whole, () => revision);
 
     private static StatusException TooLarge(long revision, long current) => new(
         Status.Timeout($"Too large resource version: {revision}, current: {current}", 1) with

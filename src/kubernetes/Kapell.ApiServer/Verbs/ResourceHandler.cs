@@ -182,7 +182,9 @@ internal sealed class ResourceHandler(
         ListOptions asked = ListOptions.Parse(context.Request.Query, watch: false);
         Selection selection = new(definition, NamespaceOf(info, definition), asked.Labels, asked.Fields);
         (IReadOnlyList<StoredObject> items, ListMeta meta) = await lists.ListAsync(selection, asked, cancellation);
-        List<StoredObject> deleted = [];
+
+        // Cold objects may not fit into memory together. The answer is then a Status, which is what OpenAPI promises.
+        List<StoredObject>? deleted = items.Any(static item => item.Cold is not null) ? null : [];
         List<string> warnings = [];
         foreach (StoredObject item in items)
         {
@@ -193,7 +195,8 @@ internal sealed class ResourceHandler(
             };
             try
             {
-                deleted.Add((await deletion.DeleteAsync(one, how)).Object);
+                StoredObject last = (await deletion.DeleteAsync(one, how)).Object;
+                deleted?.Add(last);
                 warnings.AddRange(one.Warnings.Except(warnings));
             }
             catch (StatusException e) when (e.IsNotFound)
@@ -204,6 +207,13 @@ internal sealed class ResourceHandler(
         }
 
         context.AddWarnings(warnings);
+        if (deleted is null)
+        {
+            JsonObject done = new() { ["kind"] = "Status", ["apiVersion"] = "v1", ["metadata"] = new JsonObject(), ["status"] = "Success" };
+            await Responses.WriteAsync(context, 200, JsonBytes.Of(done), format, cancellation);
+            return;
+        }
+
         await ListAnswer.SendAsync(context, writer, deleted, new ListMeta(meta.Revision), format, cancellation);
     }
 

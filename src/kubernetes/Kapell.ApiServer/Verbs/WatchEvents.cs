@@ -22,7 +22,10 @@ internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool i
     /// <summary>The number of objects sent.</summary>
     public long Count { get; private set; }
 
-    public void Send(string type, StoredObject item)
+    public async ValueTask SendAsync(string type, StoredObject item, CancellationToken cancellation) =>
+        Send(type, await writer.LoadAsync(item, cancellation));
+
+    private void Send(string type, StoredObject item)
     {
         Count++;
         if (_protobuf is not null)
@@ -32,7 +35,7 @@ internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool i
             return;
         }
 
-        BeginLine(type, item.Packed.Length);
+        BeginLine(type, item.Outline.Length);
         writer.One(output.Buffer, item, withColumns: _isFirst); // only the first event has a Table's column definitions
         EndLine();
         _isFirst = false;

@@ -49,6 +49,12 @@ internal sealed class WatchStream(
         {
             await SendAllAsync(events, cache, selection, options, opened, lifetime, context.Connection.RemotePort, either.Token);
         }
+        catch (StatusException e) when (e.IsGone)
+        {
+            // The store has compacted the values of a cold object.
+            events.Send("ERROR", JsonBytes.Of(e.Status.ToJson()));
+            await output.FlushAsync(either.Token);
+        }
         catch (OperationCanceledException) when (output.Gone.IsCancellationRequested && !cancellation.IsCancellationRequested)
         {
             // The client closed the watch.
@@ -76,7 +82,7 @@ internal sealed class WatchStream(
         long began = time.GetTimestamp();
         foreach (StoredObject item in opened.Initial)
         {
-            events.Send("ADDED", item.ViewFor(selection.Definition));
+            await events.SendAsync("ADDED", item.ViewFor(selection.Definition), cancellation);
             if (output.Waiting > FlushBytes)
             {
                 await output.FlushAsync(cancellation);
@@ -147,7 +153,7 @@ internal sealed class WatchStream(
                 // A watch may start at a revision that the cache has not reached yet: skip the events up to that revision.
                 if (e.Revision > options.Revision.GetValueOrDefault())
                 {
-                    Deliver(events, selection, e);
+                    await DeliverAsync(events, selection, e, cancellation);
                 }
 
                 if (output.Waiting > FlushBytes)
@@ -246,19 +252,22 @@ internal sealed class WatchStream(
     }
 
     /// <summary>Sends a change as this watcher sees it: an object that enters or leaves its selector becomes ADDED or DELETED.</summary>
-    private static void Deliver(WatchEvents events, Selection selection, CacheEvent e)
+    private static ValueTask DeliverAsync(WatchEvents events, Selection selection, CacheEvent e, CancellationToken cancellation)
     {
         ResourceDefinition definition = selection.Definition;
         bool now = e.Type != ObjectEventType.Deleted && selection.Matches(e.Object);
         bool before = e.Previous is not null && selection.Matches(e.Previous);
         if (now)
         {
-            events.Send(before ? "MODIFIED" : "ADDED", e.Object.ViewFor(definition));
+            return events.SendAsync(before ? "MODIFIED" : "ADDED", e.Object.ViewFor(definition), cancellation);
         }
-        else if (before)
+
+        if (before)
         {
             StoredObject gone = e.Type == ObjectEventType.Deleted ? e.Object : e.Previous!.At(e.Revision);
-            events.Send("DELETED", gone.ViewFor(definition));
+            return events.SendAsync("DELETED", gone.ViewFor(definition), cancellation);
         }
+
+        return ValueTask.CompletedTask;
     }
 }

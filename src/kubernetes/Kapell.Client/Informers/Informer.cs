@@ -15,7 +15,7 @@ namespace Kapell.Client.Informers;
 /// </remarks>
 public sealed class Informer
 {
-    private const int PendingMax = 1024;
+    private const int PendingMax = 1024, BytesPerPending = 16 << 10;
     private const int WatchSecondsMin = 300;
     private const int ShrinkFromCount = 2000; // a smaller cache is not worth a timer
     private const int ParsedNewestMax = 256;
@@ -182,7 +182,7 @@ public sealed class Informer
     /// <summary>Returns the object that the cache will hold, so that neither a list nor a relist holds a second copy of each.</summary>
     private KubeObject CachedForm(KubeObject listed)
     {
-        KubeObject now = listed.WithoutManagedFields();
+        KubeObject now = Transformed(listed).WithoutManagedFields();
         return Store.Get(now.Key) is { } cached && cached.Utf8.SequenceEqual(now.Utf8) ? cached : now;
     }
 
@@ -198,14 +198,24 @@ public sealed class Informer
         {
             if (e.Type != WatchEventType.Bookmark)
             {
+                KubeObject changed = Transformed(e.Object);
+                int bytes = changed.Utf8.Length;
                 await _changes.Writer.WriteAsync(
-                    new Change(e.Type == WatchEventType.Deleted ? ChangeKind.Remove : ChangeKind.Put, e.Object, []), cancellation)
+                    new Change(e.Type == WatchEventType.Deleted ? ChangeKind.Remove : ChangeKind.Put, changed, []), cancellation)
                     .OffContext();
+
+                // A large object takes several places, so that the queue is bounded in bytes.
+                for (; bytes > BytesPerPending; bytes -= BytesPerPending)
+                {
+                    await _changes.Writer.WriteAsync(Change.Wake, cancellation).OffContext();
+                }
             }
 
             LastResourceVersion = e.Object.ResourceVersion;
         }
     }
+
+    private KubeObject Transformed(KubeObject whole) => _options.Transform?.Invoke(whole) ?? whole;
 
     private ListOptions Selection() => new()
     {

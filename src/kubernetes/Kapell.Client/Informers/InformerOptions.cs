@@ -1,3 +1,5 @@
+using Kapell.Machinery;
+
 namespace Kapell.Client.Informers;
 
 /// <summary>Selects the objects that an informer caches.</summary>
@@ -17,4 +19,10 @@ public sealed record InformerOptions
 
     /// <summary>True requests and caches only the objects' metadata (PartialObjectMetadata).</summary>
     public bool MetadataOnly { get; init; }
+
+    /// <summary>
+    /// Reduces each object before it is cached, to save memory; null keeps it whole. The result must keep the name, namespace, UID and
+    /// resourceVersion, and must not be written back.
+    /// </summary>
+    public Func<KubeObject, KubeObject>? Transform { get; init; }
 }

@@ -130,7 +130,7 @@ internal sealed class NamespaceController : IReconciler<ObjectKey>
             DeleteOptions options = new() { PropagationPolicy = "Background" };
             if (resource.Verbs.Contains("deletecollection"))
             {
-                await _client.DeleteCollectionAsync(resource.Resource, ns, options, ListOptions.None, cancellation);
+                await _client.DeleteCollectionAsync(resource.Resource, ns, options, new ListOptions { MetadataOnly = true }, cancellation);
             }
             else
             {

@@ -116,7 +116,7 @@ internal sealed class GatewayWatch : IReconciler<string>
         if (_running.TryGetValue(resource.Resource, out Informer? old) && (!isWanted || old.Resource != resource))
         {
             _running.TryRemove(resource.Resource, out _);
-            _informers.Forget(old.Resource, InformerOptions.Everything);
+            _informers.Forget(old.Resource, RoutedData.OptionsFor(old.Resource));
             Log.GatewayKindEnded(_log, resource.Resource);
         }
 
@@ -137,7 +137,7 @@ internal sealed class GatewayWatch : IReconciler<string>
         }
 
         bool hasStatus = resource.Group == GatewayInput.Group;
-        (_running[resource.Resource] = _informers.For(resource)).AddHandler(new InformerHandler
+        (_running[resource.Resource] = _informers.For(resource, RoutedData.OptionsFor(resource))).AddHandler(new InformerHandler
         {
             OnAdded = Change,
             OnDeleted = Change,

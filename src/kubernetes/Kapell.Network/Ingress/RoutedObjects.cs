@@ -27,7 +27,7 @@ internal sealed class RoutedObjects
         Classes = informers.For(new("networking.k8s.io", "v1", "ingressclasses"));
         Services = informers.For(Resources.Services);
         Slices = informers.For(Resources.EndpointSlices);
-        _secrets = informers.For(Resources.Secrets);
+        _secrets = informers.For(Resources.Secrets, RoutedData.OptionsFor(Resources.Secrets));
         _policies = informers.For(new("networking.k8s.io", "v1", "networkpolicies"));
         Slices.AddIndex(ServiceIndex,
             static s => s.Labels.TryGetValue(IngressService.NameLabel, out string? name) ? [s.Namespace + "/" + name] : []);

@@ -107,9 +107,16 @@ public static class CheckpointFile
     /// Called between the steps of a deletion, to throttle it. An exception from it aborts the work, which the next call resumes. Null:
     /// each file is deleted at once.
     /// </param>
-    public static void DeleteOld(IDisk disk, string directory, int keep, Action? rest = null)
+    public static void DeleteOld(IDisk disk, string directory, int keep, Action? rest = null) =>
+        Delete(disk, directory, Tags(disk, directory).OrderDescending().Skip(keep), rest);
+
+    /// <summary>Like <see cref="DeleteOld"/>, for all checkpoints before this tag.</summary>
+    internal static void DeleteBefore(IDisk disk, string directory, ulong kept, Action? rest) =>
+        Delete(disk, directory, Tags(disk, directory).Where(tag => tag < kept), rest);
+
+    private static void Delete(IDisk disk, string directory, IEnumerable<ulong> tags, Action? rest)
     {
-        foreach (ulong tag in Tags(disk, directory).OrderDescending().Skip(keep))
+        foreach (ulong tag in tags)
         {
             string path = Path.Combine(directory, NameOf(tag));
             disk.Rename(path, path + TemporaryExtension);
@@ -132,7 +139,7 @@ public static class CheckpointFile
         disk.SyncDirectory(directory);
     }
 
-    private static IEnumerable<ulong> Tags(IDisk disk, string directory) =>
+    internal static IEnumerable<ulong> Tags(IDisk disk, string directory) =>
         disk.List(directory)
             .Where(n => n.Length == 16 + Extension.Length && n.EndsWith(Extension, StringComparison.Ordinal))
             .Select(n => ulong.TryParse(n[..16], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out ulong tag)

@@ -45,6 +45,44 @@ internal static class CheckpointFormat
             : throw new UnknownFormatException(path, version, Version);
     }
 
+    /// <summary>Yields the bytes of the file that has this content, for a receiver that stores them.</summary>
+    public static IEnumerable<ReadOnlyMemory<byte>> Frame(ulong tag, IEnumerable<ReadOnlyMemory<byte>> content)
+    {
+        yield return MakeHead(tag);
+        byte[] block = new byte[BlockHeadBytes + BlockBytes];
+        (uint crc, ulong total) = (0, 0);
+        foreach (ReadOnlyMemory<byte> piece in content)
+        {
+            for (int at = 0; at < piece.Length; at += BlockBytes)
+            {
+                int length = Math.Min(BlockBytes, piece.Length - at);
+                piece.Slice(at, length).CopyTo(block.AsMemory(BlockHeadBytes));
+                crc = CompleteBlock(crc, block.AsSpan(0, BlockHeadBytes + length));
+                total += (ulong)length;
+                yield return block.AsMemory(0, BlockHeadBytes + length);
+            }
+        }
+
+        yield return MakeTrail(crc, total);
+    }
+
+    /// <summary>Fills the head of a block, and returns its CRC.</summary>
+    public static uint CompleteBlock(uint previous, Span<byte> block)
+    {
+        uint crc = BlockCrc(previous, block[BlockHeadBytes..]);
+        BinaryPrimitives.WriteInt32LittleEndian(block, block.Length - BlockHeadBytes);
+        BinaryPrimitives.WriteUInt32LittleEndian(block[4..], crc);
+        return crc;
+    }
+
+    public static byte[] MakeTrail(uint previous, ulong totalBytes)
+    {
+        byte[] trail = new byte[TrailBytes];
+        BinaryPrimitives.WriteUInt32LittleEndian(trail.AsSpan(4), TrailCrc(previous, totalBytes));
+        BinaryPrimitives.WriteUInt64LittleEndian(trail.AsSpan(8), totalBytes);
+        return trail;
+    }
+
     public static uint BlockCrc(uint previous, ReadOnlySpan<byte> block) =>
         Crc32C.Append(Crc32C.Append(previous, (ulong)block.Length), block);
 

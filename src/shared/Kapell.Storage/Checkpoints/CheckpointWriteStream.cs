@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using Kapell.Base;
 
 namespace Kapell.Storage.Checkpoints;
@@ -74,10 +73,7 @@ public sealed class CheckpointWriteStream : Stream
     {
         Check.That(!_done);
         WriteBlock();
-        Span<byte> trail = stackalloc byte[CheckpointFormat.TrailBytes];
-        BinaryPrimitives.WriteInt32LittleEndian(trail, 0);
-        BinaryPrimitives.WriteUInt32LittleEndian(trail[4..], CheckpointFormat.TrailCrc(_crc, _total));
-        BinaryPrimitives.WriteUInt64LittleEndian(trail[8..], _total);
+        byte[] trail = CheckpointFormat.MakeTrail(_crc, _total);
         _file.Write(_offset, trail);
         _offset += trail.Length;
         _file.Flush();
@@ -124,9 +120,7 @@ public sealed class CheckpointWriteStream : Stream
         }
 
         Span<byte> block = _block.AsSpan(0, CheckpointFormat.BlockHeadBytes + _filled);
-        _crc = CheckpointFormat.BlockCrc(_crc, block[CheckpointFormat.BlockHeadBytes..]);
-        BinaryPrimitives.WriteInt32LittleEndian(block, _filled);
-        BinaryPrimitives.WriteUInt32LittleEndian(block[4..], _crc);
+        _crc = CheckpointFormat.CompleteBlock(_crc, block);
         _file.Write(_offset, block);
 
         // Write back each block now: one fsync of gigabytes at the end would stall the write-ahead log's fsyncs.

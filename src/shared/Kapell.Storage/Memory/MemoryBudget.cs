@@ -28,6 +28,9 @@ internal sealed class MemoryBudget
     /// <summary>The size of one page of a long read.</summary>
     public int PageBytes => (int)Share(256, 16 << 20);
 
+    /// <summary>The size from which on a store keeps its values in files.</summary>
+    public long ValueBytes => Share(8, 256 << 20);
+
     /// <summary>One of so many equal parts of the budget, but at most <paramref name="bytesMax"/>.</summary>
     public long Share(int parts, long bytesMax = long.MaxValue) => Math.Min(Bytes / parts, bytesMax);
 

@@ -17,16 +17,18 @@ internal sealed class CheckpointJob
     private readonly IEnumerator<long> _pieces;
     private bool _ended;
 
-    public CheckpointJob(IDisk disk, string directory, ReplicaMachine replica)
+    public CheckpointJob(IDisk disk, string directory, ReplicaMachine replica, bool namesFiles)
     {
         CheckpointHead head = CheckpointContent.HeadOf(replica);
         Metadata = CheckpointContent.MetadataOf(head);
-        _source = replica.Applier.Store.BeginCheckpoint();
+        _source = namesFiles ? replica.Applier.Store.BeginLocalCheckpoint() : replica.Applier.Store.BeginCheckpoint();
         _file = CheckpointFile.Create(disk, directory, head.Index);
         _pieces = CheckpointContent.WritePieces(_file, head, _source, static work => work(), PieceBytes).GetEnumerator();
     }
 
     public SnapshotMetadata Metadata { get; }
+
+    public CheckpointSource Source => _source;
 
     /// <summary>Writes the next piece; returns false once the checkpoint is committed.</summary>
     public bool Step()

@@ -6,6 +6,7 @@ using Kapell.Etcd.Replica.Times;
 using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Server.Peers;
 using Kapell.Mvcc;
+using Kapell.Mvcc.Values;
 using Kapell.Raft;
 using Kapell.Raft.Encoding;
 using Kapell.Storage;
@@ -60,6 +61,19 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
             // The checks learn an entry's effect from the first member that applies it, and cannot watch the loader.
             ReplayBytesMax = sim.Options.IsShortOfMemory && sim.Checks.IsAllCommittedApplied ? _prng.NextInt(0, 2000) : long.MaxValue,
         };
+        if (sim.Options.HasValueFiles)
+        {
+            // Some starts have room for all values, so that stores move between memory and files.
+            long memoryBytes = _prng.Chance(0.15) ? long.MaxValue : _prng.NextInt(0, 400);
+            ValueFolder values = new(_disk, _settings.CheckpointDirectory, memoryBytes)
+            {
+                ValueBytesMin = 1,
+                FileBytes = _prng.NextInt(128, 8192),
+                Damaged = damage => throw sim.Fail($"member {Number} lost a value: {damage}"),
+            };
+            _settings = _settings with { Values = values };
+        }
+
         _clockOffset = _prng.NextInt(1, 1_000_000);
         _clockDrift = sim.Options.ClockDriftMillionths == 0 ? 0
             : _prng.NextInt(-sim.Options.ClockDriftMillionths, sim.Options.ClockDriftMillionths + 1);
@@ -74,6 +88,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
             _disk, _settings.CheckpointDirectory, Replica.ClusterId, new MemberTimes(TimeProvider.System), TimeProvider.System)
         {
             HasMemoryFor = _ => !sim.Options.IsShortOfMemory,
+            Values = _loaded.Values,
         };
         _receiver.CleanUp();
     }
@@ -378,7 +393,8 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
     {
         if (_checkpoint is null && !Ended && Replica.AppliedPosition.Index > _lastCheckpoint)
         {
-            _checkpoint = new CheckpointJob(_disk, _settings.CheckpointDirectory, Replica);
+            bool namesFiles = _sim.Options.HasValueFiles && _prng.Chance(0.9);
+            _checkpoint = new CheckpointJob(_disk, _settings.CheckpointDirectory, Replica, namesFiles);
             Replica.CheckpointBegun();
             After(_prng.NextInt(0, 5000), ContinueCheckpoint);
         }
@@ -400,7 +416,8 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
             After(_prng.NextInt(0, 2000), () =>
             {
                 _checkpoint = null;
-                CheckpointFile.DeleteOld(_disk, _settings.CheckpointDirectory, keep: 2);
+                CheckpointContent.DeleteReplaced(
+                    _disk, _settings.CheckpointDirectory, job.Metadata.Index.Value, job.Source, _loaded.Values, rest: null);
                 _releaseBelow = Math.Max(_releaseBelow, job.Metadata.Index.Value + 1);
             });
         });
@@ -442,13 +459,8 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         });
     }
 
-    private byte[] ContentOf(string path)
-    {
-        using IDiskFile file = _disk.Open(path, DiskOpen.Read);
-        byte[] content = new byte[file.Length];
-        file.Read(0, content);
-        return content;
-    }
+    private byte[] ContentOf(string path) =>
+        [.. CheckpointContent.Export(_disk, path, _loaded.Values).SelectMany(static piece => piece.ToArray())];
 
     private void Report(MemberId to, bool whole) => After(_prng.NextInt(1000, 20_000), () =>
     {

@@ -22,6 +22,9 @@ internal sealed record SimOptions
     /// <summary>True if members apply their log while they read it, and free their store before they load a snapshot.</summary>
     public bool IsShortOfMemory { get; init; }
 
+    /// <summary>True if the stores keep nearly all values in small files.</summary>
+    public bool HasValueFiles { get; init; }
+
     public bool PreVote { get; init; } = true;
 
     /// <summary>How long a learner must keep up before it is promoted automatically; 0: never.</summary>

@@ -156,7 +156,8 @@ public sealed class BackupKeeperTests : IDisposable
             await Task.Delay(TimeSpan.FromSeconds(2), Time, TestContext.Current.CancellationToken); // two more rounds of the keeper
             Assert.Equal(0, life.Keeper!.ReachesSeconds);
         }, members: 2);
-        using ReplayedBackup replayed = new BackupReplay(_disk, default).Run(Assert.Single(BackupFolder.Of(Member)), []);
+        BackupReplay replay = new(_disk, default, Files.Snapshots.ScratchValues.In(_disk, Member));
+        using ReplayedBackup replayed = replay.Run(Assert.Single(BackupFolder.Of(Member)), []);
 
         // On a slow disk, the member applies its bootstrap entries after the backup has begun.
         DateTimeOffset known = replayed.Time > replayed.From.TakenAt ? replayed.Time.Value : replayed.From.TakenAt;

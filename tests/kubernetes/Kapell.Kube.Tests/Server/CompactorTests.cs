@@ -77,6 +77,29 @@ public sealed class CompactorTests
         }
     }
 
+    [Fact]
+    public async Task Heartbeats_alone_are_compacted_seldom_and_a_change_after_one_interval()
+    {
+        await using MemoryEtcd store = new();
+        long changed = await PutAsync(store);
+        Compactor compactor = new(store, TimeSpan.FromMinutes(1), TimeProvider.System, NullLogger.Instance) { LastChange = () => changed };
+        async Task BeatAsync(int quarters)
+        {
+            for (int quarter = 0; quarter < quarters; quarter++)
+            {
+                await PutAsync(store);
+                await compactor.MarkAsync(Cancellation);
+            }
+        }
+
+        await BeatAsync(1000);
+        changed = await PutAsync(store);
+        Assert.InRange(changed, 1000, 1020);
+        Assert.InRange(store.Compacted, 400, changed);
+        await BeatAsync(5);
+        Assert.True(store.Compacted >= changed);
+    }
+
     private static Compactor New(MemoryEtcd store) => new(store, TimeSpan.FromMinutes(1), TimeProvider.System, NullLogger.Instance);
 
     private static async Task<long> PutAsync(MemoryEtcd store) =>

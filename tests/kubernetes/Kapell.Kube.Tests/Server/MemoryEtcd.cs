@@ -51,6 +51,9 @@ internal sealed class MemoryEtcd : IEtcdClient
     /// <summary>A hook that is called with <c>write:KEY</c> after each change. If it throws, the answer is lost.</summary>
     public Action<string>? After { get; set; }
 
+    /// <summary>A key whose value a range cannot read.</summary>
+    public string? Damaged { get; set; }
+
     /// <summary>The limit of etcd's --max-txn-ops.</summary>
     public int OperationsMax { get; init; } = int.MaxValue;
 
@@ -60,7 +63,15 @@ internal sealed class MemoryEtcd : IEtcdClient
         Interlocked.Increment(ref _requests);
         lock (_lock)
         {
-            return Task.FromResult(Read(range));
+            EtcdRangeResult result = Read(range);
+            if (Damaged is null || !result.Entries.Any(entry => Text(entry.Key) == Damaged))
+            {
+                return Task.FromResult(result);
+            }
+
+            Grpc.Core.RpcException loss = new(new Grpc.Core.Status(Grpc.Core.StatusCode.DataLoss, "damaged"));
+            return range.KeysOnly ? Task.FromResult(result with { Entries = [.. result.Entries.Select(e => e with { Value = default })] })
+                : throw new EtcdException(EtcdErrorKind.Other, "damaged", loss);
         }
     }
 

@@ -125,7 +125,8 @@ internal sealed class PolicySource(
         }
         else if (Validating.TrySelector(reference.Object("selector"), out LabelSelector selector))
         {
-            found.AddRange((await store.ListAsync(definition, ns, cancellation)).Items.Where(o => selector.Matches(o.Labels))
+            ObjectList list = await store.ListAsync(definition, ns, o => selector.Matches(o.Labels), cancellation);
+            found.AddRange(list.Items.Where(o => selector.Matches(o.Labels))
                 .Select(o => o.ToNode()));
         }
 

@@ -1,0 +1,4 @@
+namespace Kapell.Mvcc.Values;
+
+/// <summary>The position of a whole encoded record in a value file, and its CRC-32C.</summary>
+internal readonly record struct ValuePlace(int File, int Offset, int Length, uint Crc);
