@@ -34,7 +34,7 @@ internal sealed class ServerMember
     {
         (_role, _ensureCertificates) = (role, ensureCertificates);
         _mark = role.Options.IsHosted ? null : MachineMark.Of(role.Layout, role.Options.Durable);
-        _life = new ServerLife(_mark?.Text is null ? null : _mark.File, role.Options.ReadyTimeout);
+        _life = new ServerLife(_mark?.Text is null ? null : _mark.File, StartLimit.Of(role.Options));
         _runner = new OperationRunner(role.Options, role.Time, line => (_isUp ? role.Parts.Say : (Action<string>)SayWhileStarting)(line))
         {
             Members = new StoreMembers(role.Layout, role.Options.EtcdPort, role.Time) { Own = role.Store },

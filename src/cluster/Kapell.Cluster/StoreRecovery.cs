@@ -79,7 +79,7 @@ internal sealed class StoreRecovery(ClusterLayout layout, ClusterOptions options
             const string Failure = "this server's store does not start";
             string next = $"see {layout.Logs}; kapell restore takes the newest backup instead";
             StoreContent? content = null;
-            await new Polling(time, options.ReadyTimeout).UntilAsync(Failure, next, async () =>
+            await new Polling(time, StartLimit.Of(options)).UntilAsync(Failure, next, async () =>
                 member.IsCompleted ? throw new UpException($"{Failure}: {said.ToString().Trim()}", next)
                 : (content = await ReadAsync(url, stopping)) is null ? "" : null, stopping);
             if (snapshot is not null)
