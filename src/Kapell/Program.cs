@@ -132,7 +132,8 @@ internal static class Program
             case "backup":
                 return await BackupCommand.RunAsync(args, MachineClock.Current, output, CancellationToken.None);
             case "restore":
-                return Platform.IsLinux ? await RestoreCommand.RunAsync(args, MachineClock.Current, output, Console.In)
+                static BackupCopier Hosted(bool isDryRun) => HostedRestore.Copier(isDryRun, BackupSource.OpenBucket, MachineClock.Current);
+                return Platform.IsLinux ? await RestoreCommand.RunAsync(args, Hosted, MachineClock.Current, output, Console.In)
                     : throw new UpException("backups are restored on Linux", "kapell up makes a new cluster here");
             case "recover":
                 return Platform.IsLinux ? await RecoverCommand.RunAsync(args, MachineClock.Current, output)

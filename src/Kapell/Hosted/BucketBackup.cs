@@ -7,6 +7,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
+using Kapell.S3;
 using Kapell.Storage;
 using Kapell.Storage.Backups;
 
@@ -31,6 +32,15 @@ internal sealed record BucketBackup(string Url, JsonObject Spec, IReadOnlyList<(
         using IBucket bucket = BackupSource.OpenBucket(BackupSource.SettingsOf(place));
         IEnumerable<(string Name, string Text)> set = Variables.Select(static v => (v, Environment.GetEnvironmentVariable(v) ?? ""));
         return await FindAsync(bucket, folder, phrase, at) with { Credentials = [.. set.Where(static v => v.Text.Length > 0)] };
+    }
+
+    /// <summary>Searches with the credentials of a tenant's Secret. Its other entries, such as a role, are ignored.</summary>
+    public static async Task<BucketBackup> FindAsync(BucketOpener open, Uri place, KubeObject secret, TenantKeys keys)
+    {
+        (string Name, string Text)[] set = [.. Variables.Where(v => secret.Root.Get("data").Has(v))
+            .Select(v => (v, TenantKeys.EntryOf(secret, v).Trim()))];
+        using IBucket bucket = open(S3Settings.Collect(place, name => Array.Find(set, v => v.Name == name).Text));
+        return await FindAsync(bucket, place.OriginalString, RecoveryPhrase.Show(keys.Phrase), at: null) with { Credentials = set };
     }
 
     public static async Task<BucketBackup> FindAsync(IBucket bucket, string folder, string phrase, DateTimeOffset? at)

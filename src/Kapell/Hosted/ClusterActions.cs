@@ -13,6 +13,12 @@ namespace Kapell.Cli.Hosted;
 /// <summary><c>kapell cluster create</c>, <c>list</c> and <c>sleep</c>.</summary>
 internal sealed class ClusterActions(ClusterNamespace space, TimeProvider time, TextWriter output)
 {
+    /// <summary>The labels and annotations of a new Cluster.</summary>
+    public JsonObject Metadata { get; init; } = [];
+
+    /// <summary>False does not wait until a new Cluster is ready.</summary>
+    public bool Waits { get; init; } = true;
+
     /// <param name="created">Is called with the new Cluster, before the wait.</param>
     public async Task CreateAsync(string name, JsonObject spec, Func<HostedCluster, Task>? created = null)
     {
@@ -21,13 +27,19 @@ internal sealed class ClusterActions(ClusterNamespace space, TimeProvider time, 
         {
             ["apiVersion"] = HostedCluster.Resource.ApiVersion,
             ["kind"] = "Cluster",
-            ["metadata"] = new JsonObject { ["name"] = name },
+            ["metadata"] = Metadata.DeepClone(),
             ["spec"] = spec,
         };
+        manifest.ObjectOrNew("metadata")["name"] = name;
         HostedCluster cluster = new(await space.Client.CreateAsync(HostedCluster.Resource, space.Name, manifest, default));
         if (created is not null)
         {
             await created(cluster);
+        }
+
+        if (!Waits)
+        {
+            return;
         }
 
         string next = $"the manager keeps trying; {space.Describe(name)}, or kapell cluster delete {name}{space.Flag}";

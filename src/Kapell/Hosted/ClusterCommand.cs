@@ -23,7 +23,7 @@ internal static class ClusterCommand
     private static readonly (string Verb, int Names, string Flags)[] Forms =
     [
         ("create", 1, OfNew), ("list", 0, "output"), ("kubeconfig", 1, "user role ttl"), ("rotate", 1, ""), ("sleep", 1, ""),
-        ("invite", 1, "ttl"), ("fork", 2, OfNew + " at"), ("delete", 1, "purge abandon-volumes"),
+        ("invite", 1, "ttl"), ("fork", 2, OfNew + " at with-volumes"), ("delete", 1, "purge abandon-volumes"),
         ("restore", 1, OfNew + " at volume from"), ("manifest", 0, "image address domain"),
     ];
 
@@ -36,6 +36,11 @@ internal static class ClusterCommand
         if (args is ["run" or "seed", "--has-data=true" or "--has-data=false"])
         {
             return await RunInPodAsync(args[0], args[1].EndsWith("true", StringComparison.Ordinal), time, output);
+        }
+
+        if (Platform.IsLinux && args is [CopyPod.Verb] or [CopyPod.Verb, _])
+        {
+            return await new VolumeCopyCommand(time, output).RunAsync(args.ElementAtOrDefault(1));
         }
 
         FlagSet flags = new("kapell cluster " + string.Join('|', Verbs),
@@ -65,7 +70,9 @@ internal static class ClusterCommand
         FlagValue<string> volume = flags.String("volume", "", "With restore: the volume; empty takes the newest of that name.");
         FlagValue<bool> purge = flags.Bool("purge", false,
             "With delete: also delete all volumes of that name, with their backups and keys.");
-        FlagValue<bool> abandon = flags.Bool("abandon-volumes", false, "With delete: give up the applications' volumes on node pods.");
+        FlagValue<bool> abandon = flags.Bool("abandon-volumes", false, "With delete: give up the volumes of node pods that have no claim.");
+        FlagValue<bool> withVolumes = flags.Bool("with-volumes", false,
+            "With fork: run the original's node pods and applications too, with copies of their volumes as they are now.");
         FlagValue<TimeSpan> life =
             flags.Duration("ttl", TimeSpan.FromHours(24), "With invite and --user: how long the result can be used.");
         FlagValue<string> user = flags.String("user", "", "With kubeconfig: the name of a person.");
@@ -145,7 +152,7 @@ internal static class ClusterCommand
                 "rotate" => access.RotateAsync(names[0]),
                 "invite" => access.InviteAsync(names[0], life.Value),
                 "sleep" => actions.SleepAsync(names[0]),
-                "fork" => copies.ForkAsync(names[0], names[1], spec, past),
+                "fork" => copies.ForkAsync(names[0], names[1], spec, past, withVolumes.Value),
                 "restore" when backup is not null => copies.RestoreAsync(names[0], backup, spec, past),
                 "restore" => copies.RestoreAsync(names[0], volume.Value, spec, past),
                 _ => new ClusterDeletion(clusters, output).DeleteAsync(names[0], purge.Value, abandonsVolumes),
@@ -186,6 +193,11 @@ internal static class ClusterCommand
         if (flags.WasSet("from") && flags.WasSet("volume"))
         {
             throw new FlagException("--from and --volume exclude each other");
+        }
+
+        if (flags.WasSet("with-volumes") && flags.WasSet("nodes"))
+        {
+            throw new FlagException("--with-volumes takes the original's node groups, and so no --nodes");
         }
 
         if (flags.WasSet("node-kind") && !flags.WasSet("nodes"))

@@ -18,14 +18,19 @@ internal sealed class ClusterCopies(ClusterNamespace space, ClusterActions actio
     private static readonly string[] OfFork =
         ["version", "cpu", "memory", "storageMax", "apiServer", "nodeSelector", "tolerations", "priorityClassName"];
 
-    public async Task ForkAsync(string source, string name, JsonObject spec, DateTimeOffset? at)
+    public async Task ForkAsync(string source, string name, JsonObject spec, DateTimeOffset? at, bool withVolumes)
     {
         HostedCluster? original = await space.FindAsync(source);
         string volume = original?.Volume ?? await actions.ChooseVolumeAsync(source);
         JsonObject saved = await SpecOfAsync(volume, original);
-        bool isSimulated = saved.Items("nodeGroups").Any(static group => group.Text("kind") == "Simulated");
-        Inherit(spec, saved.Where(f => OfFork.Contains(f.Key) || f.Key == "storage" || (f.Key == "nodeGroups" && isSimulated)));
+        bool takesGroups = withVolumes || saved.Items("nodeGroups").Any(static group => group.Text("kind") == "Simulated");
+        Inherit(spec, saved.Where(f => OfFork.Contains(f.Key) || f.Key == "storage" || (f.Key == "nodeGroups" && takesGroups)));
         spec["from"] = await FromVolumeAsync(volume, at);
+        if (withVolumes)
+        {
+            spec.ObjectOrNew("from")["withVolumes"] = true;
+        }
+
         await actions.CreateAsync(name, spec);
     }
 

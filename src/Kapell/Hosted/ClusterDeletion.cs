@@ -9,7 +9,7 @@ namespace Kapell.Cli.Hosted;
 /// <summary><c>kapell cluster delete</c>.</summary>
 internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
 {
-    /// <param name="abandonsVolumes">True gives up the applications' files on node pods.</param>
+    /// <param name="abandonsVolumes">True gives up the applications' files on node pods without a claim.</param>
     public async Task DeleteAsync(string name, bool purges, bool abandonsVolumes)
     {
         if ((purges ? await space.FindAsync(name) : await space.GetAsync(name)) is not { } cluster)
@@ -18,13 +18,14 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
             return;
         }
 
+        string[] unsaved = await NodesWithoutClaimsAsync(cluster);
         if (purges)
         {
             await DemandRightToPurgeAsync(cluster);
         }
         else
         {
-            await DemandRestorableAsync(cluster, abandonsVolumes);
+            await DemandRestorableAsync(cluster, abandonsVolumes ? [] : unsaved);
         }
 
         // The volume of a copy that has never served goes while its source exists. It would hide that from the next restore.
@@ -43,9 +44,9 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
             throw new UpException($"cluster {name} has just changed, and is not deleted", $"kapell cluster list{space.Flag}, then again");
         }
 
-        if (cluster.NodesWithVolumes is [_, ..] nodes)
+        if (unsaved.Length > 0)
         {
-            output.WriteLine($"the applications' volumes end with the node pods {string.Join(", ", nodes)}");
+            output.WriteLine($"the applications' volumes end with the node pods {string.Join(", ", unsaved)}");
         }
 
         if (purges || hidesSource)
@@ -72,7 +73,7 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
     private static bool IsUnusedCopy(HostedCluster cluster) => cluster.Object.Spec.Has("from") && !cluster.HasServed;
 
     /// <summary>Refuses a deletion that no restore could undo.</summary>
-    private async Task DemandRestorableAsync(HostedCluster cluster, bool abandonsVolumes)
+    private async Task DemandRestorableAsync(HostedCluster cluster, string[] unsaved)
     {
         string again = $"kapell cluster delete {cluster.Name}{space.Flag}";
         bool endsData = MessageOf(cluster, "Degraded").Contains("ends with its pod", StringComparison.Ordinal);
@@ -87,10 +88,31 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
                 $"set the reclaim policy of the claim's volume to Retain, and bind it again; or give the data up with {again} --purge");
         }
 
-        if (cluster.NodesWithVolumes is [_, ..] nodes && !abandonsVolumes)
+        if (unsaved.Length > 0)
         {
             throw new UpException($"cluster {cluster.Name} is not deleted: no restore brings back its applications' volumes on the node "
-                + $"pods {string.Join(", ", nodes)}", $"copy their files; then {again} --abandon-volumes");
+                + $"pods {string.Join(", ", unsaved)}", $"copy their files; then {again} --abandon-volumes");
+        }
+    }
+
+    /// <summary>The nodes whose volumes would end with their pods; all with volumes, for a user who may not look.</summary>
+    private async Task<string[]> NodesWithoutClaimsAsync(HostedCluster cluster)
+    {
+        if (cluster.NodesWithVolumes is [])
+        {
+            return [];
+        }
+
+        try
+        {
+            KubeObject[] claims = await space.NodeClaimsAsync();
+            IReadOnlyList<KubeObject> pods = await space.ListAsync(Resources.Pods, TenantObjects.NodeLabel);
+            bool IsSaved(KubeObject pod) => NodeClaims.IsMountedBy(pod) && claims.Any(claim => claim.Name == pod.Name);
+            return [.. cluster.NodesWithVolumes.Where(node => pods.Any(pod => pod.Name == cluster.PodOfNode(node) && !IsSaved(pod)))];
+        }
+        catch (StatusException e) when (e.Code == 403)
+        {
+            return cluster.NodesWithVolumes;
         }
     }
 
@@ -133,7 +155,8 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
         bool IsMeant(KubeObject part) => VolumeOf(part) == deleted?.Volume || (takesAll && part.Labels[HostedCluster.Label] == name);
 
         // Keys are listed by themselves, because their claim may be gone, or may never have been made.
-        KubeObject[] claims = [.. (await space.ClaimsAsync()).Where(IsMeant)];
+        KubeObject[] ofNodes = await space.NodeClaimsAsync();
+        KubeObject[] claims = [.. (await space.ClaimsAsync()).Concat(ofNodes).Where(IsMeant)];
         KubeObject[] keys = [.. (await ListSecretsAsync([deleted?.Volume, .. claims.Select(VolumeOf)]))
             .Where(secret => secret.Root.Get("data").Has(TenantKeys.TokenName) && IsMeant(secret))];
         if (deleted is null && claims.Length + keys.Length == 0)
@@ -142,9 +165,11 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
         }
 
         HostedCluster[] others = [.. (await space.ListAsync()).Where(c => c.Object.Uid != deleted?.Object.Uid)];
+        bool StillCopies(HostedCluster copy) =>
+            !copy.HasServed || (copy.CopiesVolumes && ofNodes.Any(c => VolumeOf(c) == copy.Volume && NodeClaims.SinceOf(c) is null));
         foreach (IGrouping<string, KubeObject> volume in claims.Concat(keys).GroupBy(VolumeOf))
         {
-            if (others.Any(c => c.Volume == volume.Key || (c.Source == volume.Key && !c.HasServed)))
+            if (others.Any(c => c.Volume == volume.Key || (c.Source == volume.Key && StillCopies(c))))
             {
                 output.WriteLine($"the volume {volume.Key} stays, because another cluster needs it");
                 continue;

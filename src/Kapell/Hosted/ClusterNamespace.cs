@@ -46,7 +46,13 @@ internal sealed class ClusterNamespace(KubeClient client, string space, TimeProv
     public async Task<IReadOnlyList<KubeObject>> ListAsync(GroupVersionResource resource, string labels) =>
         (await client.ListAsync(resource, space, new ListOptions { LabelSelector = labels }, default)).Items;
 
-    /// <summary>The claims of hosted clusters, the oldest first.</summary>
-    public async Task<IEnumerable<KubeObject>> ClaimsAsync() => (await ListAsync(Resources.PersistentVolumeClaims, HostedCluster.Label))
+    /// <summary>The claims of control planes, the oldest first.</summary>
+    public async Task<IEnumerable<KubeObject>> ClaimsAsync() =>
+        (await ListAsync(Resources.PersistentVolumeClaims, $"{HostedCluster.Label},!{TenantObjects.NodeLabel}"))
         .Where(static claim => !claim.IsDeleting).OrderBy(static c => c.Metadata.Text("creationTimestamp"), StringComparer.Ordinal);
+
+    /// <summary>See <see cref="NodeClaims"/>.</summary>
+    public async Task<KubeObject[]> NodeClaimsAsync() =>
+        [.. (await ListAsync(Resources.PersistentVolumeClaims, $"{HostedCluster.Label},{TenantObjects.NodeLabel}"))
+            .Where(static claim => !claim.IsDeleting)];
 }

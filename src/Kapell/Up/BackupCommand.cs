@@ -6,9 +6,7 @@ using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
-using Kapell.Hosting.Decisions;
 using Kapell.Lifecycle;
-using Kapell.Machinery;
 using Kapell.S3;
 using Kapell.Storage.Backups;
 
@@ -134,7 +132,6 @@ internal static class BackupCommand
         }
 
         await NameUncoveredClaimsAsync(client, withVolumes, output, stopping);
-        await NameHostedClustersAsync(client, output, stopping);
         if (named is null)
         {
             await copies.CopyNewestAsync(server["nodeName"]!.ToString(), stopping);
@@ -160,26 +157,6 @@ internal static class BackupCommand
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
             output.WriteLine(VisibleText.Line($"not checked which local volumes are left out: {Polling.Reason(e)}"));
-        }
-    }
-
-    private static async Task NameHostedClustersAsync(KubeClient client, TextWriter output, CancellationToken stopping)
-    {
-        try
-        {
-            KubeList clusters = await client.ListAsync(HostedCluster.Resource, "", stopping);
-            foreach (KubeObject cluster in clusters.Items.Where(static c => HostedCluster.GroupsOf(c.Spec).Any(static g => !g.IsSimulated)))
-            {
-                output.WriteLine($"left out: the files of the claims inside the hosted cluster {cluster.Key} (they lie in its node pods)");
-            }
-        }
-        catch (StatusException e) when (e.Code == 404)
-        {
-            // Without the kind Cluster, this cluster hosts none.
-        }
-        catch (Exception e) when (Polling.IsTransient(e, stopping))
-        {
-            output.WriteLine(VisibleText.Line($"not checked which hosted clusters' volumes are left out: {Polling.Reason(e)}"));
         }
     }
 

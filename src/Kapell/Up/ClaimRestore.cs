@@ -51,6 +51,7 @@ internal sealed class ClaimRestore(
         if (saved is null || (!isHere && IsDeletedWithClaim(saved)))
         {
             claim.ObjectOrNew("spec").Remove("volumeName");
+            claim.Object("metadata", "annotations")?.Remove(Hosting.Decisions.NodeClaims.SinceAnnotation);
             return $"EMPTY: its volume {key.Name} was deleted, and the backup has none of its files (see --backup-volumes)";
         }
 
@@ -60,6 +61,19 @@ internal sealed class ClaimRestore(
             : $"with its volume {key.Name}, whose storage is not in the backup and must still exist";
         await live.CreateAsync(Resources.PersistentVolumes, new ObjectKey("", ""), volume, Options, stopping);
         return note;
+    }
+
+    /// <summary>False if a saved claim would come back empty.</summary>
+    public async Task<bool> HasDataAsync(KubeObject claim, CancellationToken stopping)
+    {
+        ObjectKey key = new("", claim.Spec.Text("volumeName"));
+        if (key.Name.Length == 0
+            || await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, key, stopping) is not { } saved)
+        {
+            return false;
+        }
+
+        return VolumeRelocation.IsLocalPath(saved) ? files.IsOnDisk(key.Name) || files.IsSaved(key.Name) : !IsDeletedWithClaim(saved);
     }
 
     /// <summary>Brings back the lost files of a claim that exists.</summary>

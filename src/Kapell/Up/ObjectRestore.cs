@@ -142,7 +142,9 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
                 "install its CustomResourceDefinition first");
         }
 
-        if (_failed.Find(o => o.Resource.BuiltIn == "persistentvolumeclaims" && BackupObjects.BelongsTo(o, item)) is { } claim)
+        bool IsNeeded(BackupObject part) => BackupObjects.BelongsTo(part, item) || (item.Resource.Id == HostedCluster.Resource
+            && part.Value.Labels.GetValueOrDefault(TenantObjects.VolumeLabel) == new HostedCluster(item.Value).Volume);
+        if (_failed.Find(o => o.Resource.BuiltIn == "persistentvolumeclaims" && IsNeeded(o)) is { } claim)
         {
             throw new UpException($"it would get an empty claim in place of {claim.Title}", "restore that claim first");
         }

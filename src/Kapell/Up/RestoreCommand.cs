@@ -21,7 +21,9 @@ internal static class RestoreCommand
 {
     private const string PhraseVariable = BackupSource.PhraseVariable;
 
-    public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, TextReader input)
+    /// <param name="hostedOf">Gives the restore of <c>--hosted</c>; for true, its dry run.</param>
+    public static async Task<int> RunAsync(
+        IReadOnlyList<string> args, Func<bool, BackupCopier> hostedOf, TimeProvider time, TextWriter output, TextReader input)
     {
         FlagSet flags = new("kapell restore FILE",
             "Makes the first server of a cluster out of a backup, on any machine with any address, in an empty data folder. kapell up then "
@@ -36,7 +38,10 @@ internal static class RestoreCommand
         FlagValue<string> only = flags.String("only", "",
             "Copy from the backup into the cluster that runs here: NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME. Existing objects " +
             "are not changed.");
-        FlagValue<bool> dryRun = flags.Bool("dry-run", false, "With --only: show what would be restored and left out, and change nothing.");
+        FlagValue<bool> hosted = flags.Bool("hosted", false,
+            "As --only, for all namespaces with hosted clusters. One whose files the backup lacks comes from its own bucket.");
+        FlagValue<bool> dryRun = flags.Bool("dry-run", false,
+            "With --only or --hosted: show what would be restored and left out, and change nothing.");
         FlagValue<bool> acceptsDamage = flags.Bool(ClusterBackup.AcceptDamageFlag, false,
             "Do without damaged volumes; with --at, also without the changes after the damage in a backup's log.");
         FlagValue<string> moment = flags.String("at", "",
@@ -64,9 +69,22 @@ internal static class RestoreCommand
         string source = flags.Arguments is [var given] ? given : flags.Arguments.Count == 0 && at is not null ? layout.Backups
             : throw new FlagException("name the one backup, or a moment with --at");
         Action<string>? acceptDamage = acceptsDamage.Value ? why => output.WriteLine($"warning: {why}") : null;
+        RestoreObjectsCommand objects = new(layout, dryRun.Value, acceptDamage, time, output);
+        if (hosted.Value)
+        {
+            if (only.Value.Length > 0 || isCopy.Value)
+            {
+                throw new FlagException("--hosted excludes --only and --copy");
+            }
+
+            await objects.RunAsync(source, at, Phrase(output, input), hostedOf(dryRun.Value));
+            output.WriteLine("  next: kubectl get clusters --all-namespaces");
+            return 0;
+        }
+
         if (only.Value.Length > 0)
         {
-            return await new RestoreObjectsCommand(layout, only.Value, dryRun.Value, acceptDamage, time, output).RunAsync(source, at);
+            return await objects.RunAsync(source, at, only.Value);
         }
 
         if (dryRun.Value)

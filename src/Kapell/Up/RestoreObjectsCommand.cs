@@ -7,13 +7,18 @@ using Kapell.Cluster.Objects;
 
 namespace Kapell.Cli.Up;
 
-/// <summary><c>kapell restore --only</c>: copies objects from a backup into the running cluster.</summary>
-/// <param name="only">NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME.</param>
+/// <summary>Selects objects of a backup, and creates them in the running cluster.</summary>
+/// <param name="claimsOf">Gives the finder of the data of a namespace's claims.</param>
+internal delegate Task BackupCopier(
+    KubeClient backup, KubeClient live, Func<BackupObjects, ClaimRestore> claimsOf, RestoreReport report, CancellationToken stopping);
+
+/// <summary><c>kapell restore --only</c> and <c>--hosted</c>: copies objects from a backup into the running cluster.</summary>
 /// <param name="acceptDamage">See <see cref="ClusterBackup.AcceptDamage"/>.</param>
-internal sealed class RestoreObjectsCommand(ClusterLayout layout, string only, bool isDryRun, Action<string>? acceptDamage,
+internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun, Action<string>? acceptDamage,
     TimeProvider time, TextWriter output)
 {
-    public async Task<int> RunAsync(string source, DateTimeOffset? at)
+    /// <param name="only">NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME.</param>
+    public Task<int> RunAsync(string source, DateTimeOffset? at, string only)
     {
         string[] words = only.Split('/');
         if (words.Length > 3 || words.Any(static w => w.Length == 0))
@@ -21,10 +26,21 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, string only, b
             throw new FlagException($"--only=\"{only}\": write NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME");
         }
 
+        return RunAsync(source, at, null, async (saved, live, claimsOf, report, stopping) =>
+        {
+            BackupObjects backup = await BackupObjects.ReadAsync(saved, words[0], words.ElementAtOrDefault(1) ?? "",
+                words.ElementAtOrDefault(2) ?? "", report, stopping);
+            await new ObjectRestore(backup, live, claimsOf(backup), report, isDryRun).RunAsync(stopping);
+        });
+    }
+
+    /// <param name="typedPhrase">Null takes <see cref="BackupSource.PhraseOn"/>.</param>
+    public async Task<int> RunAsync(string source, DateTimeOffset? at, string? typedPhrase, BackupCopier copy)
+    {
         JsonNode server = await InviteCommand.RunningAsync(layout, CancellationToken.None);
         await AsideCluster.UseScratchAsync(layout, source, async (scratch, stopping) =>
         {
-            string phrase = BackupSource.PhraseOn(layout);
+            string phrase = typedPhrase ?? BackupSource.PhraseOn(layout);
             string file = BackupSource.Choose(await BackupSource.FetchAsync(source, scratch, at is not null, stopping), phrase, at,
                 acceptDamage);
             VolumeProgress progress = new(time, Console.Error.WriteLine);
@@ -33,14 +49,13 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, string only, b
                 Path.Combine(scratch, "cluster"), file, phrase, at, time, stopping, acceptDamage, volumes: listed);
             BackupSource.WarnOfGap(aside.Facts, at, output);
             RestoreReport report = new(output);
-            BackupObjects backup = await BackupObjects.ReadAsync(aside.Client, words[0], words.ElementAtOrDefault(1) ?? "",
-                words.ElementAtOrDefault(2) ?? "", report, stopping);
 
             // A server's ready file always has its port and its node's name.
             using KubeClient live = ClusterRequests.AsAdministrator(layout, (int)server["securePort"]!, time);
             using BackupVolumes files = new(layout.Volumes, file, phrase, listed.MayHold, progress, output);
-            ClaimRestore claims = new(backup, live, files, new NodeVolumes(live, layout, time), server["nodeName"]!.ToString(), isDryRun);
-            await new ObjectRestore(backup, live, claims, report, isDryRun).RunAsync(stopping);
+            ClaimRestore ClaimsOf(BackupObjects backup) =>
+                new(backup, live, files, new NodeVolumes(live, layout, time), server["nodeName"]!.ToString(), isDryRun);
+            await copy(aside.Client, live, ClaimsOf, report, stopping);
             report.End(aside.Facts.Time, isDryRun);
         });
         return 0;

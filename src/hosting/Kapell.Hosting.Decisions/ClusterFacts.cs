@@ -9,7 +9,7 @@ internal sealed record ClusterFacts(HostedCluster Cluster, HostingSettings Setti
     /// <summary>True if the objects were read from the API server in this round, false if from caches that may lag.</summary>
     public bool IsFresh { get; init; }
 
-    /// <summary>The existing ones of <see cref="NamesOf"/>, and the cluster's node pods.</summary>
+    /// <summary>The existing ones of <see cref="NamesOf"/>, and the pods and claims of the cluster's nodes.</summary>
     public ImmutableDictionary<(ObjectKind Kind, string Name), KubeObject> Objects { get; init; } = [];
 
     public KubeObject? Namespace { get; init; }
@@ -92,6 +92,9 @@ internal sealed record ClusterFacts(HostedCluster Cluster, HostingSettings Setti
     }
 
     public KubeObject? Find(ObjectKind kind, string name) => Objects.GetValueOrDefault((kind, name));
+
+    public IEnumerable<KubeObject> All(ObjectKind kind) =>
+        Objects.Where(o => o.Key.Kind == kind).Select(static o => o.Value).OrderBy(static o => o.Name, StringComparer.Ordinal);
 
     /// <param name="value">Null if the object does not exist.</param>
     public ClusterFacts With(ObjectKind kind, string name, KubeObject? value) => (kind, value) switch

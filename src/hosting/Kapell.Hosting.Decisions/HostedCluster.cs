@@ -5,7 +5,14 @@ using Kapell.Machinery;
 namespace Kapell.Hosting.Decisions;
 
 /// <summary>An entry of a Cluster's <c>nodeGroups</c>.</summary>
-internal sealed record NodeGroupSpec(string Name, bool IsSimulated, int Min, int Max, string Cpu, string Memory);
+internal sealed record NodeGroupSpec(string Name, bool IsSimulated, int Min, int Max, string Cpu, string Memory)
+{
+    /// <summary>The default is not in the schema, because a new field in the spec would restart every control plane.</summary>
+    public const long UsualStorage = 10L << 30;
+
+    /// <summary>The bytes of each node pod's claim.</summary>
+    public long Storage { get; init; } = UsualStorage;
+}
 
 /// <summary>Reads an object of the kind Cluster.</summary>
 internal sealed class HostedCluster(KubeObject value)
@@ -90,6 +97,12 @@ internal sealed class HostedCluster(KubeObject value)
     /// <summary>The volume that the first start copies; empty for none.</summary>
     public string Source => From.Text("volume");
 
+    /// <summary>True if node pods start with the files of the same nodes of <see cref="Source"/>.</summary>
+    public bool CopiesVolumes => Source.Length > 0 && (KeepsKeys || From.Bool("withVolumes"));
+
+    /// <summary>The volumes whose <see cref="NodeClaims"/> a decision reads.</summary>
+    public string[] VolumesOfNodes => CopiesVolumes ? [Volume, Source] : [Volume];
+
     /// <summary>The number of the replica whose backups are copied.</summary>
     public int SourceReplica => (int)From.Long("replica");
 
@@ -108,7 +121,10 @@ internal sealed class HostedCluster(KubeObject value)
 
     public static IReadOnlyList<NodeGroupSpec> GroupsOf(JsonElement spec) =>
         [.. spec.Items("nodeGroups").Select(static g => new NodeGroupSpec(
-        g.Text("name"), g.Text("kind") == "Simulated", (int)g.Long("min"), (int)g.Long("max"), $"{g.Get("cpu")}", g.Text("memory")))];
+        g.Text("name"), g.Text("kind") == "Simulated", (int)g.Long("min"), (int)g.Long("max"), $"{g.Get("cpu")}", g.Text("memory"))
+        {
+            Storage = PodSize.Amount(g, "storage")?.Value ?? NodeGroupSpec.UsualStorage,
+        })];
 
     /// <summary>True for a claim or Secret that a manager has made, and that nobody has deleted.</summary>
     public static bool IsLasting(KubeObject? part) => part is { IsDeleting: false } && part.Labels.ContainsKey(Label);

@@ -71,7 +71,7 @@ internal static class NetworkFences
 
         foreach (KubeObject pod in NodePods.Of(facts))
         {
-            string joined = pod.Spec.Items("containers").FirstOrDefault().Items("args").ElementAtOrDefault(1).ToString();
+            string joined = NodePods.EndpointOf(pod);
             if (Uri.TryCreate(joined, UriKind.Absolute, out Uri? url) && url.Port > 0 && IPAddress.TryParse(url.Host, out IPAddress? host))
             {
                 yield return new IPEndPoint(host, url.Port);

@@ -8,7 +8,9 @@ namespace Kapell.Hosting.Decisions;
 internal static class NodePods
 {
     public const string AllowLabel = "kapell.io/node-pods";
-    private const string TokenVariable = "KAPELL_JOIN_TOKEN", Subject = "nodes";
+    private const string TokenVariable = "KAPELL_JOIN_TOKEN", Subject = "nodes", IssuedAnnotation = "kapell.io/issued";
+    private const string DataDir = "/var/lib/kapell";
+    private static readonly TimeSpan ReinviteAfter = TimeSpan.FromMinutes(10);
 
     /// <summary>The nodes of the report that the spec allows; the control plane is not trusted with more.</summary>
     public static IEnumerable<(NodeGroupSpec Group, string Node)> Wanted(IEnumerable<NodeGroupSpec> groups, IEnumerable<string> nodes) =>
@@ -18,13 +20,12 @@ internal static class NodePods
 
     public static string GroupOf(string node) => node[..Math.Max(0, node.LastIndexOf('-'))];
 
-    public static IEnumerable<KubeObject> Of(ClusterFacts facts) => facts.Objects
-        .Where(o => o.Key.Kind == ObjectKind.Pod && o.Value.Labels.ContainsKey(NodeLabel) && facts.Cluster.Owns(o.Value))
-        .Select(static o => o.Value).Where(pod => !facts.Cluster.ReplicaNames.Contains(pod.Name))
-        .OrderBy(static pod => pod.Name, StringComparer.Ordinal);
+    public static IEnumerable<KubeObject> Of(ClusterFacts facts) => facts.All(ObjectKind.Pod)
+        .Where(pod => pod.Labels.ContainsKey(NodeLabel) && facts.Cluster.Owns(pod) && !facts.Cluster.ReplicaNames.Contains(pod.Name));
 
     /// <summary>Deletes the nodes once the namespace forbids them. A control plane that does not answer cannot prevent that.</summary>
-    public static ManagerStep? Revoke(Situation now) => AreAllowed(now) ? null : Delete(now, Of(now.Facts), "the namespace forbids it");
+    public static ManagerStep? Revoke(Situation now) =>
+        AreAllowed(now) ? null : Delete(now, [.. Of(now.Facts), .. CopyPod.All(now.Facts)], "the namespace forbids it");
 
     public static ManagerStep? Follow(Situation now)
     {
@@ -42,20 +43,32 @@ internal static class NodePods
 
         (NodeGroupSpec Group, string Node)[] wanted = [.. Wanted(cluster.NodeGroups, state.Nodes)];
         KubeObject[] there = [.. Of(now.Facts)];
-        now.Faults.AddRange(there.Where(static p => !p.IsDeleting).Select(PodFacts.WhyNotRunning).OfType<string>().Take(1));
+        KubeObject[] living = [.. there.Where(static p => !p.IsDeleting && !NodeMigration.IsStopped(p))];
+        now.Faults.AddRange(living.Select(p => PodFacts.WhyNotRunning(p, now.Facts.Now)).OfType<string>().Take(1));
         now.Faults.AddRange(cluster.HasNodePods ? NetworkFences.FaultsOf(now.Facts) : []);
+        (NodeGroupSpec Group, string Node)[] missing = [.. wanted.Where(w => there.All(p => p.Name != cluster.PodOfNode(w.Node)))];
         return Delete(now, there.Where(PodFacts.HasEnded), "it has ended")
             ?? Delete(now, there.Where(p => wanted.All(w => cluster.PodOfNode(w.Node) != p.Name)), "its group no longer has it")
-            ?? Create(now, active, [.. wanted.Where(w => there.All(p => p.Name != cluster.PodOfNode(w.Node)))]);
+            ?? Delete(now, living.Where(p => NodeClaims.IsMountedBy(p) && IsOutdated(now, p)), "its claim or its router is gone")
+            ?? Delete(now, CopyPod.All(now.Facts).Where(p => CopyPod.IsOver(now, p)), "its copy is over")
+            ?? NodeClaims.Release(now, wanted.Select(static w => w.Node))
+            ?? NodeMigration.Next(now)
+            ?? missing.Select(m => NodeClaims.Prepare(now, m.Group, m.Node)).FirstOrDefault(static step => step is not null)
+            ?? Create(now, active, [.. missing.Where(m => NodeClaims.IsPrepared(now, m.Group, m.Node))], NeedsToken(now, living));
     }
 
-    private static bool AreAllowed(Situation now) => now.Facts.Namespace?.Labels.GetValueOrDefault(AllowLabel) == "allowed";
+    /// <summary>The routers' URL with which a node pod was created.</summary>
+    public static string EndpointOf(KubeObject pod) =>
+        pod.Spec.Items("containers").FirstOrDefault().Items("args").ElementAtOrDefault(1).ToString();
 
-    private static ManagerStep? Delete(Situation now, IEnumerable<KubeObject> pods, string why)
+    public static ManagerStep? Delete(Situation now, IEnumerable<KubeObject> pods, string why)
     {
         foreach (KubeObject pod in pods.Where(static p => !p.IsDeleting))
         {
-            DeleteObject deletion = new(ObjectKind.Pod, pod) { Event = ("NodeRemoved", $"deleted the node pod {pod.Name}: {why}") };
+            DeleteObject deletion = new(ObjectKind.Pod, pod)
+            {
+                Event = pod.Labels.ContainsKey(NodeLabel) ? ("NodeRemoved", $"deleted the node pod {pod.Name}: {why}") : null,
+            };
             if (now.Try(deletion, Subject) is { } step)
             {
                 return step;
@@ -65,9 +78,26 @@ internal static class NodePods
         return null;
     }
 
-    private static ManagerStep? Create(Situation now, KubeObject active, (NodeGroupSpec Group, string Node)[] missing)
+    private static bool AreAllowed(Situation now) => now.Facts.Namespace?.Labels.GetValueOrDefault(AllowLabel) == "allowed";
+
+    /// <summary>True if a pod waits for a deleted claim, or fails to join at the routers' former address.</summary>
+    private static bool IsOutdated(Situation now, KubeObject pod)
     {
-        if (missing.Length == 0 || now.Obstacle is not null)
+        bool lacksClaim = PodFacts.Unschedulable(pod) is not null && !HostedCluster.IsLasting(NodeClaims.Find(now, pod.Labels[NodeLabel]));
+        return lacksClaim || (PodFacts.FaultOf(pod) is not null && EndpointOf(pod) != now.Facts.Settings.Endpoint);
+    }
+
+    /// <summary>A pod that starts late, or without its emptyDir after a restore, needs a token that has not expired.</summary>
+    private static bool NeedsToken(Situation now, KubeObject[] pods)
+    {
+        string? issued = now.Facts.Find(ObjectKind.Secret, now.Cluster.JoinSecret)?.Annotations.GetValueOrDefault(IssuedAnnotation);
+        bool isRecent = KubeTime.TryParse(issued, out DateTimeOffset at) && now.Facts.Now - at < ReinviteAfter;
+        return !isRecent && pods.Any(static pod => PodFacts.FaultOf(pod) is not null);
+    }
+
+    private static ManagerStep? Create(Situation now, KubeObject active, (NodeGroupSpec Group, string Node)[] missing, bool needsToken)
+    {
+        if ((missing.Length == 0 && !needsToken) || now.Obstacle is not null)
         {
             return null;
         }
@@ -79,7 +109,9 @@ internal static class NodePods
         }
 
         JsonObject token = SecretData((TokenVariable, invitation.Text("token")));
-        ManagerStep? step = OwnedObjects.Keep(now, ObjectKind.Secret, new TenantObjects(now.Cluster).Secret(now.Cluster.JoinSecret, token));
+        JsonObject secret = new TenantObjects(now.Cluster).Secret(now.Cluster.JoinSecret, token);
+        secret.ObjectOrNew("metadata").ObjectOrNew("annotations")[IssuedAnnotation] = KubeTime.Format(now.Facts.Now);
+        ManagerStep? step = OwnedObjects.Keep(now, ObjectKind.Secret, secret);
         if (now.Obstacle is not null)
         {
             return null;
@@ -89,7 +121,7 @@ internal static class NodePods
         {
             step ??= now.Try(new CreateObject(ObjectKind.Pod, Build(now, group, node, invitation.Text("hash")))
             {
-                Event = ("NodeAdded", $"started the node {node}, because its group has grown"),
+                Event = ("NodeAdded", $"started the node {node}"),
             }, Subject);
         }
 
@@ -102,7 +134,14 @@ internal static class NodePods
         List<string> words = ["join", settings.Endpoint, "--server-name=" + now.Cluster.ServerName, "--ca-hash=" + authorityHash,
             "--node-name=" + node, $"--node-label={GroupLabel}={group.Name},{NodeLabel}={node}"];
         List<JsonObject> volumes = [Volume("data", "emptyDir", [])];
-        List<JsonObject> mounts = [Mount("data", "/var/lib/kapell")];
+        List<JsonObject> mounts = [Mount("data", DataDir)];
+        if (NodeClaims.Find(now, node) is { } claim)
+        {
+            // Images, logs and the node's keys stay out of the claim, and so out of backups and forks.
+            volumes.Add(Volume("volumes", "persistentVolumeClaim", new() { ["claimName"] = claim.Name }));
+            mounts.Add(Mount("volumes", DataDir + "/volumes"));
+        }
+
         if (settings.Offline)
         {
             words.Add("--offline");
@@ -123,7 +162,7 @@ internal static class NodePods
         container["securityContext"] = new JsonObject { ["privileged"] = true };
         container["volumeMounts"] = new JsonArray([.. mounts]);
 
-        // The managing cluster's autoscaler must not evict a node, whose local volumes would end with it.
+        // The managing cluster's autoscaler must not evict a node, whose pods it cannot see.
         JsonObject pod = new TenantObjects(now.Cluster).Pod(now.Cluster.PodOfNode(node), container, volumes);
         pod.ObjectOrNew("metadata").ObjectOrNew("labels")[NodeLabel] = node;
         pod.ObjectOrNew("metadata").ObjectOrNew("annotations")["cluster-autoscaler.kubernetes.io/safe-to-evict"] = "false";

@@ -14,7 +14,7 @@ internal sealed record NodeVolume(string Node, string Claim, string Created)
     public JsonNode ToJson() => new JsonObject { ["node"] = Node, ["claim"] = Claim, ["created"] = Created };
 }
 
-/// <summary>The rules for applications' local volumes on node pods, whose files end with their pod.</summary>
+/// <summary>Reports on the applications' local volumes on node pods.</summary>
 internal static class NodeVolumes
 {
     public const string StatusField = "nodesWithVolumes";
@@ -26,18 +26,45 @@ internal static class NodeVolumes
         if (now.Active is { Works: true, State: { } state })
         {
             // A volume that has lost its files counts too, because its application may have written new ones.
-            nodes = state.Volumes.Select(static volume => volume.Node);
+            nodes = state.Holders ?? state.Volumes.Select(static volume => volume.Node);
         }
 
-        return [.. nodes.Where(node => PodOf(now, node) is not null).Distinct().Order(StringComparer.Ordinal)];
+        bool HasRun(string node) => PodOf(now, node) is not null || now.Cluster.NodesWithVolumes.Contains(node);
+        return [.. nodes.Where(HasRun).Distinct().Order(StringComparer.Ordinal)];
     }
 
-    public static IEnumerable<string> FaultsOf(Situation now) => (now.Active?.State?.Volumes ?? []).Where(volume => IsLost(now, volume))
-        .Select(static v => $"the claim {v.Claim} lost its files with a former pod of the node {v.Node}; replace the claim");
+    public static IEnumerable<string> FaultsOf(Situation now)
+    {
+        if (now.Active?.State is not { } state)
+        {
+            yield break;
+        }
 
-    /// <summary>A node returns under its name after a restore or an eviction, in a pod that is younger than the volume.</summary>
-    private static bool IsLost(Situation now, NodeVolume volume) =>
-        PodOf(now, volume.Node) is not { } pod || string.CompareOrdinal(pod.Metadata.Text("creationTimestamp"), volume.Created) > 0;
+        foreach ((string node, string claim, string created) in state.Volumes)
+        {
+            KubeObject? disk = NodeClaims.Find(now, node);
+            string? since = NodeClaims.SinceOf(disk);
+            if (since is null && PodOf(now, node) is { } pod && !NodeClaims.IsMountedBy(pod))
+            {
+                since = pod.Metadata.Text("creationTimestamp");
+            }
+
+            bool isWanted = state.Nodes.Contains(node);
+            if (since is null ? !isWanted : string.CompareOrdinal(since, created) > 0)
+            {
+                yield return $"the claim {claim} lost its files with a former disk of the node {node}; replace the claim";
+            }
+            else if (disk is { IsDeleting: true })
+            {
+                yield return $"the claim {disk.Name}, with the files of {claim}, is being deleted; "
+                    + "set its volume's reclaim policy to Retain";
+            }
+            else if (!isWanted)
+            {
+                yield return $"the claim {claim} has its files on the node {node}, which does not run; raise the max of its group";
+            }
+        }
+    }
 
     private static KubeObject? PodOf(Situation now, string node) =>
         NodePods.Of(now.Facts).FirstOrDefault(pod => pod.Labels[TenantObjects.NodeLabel] == node);

@@ -98,8 +98,7 @@ internal static class OwnedObjects
     {
         HostedCluster cluster = now.Cluster;
         TenantObjects objects = new(cluster);
-        foreach (KubeObject pod in now.Facts.Objects.Where(static o => o.Key.Kind == ObjectKind.Pod).Select(static o => o.Value)
-            .OrderBy(static p => p.Name, StringComparer.Ordinal))
+        foreach (KubeObject pod in now.Facts.All(ObjectKind.Pod))
         {
             bool isReplica = cluster.ReplicaNames.Contains(pod.Name);
             bool isNode = pod.Name == cluster.PodOfNode(pod.Labels.GetValueOrDefault(TenantObjects.NodeLabel, ""));

@@ -50,7 +50,7 @@ internal sealed record Replica(string Name, KubeObject? Pod, TenantState? State,
 
         if (pod.IsDeleting)
         {
-            return replica with { Pod = pod, Why = $"the pod {name} stops" };
+            return replica with { Pod = pod, Why = PodFacts.WhyStopping(pod, facts.Now) };
         }
 
         Outcome? report = PodFacts.HasEnded(pod) ? null : facts.Reports.GetValueOrDefault(pod.Uid);
@@ -60,9 +60,9 @@ internal sealed record Replica(string Name, KubeObject? Pod, TenantState? State,
             return replica with { Pod = pod, State = state, Why = state.NotReady };
         }
 
-        bool isYoung = KubeTime.TryParse(pod.Metadata.Text("creationTimestamp"), out DateTimeOffset at) && facts.Now - at < StartsWithin;
+        bool isYoung = facts.Now - PodFacts.CreationOf(pod) < StartsWithin;
         string? silence = isYoung ? null : report?.Refusal;
-        return replica with { Pod = pod, IsYoung = isYoung, Why = PodFacts.WhyNotRunning(pod) ?? silence ?? replica.Why };
+        return replica with { Pod = pod, IsYoung = isYoung, Why = PodFacts.WhyNotRunning(pod, facts.Now) ?? silence ?? replica.Why };
     }
 
     /// <summary>Picks the outdated replica to replace now, the active one last; null if each would endanger the quorum.</summary>

@@ -16,10 +16,10 @@ internal sealed class TenantObjects(HostedCluster cluster)
 
     public const string DataFolder = "/data", SourceFolder = "/source", SecretsFolder = "/secrets";
 
-    /// <summary>The label of a control plane's pods and claims, with its volume.</summary>
+    /// <summary>The label of a control plane's pods and of all claims, with its volume.</summary>
     public const string VolumeLabel = "kapell.io/volume";
 
-    /// <summary>The label of a node's pod and of its Node, with the node's name.</summary>
+    /// <summary>The label of a node's pod, claim and Node, with the node's name.</summary>
     public const string NodeLabel = "kapell.io/node-pod";
 
     public const string GroupLabel = "kapell.io/node-group";
@@ -37,14 +37,22 @@ internal sealed class TenantObjects(HostedCluster cluster)
     public static JsonObject Volume(string name, string type, JsonObject source) => new() { ["name"] = name, [type] = source };
 
     /// <summary>A container with Kapell's image, whose environment is a Secret.</summary>
-    public static JsonObject Container(string name, string image, string secret) => new()
+    public static JsonObject Container(string name, string image, string? secret)
     {
-        ["name"] = name,
-        ["image"] = image,
-        ["imagePullPolicy"] = "IfNotPresent",
-        ["envFrom"] = new JsonArray(new JsonObject { ["secretRef"] = new JsonObject { ["name"] = secret } }),
-        ["terminationMessagePolicy"] = "FallbackToLogsOnError",
-    };
+        JsonObject container = new()
+        {
+            ["name"] = name,
+            ["image"] = image,
+            ["imagePullPolicy"] = "IfNotPresent",
+            ["terminationMessagePolicy"] = "FallbackToLogsOnError",
+        };
+        if (secret is not null)
+        {
+            container["envFrom"] = new JsonArray(new JsonObject { ["secretRef"] = new JsonObject { ["name"] = secret } });
+        }
+
+        return container;
+    }
 
     public static JsonObject SecretData(params IEnumerable<(string Name, string Text)> entries)
     {

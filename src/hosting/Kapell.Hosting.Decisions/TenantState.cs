@@ -43,6 +43,9 @@ internal sealed record TenantState(string NotReady, string Faults, string LastBa
     /// <summary>The oldest and the newest local volume of each node pod.</summary>
     public IReadOnlyList<NodeVolume> Volumes { get; init; } = [];
 
+    /// <summary>All present and former node pods with a bound or retained volume; null if that is unknown.</summary>
+    public IReadOnlyList<string>? Holders { get; init; }
+
     /// <summary>True if the pod knows neither <see cref="ShrinkPath"/> nor <see cref="ControlPlanePod.LaterFields"/>.</summary>
     public bool IsFormerRelease { get; init; }
 
@@ -61,6 +64,7 @@ internal sealed record TenantState(string NotReady, string Faults, string LastBa
         IsStandby = json.Bool("standby"),
         Generation = json.Has("generation") ? json.Long("generation") : null,
         Volumes = [.. json.Items("volumes").Select(NodeVolume.Read)],
+        Holders = json.Get("holders").ValueKind == JsonValueKind.Array ? [.. json.Items("holders").Select(static n => n.ToString())] : null,
         IsFormerRelease = !json.Has("storeBytes"),
         Use = new TenantUse(json.Long("milliCpu"), json.Long("memoryBytes"), json.Long("storeBytes"), json.Long("diskBytes")),
     };
@@ -75,6 +79,7 @@ internal sealed record TenantState(string NotReady, string Faults, string LastBa
         ["generation"] = Generation,
         ["nodes"] = TenantObjects.Texts(Nodes),
         ["volumes"] = new JsonArray([.. Volumes.Select(static volume => volume.ToJson())]),
+        ["holders"] = Holders is null ? null : TenantObjects.Texts(Holders),
         ["milliCpu"] = Use.MilliCpu,
         ["memoryBytes"] = Use.MemoryBytes,
         ["storeBytes"] = Use.StoreBytes,

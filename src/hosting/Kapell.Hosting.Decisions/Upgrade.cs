@@ -38,7 +38,7 @@ internal static class Upgrade
     }
 
     /// <returns>Zero within the window, and without one; null if its schedule is invalid.</returns>
-    private static TimeSpan? UntilWindow(Situation now)
+    public static TimeSpan? UntilWindow(Situation now)
     {
         if (!now.Cluster.Object.Spec.Has("maintenanceWindow"))
         {

@@ -57,8 +57,9 @@ internal static class VolumeKeys
     /// <summary>Gives a volume the name of its present Cluster, under which commands look for it after a deletion.</summary>
     private static ManagerStep? Relabel(Situation now)
     {
-        (ObjectKind, string)[] parts =
-            [(ObjectKind.Secret, now.Cluster.Volume), .. now.Members.Select(static r => (ObjectKind.Claim, r.Name))];
+        IEnumerable<string> ofNodes = NodeClaims.All(now).Select(static c => c.Name);
+        IEnumerable<string> claims = now.Members.Select(static r => r.Name).Concat(ofNodes);
+        (ObjectKind, string)[] parts = [(ObjectKind.Secret, now.Cluster.Volume), .. claims.Select(static c => (ObjectKind.Claim, c))];
         foreach ((ObjectKind kind, string name) in parts)
         {
             if (now.Facts.Find(kind, name) is { } part && HostedCluster.IsLasting(part)

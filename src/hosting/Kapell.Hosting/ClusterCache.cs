@@ -39,6 +39,8 @@ internal sealed class ClusterCache : IRouterDirectory
         }
 
         _parts[ObjectKind.Pod].AddIndex(ClusterIndex, static pod => [$"{ClusterOf(pod)}"]);
+        _parts[ObjectKind.Claim].AddIndex(VolumeIndex,
+            static claim => claim.Labels.ContainsKey(TenantObjects.NodeLabel) ? [VolumeOf(claim)] : []);
         _ranges = Informers.For(LiveFacts.LimitRanges);
         _namespaces = Informers.For(Resources.Namespaces);
         _namespaces.AddHandler(InformerHandler.ForAll(FollowNamespace));
@@ -149,6 +151,12 @@ internal sealed class ClusterCache : IRouterDirectory
             facts = facts.With(ObjectKind.Pod, pod.Name, pod);
         }
 
+        foreach (KubeObject claim in cluster.VolumesOfNodes
+            .SelectMany(volume => _parts[ObjectKind.Claim].Store.ByIndex(VolumeIndex, $"{key.Namespace}/{volume}")))
+        {
+            facts = facts.With(ObjectKind.Claim, claim.Name, claim);
+        }
+
         foreach ((ObjectKind kind, string name) in ClusterFacts.NamesOf(cluster))
         {
             facts = facts.With(kind, name, Get(kind, cluster.Named(name)));
@@ -182,6 +190,9 @@ internal sealed class ClusterCache : IRouterDirectory
 
     private static ObjectKey ClusterOf(KubeObject part) => new(part.Namespace, part.Labels.GetValueOrDefault(HostedCluster.Label, ""));
 
+    private static string VolumeOf(KubeObject part) =>
+        $"{part.Namespace}/{part.Labels.GetValueOrDefault(TenantObjects.VolumeLabel, part.Name)}";
+
     private void FollowNamespace(KubeObject space)
     {
         lock (_gate)
@@ -197,8 +208,7 @@ internal sealed class ClusterCache : IRouterDirectory
     private void AnnounceUsersOf(KubeObject part)
     {
         Changed?.Invoke(ClusterOf(part));
-        string volume = part.Labels.GetValueOrDefault(TenantObjects.VolumeLabel, part.Name);
-        Announce(_clusters.Store.ByIndex(VolumeIndex, $"{part.Namespace}/{volume}"));
+        Announce(_clusters.Store.ByIndex(VolumeIndex, VolumeOf(part)));
     }
 
     private void Announce(IEnumerable<KubeObject> clusters)

@@ -23,6 +23,9 @@ internal sealed class EgressRelay(Func<string, CancellationToken, Task<string>> 
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250), ConnectMax = TimeSpan.FromSeconds(5);
     private readonly ConcurrentDictionary<(string Pod, IPEndPoint Port), bool> _served = new();
 
+    /// <summary>True if a value of <see cref="Annotation"/> has the target, <c>HOST:PORT</c>.</summary>
+    public static bool Lists(string annotation, string target) => annotation.Split(',', StringSplitOptions.TrimEntries).Contains(target);
+
     /// <summary>Copies both directions until one ends.</summary>
     private static Task CopyAsync(Stream client, Stream server, TimeProvider time, CancellationToken stopping) =>
         ByteRelay.RunAsync(client, server, TimeSpan.Zero, time, stopping);
@@ -79,8 +82,7 @@ internal sealed class EgressRelay(Func<string, CancellationToken, Task<string>> 
     {
         try
         {
-            if (!(await allowed(space, stopping)).Split(',', StringSplitOptions.TrimEntries).Contains(target)
-                || !Uri.TryCreate("https://" + target, UriKind.Absolute, out Uri? url))
+            if (!Lists(await allowed(space, stopping), target) || !Uri.TryCreate("https://" + target, UriKind.Absolute, out Uri? url))
             {
                 return $"the namespace's annotation {Annotation} does not list it; ask its administrator";
             }

@@ -196,6 +196,10 @@ internal static class HostingManifest
                             max: {type: integer, minimum: 1, maximum: 5000}
                             cpu: {x-kubernetes-int-or-string: true, pattern: '^[1-9][0-9]{0,5}m?$', default: 2}
                             memory: {type: string, pattern: '^[1-9][0-9]{0,5}[MG]i$', default: 4Gi}
+                            storage:
+                              description: The size of a new node pod's claim, which holds its local volumes. Default is 10Gi.
+                              type: string
+                              pattern: '^[1-9][0-9]{0,4}Gi$'
                       nodeProvider:
                         description: An externalgrpc provider of node groups. The namespace's kapell.io/egress must list its address.
                         type: object
@@ -215,6 +219,7 @@ internal static class HostingManifest
                         - {rule: self == oldSelf, message: is immutable}
                         - rule: has(self.volume) != has(self.backup) && has(self.backup) == has(self.secret)
                           message: needs either volume, or backup and secret
+                        - {rule: 'has(self.volume) || !has(self.withVolumes)', message: withVolumes needs volume}
                         properties:
                           backup:
                             description: A backup of any cluster in a bucket. The namespace's kapell.io/egress must list HOST:PORT.
@@ -228,6 +233,7 @@ internal static class HostingManifest
                           at: {type: string, format: date-time, description: A past moment. Default is now; for the fork of a backup its own time.}
                           replica: {type: integer, minimum: 0, maximum: 2, description: The replica whose backups are read.}
                           keepKeys: {type: boolean, description: "Restore it. Default is a fork, with new keys and simulated nodes."}
+                          withVolumes: {type: boolean, description: A fork runs the original's node pods with copies of their files.}
                   status:
                     type: object
                     properties:
@@ -334,6 +340,7 @@ internal static class HostingManifest
           - expression: >-
               !params.spec.?deletionProtection.orValue(false) || !(params.?status.?replicas.orValue(1) == 3 ? ['', '-1', '-2'] : [''])
               .exists(suffix, oldObject.metadata.name == params.?status.?volume.orValue('') + suffix)
+              && !params.?status.?nodesWithVolumes.orValue([]).exists(node, oldObject.metadata.name == params.status.volume + '-' + node)
             messageExpression: "'the Cluster ' + params.metadata.name + ' has spec.deletionProtection; set it to false first'"
             reason: Forbidden
         ---

@@ -41,11 +41,20 @@ internal static class LiveFacts
             LimitRanges = await ranges,
             Quotas = await quotas,
         };
-        if (cluster.HasNodePods || NodePods.Of(cached).Any())
+        if (cluster.HasNodePods || NodePods.Of(cached).Any() || CopyPod.All(cached).Any())
         {
-            foreach (KubeObject pod in await ListAsync(Resources.Pods, $"{HostedCluster.Label}={cluster.Name},{TenantObjects.NodeLabel}"))
+            foreach (KubeObject pod in await ListAsync(Resources.Pods, $"{HostedCluster.Label}={cluster.Name}"))
             {
                 facts = facts.With(ObjectKind.Pod, pod.Name, pod);
+            }
+        }
+
+        if (cluster.HasNodePods || cached.All(ObjectKind.Claim).Any(static claim => claim.Labels.ContainsKey(TenantObjects.NodeLabel)))
+        {
+            string labels = $"{TenantObjects.VolumeLabel} in ({string.Join(',', cluster.VolumesOfNodes)}),{TenantObjects.NodeLabel}";
+            foreach (KubeObject claim in await ListAsync(Resources.PersistentVolumeClaims, labels))
+            {
+                facts = facts.With(ObjectKind.Claim, claim.Name, claim);
             }
         }
 

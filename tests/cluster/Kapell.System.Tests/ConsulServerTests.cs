@@ -6,7 +6,6 @@ using Kapell.TestKit;
 namespace Kapell.SystemTests;
 
 /// <summary>Consul servers as processes: systemd's protocol, signals, and a rolling upgrade.</summary>
-[Trait(Suite.Name, Suite.Quick)]
 [Collection(Lanes.Quick)]
 public sealed class ConsulServerTests : IAsyncDisposable
 {
@@ -17,6 +16,7 @@ public sealed class ConsulServerTests : IAsyncDisposable
         [.. Enumerable.Range(0, 3).Select(static _ => (Ports.Next(), Ports.Next(), Ports.Next()))];
 
     [Fact]
+    [Trait(Suite.Name, Suite.Quick)]
     public async Task An_agent_notifies_systemd_reloads_on_SIGHUP_and_leaves_on_SIGTERM()
     {
         using Socket systemd = new(AddressFamily.Unix, SocketType.Dgram, ProtocolType.Unspecified);
@@ -35,31 +35,32 @@ public sealed class ConsulServerTests : IAsyncDisposable
         Assert.Equal("[]", await CallAsync(0, "catalog/service/web"));
     }
 
-    /// <summary>Without <c>KAPELL_FORMER</c>, this release also stands for the former one.</summary>
-    [Fact]
-    public async Task Three_servers_are_upgraded_one_at_a_time()
+    [Fact(Explicit = true)]
+    [Trait(Suite.Name, Suite.Slow)]
+    public async Task Three_servers_are_upgraded_and_downgraded_one_at_a_time()
     {
         const string Settings = "server = true\nbootstrap_expect = 3\nencrypt = \"AAAAAAAAAAAAAAAAAAAAAA==\"";
-        string value = new('v', 200);
-        TestProcess[] servers = [.. Enumerable.Range(0, 3).Select(i => Start(FormerRelease.Program ?? Programs.Kapell, i, Settings))];
-        for (int upgraded = 0; upgraded <= servers.Length; upgraded++)
+        string value = new('v', 200), former = await FormerRelease.ProgramAsync();
+        TestProcess[] servers = [.. Enumerable.Range(0, 3).Select(i => Start(former, i, Settings))];
+        for (int step = 0; step <= 2 * servers.Length; step++)
         {
             foreach ((int i, TestProcess server) in servers.Index())
             {
-                await server.UntilAsync(async () => await CallAsync(i, $"kv/{upgraded}/{i}", value) == "true");
-                await server.UntilAsync(async () => await CallAsync(i, $"kv/{upgraded}/0?stale&raw") == value);
+                await server.UntilAsync(async () => await CallAsync(i, $"kv/{step}/{i}", value) == "true");
+                await server.UntilAsync(async () => await CallAsync(i, $"kv/{step}/0?stale&raw") == value);
                 await server.UntilAsync(async () => (await CallAsync(i, "status/peers"))?.Split(',').Length == 3);
             }
 
-            if (upgraded < servers.Length)
+            if (step < 2 * servers.Length)
             {
-                Assert.Equal(0, await servers[upgraded].StopAsync());
-                servers[upgraded] = Start(Programs.Kapell, upgraded, Settings);
+                int next = step % servers.Length;
+                Assert.Equal(0, await servers[next].StopAsync());
+                servers[next] = Start(step < servers.Length ? Programs.Kapell : former, next, Settings);
             }
         }
 
         await servers[0].UntilAsync(async () => await CallAsync(0, "operator/autopilot/health") is not null);
-        await servers[0].UntilAsync(async () => (await CallAsync(0, "kv/?keys"))?.Split(',').Length == 12);
+        await servers[0].UntilAsync(async () => (await CallAsync(0, "kv/?keys"))?.Split(',').Length == 21);
     }
 
     public async ValueTask DisposeAsync()

@@ -9,6 +9,31 @@ public sealed class HostingTests
 {
     private const string InShop = "kubectl --kubeconfig /tmp/shop.yaml";
     private const string InCopy = "kubectl --kubeconfig /tmp/copy.yaml";
+    private const string TagSecondVersion = $"ctr -a /run/kapell/*/containerd.sock -n k8s.io images tag {NodeImage.Name} {NodeImage.Name}2";
+    private const string Sql = "exec db-0 -- /usr/lib/postgresql/15/bin/psql -h /tmp -U shop postgres -Atc";
+    private const string Rows = $"{Sql} 'select array_agg(item order by item) from orders'";
+    private const string Database = """
+        apiVersion: apps/v1
+        kind: StatefulSet
+        metadata: {name: db}
+        spec:
+          selector: {matchLabels: {app: db}}
+          template:
+            metadata: {labels: {app: db}}
+            spec:
+              containers:
+              - name: postgres
+                image: shop/db:1
+                volumeMounts: [{name: data, mountPath: /data}]
+                command:
+                - sh
+                - -c
+                - |
+                  PATH=/usr/lib/postgresql/15/bin:$PATH
+                  [ -s /data/pg/PG_VERSION ] || initdb -D /data/pg -U shop -A trust --no-sync
+                  exec postgres -D /data/pg -c unix_socket_directories=/tmp
+          volumeClaimTemplates: [{metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}]
+        """;
 
     [Fact(Explicit = true)]
     public Task A_hosted_cluster_sleeps_wakes_is_forked_is_restored_and_runs_a_pod() => HostingLab.RunAsync(async lab =>
@@ -22,11 +47,53 @@ public sealed class HostingTests
         await RunsAPodOnANodePodAsync(lab);
         await ExposesAndFencesThePodAsync(lab);
         await ServesThroughARotationAndACrashAsync(lab);
+        await StartsADatabaseAsync(lab);
         await GetsReplicasAndAnUpgradeAsync(lab);
+        await KeepsTheRowsThroughASleepAndWithoutItsNodePodAsync(lab);
+        await HasTheRowsInAForkAndAfterTheLossOfTheManagingClusterAsync(lab);
 
         await lab.RunAsync("kapell cluster delete shop --purge");
         await lab.UntilAsync("No resources found", "kubectl get pods,pvc,secrets -l kapell.io/cluster");
-    });
+    }, withPostgres: true);
+
+    private static async Task StartsADatabaseAsync(MachineLab lab)
+    {
+        await lab.RunAsync($"printf '%s' \"$1\" | {InShop} apply -f -", Database);
+        await lab.UntilAsync("{1,2}", $"{InShop} {Sql} 'create table if not exists orders (item) as values (1), (2)' && {InShop} {Rows}");
+    }
+
+    private static async Task KeepsTheRowsThroughASleepAndWithoutItsNodePodAsync(MachineLab lab)
+    {
+        // The node wakes the cluster at once, which kapell cluster sleep would report as a failure.
+        string pod = await lab.RunAsync("kubectl get pod $(kubectl get cluster shop -ojsonpath={.status.volume}) -ojsonpath={.metadata.uid}");
+        await lab.RunAsync("kubectl annotate cluster shop --overwrite kapell.io/sleep=again");
+        await lab.On("server").UntilAsync($"all=$(kubectl get pods -ojsonpath={{..uid}}) && ! echo $all | grep -q {pod}");
+        await lab.RunAsync("kubectl delete pod -l kapell.io/node-pod");
+        await lab.UntilAsync("{1,2}", $"{InShop} {Rows}");
+    }
+
+    private static async Task HasTheRowsInAForkAndAfterTheLossOfTheManagingClusterAsync(MachineLab lab)
+    {
+        // As the manual advises for a consistent copy, the database is stopped.
+        await lab.RunAsync($"{InShop} scale statefulset db --replicas 0");
+        await lab.UntilAsync("No resources found", $"{InShop} get pods -l app=db");
+        await lab.RunAsync("kubectl label cluster shop team=a && kapell backup save /tmp/last.backup --backup-volumes");
+        await lab.RunAsync("kapell cluster fork shop copy --with-volumes && kapell cluster kubeconfig copy >/tmp/copy.yaml");
+        await lab.UntilAsync("scaled", $"{InCopy} scale statefulset db --replicas 1");
+        await lab.UntilAsync("{1,2}", $"{InCopy} {Rows}");
+
+        string phrase = await lab.RunAsync("cat /var/lib/kapell/pki/recovery-phrase");
+        await lab.RunAsync(MachineLab.Wipe);
+        await lab.RunAsync($"kapell up {MachineLab.StartFlags} {HostingLab.Flags}");
+        await HostingLab.PullImageAsync(lab, "server");
+        await lab.RunAsync(TagSecondVersion);
+        await lab.RunAsync("echo \"$1\" | kapell restore /tmp/last.backup --hosted", phrase);
+        Assert.Equal("cluster.kapell.io/shop\n", await lab.RunAsync("kubectl get clusters -l team=a -oname"));
+        await lab.UntilAsync("scaled", $"{InShop} scale statefulset db --replicas 1");
+        await lab.UntilAsync("{1,2}", $"{InShop} {Rows}");
+        await lab.UntilAsync("guest", "curl -sfm 9 --noproxy '*' -H 'Host: shop.test' http://127.0.0.1:7443/hosts");
+        await lab.On("server").UntilAsync(@"^shop +Ready +test2 +\S+$", "kapell cluster list");
+    }
 
     private static async Task SleepsAndWakesAsync(MachineLab lab)
     {
@@ -96,7 +163,7 @@ public sealed class HostingTests
 
     private static async Task GetsReplicasAndAnUpgradeAsync(MachineLab lab)
     {
-        await lab.RunAsync($"ctr -a /run/kapell/*/containerd.sock -n k8s.io images tag {NodeImage.Name} {NodeImage.Name}2");
+        await lab.RunAsync(TagSecondVersion);
         (string Edit, string Row)[] changes =
             [("replicas: 3", @"test +\S+ +Degraded: 3 replicas share"), ("version: test2", @"test2 +\S+ +Degraded: 3 replicas"),
                 ("replicas: 1", @"test2 +\S+$")];

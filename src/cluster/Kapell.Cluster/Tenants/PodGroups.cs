@@ -19,6 +19,7 @@ internal sealed class PodGroups(IReadOnlyList<NodeGroupSpec> groups, ClusterLayo
     private const int SuffixLength = 6;
     private readonly Lock _gate = new(); // guards changes of _nodes: the autoscaler removes nodes concurrently
     private volatile string[] _nodes = [];
+    private string[] _holders = []; // as of the start; they may register late, after a long copy
     private HashSet<string> _registered = [];
 
     public bool HasAny => groups.Count > 0;
@@ -27,14 +28,32 @@ internal sealed class PodGroups(IReadOnlyList<NodeGroupSpec> groups, ClusterLayo
 
     private string File => layout.ConfFile("node-pods");
 
+    /// <summary>Picks <see cref="TenantState.Holders"/> from the PersistentVolumes, also those of groups that were removed.</summary>
+    public static string[] HoldersOf(IEnumerable<KubeObject> volumes) => [.. volumes
+        .Where(static v => v.Status.Text("phase") != "Released" || v.Spec.Text("persistentVolumeReclaimPolicy") == "Retain")
+        .OrderByDescending(static v => v.Metadata.Text("creationTimestamp"), StringComparer.Ordinal)
+        .SelectMany(PlacesOf).Where(static node => NodePods.GroupOf(node).Length + 1 + SuffixLength == node.Length).Distinct()];
+
+    /// <summary>Lists the nodes with volumes, except those that a fork simulates.</summary>
+    public static async Task<string[]> ReadHoldersAsync(KubeClient client, CancellationToken cancellation)
+    {
+        KubeList volumes = await client.ListAsync(Resources.PersistentVolumes, "", cancellation);
+        KubeList nodes = await client.ListAsync(Resources.Nodes, "", cancellation);
+        IEnumerable<KubeObject> others =
+            nodes.Items.Where(static n => n.Labels.ContainsKey(TenantSeed.CopyLabel) || !n.Labels.ContainsKey(TenantObjects.NodeLabel));
+        return [.. HoldersOf(volumes.Items).Except(others.Select(static node => node.Name))];
+    }
+
     /// <summary>Reads the list, and fits it to the groups' limits.</summary>
     /// <param name="running">The nodes that another replica has left; null takes this volume's own list.</param>
-    public void Load(IReadOnlyList<string>? running)
+    /// <param name="holders">The nodes with volumes. They return under their names, and are the last that a smaller group loses.</param>
+    public void Load(IReadOnlyList<string>? running, string[] holders)
     {
         string[] saved = System.IO.File.Exists(File) ? System.IO.File.ReadAllLines(File) : [];
-        string[] kept = [.. NodePods.Wanted(groups, running ?? saved).Select(static w => w.Node)];
+        IEnumerable<string> known = (running ?? saved).OrderByDescending(node => holders.Contains(node)).Concat(holders);
+        string[] kept = [.. NodePods.Wanted(groups, known).Select(static w => w.Node)];
         string[] all = [.. kept, .. groups.SelectMany(g => NewNames(g, g.Min - kept.Count(n => NodePods.GroupOf(n) == g.Name)))];
-        _nodes = saved;
+        (_nodes, _holders) = (saved, holders);
         Save(all);
     }
 
@@ -77,10 +96,7 @@ internal sealed class PodGroups(IReadOnlyList<NodeGroupSpec> groups, ClusterLayo
         List<NodeVolume> local = [];
         foreach (KubeObject volume in volumes.Where(static v => v.Status.Text("phase") == "Bound"))
         {
-            string[] places = [.. volume.Spec.Get("nodeAffinity", "required").Items("nodeSelectorTerms")
-                .SelectMany(static term => term.Items("matchExpressions").Concat(term.Items("matchFields")))
-                .SelectMany(static rule => rule.Items("values")).Select(static value => value.ToString())];
-            if (places is [string node] && (_nodes.Contains(node) || (!isFork && IsOfGroup(node))))
+            if (PlacesOf(volume) is [string node] && (_nodes.Contains(node) || (!isFork && IsOfGroup(node))))
             {
                 JsonElement claim = volume.Spec.Get("claimRef");
                 local.Add(new(node, $"{claim.Text("namespace")}/{claim.Text("name")}", volume.Metadata.Text("creationTimestamp")));
@@ -90,6 +106,10 @@ internal sealed class PodGroups(IReadOnlyList<NodeGroupSpec> groups, ClusterLayo
         return [.. local.OrderBy(static v => v.Created, StringComparer.Ordinal).GroupBy(static v => v.Node)
             .SelectMany(static ofNode => new[] { ofNode.First(), ofNode.Last() }).Distinct()];
     }
+
+    private static string[] PlacesOf(KubeObject volume) => [.. volume.Spec.Get("nodeAffinity", "required").Items("nodeSelectorTerms")
+        .SelectMany(static term => term.Items("matchExpressions").Concat(term.Items("matchFields")))
+        .SelectMany(static rule => rule.Items("values")).Select(static value => value.ToString())];
 
     private static IEnumerable<string> NewNames(NodeGroupSpec group, int count) =>
         Enumerable.Range(0, Math.Max(0, count))
@@ -119,7 +139,7 @@ internal sealed class PodGroups(IReadOnlyList<NodeGroupSpec> groups, ClusterLayo
         public Task IncreaseAsync(int by, CancellationToken cancellation) => SaveAsync(() => [.. all._nodes, .. NewNames(spec, by)]);
 
         public Task GiveUpAsync(int count, CancellationToken cancellation) =>
-            SaveAsync(() => [.. all._nodes.Except(Own.Except(all._registered).Take(count))]);
+            SaveAsync(() => [.. all._nodes.Except(Own.Except(all._registered).Except(all._holders).Take(count))]);
 
         public Task DeleteAsync(KubeObject node, CancellationToken cancellation) => SaveAsync(() => [.. all._nodes.Except([node.Name])]);
 

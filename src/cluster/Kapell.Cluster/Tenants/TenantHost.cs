@@ -26,6 +26,7 @@ namespace Kapell.Cluster.Tenants;
 /// <summary>A hosted control plane: a server without a node, with its node groups, and the port that its manager asks.</summary>
 internal sealed class TenantHost : IDisposable
 {
+    private const int HoldersMax = 500; // The manager reads a report of at most 64 KiB.
     private static readonly TimeSpan LastBackupMax = TimeSpan.FromSeconds(15), InvitationLife = TimeSpan.FromHours(1);
     private readonly SemaphoreSlim _backingUp = new(1), _copying = new(1);
     private readonly TenantSettings _settings;
@@ -120,7 +121,8 @@ internal sealed class TenantHost : IDisposable
         hasData |= _settings.Keys.HasData;
         if (hasData && _replica is null && !Directory.Exists(Layout.Etcd))
         {
-            throw new UpException("the claim has lost the cluster's data", "mend the volume, or delete the Cluster");
+            throw new UpException("the claim has lost the cluster's data",
+                "mend the volume; or delete the Cluster, and run kapell restore BACKUP --hosted");
         }
 
         _settings.WriteKeys(Layout);
@@ -169,8 +171,16 @@ internal sealed class TenantHost : IDisposable
         }
 
         await host.StartAsync(stopping);
+        string[] holders = [];
+        if (_groups.HasAny)
+        {
+            ApiServerWait server = new(_role);
+            await server.AsAdministratorAsync(async api => holders = await PodGroups.ReadHoldersAsync(api, stopping), stopping);
+        }
+
         lock (_gate)
         {
+            _groups.Load(_replica?.Order.Nodes, holders);
             StartParts();
             _isActive = true;
         }
@@ -243,7 +253,6 @@ internal sealed class TenantHost : IDisposable
 
     private void StartParts()
     {
-        _groups.Load(_replica?.Order.Nodes);
         string KubeconfigOf(string user) => $"--kubeconfig={Layout.ConfFile(user + ".kubeconfig")}";
         if (IsFork)
         {
@@ -381,6 +390,7 @@ internal sealed class TenantHost : IDisposable
         DateTimeOffset? wake = null;
         long storeBytes = 0;
         NodeVolume[] volumes = [];
+        string[]? holders = null;
         try
         {
             if (!isStandby)
@@ -394,6 +404,7 @@ internal sealed class TenantHost : IDisposable
             {
                 KubeList all = await _role.Api.UseAsync(api => api.ListAsync(Resources.PersistentVolumes, "", cancellation));
                 volumes = _groups.VolumesOf(all.Items, IsFork);
+                holders = PodGroups.HoldersOf(all.Items);
             }
 
             if (notReady.Length == 0)
@@ -414,6 +425,7 @@ internal sealed class TenantHost : IDisposable
             IsStandby = isStandby,
             Generation = _access.Generation,
             Volumes = volumes,
+            Holders = holders is { Length: <= HoldersMax } ? holders : null,
             Use = _meter.Read(storeBytes),
         };
     }

@@ -139,6 +139,9 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
         }
     }
 
+    private bool StaysReal(KubeObject node) => From.Bool("withVolumes") && node.Labels.ContainsKey(TenantObjects.NodeLabel)
+        && NodePods.Wanted(HostedCluster.GroupsOf(settings.Spec), [node.Name]).Any();
+
     /// <returns>The path of the backup, beside which is its log for a moment or a restore.</returns>
     private async Task<string> DownloadAsync(string folder, CancellationToken stopping)
     {
@@ -195,7 +198,7 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
 
         // A simulated group of the fork takes the original's simulated nodes over.
         ListOptions copied = new() { LabelSelector = settings.Simulated is null ? "" : "!kapell.io/simulated" };
-        foreach (KubeObject node in (await client.ListAsync(Resources.Nodes, "", copied, stopping)).Items)
+        foreach (KubeObject node in (await client.ListAsync(Resources.Nodes, "", copied, stopping)).Items.Where(n => !StaysReal(n)))
         {
             JsonObject labels = new() { [CopyLabel] = "true", ["kapell.io/simulated"] = null };
             await client.MergeAsync(Resources.Nodes, node.Key, new JsonObject { ["metadata"] = new JsonObject { ["labels"] = labels } },

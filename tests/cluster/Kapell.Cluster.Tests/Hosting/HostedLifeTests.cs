@@ -263,7 +263,7 @@ public sealed class HostedLifeTests
     }
 
     [Fact]
-    public async Task A_node_pod_with_a_volume_is_neither_drained_nor_deleted_unasked_and_its_loss_is_reported()
+    public async Task A_node_keeps_its_claim_through_a_restore_and_the_loss_of_that_claim_is_reported()
     {
         await using ManagingCluster host = await StartAsync();
         Dictionary<string, string> labels =
@@ -290,13 +290,23 @@ public sealed class HostedLifeTests
         DateTimeOffset nextSecond = TimeProvider.System.GetUtcNow().AddSeconds(1);
         await host.UntilAsync("a", static c => c.NodesWithVolumes is [_]);
         await FailsAsync("disruption budget", () => EvictAsync(host, pod.Name));
-        await FailsAsync("no restore brings back", () => host.RunAsync("delete a --abandon-volumes=false"));
+        string disk = (await host.Client.GetAsync(Resources.PersistentVolumeClaims, pod.Key, None)).Uid;
+        await host.EditAsync("a", new { deletionProtection = true });
+        await FailsAsync("deletionProtection",
+            () => host.Client.DeleteAsync(Resources.PersistentVolumeClaims, pod.Key, new DeleteOptions { DryRun = true }, None));
+        await host.EditAsync("a", new { deletionProtection = false });
 
         await Wait.UntilAsync(() => TimeProvider.System.GetUtcNow() > nextSecond); // timestamps have whole seconds
-        Assert.Contains("volumes end with the node pods", await host.RunAsync("delete a --abandon-volumes"), StringComparison.Ordinal);
+        await SucceedsAsync(() => host.RunAsync("delete a --abandon-volumes=false"));
         await host.RunAsync("restore a");
-        await Wait.ForAsync(() => host.Client.FindAsync(Resources.Pods, pod.Key, None), next => next is not null && next.Uid != pod.Uid);
-        await host.EditAsync("a", new { sleepAfterSeconds = 0 }); // a later status has seen that pod
+        await Wait.ForAsync(() => host.Client.FindAsync(Resources.Pods, pod.Key, None),
+            next => next?.Status.Text("phase") == "Running" && next.Uid != pod.Uid && NodeClaims.IsMountedBy(next));
+        await host.UntilAsync("a", static c => c.NodesWithVolumes is [_] && ClusterNamespace.MessageOf(c, "Degraded") == "");
+
+        await host.Client.DeleteAsync(Resources.PersistentVolumeClaims, pod.Key, new DeleteOptions { PreconditionUid = disk }, None);
+        await host.UntilAsync("a", Phases.Ready, "with the files of default/db, is being deleted");
+        await FailsAsync("no restore brings back", () => host.RunAsync("delete a --abandon-volumes=false"));
+        await host.Client.DeleteAsync(Resources.Pods, pod.Key, DeleteOptions.None, None);
         await host.UntilAsync("a", Phases.Ready, "the claim default/db lost its files");
         await host.UntilAsync("a", static c => c.NodesWithVolumes is [_]);
     }

@@ -285,6 +285,15 @@ public sealed class ManagerTests : IAsyncLifetime
             await Wait.ForAsync(NodesAsync, static nodes => nodes == "small-b");
             await UntilAsync("a", Phases.Ready, "backup: no room");
 
+            // A former node's claim stays until the control plane confirms that no volume lies in it.
+            Task<KubeObject?> ClaimAsync() =>
+                Client.FindAsync(Resources.PersistentVolumeClaims, new ObjectKey("default", pod.Name + "-small-a"), None);
+            report = report with { Holders = ["small-a"], Volumes = [new("small-a", "shop/db", "2999-01-01T00:00:00Z")] };
+            await UntilAsync("a", Phases.Ready, "raise the max of its group");
+            Assert.True(HostedCluster.IsLasting(await ClaimAsync()));
+            report = report with { Holders = [], Volumes = [] };
+            await Wait.ForAsync(ClaimAsync, static claim => !HostedCluster.IsLasting(claim));
+
             report = report with { NotReady = "the store is full" };
             await UntilAsync("a", Phases.Failed, "the store is full");
         }

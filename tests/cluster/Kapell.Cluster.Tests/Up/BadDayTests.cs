@@ -181,7 +181,8 @@ public sealed class BadDayTests
         string phrase = BackupPhrase.Ensure(original.Layout);
         string[] args = [original.Layout.Backups, "--at=now", "--copy", "--node-name=one", "--node-ip=127.0.0.1",
             "--data-dir", copy.Layout.DataDir];
-        Assert.Equal(0, await RestoreCommand.RunAsync(args, TimeProvider.System, TextWriter.Null, new StringReader(phrase)));
+        static BackupCopier Hosted(bool isDry) => Cli.Hosted.HostedRestore.Copier(isDry, BackupSource.OpenBucket, TimeProvider.System);
+        Assert.Equal(0, await RestoreCommand.RunAsync(args, Hosted, TimeProvider.System, TextWriter.Null, new StringReader(phrase)));
         await copy.StartAsync();
     }
 

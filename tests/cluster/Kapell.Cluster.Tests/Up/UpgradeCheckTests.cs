@@ -26,6 +26,23 @@ public sealed class UpgradeCheckTests
         Assert.All(findings, static line => Assert.Matches("^(Deployment|CronJob) shop/odd: its next Pod .*procMount", line));
     }
 
+    [Fact]
+    public async Task A_served_definition_is_named_if_this_program_could_not_serve_it()
+    {
+        static string Definition(string name, string path, bool isServed) => $$"""
+            {"metadata":{"name":"{{name}}"},"status":{"conditions":[{"type":"Established","status":"{{isServed}}"}]},
+             "spec":{"group":"a.test","names":{"kind":"A","plural":"as"},
+               "versions":[{"name":"v1","served":true,"storage":true,"selectableFields":[{"jsonPath":"{{path}}"}]}]} }
+            """;
+        string[] stored = [Definition("fine", ".spec.a", true), Definition("odd", ".spec[", true), Definition("unused", ".spec[", false)];
+        OlderServer server = new(HttpStatusCode.UnprocessableEntity, stored);
+        using KubeClient client = new(new RestConfig { Server = new("http://127.0.0.1") }, server, TimeProvider.System);
+
+        List<string> findings = await new StoredObjectCheck(client, TimeProvider.System).RunAsync(TestContext.Current.CancellationToken);
+
+        Assert.Matches("^CustomResourceDefinition odd: its objects would not be served: .", Assert.Single(findings));
+    }
+
     [Theory]
     [InlineData(0, "checking the stored objects", false)]
     [InlineData(2, "", false)]
@@ -55,7 +72,7 @@ public sealed class UpgradeCheckTests
     }
 
     /// <summary>An API server that has accepted <c>procMount: Unmasked</c> without <c>hostUsers: false</c>.</summary>
-    private sealed class OlderServer(HttpStatusCode dryRun) : HttpMessageHandler
+    private sealed class OlderServer(HttpStatusCode dryRun, params string[] definitions) : HttpMessageHandler
     {
         private const string Odd = """ "securityContext":{"procMount":"Unmasked"} """;
 
@@ -76,6 +93,7 @@ public sealed class UpgradeCheckTests
                 ("statefulsets", true) => Workload("fine", Template(""" "volumeMounts":[{"name":"d","mountPath":"/d"}] """) + """
                     ,"volumeClaimTemplates":[{"metadata":{"name":"d"},"spec":{"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1"}}}}]
                     """),
+                ("customresourcedefinitions", false) => string.Join(',', definitions),
                 _ => "",
             };
             JsonObject list = new()

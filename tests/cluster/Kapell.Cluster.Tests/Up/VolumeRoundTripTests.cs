@@ -2,6 +2,7 @@ using System.Formats.Tar;
 using System.IO.Compression;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Tenants;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Node.Named;
 using Kapell.Storage;
@@ -32,7 +33,7 @@ public sealed class VolumeRoundTripTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task Generated_trees_come_back_from_a_backup_and_from_a_saved_state()
+    public async Task Generated_trees_come_back_from_a_backup_a_saved_state_and_a_fork()
     {
         static int Setting(string name, int usual) => int.TryParse(Environment.GetEnvironmentVariable(name), out int set) ? set : usual;
         await _server.StartAsync();
@@ -51,11 +52,15 @@ public sealed class VolumeRoundTripTests : IAsyncDisposable
         Directory.Move(Volumes, original);
         new GeneratedTree(0).Make(Path.Combine(Volumes, volumes[0]));
         states.Commit();
+        string fork = _folder.PathOf("fork");
+        _folder.Write($"fork/{volumes[0]}/of-an-interrupted-copy", "");
+        new VolumeCopy(TimeProvider.System, TextWriter.Null).Run(original, fork, mustBeWhole: true, None);
 
         foreach (string volume in volumes)
         {
             await GeneratedTree.AssertSameAsync(Path.Combine(original, volume), Path.Combine(Restored, volume));
             await GeneratedTree.AssertSameAsync(Path.Combine(original, volume), Path.Combine(Volumes, volume));
+            await GeneratedTree.AssertSameAsync(Path.Combine(original, volume), Path.Combine(fork, volume));
         }
     }
 

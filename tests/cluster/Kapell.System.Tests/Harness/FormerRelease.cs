@@ -2,11 +2,31 @@ using Kapell.TestKit;
 
 namespace Kapell.SystemTests.Harness;
 
-/// <summary>The archives in <c>Former</c>, which hold files that the former release wrote.</summary>
+/// <summary>The former release, and the archives in <c>Former</c> with files that an earlier one wrote.</summary>
 internal static class FormerRelease
 {
+    private const int LacksCommit = 3; // an exit code of eng/former-release
+
+    private static readonly Lazy<Task<TestProcess.Outcome>> Build = new(static () =>
+        TestProcess.CaptureAsync(Checkout.PathOf("eng/former-release"), [], RunLimit.Shorten(Script.DefaultLimit)));
+
     /// <summary>The program of the former release, if <c>KAPELL_FORMER</c> names it.</summary>
     public static string? Program { get; } = Environment.GetEnvironmentVariable("KAPELL_FORMER");
+
+    /// <summary>Returns <see cref="Program"/>, or else the one that <c>eng/former-release</c> builds from the git history.</summary>
+    /// <param name="asOneFile">True gives the form that <c>kapell upgrade</c> takes. It unpacks itself into the user's home.</param>
+    public static async Task<string> ProgramAsync(bool asOneFile = false)
+    {
+        if (Program is not null)
+        {
+            return Program;
+        }
+
+        TestProcess.Outcome built = await Build.Value;
+        Assert.SkipWhen(built.ExitCode == LacksCommit, built.Errors.Trim());
+        Assert.True(built.ExitCode == 0, $"{built}");
+        return Path.Combine(built.Output.Trim(), asOneFile ? "kapell" : "files/kapell");
+    }
 
     /// <summary>Unpacks an archive into the folder. A missing archive is first written with <see cref="Program"/>.</summary>
     /// <param name="write">Fills the folder by running the program that it is given.</param>

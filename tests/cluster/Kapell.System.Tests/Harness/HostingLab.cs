@@ -20,10 +20,10 @@ internal static class HostingLab
         """;
 
     /// <summary>Runs a test on a lab with the one machine <c>server</c>.</summary>
-    public static async Task RunAsync(Func<MachineLab, Task> test)
+    public static async Task RunAsync(Func<MachineLab, Task> test, bool withPostgres = false)
     {
         await using MachineLab lab = new();
-        await lab.StartAsync(await NodeImage.FolderAsync(), Flags);
+        await lab.StartAsync(await (withPostgres ? NodeImage.FolderWithPostgresAsync() : NodeImage.FolderAsync()), Flags);
         await PullImageAsync(lab, "server");
         await ExplainFailureAsync(lab, ["server"], () => test(lab));
     }

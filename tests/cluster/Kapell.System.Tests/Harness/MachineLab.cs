@@ -9,6 +9,9 @@ internal sealed class MachineLab : IAsyncDisposable
     /// <summary>The flags with which <c>up</c> and <c>join</c> start on a machine.</summary>
     public const string StartFlags = "--detach --offline --install=false --images /run/lab/images";
 
+    /// <summary>The command by which a machine loses its containers and its data folder.</summary>
+    public const string Wipe = "kapell down --now; find /var/lib/kapell -mindepth 1 -delete; test ! -e /var/lib/kapell/conf";
+
     private static readonly TimeSpan CommandMax = 3 * Wait.Deadline;
     private readonly HashSet<string> _used = [];
 
@@ -52,6 +55,11 @@ internal sealed class MachineLab : IAsyncDisposable
 
     /// <summary>Repeats a shell command on the server until its output or its error message contains the text.</summary>
     public Task UntilAsync(string text, string command) => On("server").UntilAsync(Regex.Escape(text), $"{command} || sleep 1");
+
+    /// <summary>Copies a program onto a machine, which does not see this machine's /tmp.</summary>
+    public Task InstallAsync(string program, string machine, string path) => new Shell("env").RunAsync(
+        """cat "$5" | "$1" lab exec --name "$2" "$3" sh -c 'cat >$0.new && chmod 755 $0.new && mv $0.new $0' "$4" """,
+        Programs.Kapell, Name, machine, path, program);
 
     /// <summary>Signals the kapell process of a machine, and waits for its end. Its containers keep running.</summary>
     public async Task SignalAsync(string machine, string signal)

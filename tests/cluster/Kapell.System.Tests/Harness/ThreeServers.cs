@@ -9,7 +9,7 @@ internal static class ThreeServers
 {
     private const string Flags = MachineLab.StartFlags;
     private const string Kubectl = "kubectl --kubeconfig /var/lib/kapell/kubeconfig";
-    private const string Wipe = "kapell down --now; find /var/lib/kapell -mindepth 1 -delete; test ! -e /var/lib/kapell/conf";
+    private const string Wipe = MachineLab.Wipe;
     private const string Containers =
         Kubectl + " get pods -l app=web -o 'jsonpath={range .items[*].status.containerStatuses[*]}{.containerID} {.state.running} {end}'";
 
@@ -85,7 +85,7 @@ internal static class ThreeServers
         await lab.On("node1").UntilAsync("servers +node1[^,]*, node2[^,]*, server[^,]* vote$", "kapell status");
     }
 
-    private static async Task<string> InviteAsync(Shell server) =>
+    public static async Task<string> InviteAsync(Shell server) =>
         $"{(await server.RunAsync("kapell invite --control-plane")).Trim()} {Flags}";
 
     private static async Task<List<string>> HoldersAsync(MachineLab lab, string address)
