@@ -3,7 +3,6 @@ using System.Text.Json.Nodes;
 using Kapell.Cli.Up;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Objects;
 using Kapell.Hosting;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;

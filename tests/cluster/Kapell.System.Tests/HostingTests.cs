@@ -65,7 +65,8 @@ public sealed class HostingTests
     private static async Task KeepsTheRowsThroughASleepAndWithoutItsNodePodAsync(MachineLab lab)
     {
         // The node wakes the cluster at once, which kapell cluster sleep would report as a failure.
-        string pod = await lab.RunAsync("kubectl get pod $(kubectl get cluster shop -ojsonpath={.status.volume}) -ojsonpath={.metadata.uid}");
+        string volume = await lab.RunAsync("kubectl get cluster shop -ojsonpath={.status.volume}");
+        string pod = await lab.RunAsync("kubectl get pod $1 -ojsonpath={.metadata.uid}", volume);
         await lab.RunAsync("kubectl annotate cluster shop --overwrite kapell.io/sleep=again");
         await lab.On("server").UntilAsync($"all=$(kubectl get pods -ojsonpath={{..uid}}) && ! echo $all | grep -q {pod}");
         await lab.RunAsync("kubectl delete pod -l kapell.io/node-pod");

@@ -253,7 +253,8 @@ public sealed class ManagerTests : IAsyncLifetime
 
         lastState = new { terminated = new { exitCode = 1, reason = "Error", message = "kapell 1\n  store\nkapell: why\n  next: how\n" } };
         await SetStatusAsync(pod, new { containerStatuses = new[] { new { name, state, lastState } } });
-        Assert.Equal($"the pod {pod.Name} ended (Error): kapell: why", MessageOf(await UntilAsync("a", Phases.Failed, "ended (Error)")));
+        Assert.Equal(
+            $"the pod {pod.Name} ended (Error): kapell: why; how", MessageOf(await UntilAsync("a", Phases.Failed, "ended (Error)")));
 
         await SetStatusAsync(pod, new { phase = "Failed" });
         await Wait.ForAsync(() => Client.FindAsync(Resources.Pods, pod.Key, None), next => next is not null && next.Uid != pod.Uid);

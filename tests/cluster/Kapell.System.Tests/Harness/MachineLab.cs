@@ -56,6 +56,14 @@ internal sealed class MachineLab : IAsyncDisposable
     /// <summary>Repeats a shell command on the server until its output or its error message contains the text.</summary>
     public Task UntilAsync(string text, string command) => On("server").UntilAsync(Regex.Escape(text), $"{command} || sleep 1");
 
+    /// <summary>Gives the lab the CPU weight of several processes. With that of one, its servers starve beside other tests.</summary>
+    public void SetWeight(int processes)
+    {
+        bool isUnified = File.Exists("/sys/fs/cgroup/cgroup.controllers");
+        string file = isUnified ? $"/sys/fs/cgroup/kapell-lab-{Name}/cpu.weight" : $"/sys/fs/cgroup/cpu/kapell-lab-{Name}/cpu.shares";
+        File.WriteAllText(file, $"{processes * (isUnified ? 100 : 1024)}");
+    }
+
     /// <summary>Copies a program onto a machine, which does not see this machine's /tmp.</summary>
     public Task InstallAsync(string program, string machine, string path) => new Shell("env").RunAsync(
         """cat "$5" | "$1" lab exec --name "$2" "$3" sh -c 'cat >$0.new && chmod 755 $0.new && mv $0.new $0' "$4" """,

@@ -16,7 +16,8 @@ internal sealed class NumberWriter(Shell machine, string name, string list)
             {{Curl}} --unix-socket /tmp/{{name}}.sock localhost/api/v1/namespaces/default/configmaps \
               -H 'Content-Type: application/yaml' -d "metadata: {name: $key}"
             """;
-        return new NumberWriter(machine, name, $"{kubectl} get configmaps -oname").StartAsync(create, $"{kubectl} proxy -u /tmp/{name}.sock &");
+        NumberWriter writer = new(machine, name, $"{kubectl} get configmaps -oname");
+        return writer.StartAsync(create, $"{kubectl} proxy -u /tmp/{name}.sock &");
     }
 
     public static Task<NumberWriter> OfConsulAsync(Shell machine) =>
