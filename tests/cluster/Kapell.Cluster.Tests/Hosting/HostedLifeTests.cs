@@ -291,13 +291,9 @@ public sealed class HostedLifeTests
         await host.UntilAsync("a", static c => c.NodesWithVolumes is [_]);
         await FailsAsync("disruption budget", () => EvictAsync(host, pod.Name));
         string disk = (await host.Client.GetAsync(Resources.PersistentVolumeClaims, pod.Key, None)).Uid;
-        await host.EditAsync("a", new { deletionProtection = true });
-        await FailsAsync("deletionProtection",
-            () => host.Client.DeleteAsync(Resources.PersistentVolumeClaims, pod.Key, new DeleteOptions { DryRun = true }, None));
-        await host.EditAsync("a", new { deletionProtection = false });
 
         await Wait.UntilAsync(() => TimeProvider.System.GetUtcNow() > nextSecond); // timestamps have whole seconds
-        await SucceedsAsync(() => host.RunAsync("delete a --abandon-volumes=false"));
+        await host.RunAsync("delete a --abandon-volumes=false");
         await host.RunAsync("restore a");
         await Wait.ForAsync(() => host.Client.FindAsync(Resources.Pods, pod.Key, None),
             next => next?.Status.Text("phase") == "Running" && next.Uid != pod.Uid && NodeClaims.IsMountedBy(next));
@@ -309,6 +305,10 @@ public sealed class HostedLifeTests
         await host.Client.DeleteAsync(Resources.Pods, pod.Key, DeleteOptions.None, None);
         await host.UntilAsync("a", Phases.Ready, "the claim default/db lost its files");
         await host.UntilAsync("a", static c => c.NodesWithVolumes is [_]);
+
+        await host.EditAsync("a", new { deletionProtection = true });
+        await FailsAsync("deletionProtection",
+            () => host.Client.DeleteAsync(Resources.PersistentVolumeClaims, pod.Key, new DeleteOptions { DryRun = true }, None));
     }
 
     private static Task ReadsKeptAsync(KubeClient user) => SucceedsAsync(() => user.GetAsync(Resources.ConfigMaps, Kept, None));
