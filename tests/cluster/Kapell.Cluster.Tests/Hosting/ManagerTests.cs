@@ -253,7 +253,8 @@ public sealed class ManagerTests : IAsyncLifetime
 
         lastState = new { terminated = new { exitCode = 1, reason = "Error", message = "kapell 1\n  store\nkapell: why\n  next: how\n" } };
         await SetStatusAsync(pod, new { containerStatuses = new[] { new { name, state, lastState } } });
-        Assert.Equal($"the pod {pod.Name} ended (Error): kapell: why", MessageOf(await UntilAsync("a", Phases.Failed, "ended (Error)")));
+        Assert.Equal(
+            $"the pod {pod.Name} ended (Error): kapell: why; how", MessageOf(await UntilAsync("a", Phases.Failed, "ended (Error)")));
 
         await SetStatusAsync(pod, new { phase = "Failed" });
         await Wait.ForAsync(() => Client.FindAsync(Resources.Pods, pod.Key, None), next => next is not null && next.Uid != pod.Uid);
@@ -284,6 +285,15 @@ public sealed class ManagerTests : IAsyncLifetime
             report = report with { Nodes = ["small-b"], Faults = "backup: no room" };
             await Wait.ForAsync(NodesAsync, static nodes => nodes == "small-b");
             await UntilAsync("a", Phases.Ready, "backup: no room");
+
+            // A former node's claim stays until the control plane confirms that no volume lies in it.
+            Task<KubeObject?> ClaimAsync() =>
+                Client.FindAsync(Resources.PersistentVolumeClaims, new ObjectKey("default", pod.Name + "-small-a"), None);
+            report = report with { Holders = ["small-a"], Volumes = [new("small-a", "shop/db", "2999-01-01T00:00:00Z")] };
+            await UntilAsync("a", Phases.Ready, "raise the max of its group");
+            Assert.True(HostedCluster.IsLasting(await ClaimAsync()));
+            report = report with { Holders = [], Volumes = [] };
+            await Wait.ForAsync(ClaimAsync, static claim => !HostedCluster.IsLasting(claim));
 
             report = report with { NotReady = "the store is full" };
             await UntilAsync("a", Phases.Failed, "the store is full");
