@@ -1,5 +1,5 @@
-using System.Text;
 using System.Text.RegularExpressions;
+using Kapell.Machinery.Patterns;
 
 namespace Kapell.Machinery;
 
@@ -10,96 +10,29 @@ namespace Kapell.Machinery;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public static class GoRegex
 {
-    private static readonly (string Go, string Class)[] PosixClasses =
-    [
-        ("[:alnum:]", "0-9A-Za-z"), ("[:alpha:]", "A-Za-z"), ("[:digit:]", "0-9"), ("[:lower:]", "a-z"), ("[:upper:]", "A-Z"),
-        ("[:space:]", @"\t\n\v\f\r "),
-        ("[:word:]", "0-9A-Za-z_"), ("[:xdigit:]", "0-9A-Fa-f"), ("[:punct:]", @"!-/:-@\[-`{-~"), ("[:blank:]", @"\t "),
-        ("[:ascii:]", @"\x00-\x7F"),
-    ];
+    /// <summary>Parses an RE2 pattern and compiles it for the non-backtracking engine.</summary>
+    /// <exception cref="ArgumentException">The pattern is invalid, or too long, deep or costly.</exception>
+    public static Regex Compile(string pattern) => PatternParser.Compile(pattern);
 
-    /// <summary>Translates an RE2 pattern to .NET syntax and compiles it with the non-backtracking engine.</summary>
-    /// <exception cref="ArgumentException">The pattern is invalid or uses a construct that RE2 does not support.</exception>
-    public static Regex Compile(string pattern)
+    /// <summary>
+    /// Compiles a pattern that an earlier release may have accepted. One that only .NET's syntax allows, such as <c>\u00E9</c> or
+    /// <c>a{1,1500}</c>, keeps the meaning that it has there.
+    /// </summary>
+    /// <exception cref="ArgumentException">The pattern is invalid in both syntaxes. The message is about RE2's.</exception>
+    public static Regex CompileStored(string pattern)
     {
         try
         {
-            return new Regex(Translate(pattern), RegexOptions.NonBacktracking | RegexOptions.CultureInvariant);
+            return Compile(pattern);
         }
-        catch (NotSupportedException e)
+        catch (ArgumentException)
         {
-            throw new ArgumentException(e.Message, nameof(pattern), e);
+            if (FormerSyntax.TryCompile(pattern) is not { } former)
+            {
+                throw;
+            }
+
+            return former;
         }
     }
-
-    // In RE2, \d, \w and \s are ASCII only, "$" matches only at the very end, and named groups are written (?P<name>...).
-    private static string Translate(string pattern)
-    {
-        StringBuilder text = new(pattern.Length + 8);
-        bool inClass = false;
-        for (int i = 0; i < pattern.Length; i++)
-        {
-            char c = pattern[i];
-            if (c == '\\' && i + 1 < pattern.Length)
-            {
-                text.Append(Escape(pattern[++i], inClass));
-            }
-            else if (inClass && c == '['
-                && Array.Find(PosixClasses, p => string.CompareOrdinal(pattern, i, p.Go, 0, p.Go.Length) == 0) is { Go: not null } posix)
-            {
-                text.Append(posix.Class);
-                i += posix.Go.Length - 1;
-            }
-            else if (inClass && c == '[')
-            {
-                text.Append(@"\["); // In .NET an unescaped '[' could begin a character class subtraction.
-            }
-            else if (!inClass && c == '[')
-            {
-                inClass = true;
-                text.Append(c);
-                if (i + 1 < pattern.Length && pattern[i + 1] == '^')
-                {
-                    text.Append(pattern[++i]);
-                }
-
-                if (i + 1 < pattern.Length && pattern[i + 1] == ']')
-                {
-                    text.Append(@"\]");
-                    i++;
-                }
-            }
-            else if (inClass && c == ']')
-            {
-                inClass = false;
-                text.Append(c);
-            }
-            else if (!inClass && c == '$')
-            {
-                text.Append(@"\z");
-            }
-            else if (!inClass && c == '(' && string.CompareOrdinal(pattern, i, "(?P<", 0, 4) == 0)
-            {
-                text.Append("(?<");
-                i += 3;
-            }
-            else
-            {
-                text.Append(c);
-            }
-        }
-
-        return text.ToString();
-    }
-
-    private static string Escape(char c, bool inClass) => c switch
-    {
-        'd' => inClass ? "0-9" : "[0-9]",
-        'w' => inClass ? "0-9A-Za-z_" : "[0-9A-Za-z_]",
-        's' => inClass ? @"\t\n\f\r " : @"[\t\n\f\r ]",
-        'D' when !inClass => "[^0-9]",
-        'W' when !inClass => "[^0-9A-Za-z_]",
-        'S' when !inClass => @"[^\t\n\f\r ]",
-        _ => "\\" + c,
-    };
 }

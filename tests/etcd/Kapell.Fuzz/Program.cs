@@ -60,7 +60,7 @@ internal static class Program
     private static IEnumerable<FuzzTarget> Make() =>
     [
         new HpackTarget(), new Http2Target(), new RequestTarget(), new GatewayTarget(), new PeerTarget(), new CheckpointTarget(),
-        new LogTarget(),
+        new LogTarget(), new PatternTarget(),
         new DatabaseTarget(), new SettingsTarget(), new TokenTarget(), new FilterTarget(), new HclTarget(),
     ];
 

@@ -44,9 +44,9 @@ internal sealed partial class Filter
     {
         try
         {
-            return new Regex(pattern, RegexOptions.NonBacktracking | RegexOptions.CultureInvariant);
+            return Machinery.GoRegex.CompileStored(pattern); // prepared queries and binding rules store theirs
         }
-        catch (Exception e) when (e is ArgumentException or NotSupportedException)
+        catch (ArgumentException e)
         {
             throw new ConsulException($"{what}: error parsing regexp: {e.Message}");
         }

@@ -31,9 +31,9 @@ internal sealed class BrowserHeaders(IReadOnlyList<string> origins, IReadOnlyLis
 
         try
         {
-            return new Regex(origin, RegexOptions.NonBacktracking | RegexOptions.CultureInvariant);
+            return Machinery.GoRegex.CompileStored(origin);
         }
-        catch (Exception e) when (e is ArgumentException or NotSupportedException)
+        catch (ArgumentException e)
         {
             throw new FlagException($"--cors-allowed-origins: \"{origin}\" is not a regular expression: {e.Message.TrimEnd('.')}");
         }

@@ -31,6 +31,8 @@ public sealed class StructuralSchema
         HasEmbedded = IsEmbedded || Properties.Values.Append(Items).Append(AdditionalProperties).Any(static s => s?.HasEmbedded == true);
         IsIntOrString = json.Bool("x-kubernetes-int-or-string");
         ListType = json.Text("x-kubernetes-list-type");
+        HasUniqueLists = ListType is "set" or "map"
+            || Properties.Values.Append(Items).Append(AdditionalProperties).Any(static s => s?.HasUniqueLists == true);
         ListMapKeys = Texts(json["x-kubernetes-list-map-keys"]);
         MapType = json.Text("x-kubernetes-map-type");
         Required = Texts(json["required"]);
@@ -79,6 +81,9 @@ public sealed class StructuralSchema
 
     /// <summary>The <c>x-kubernetes-list-type</c>: <c>set</c>, <c>map</c>, <c>atomic</c> or empty.</summary>
     public string ListType { get; }
+
+    /// <summary>True if there is a list of type set or map here or at any depth below.</summary>
+    internal bool HasUniqueLists { get; }
 
     /// <summary>The fields that identify an item in a list of type map (<c>x-kubernetes-list-map-keys</c>).</summary>
     public IReadOnlyList<string> ListMapKeys { get; }
@@ -131,7 +136,7 @@ public sealed class StructuralSchema
     /// <summary>Returns the schema of a declared property, otherwise that of additionalProperties; null if there is neither.</summary>
     public StructuralSchema? Property(string name) => Properties.GetValueOrDefault(name) ?? AdditionalProperties;
 
-    private static Lazy<Regex> CompileLater(string pattern) => new(() => GoRegex.Compile(pattern));
+    private static Lazy<Regex> CompileLater(string pattern) => new(() => GoRegex.CompileStored(pattern));
 
     private static string[] Texts(JsonNode? node) => node is JsonArray list ? [.. list.Select(n => n.AsText()).OfType<string>()] : [];
 

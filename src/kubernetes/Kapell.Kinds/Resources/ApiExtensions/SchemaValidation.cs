@@ -251,7 +251,7 @@ internal static class SchemaValidation
             catch (ArgumentException e)
             {
                 errors.Add(FieldError.Invalid(path.Child("pattern"), pattern,
-                    "must be a valid regular expression, but isn't: " + e.Message));
+                    "must be a valid regular expression, but isn't: error parsing regexp: " + e.Message));
             }
         }
 
