@@ -79,7 +79,7 @@ internal sealed class CustomRules
         JsonNode? value, JsonNode? old, bool isUnchanged, StructuralSchema schema, FieldPath path, List<FieldError> errors, ref long left)
     {
         // Validation ratcheting: only transition rules run on unchanged values, so that a stricter schema does not block other changes.
-        isUnchanged = isUnchanged || (old is not null && JsonNode.DeepEquals(value, old));
+        isUnchanged = isUnchanged || (old is not null && new PriorValue(old, schema).Matches(value));
         if (value is null || (isUnchanged && !_withTransitions.Contains(schema)))
         {
             return;

@@ -75,9 +75,14 @@ public sealed class CustomType
 
     /// <summary>Validates an object against the schema and then against its CEL rules.</summary>
     /// <param name="old">The stored object, or null on create. Unchanged values are not validated again (ratcheting).</param>
-    public List<FieldError> Validate(JsonObject obj, JsonObject? old)
+    public List<FieldError> Validate(JsonObject obj, JsonObject? old) =>
+        WithRules(ValueValidation.Validate(obj, Schema, FieldPath.Root, old), obj, old);
+
+    internal List<FieldError> ValidateStatus(JsonObject obj, JsonObject old) =>
+        WithRules(ValueValidation.ValidateStatus(obj, Schema, old), obj, old);
+
+    private List<FieldError> WithRules(List<FieldError> errors, JsonObject obj, JsonObject? old)
     {
-        List<FieldError> errors = ValueValidation.Validate(obj, Schema, FieldPath.Root, old);
         List<FieldError> embedded = EmbeddedResources.Validate(obj, Schema, FieldPath.Root);
         if (embedded.Count > 0)
         {

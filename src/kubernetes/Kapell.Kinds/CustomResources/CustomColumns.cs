@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
@@ -42,10 +43,19 @@ internal static class CustomColumns
                 : null,
             "number" => value.ValueKind == JsonValueKind.Number ? JsonValue.Create(value.Clone()) : null,
             "boolean" => value.ValueKind is JsonValueKind.True or JsonValueKind.False ? value.GetBoolean() : null,
-            "date" => value.ValueKind == JsonValueKind.String ? HumanDuration.Since(value.GetString()!, now) : null,
-            _ => string.Join(',', found.Select(static f => f.ValueKind == JsonValueKind.String ? f.GetString() : f.GetRawText())),
+            "date" => value.ValueKind == JsonValueKind.String ? Age(value.GetString()!, now) : null,
+            _ when value.ValueKind == JsonValueKind.Object => Printed(JsonObject.Create(value)),
+            _ when value.ValueKind == JsonValueKind.Array => Printed(JsonArray.Create(value)),
+            _ => SimpleJsonPath.TextOf(value),
         };
     }
+
+    private static string Age(string time, DateTimeOffset now) =>
+        time.Length == 0 || KubeTime.TryParse(time, out _) ? HumanDuration.Since(time, now) : "<invalid>";
+
+    // Go's JSON escapes the characters of HTML.
+    private static string Printed(JsonNode? value) => Encoding.UTF8.GetString(JsonBytes.Of(JsonOrder.Sorted(value)!))
+        .Replace("&", @"\u0026").Replace("<", @"\u003c").Replace(">", @"\u003e");
 
     private static string Describe(string path) => $"Custom resource definition column (in JSONPath format): {path}";
 }

@@ -54,6 +54,8 @@ internal static class CustomDefinitions
         bool hasStatus = version.Object("subresources")?["status"] is not null;
         JsonObject? scale = version.Object("subresources", "scale");
         List<FieldError> Validate(JsonObject o, JsonObject? old) => [.. type.Validate(o, old), .. CustomScale.Validate(scale, o, old)];
+        List<FieldError> ValidateStatus(JsonObject o, JsonObject old) =>
+            [.. type.ValidateStatus(o, old), .. CustomScale.Validate(scale, o, old)];
         IReadOnlyList<(PrinterColumn Column, SimpleJsonPath Path)> columns = CustomColumns.Of(version);
         bool several = spec.Items("versions").Count() > 1;
         List<string> verbs = ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
@@ -75,7 +77,7 @@ internal static class CustomDefinitions
             PrepareForCreate = (o, _) => PrepareForCreate(o, hasStatus),
             PrepareForUpdate = (updated, old, _) => PrepareForUpdate(updated, old, hasStatus),
             ValidateCreate = o => Validate(o, null), ValidateUpdate = Validate,
-            Subresources = Subresources(version, kind, Validate, hasStatus),
+            Subresources = Subresources(version, kind, ValidateStatus, hasStatus),
             Deprecation = version.Bool("deprecated") ? DeprecationOf(version, kind) : null,
             SelectableFields = SelectableFields(version), UnknownField = static field => "field label not supported: " + field,
             Columns = [Columns.Name, .. columns.Select(c => c.Column)],
@@ -173,7 +175,8 @@ internal static class CustomDefinitions
         foreach (string path in version.Items("selectableFields").Select(f => f.Text("jsonPath")))
         {
             SimpleJsonPath parsed = SimpleJsonPath.Parse(path);
-            fields[path.TrimStart('.')] = o => parsed.Find(o) is [JsonElement value, ..] ? value.ToString() : "";
+            fields[path.TrimStart('.')] = o => parsed.Find(o) is [JsonElement value, ..] and not [{ ValueKind: JsonValueKind.Null }]
+                ? SimpleJsonPath.TextOf(value) : "";
         }
 
         return fields;

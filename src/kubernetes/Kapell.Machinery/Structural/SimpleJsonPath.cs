@@ -5,12 +5,15 @@ namespace Kapell.Machinery.Structural;
 
 /// <summary>
 /// The JSONPath subset for printer columns, scale subresources and selectable fields: <c>.spec.a</c>, <c>.a[0]</c>, <c>.a[*].b</c>,
-/// <c>.a['b.c']</c>, <c>.conditions[?(@.type=="Ready")].status</c>.
+/// <c>.a['b.c']</c>, <c>.a[-1:]</c>, <c>.a[0,2]</c>, <c>..b</c>, <c>.conditions[?(@.type=="Ready")].status</c>.
 /// </summary>
 /// <remarks>Kubernetes: k8s.io/client-go/util/jsonpath</remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SimpleJsonPath
 {
+    // The most elements that one step yields. Unions and recursive descents multiply them.
+    private const int FoundMax = 10_000;
+    private static readonly string[] Operators = ["==", "!=", "<=", ">=", "<", ">"];
     private readonly IReadOnlyList<Func<JsonElement, IEnumerable<JsonElement>>> _steps;
 
     private SimpleJsonPath(string text, IReadOnlyList<Func<JsonElement, IEnumerable<JsonElement>>> steps)
@@ -35,6 +38,11 @@ public sealed class SimpleJsonPath
         List<Func<JsonElement, IEnumerable<JsonElement>>> steps = [];
         for (int i = path.StartsWith('$') ? 1 : 0; i < path.Length;)
         {
+            if (path.AsSpan(i) is ['.', '.', ..])
+            {
+                steps.Add(Descendants);
+            }
+
             i = path[i] switch
             {
                 '.' => Field(path, i + 1, steps),
@@ -62,13 +70,13 @@ public sealed class SimpleJsonPath
     /// <summary>Returns all elements that the path selects.</summary>
     public IReadOnlyList<JsonElement> Find(JsonElement root)
     {
-        IEnumerable<JsonElement> found = [root];
+        JsonElement[] found = [root];
         foreach (Func<JsonElement, IEnumerable<JsonElement>> step in _steps)
         {
-            found = found.SelectMany(step);
+            found = [.. found.SelectMany(step).Take(FoundMax)];
         }
 
-        return [.. found];
+        return found;
     }
 
     private static int Field(string path, int start, List<Func<JsonElement, IEnumerable<JsonElement>>> steps)
@@ -104,50 +112,93 @@ public sealed class SimpleJsonPath
         }
 
         string inside = path[(start + 1)..end].Trim();
-        if (inside == "*")
-        {
-            steps.Add(All);
-        }
-        else if (int.TryParse(inside, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out int index))
-        {
-            steps.Add(e => e.ValueKind == JsonValueKind.Array && (index < 0 ? e.GetArrayLength() + index : index) is int at && at >= 0
-                && at < e.GetArrayLength() ? [e[at]] : []);
-        }
-        else if (inside.Length > 1 && inside[0] is '\'' or '"')
-        {
-            steps.Add(Named(inside[1..^1]));
-        }
-        else if (inside.StartsWith("?(", StringComparison.Ordinal) && inside.EndsWith(')'))
+        if (inside.StartsWith("?(", StringComparison.Ordinal) && inside.EndsWith(')'))
         {
             steps.Add(Filter(inside[2..^1]));
         }
         else
         {
-            throw new FormatException($"invalid array index {inside}");
+            bool isOneName = inside is ['\'' or '"', ..] && inside.IndexOf(inside[0], 1) == inside.Length - 1;
+            Func<JsonElement, IEnumerable<JsonElement>>[] union = isOneName ? [Subscript(inside)]
+                : Array.ConvertAll(inside.Split(',', StringSplitOptions.TrimEntries), Subscript);
+            steps.Add(e => union.SelectMany(step => step(e)));
         }
 
         return end + 1;
     }
 
+    private static Func<JsonElement, IEnumerable<JsonElement>> Subscript(string text)
+    {
+        if (text == "*")
+        {
+            return All;
+        }
+
+        if (text is ['\'' or '"', _, ..])
+        {
+            return Named(text[1..^1].Replace(@"\.", ".", StringComparison.Ordinal));
+        }
+
+        FormatException Invalid() => new($"invalid array index {text}");
+        int Index(string digits) =>
+            int.TryParse(digits, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out int index) ? index : throw Invalid();
+        return Array.ConvertAll(text.Split(':'), part => part.Length == 0 ? (long?)null : Index(part)) switch
+        {
+            [-1] => e => Slice(e, -1, null, 1),
+            [var index] => e => Slice(e, index ?? 0, (index ?? 0) + 1, 1),
+            [var from, var to] => e => Slice(e, from ?? 0, to, 1),
+            [var from, var to, var step] => e => Slice(e, from ?? 0, to, step ?? 1),
+            _ => throw Invalid(),
+        };
+    }
+
+    // A negative bound counts from the end. A bound outside the list selects nothing.
+    private static IEnumerable<JsonElement> Slice(JsonElement list, long from, long? to, long step)
+    {
+        int length = list.ValueKind == JsonValueKind.Array ? list.GetArrayLength() : 0;
+        long first = from < 0 ? from + length : from;
+        long end = to < 0 ? to.Value + length : to ?? length;
+        bool isInside = first >= 0 && first < end && end <= length && step > 0;
+        return isInside ? list.EnumerateArray().Take((int)first..(int)end).Where((_, i) => i % step == 0) : [];
+    }
+
     private static Func<JsonElement, IEnumerable<JsonElement>> Filter(string condition)
     {
-        string[] operators = ["==", "!="];
-        string? with = Array.Find(operators, o => condition.Contains(o, StringComparison.Ordinal));
-        int at = with is null ? condition.Length : condition.IndexOf(with, StringComparison.Ordinal);
-        string left = condition[..at].Trim();
+        int at = condition.AsSpan().IndexOfAny("=!<>");
+        string? with = at < 0 ? null : Array.Find(Operators, o => condition.AsSpan(at).StartsWith(o, StringComparison.Ordinal));
+        string left = (with is null ? condition : condition[..at]).Trim();
         if (!left.StartsWith('@'))
         {
             throw new FormatException($"unrecognized filter {condition}");
         }
 
         SimpleJsonPath path = Parse(left[1..]);
-        string right = with is null ? "" : condition[(at + 2)..].Trim().Trim('"', '\'');
-        return e => e.ValueKind != JsonValueKind.Array ? [] : e.EnumerateArray().Where(item =>
-        {
-            IReadOnlyList<JsonElement> found = path.Find(item);
-            return with is null ? found.Count > 0 : found.Any(f => f.ToString() == right) == (with == "==");
-        });
+        string right = with is null ? "" : condition[(at + with.Length)..].Trim();
+        SimpleJsonPath? other = right.StartsWith('@') ? Parse(right[1..]) : null;
+        string? Operand(JsonElement item) => other is null ? right.Trim('"', '\'') : other.Find(item).Select(TextOf).FirstOrDefault();
+        return e => e.ValueKind != JsonValueKind.Array ? [] : e.EnumerateArray()
+            .Where(item => path.Find(item).Any(found => with is null || (Operand(item) is { } operand && Holds(found, with, operand))));
     }
+
+    private static bool Holds(JsonElement left, string with, string right)
+    {
+        int order = left.ValueKind == JsonValueKind.Number && double.TryParse(right, CultureInfo.InvariantCulture, out double number)
+            ? left.GetDouble().CompareTo(number) : string.CompareOrdinal(TextOf(left), right);
+        return with switch
+        {
+            "==" => order == 0,
+            "!=" => order != 0,
+            "<" => order < 0,
+            "<=" => order <= 0,
+            ">" => order > 0,
+            _ => order >= 0,
+        };
+    }
+
+    /// <summary>Returns a string without its quotes, and any other value as JSON.</summary>
+    internal static string TextOf(JsonElement e) => e.ValueKind == JsonValueKind.String ? e.GetString()! : e.GetRawText();
+
+    private static IEnumerable<JsonElement> Descendants(JsonElement e) => All(e).SelectMany(Descendants).Prepend(e);
 
     private static Func<JsonElement, IEnumerable<JsonElement>> Named(string name) =>
         e => e.ValueKind == JsonValueKind.Object && e.TryGetProperty(name, out JsonElement value) ? [value] : [];

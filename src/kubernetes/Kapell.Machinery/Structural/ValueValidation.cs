@@ -5,7 +5,7 @@ using System.Text.Json.Nodes;
 namespace Kapell.Machinery.Structural;
 
 /// <summary>Validates a custom resource against its schema, with upstream's messages. Validation stops after 100 errors.</summary>
-/// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/apiserver/validation, apiserver/schema/listtype</remarks>
+/// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/apiserver/validation</remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public static class ValueValidation
 {
@@ -16,16 +16,34 @@ public static class ValueValidation
     /// The previous value, or null. Unchanged parts are not validated again (ratcheting), so that a stricter schema does not block other
     /// changes.
     /// </param>
-    public static List<FieldError> Validate(JsonNode? value, StructuralSchema schema, FieldPath path, JsonNode? old = null)
+    public static List<FieldError> Validate(JsonNode? value, StructuralSchema schema, FieldPath path, JsonNode? old = null) =>
+    [
+        .. Faults(value, schema, path, old is null ? null : new PriorValue(old, schema)),
+        .. ListUniqueness.Validate(value, schema, path, old),
+    ];
+
+    /// <summary>Validates a write to a custom resource's status, which the schema of the other fields cannot block.</summary>
+    internal static List<FieldError> ValidateStatus(JsonObject value, StructuralSchema schema, JsonObject old)
+    {
+        List<FieldError> errors = [];
+        if (value.TryGetPropertyValue("status", out JsonNode? status) && schema.Property("status") is { } declared)
+        {
+            Check(status, declared, FieldPath.New("status"), errors, new PriorValue(old, schema).OfField("status"));
+        }
+
+        return [.. errors, .. ListUniqueness.Validate(value, schema, FieldPath.Root, old)];
+    }
+
+    private static List<FieldError> Faults(JsonNode? value, StructuralSchema schema, FieldPath path, PriorValue? old)
     {
         List<FieldError> errors = [];
         Check(value, schema, path, errors, old);
         return errors;
     }
 
-    private static void Check(JsonNode? value, StructuralSchema schema, FieldPath path, List<FieldError> errors, JsonNode? old = null)
+    private static void Check(JsonNode? value, StructuralSchema schema, FieldPath path, List<FieldError> errors, PriorValue? old)
     {
-        if (old is not null && JsonNode.DeepEquals(value, old))
+        if (old?.Matches(value) == true)
         {
             return;
         }
@@ -53,10 +71,10 @@ public static class ValueValidation
             case null:
                 return;
             case JsonObject map:
-                CheckMap(map, schema, path, errors, old as JsonObject);
+                CheckMap(map, schema, path, errors, old);
                 break;
             case JsonArray list:
-                CheckList(list, schema, path, errors, old as JsonArray);
+                CheckList(list, schema, path, errors, old);
                 break;
             case JsonValue when value.AsText() is { } text:
                 CheckText(text, schema, path, errors);
@@ -66,10 +84,10 @@ public static class ValueValidation
                 break;
         }
 
-        CheckCombined(value, schema, path, errors);
+        CheckCombined(value, schema, path, errors, old);
     }
 
-    private static void CheckMap(JsonObject map, StructuralSchema schema, FieldPath path, List<FieldError> errors, JsonObject? old)
+    private static void CheckMap(JsonObject map, StructuralSchema schema, FieldPath path, List<FieldError> errors, PriorValue? old)
     {
         foreach (string name in schema.Required.Where(r => !map.ContainsKey(r)))
         {
@@ -88,15 +106,14 @@ public static class ValueValidation
 
         foreach ((string name, JsonNode? value) in map)
         {
-            bool staysNull = value is null && old?.ContainsKey(name) == true && old[name] is null;
-            if (!staysNull && schema.Property(name) is { } child)
+            if (schema.Property(name) is { } child)
             {
-                Check(value, child, path == FieldPath.Root ? FieldPath.New(name) : path.Child(name), errors, old?[name]);
+                Check(value, child, path == FieldPath.Root ? FieldPath.New(name) : path.Child(name), errors, old?.OfField(name));
             }
         }
     }
 
-    private static void CheckList(JsonArray list, StructuralSchema schema, FieldPath path, List<FieldError> errors, JsonArray? old)
+    private static void CheckList(JsonArray list, StructuralSchema schema, FieldPath path, List<FieldError> errors, PriorValue? old)
     {
         if (Limit(schema, "maxItems") is { } max && list.Count > max)
         {
@@ -108,45 +125,10 @@ public static class ValueValidation
             errors.Add(FieldError.Invalid(path, list, $"{path} in body should have at least {min} items"));
         }
 
-        // Only the items of a list of type map have a known previous value.
-        ILookup<string?, JsonNode?>? before = schema.ListType == "map" ? old?.ToLookup(item => KeyOf(item, schema)?.ToJsonString()) : null;
-        HashSet<string> seen = new(StringComparer.Ordinal);
-        for (int i = 0; i < list.Count; i++)
+        for (int i = 0; schema.Items is { } items && i < list.Count; i++)
         {
-            JsonNode? key = KeyOf(list[i], schema);
-            string? keyText = key?.ToJsonString();
-            if (schema.Items is { } items)
-            {
-                Check(list[i], items, path.Index(i), errors, before?[keyText].FirstOrDefault());
-            }
-
-            if (keyText is not null && !seen.Add(keyText))
-            {
-                errors.Add(FieldError.Duplicate(path.Index(i), key));
-            }
+            Check(list[i], items, path.Index(i), errors, old?.OfItem(list[i]));
         }
-    }
-
-    // Returns the part of a list item that must be unique: the whole item in a set, its key fields in a list of type map.
-    private static JsonNode? KeyOf(JsonNode? item, StructuralSchema schema)
-    {
-        if (schema.ListType == "set")
-        {
-            return item;
-        }
-
-        if (schema.ListType != "map" || item is not JsonObject map)
-        {
-            return null;
-        }
-
-        JsonObject key = [];
-        foreach (string name in schema.ListMapKeys)
-        {
-            key[name] = (map[name] ?? schema.Items?.Properties.GetValueOrDefault(name)?.Default)?.DeepClone();
-        }
-
-        return key;
     }
 
     private static void CheckText(string text, StructuralSchema schema, FieldPath path, List<FieldError> errors)
@@ -162,7 +144,7 @@ public static class ValueValidation
             errors.Add(FieldError.Invalid(path, text, $"{path} in body should be at least {min} chars long"));
         }
 
-        if (schema.Pattern is { } pattern && !pattern.IsMatch(text))
+        if (schema.Pattern is { } pattern && !pattern.IsMatch(text.AsSpan()))
         {
             errors.Add(FieldError.Invalid(path, text, $"{path} in body should match '{schema.Json.Text("pattern")}'"));
         }
@@ -214,20 +196,20 @@ public static class ValueValidation
         }
     }
 
-    private static void CheckCombined(JsonNode? value, StructuralSchema schema, FieldPath path, List<FieldError> errors)
+    private static void CheckCombined(JsonNode? value, StructuralSchema schema, FieldPath path, List<FieldError> errors, PriorValue? old)
     {
         foreach (StructuralSchema one in schema.AllOf)
         {
-            Check(value, one, path, errors);
+            Check(value, one, path, errors, old);
         }
 
-        if (schema.AnyOf.Count > 0 && !schema.AnyOf.Any(s => Fits(value, s, path)))
+        if (schema.AnyOf.Count > 0 && !schema.AnyOf.Any(s => Fits(value, s, path, old)))
         {
             errors.Add(FieldError.Invalid(path, "", $"\"{Name(path)}\" must validate at least one schema (anyOf)"));
             AddClosest(value, schema.AnyOf, path, errors);
         }
 
-        if (schema.OneOf.Count > 0 && schema.OneOf.Count(s => Fits(value, s, path)) is int fits and not 1)
+        if (schema.OneOf.Count > 0 && schema.OneOf.Count(s => Fits(value, s, path, old)) is int fits and not 1)
         {
             errors.Add(FieldError.Invalid(path, "",
                 $"\"{Name(path)}\" must validate one and only one schema (oneOf). "
@@ -238,7 +220,7 @@ public static class ValueValidation
             }
         }
 
-        if (schema.Not is { } not && Fits(value, not, path))
+        if (schema.Not is { } not && Fits(value, not, path, old))
         {
             errors.Add(FieldError.Invalid(path, "", $"\"{Name(path)}\" must not validate the schema (not)"));
         }
@@ -246,7 +228,8 @@ public static class ValueValidation
 
     private static string Name(FieldPath path) => path == FieldPath.Root ? "" : path.ToString();
 
-    private static bool Fits(JsonNode? value, StructuralSchema schema, FieldPath path) => Validate(value, schema, path).Count == 0;
+    private static bool Fits(JsonNode? value, StructuralSchema schema, FieldPath path, PriorValue? old) =>
+        Faults(value, schema, path, old).Count == 0;
 
     // Report the errors of the alternative with the fewest errors, which the user most likely meant.
     private static void AddClosest(JsonNode? value, IReadOnlyList<StructuralSchema> schemas, FieldPath path, List<FieldError> errors) =>
