@@ -61,7 +61,11 @@ public sealed class FieldSelector
                 return false;
             }
 
-            requirements.Add(new FieldRequirement(term[..(negated ? at - 1 : at)], plain, negated));
+            string field = term[..(negated ? at - 1 : at)];
+            if (field.Length + plain.Length > 0) // upstream drops a bare operator
+            {
+                requirements.Add(new FieldRequirement(field, plain, negated));
+            }
         }
 
         selector = new FieldSelector(requirements);

@@ -120,7 +120,10 @@ public readonly struct Quantity : IComparable<Quantity>, IEquatable<Quantity>
         }
 
         string digits = parts.Whole + parts.Fraction;
-        if (digits.Length > QuantityText.DigitsMax)
+
+        // Upstream takes a bare suffix for zero, unless its scale needs more than 64 bits.
+        bool isBare = !text!.SkipLast(parts.Suffix.Length).Any(char.IsAsciiDigit);
+        if (digits.Length > QuantityText.DigitsMax || (isBare && (binary ? power >= 50 : power < NanoExponent)))
         {
             error = QuantityText.NumericWrong;
             return false;

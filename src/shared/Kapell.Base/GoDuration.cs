@@ -7,9 +7,9 @@ namespace Kapell.Base;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public static class GoDuration
 {
-    private static readonly (string Unit, double Ticks)[] Units =
+    private static readonly (string Unit, decimal Ticks)[] Units =
     [
-        ("ns", 0.01), ("us", 10), ("µs", 10), ("ms", TimeSpan.TicksPerMillisecond), ("s", TimeSpan.TicksPerSecond),
+        ("ns", 0.01m), ("us", 10), ("µs", 10), ("μs", 10), ("ms", TimeSpan.TicksPerMillisecond), ("s", TimeSpan.TicksPerSecond),
         ("m", TimeSpan.TicksPerMinute), ("h", TimeSpan.TicksPerHour),
     ];
 
@@ -19,7 +19,7 @@ public static class GoDuration
     {
         string rest = text;
         bool negative = rest.StartsWith('-');
-        rest = rest.TrimStart('-', '+');
+        rest = negative || rest.StartsWith('+') ? rest[1..] : rest;
         if (rest == "0")
         {
             return TimeSpan.Zero;
@@ -30,7 +30,7 @@ public static class GoDuration
             throw new FormatException($"time: invalid duration \"{text}\"");
         }
 
-        double ticks = 0;
+        decimal ticks = 0;
         while (rest.Length > 0)
         {
             int digits = 0;
@@ -45,8 +45,8 @@ public static class GoDuration
                 letters++;
             }
 
-            if (digits == 0 || !double.TryParse(rest[..digits], NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture,
-                out double number))
+            if (digits == 0 || !decimal.TryParse(rest[..digits], NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture,
+                out decimal number) || number > long.MaxValue)
             {
                 throw new FormatException($"time: invalid duration \"{text}\"");
             }
@@ -63,13 +63,14 @@ public static class GoDuration
                 throw new FormatException($"time: unknown unit \"{unit}\" in duration \"{text}\"");
             }
 
-            ticks += number * Units[index].Ticks;
+            // Go drops the fraction of a nanosecond in each part. The minimum keeps the product within a decimal.
+            ticks += Math.Round(Math.Min(number, ulong.MaxValue / Units[index].Ticks) * Units[index].Ticks, 2, MidpointRounding.ToZero);
             rest = rest[letters..];
         }
 
         return ticks > long.MaxValue
             ? throw new FormatException($"time: invalid duration \"{text}\"")
-            : TimeSpan.FromTicks((long)Math.Round(negative ? -ticks : ticks));
+            : TimeSpan.FromTicks((long)Math.Round(negative ? -ticks : ticks, MidpointRounding.AwayFromZero));
     }
 
     /// <summary>Formats a duration in Go's style, such as <c>1m30s</c>.</summary>
@@ -82,6 +83,11 @@ public static class GoDuration
 
         StringBuilder text = new(value < TimeSpan.Zero ? "-" : "");
         value = value.Duration();
+        if (value.Ticks < TimeSpan.TicksPerMicrosecond)
+        {
+            return text.Append(value.Nanoseconds).Append("ns").ToString();
+        }
+
         if (value < TimeSpan.FromSeconds(1))
         {
             double micros = value.Ticks / 10.0;

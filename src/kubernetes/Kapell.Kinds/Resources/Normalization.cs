@@ -142,7 +142,7 @@ internal sealed class Normalization(JsonObject? stored)
                 // In canonical form, only these suffixes are finer than a thousandth.
                 JsonNode? value = list[i];
                 if (value.AsText() is ([.., 'u' or 'n'] or [.., 'e', '-', _]) and string text && !IsStored(value!)
-                    && Quantity.TryParse(text, out Quantity amount))
+                    && Quantity.TryParse(text, out Quantity amount) && amount.MilliValue is > long.MinValue and < long.MaxValue)
                 {
                     list[i] = Quantity.FromMilliValue(amount.MilliValue, amount.Format).ToString();
                 }

@@ -285,7 +285,8 @@ internal sealed class DecodingRun(bool keepsZeros)
 
         // Go's layout for a MicroTime demands exactly six digits after the second.
         const int SecondsEnd = 19;
-        if (kind == ValueKind.MicroTime && (text[SecondsEnd] != '.' || text.AsSpan(SecondsEnd + 1).IndexOfAnyExceptInRange('0', '9') != 6))
+        if (kind == ValueKind.MicroTime && (text.AsSpan(SecondsEnd) is not ['.', ..]
+            || text.AsSpan(SecondsEnd + 1).IndexOfAnyExceptInRange('0', '9') != 6))
         {
             Fault ??= $"parsing time \"{text}\" as \"2006-01-02T15:04:05.000000Z07:00\": "
                 + $"cannot parse \"{text[SecondsEnd..]}\" as \".000000\"";

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Net;
 using System.Net.Mail;
 using System.Text.RegularExpressions;
+using Kapell.Base;
 using Kapell.Machinery.Decoding;
 
 namespace Kapell.Machinery.Structural;
@@ -22,7 +23,7 @@ public static partial class TextFormats
         "email" => MailAddress.TryCreate(value, out MailAddress? mail) && (mail.Address == value.Trim() || value.EndsWith('>')),
         "hostname" => value.Length <= 255 && value.Split('.').All(static label => label.Length <= 63) && HostPattern().IsMatch(value),
         "ipv4" => IsIPv4(value) || (IsIPv6(value) && value.Contains('.', StringComparison.Ordinal)),
-        "ipv6" => IsIPv6(value),
+        "ipv6" => IsIPv6(value) && value.Split('.') is not [_, .., ['0', _, ..]], // IPAddress allows a leading zero in the last byte
         "cidr" => value.Split('/') is [string address, string bits]
             && ((IsIPv4(address) && IsAtMost(bits, 32)) || (IsIPv6(address) && IsAtMost(bits, 128))),
         "mac" => MacPattern().IsMatch(value) && value.Count(char.IsAsciiHexDigit) is 12 or 16 or 40,
@@ -30,7 +31,7 @@ public static partial class TextFormats
         "uuid3" => UuidPattern().Match(value).Groups["version"].Value == "3",
         "uuid4" or "uuid5" => UuidPattern().Match(value) is { Success: true } uuid && uuid.Groups["version"].Value[0] == format[^1]
             && "89abAB".Contains(uuid.Groups["variant"].Value, StringComparison.Ordinal),
-        "uri" => UriPattern().IsMatch(value) && !value.Any(char.IsControl),
+        "uri" => GoUrl.TryParseRequestUri(value, out _, out _),
         "byte" => value.Length > 0 && !value.AsSpan().ContainsAny('\r', '\n') && Base64.FirstFault(value) < 0,
         "hexcolor" => HexPattern().IsMatch(value),
         "rgbcolor" => RgbPattern().Match(value) is { Success: true } rgb
@@ -83,10 +84,6 @@ public static partial class TextFormats
 
     [GeneratedRegex(@"(?i)^[0-9a-f]{8}-?[0-9a-f]{4}-?(?<version>[0-9a-f])[0-9a-f]{3}-?(?<variant>[0-9a-f])[0-9a-f]{3}-?[0-9a-f]{12}\z")]
     private static partial Regex UuidPattern();
-
-    // An absolute path, or a scheme. An authority has no blanks, and its port is a number.
-    [GeneratedRegex(@"(?i)^(/|\*\z|[a-z][a-z0-9+.-]*:((?!//)|//([^/?@ ]*@)?(\[[^\]/ ]*\]|[^/?: ]*)(:[0-9]*)?([/?]|\z)))")]
-    private static partial Regex UriPattern();
 
     [GeneratedRegex(@"^#?([0-9a-fA-F]{3}|[0-9a-fA-F]{6})\z")]
     private static partial Regex HexPattern();
