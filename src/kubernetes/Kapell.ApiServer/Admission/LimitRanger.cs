@@ -19,7 +19,7 @@ internal sealed class LimitRanger(Func<string, IEnumerable<KubeObject>> rangesOf
 
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        if (request.Resource.Resource != "pods" || request.Operation != AdmissionOperation.Create)
+        if (request.Resource.Resource != "pods" || (request.Operation != AdmissionOperation.Create && request.Subresource != "resize"))
         {
             return ValueTask.CompletedTask;
         }
@@ -78,13 +78,25 @@ internal sealed class LimitRanger(Func<string, IEnumerable<KubeObject>> rangesOf
 
             foreach (JsonObject limit in Limits(request, "Pod"))
             {
-                Check(faults, limit, "Pod", PodAmounts.Requests(wanted.Spec), PodAmounts.Limits(wanted.Spec));
+                Check(faults, limit, "Pod", Total(wanted, "requests"), Total(wanted, "limits"));
             }
         }
 
         return faults.Count == 0 ? ValueTask.CompletedTask
             : throw new StatusException(
                 Status.Forbidden(request.Resource, request.Name, faults.Count == 1 ? faults[0] : $"[{string.Join(", ", faults)}]"));
+    }
+
+    // Unlike a quota, a LimitRange does not count the overhead of the pod's RuntimeClass.
+    private static Dictionary<string, Quantity> Total(KubeObject pod, string list)
+    {
+        Dictionary<string, Quantity> total = PodAmounts.OfContainers(pod.Spec, c => PodAmounts.Read(c.Get("resources", list)));
+        foreach ((string name, Quantity amount) in PodAmounts.Read(pod.Spec.Get("resources", list)).Where(a => a.Key is "cpu" or "memory"))
+        {
+            total[name] = amount;
+        }
+
+        return total;
     }
 
     private IEnumerable<JsonObject> Limits(AdmissionRequest request, string type) =>
@@ -108,6 +120,9 @@ internal sealed class LimitRanger(Func<string, IEnumerable<KubeObject>> rangesOf
 
     private static string[] Say(List<string> names, string what, string kind, JsonObject container) =>
         names.Count == 0 ? [] : [$"{string.Join(", ", names.Order(StringComparer.Ordinal))} {what} for {kind} {container.Text("name")}"];
+
+    // Whole thousandths divide exactly where fractions do not: 2.1 / 0.7 is more than 3 in floating point.
+    private static double Milli(Quantity amount) => Math.Round(amount.ToDouble() * 1000);
 
     /// <param name="limits">Null for a claim, which has only requests.</param>
     private static void Check(
@@ -166,7 +181,7 @@ internal sealed class LimitRanger(Func<string, IEnumerable<KubeObject>> rangesOf
             {
                 faults.Add($"{name} max limit to request ratio per {kind} is {bound}, but no limit is specified or limit is 0");
             }
-            else if (top.ToDouble() / asked.ToDouble() > ratio.ToDouble())
+            else if (Milli(top) / Milli(asked) * 1000 > Milli(ratio))
             {
                 faults.Add(string.Create(System.Globalization.CultureInfo.InvariantCulture,
                     $"{name} max limit to request ratio per {kind} is {bound}, but provided ratio is "

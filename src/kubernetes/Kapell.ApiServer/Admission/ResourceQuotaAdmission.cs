@@ -28,35 +28,54 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
     public async ValueTask ValidateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
         KubeObject[] all = [.. quotasOf(request.Namespace)];
-        if (all.Length == 0)
+        if (all.Length == 0 || !MayUseMore(request))
         {
             return;
         }
 
         KubeObject wanted = KubeObject.From(request.Object!);
-        Dictionary<string, Quantity> more = Difference(request, wanted);
+        KubeObject? old = request.OldObject is { } stored ? KubeObject.From(stored) : null;
+        Dictionary<string, Quantity> usage = QuotaUsage.Of(request.Resource, wanted, time.GetUtcNow()).ToDictionary(StringComparer.Ordinal);
         if (request.Operation == AdmissionOperation.Create && AdmissionErrors.Is(request, "resource.k8s.io", "resourceclaims"))
         {
-            await AddExtendedDevicesAsync(more, wanted, cancellation);
+            await AddExtendedDevicesAsync(usage, wanted, cancellation);
         }
 
-        foreach (KubeObject quota in all)
+        foreach (KubeObject quota in all.Where(quota => QuotaUsage.InScope(quota, request.Resource, wanted)))
         {
-            // The cached quota may be stale; TakeAsync checks against the current status in the store.
-            string[] lines = [.. PodAmounts.Read(quota.Spec.Get("hard")).Keys.Union(PodAmounts.Read(quota.Status.Get("hard")).Keys)
-                .Where(more.ContainsKey)];
-            if (!QuotaUsage.InScope(quota, request.Resource, wanted))
-            {
-                continue;
-            }
-
             RequireAmounts(request, quota, wanted);
-            if (lines.Length > 0 && lines.Any(l => more[l].Sign > 0))
+
+            // An object that enters a quota's scope is charged in full. Only the controller releases what an object uses no more.
+            IReadOnlyDictionary<string, Quantity>? before = old is not null && QuotaUsage.InScope(quota, request.Resource, old)
+                ? QuotaUsage.Of(request.Resource, old, time.GetUtcNow()) : null;
+
+            // The cached quota may be stale; TakeAsync checks against the current status in the store.
+            string[] hard = [.. PodAmounts.Read(quota.Status.Get("hard")).Keys];
+            Dictionary<string, Quantity> more = PodAmounts.Read(quota.Spec.Get("hard")).Keys.Union(hard).Where(usage.ContainsKey)
+                .Select(line => KeyValuePair.Create(line, before?.ContainsKey(line) == true ? usage[line].Sub(before[line]) : usage[line]))
+                .Where(static line => line.Value.Sign > 0).ToDictionary();
+            if (more.Count > 0 || hard.Any(line => Limits(line, request.Resource) && !quota.Status.Get("used").Has(line)))
             {
-                await TakeAsync(request, quota, lines.ToDictionary(l => l, l => more[l]), cancellation);
+                await TakeAsync(request, quota, more, cancellation);
             }
         }
     }
+
+    private static bool MayUseMore(AdmissionRequest request)
+    {
+        static bool IsTerminating(JsonObject? pod) => pod.Object("spec").Has("activeDeadlineSeconds");
+        return request.Operation == AdmissionOperation.Create || (request.Resource.Group, request.Resource.Resource) switch
+        {
+            ("", "pods") => request.Subresource == "resize" || IsTerminating(request.Object) != IsTerminating(request.OldObject),
+            ("", "services" or "persistentvolumeclaims") => true,
+            _ => false,
+        };
+    }
+
+    /// <summary>True if a key of a quota limits the resource. Of an extended resource, only the requests can be limited.</summary>
+    private static bool Limits(string line, GroupResource resource) => QuotaUsage.ResourceOf(line) == resource
+        && (resource.Resource != "pods" || line == "count/pods" || !line.Contains('/', StringComparison.Ordinal)
+            || line.StartsWith("requests.", StringComparison.Ordinal));
 
     /// <summary>Adds a claim's devices under the names of their extended resources, so that claims cannot bypass those quotas.</summary>
     private async ValueTask AddExtendedDevicesAsync(Dictionary<string, Quantity> more, KubeObject claim, CancellationToken cancellation)
@@ -79,25 +98,10 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
         }
     }
 
-    private Dictionary<string, Quantity> Difference(AdmissionRequest request, KubeObject wanted)
-    {
-        DateTimeOffset now = time.GetUtcNow();
-        Dictionary<string, Quantity> more = QuotaUsage.Of(request.Resource, wanted, now).ToDictionary(StringComparer.Ordinal);
-        if (request.OldObject is { } old)
-        {
-            foreach ((string line, Quantity amount) in QuotaUsage.Of(request.Resource, KubeObject.From(old), now))
-            {
-                more[line] = more.TryGetValue(line, out Quantity after) ? after.Sub(amount) : amount.Negate();
-            }
-        }
-
-        return more;
-    }
-
     // A quota on CPU or memory requires every container to specify that request or limit, unless the pod has pod-level resources.
     private static void RequireAmounts(AdmissionRequest request, KubeObject quota, KubeObject pod)
     {
-        if (request.Resource != new GroupResource("", "pods") || request.Operation != AdmissionOperation.Create
+        if (request.Resource != new GroupResource("", "pods")
             || pod.Spec.Get("resources").TextMap("requests").Count + pod.Spec.Get("resources").TextMap("limits").Count > 0)
         {
             return;
@@ -129,14 +133,15 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
         {
             JsonObject? hard = current.Object("status").Object("hard");
             JsonObject used = current.ObjectOrNew("status").ObjectOrNew("used");
-            string[] unknown = [.. more.Keys.Where(l => hard.Has(l) && !used.Has(l))];
+            string[] unknown = [.. (hard ?? []).Select(static l => l.Key)
+                .Where(l => (more.ContainsKey(l) || Limits(l, request.Resource)) && !used.Has(l))];
             if (unknown.Length > 0 && sign > 0)
             {
                 throw Refuse(request, $"status unknown for quota: {quota.Name}, resources: {string.Join(',', unknown)}");
             }
 
             string[] exceeded = [.. more.Where(
-                m => sign > 0 && hard.Has(m.Key) && m.Value.Sign > 0 && Amount(used, m.Key).Add(m.Value) > Amount(hard, m.Key))
+                m => sign > 0 && hard.Has(m.Key) && Amount(used, m.Key).Add(m.Value) > Amount(hard, m.Key))
                 .Select(m => m.Key)
                 .Order(StringComparer.Ordinal)];
             if (exceeded.Length > 0)

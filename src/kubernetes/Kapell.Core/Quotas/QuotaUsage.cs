@@ -83,29 +83,48 @@ public static class QuotaUsage
             .. quota.Spec.Get("scopeSelector").Items("matchExpressions")
                 .Select(e => (e.Text("scopeName"), e.Text("operator"), e.Items("values").Select(v => v.GetString() ?? "").ToArray())),
         ];
-        return scopes.All(s => resource == new GroupResource("", "pods") && Matches(o, s.Scope, s.Operator, s.Values));
+        return scopes.All(s => (resource.Group, resource.Resource, s.Scope) switch
+        {
+            ("", "pods", _) => Matches(o, s.Scope, s.Operator, s.Values),
+            ("", "persistentvolumeclaims", "VolumeAttributesClass") =>
+                AttributesClasses(o).Any(name => Selects(s.Operator, s.Values, name)),
+            _ => false,
+        });
     }
 
     private static bool Matches(KubeObject pod, string scope, string op, string[] values)
     {
         bool bestEffort = pod.Status.Text("qosClass") == "BestEffort";
-        string priority = pod.Spec.Text("priorityClassName");
         return scope switch
         {
             "Terminating" => pod.Spec.Has("activeDeadlineSeconds"),
             "NotTerminating" => !pod.Spec.Has("activeDeadlineSeconds"),
             "BestEffort" => bestEffort,
             "NotBestEffort" => !bestEffort,
-            "PriorityClass" => op switch
-            {
-                "In" => values.Contains(priority),
-                "NotIn" => !values.Contains(priority),
-                "DoesNotExist" => priority.Length == 0,
-                _ => priority.Length > 0,
-            },
+            "PriorityClass" => Selects(op, values, pod.Spec.Text("priorityClassName")),
             "CrossNamespacePodAffinity" => CrossesNamespaces(pod.Spec.Get("affinity")),
             _ => false,
         };
+    }
+
+    /// <param name="name">The object's class; empty if it has none.</param>
+    private static bool Selects(string op, string[] values, string name) => op switch
+    {
+        "In" => name.Length > 0 && values.Contains(name),
+        "NotIn" => name.Length == 0 || !values.Contains(name),
+        "DoesNotExist" => name.Length == 0,
+        _ => name.Length > 0,
+    };
+
+    // While its volume is being modified, a claim counts for the wanted, the current and the pending class.
+    private static IEnumerable<string> AttributesClasses(KubeObject claim)
+    {
+        string[] names =
+        [
+            claim.Spec.Text("volumeAttributesClassName"), claim.Status.Text("currentVolumeAttributesClassName"),
+            claim.Status.Get("modifyVolumeStatus").Text("targetVolumeAttributesClassName"),
+        ];
+        return names.Where(static name => name.Length > 0).DefaultIfEmpty("");
     }
 
     private static bool CrossesNamespaces(JsonElement affinity) => ((string[])["podAffinity", "podAntiAffinity"]).Any(kind =>
@@ -123,7 +142,7 @@ public static class QuotaUsage
         }
 
         usage["pods"] = One;
-        foreach ((string name, Quantity amount) in PodAmounts.Requests(pod.Spec))
+        foreach ((string name, Quantity amount) in PodAmounts.OnNode(pod))
         {
             usage["requests." + name] = amount;
             if (name is "cpu" or "memory" or "ephemeral-storage" || name.StartsWith("hugepages-", StringComparison.Ordinal))
@@ -132,7 +151,8 @@ public static class QuotaUsage
             }
         }
 
-        foreach ((string name, Quantity amount) in PodAmounts.Limits(pod.Spec))
+        foreach ((string name, Quantity amount) in PodAmounts.Limits(pod.Spec)
+            .Where(static l => l.Key is "cpu" or "memory" or "ephemeral-storage"))
         {
             usage["limits." + name] = amount;
         }
@@ -158,9 +178,9 @@ public static class QuotaUsage
     {
         usage["services"] = One;
         string type = service.Spec.Text("type");
-        long ports = service.Spec.Items("ports").LongCount();
-        bool allocates = service.Spec.Bool("allocateLoadBalancerNodePorts", absent: true);
-        if (type == "NodePort" || (type == "LoadBalancer" && allocates))
+        bool allocates = type == "NodePort" || service.Spec.Bool("allocateLoadBalancerNodePorts", absent: true);
+        long ports = service.Spec.Items("ports").LongCount(port => allocates || port.Long("nodePort") != 0);
+        if (type is "NodePort" or "LoadBalancer" && ports > 0)
         {
             usage["services.nodeports"] = Quantity.FromValue(ports, QuantityFormat.DecimalSI);
         }
@@ -176,7 +196,8 @@ public static class QuotaUsage
         usage["persistentvolumeclaims"] = One;
         Quantity? storage = PodAmounts.Read(claim.Spec.Get("resources", "requests")).TryGetValue("storage", out Quantity asked) ? asked
             : null;
-        string storageClass = claim.Spec.Text("storageClassName");
+        string storageClass = claim.Metadata.TextMap("annotations").GetValueOrDefault("volume.beta.kubernetes.io/storage-class")
+            ?? claim.Spec.Text("storageClassName");
         string prefix = storageClass.Length > 0 ? storageClass + ".storageclass.storage.k8s.io/" : "";
         if (prefix.Length > 0)
         {
@@ -185,6 +206,11 @@ public static class QuotaUsage
 
         if (storage is { } amount)
         {
+            // A request that was lowered after a failed expansion still uses what was allocated. Fractions of a byte are rounded up.
+            Quantity allocated = PodAmounts.Read(claim.Status.Get("allocatedResources")).GetValueOrDefault("storage");
+            amount = allocated > amount ? allocated : amount;
+            Quantity whole = Quantity.FromValue(amount.Value, amount.Format);
+            amount = whole > amount ? whole : amount;
             usage["requests.storage"] = amount;
             if (prefix.Length > 0)
             {
