@@ -9,11 +9,13 @@ public sealed class ResourceSet
 {
     private readonly Dictionary<GroupVersionResource, ResourceDefinition> _byResource = [];
     private readonly Dictionary<GroupVersionKind, ResourceDefinition> _byKind = [];
+    private readonly ILookup<string, ResourceDefinition> _byPlural;
 
     /// <summary>Indexes the definitions. If several have the same group, version and kind, a lookup by kind finds the first.</summary>
     public ResourceSet(IReadOnlyList<ResourceDefinition> all)
     {
         All = all;
+        _byPlural = all.ToLookup(static definition => definition.Plural);
         foreach (ResourceDefinition definition in all)
         {
             _byResource.Add(definition.GroupVersionResource, definition);
@@ -34,4 +36,8 @@ public sealed class ResourceSet
 
     /// <summary>Returns the resource's first version in discovery order; null if the resource is unknown.</summary>
     public ResourceDefinition? Find(string group, string plural) => All.FirstOrDefault(d => d.Group == group && d.Plural == plural);
+
+    /// <summary>Returns the other served versions and groups that show the same objects.</summary>
+    internal IEnumerable<ResourceDefinition> OtherVersionsOf(ResourceDefinition definition) => _byPlural[definition.Plural]
+        .Where(d => d.Group == definition.Group ? d.Version != definition.Version : definition.EquivalentGroups.Contains(d.Group));
 }

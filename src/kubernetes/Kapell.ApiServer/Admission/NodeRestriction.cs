@@ -158,7 +158,7 @@ internal sealed class NodeRestriction(IObjectLookup objects, IAuthorizer access)
     {
         Demand(request, request.Subresource == "status", "may only update PVC status");
         JsonObject now = Comparable(request.Object);
-        Demand(request, JsonNode.DeepEquals(now, Comparable(request.OldObject)),
+        Demand(request, now.SameAs(Comparable(request.OldObject)),
             $"node {GoQuote.Of(node)} is not allowed to update fields other than status.{string.Join(", status.", ClaimStatusFields)}");
     }
 

@@ -30,7 +30,7 @@ internal sealed class PolicyParameterAccess(IAuthorizer access, Func<ResourceSet
     public async ValueTask ValidateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
         JsonObject? spec = request.Object.Object("spec");
-        if (JsonNode.DeepEquals(spec, request.OldObject.Object("spec")))
+        if (spec.SameAs(request.OldObject.Object("spec")))
         {
             // Only an unchanged spec skips the check: even with the same parameters, a new message could print them.
             return;

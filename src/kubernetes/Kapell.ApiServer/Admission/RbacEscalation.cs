@@ -32,8 +32,9 @@ internal sealed class RbacEscalation(RbacIndex index, IAuthorizer access, bool e
 
     private async ValueTask CheckRoleAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        if (ChangesOnlyCollectorFields(request)
-            || await MayAsync(request, "escalate", request.Definition.Plural, request.Name, cancellation))
+        // The right to escalate one name does not cover a POST, which is authorized without a name.
+        string name = request.UrlLacksName ? "" : request.Name;
+        if (ChangesOnlyCollectorFields(request) || await MayAsync(request, "escalate", request.Definition.Plural, name, cancellation))
         {
             return;
         }
@@ -55,7 +56,7 @@ internal sealed class RbacEscalation(RbacIndex index, IAuthorizer access, bool e
     /// </summary>
     /// <remarks>Kubernetes: pkg/registry/rbac/helpers.go IsOnlyMutatingGCFields</remarks>
     private static bool ChangesOnlyCollectorFields(AdmissionRequest request) =>
-        request.OldObject is { } old && JsonNode.DeepEquals(WithoutCollectorFields(old), WithoutCollectorFields(request.Object!));
+        request.OldObject is { } old && WithoutCollectorFields(old).SameAs(WithoutCollectorFields(request.Object!));
 
     private static JsonObject WithoutCollectorFields(JsonObject role)
     {

@@ -54,6 +54,25 @@ public sealed class AdmissionRequest
     /// <summary>True if an update was requested with the verb patch.</summary>
     internal bool IsPatch { get; init; }
 
+    /// <summary>True for a POST to a collection, and for each object of a deletecollection.</summary>
+    internal bool UrlLacksName { get; init; }
+
+    /// <summary>The fields that the client set in its CreateOptions, UpdateOptions or DeleteOptions, except for dryRun.</summary>
+    internal JsonObject? Options { get; set; }
+
+    internal bool IsOfNamespace => Definition is { Group: "", Plural: "namespaces" };
+
+    /// <summary>The name that webhooks and policies see: a generated one once it exists, and none in a deletecollection.</summary>
+    internal string ReviewedName => Operation switch
+    {
+        AdmissionOperation.Create when Name.Length == 0 => Object.Object("metadata").Text("name"),
+        AdmissionOperation.Delete when UrlLacksName => "",
+        _ => Name,
+    };
+
+    /// <summary>The namespace that webhooks and policies see, which for a Namespace is its own name.</summary>
+    internal string ReviewedNamespace => IsOfNamespace ? Name : Namespace;
+
     /// <summary>Warnings for the client, sent as <c>Warning: 299</c> headers.</summary>
     public List<string> Warnings { get; init; } = [];
 
@@ -85,7 +104,7 @@ public sealed class AdmissionRequest
     public AdmissionRequest In(ResourceDefinition other, JsonObject? now, JsonObject? old) => new()
     {
         Operation = Operation, Definition = other, Subresource = Subresource, Namespace = Namespace, Name = Name, Object = now,
-        OldObject = old, User = User, DryRun = DryRun,
+        OldObject = old, User = User, DryRun = DryRun, UrlLacksName = UrlLacksName, Options = Options,
         Warnings = Warnings, AuditAnnotations = AuditAnnotations, OnFailure = OnFailure, AskedAs = Definition,
     };
 }

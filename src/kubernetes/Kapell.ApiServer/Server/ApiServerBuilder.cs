@@ -142,7 +142,7 @@ internal static class ApiServerBuilder
         Decoder decoder = new(BuiltinSchemas.Set);
         ListReader lists = new(storage, mirror);
         ResourceHandler handler = new(
-            new GenericRegistry(authorizer, admission, storage, mirror, new FieldOwnership(BuiltinSchemas.Set), Below),
+            new GenericRegistry(authorizer, admission, storage, mirror, new FieldOwnership(BuiltinSchemas.Set), context.Served, Below),
             new Deletion(admission, storage, mirror), storage,
             mirror, lists, new WatchStream(storage, mirror, lists, catalogue.RetirementOf, time), decoder, new PatchEngine(decoder),
             options, time, Share);

@@ -44,7 +44,7 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
             {
                 CheckPreconditions(definition, view, obj, options.Preconditions);
                 string uid = ObjectMeta.Of(obj).Text("uid");
-                await (uid == admittedUid ? Task.CompletedTask : AdmitAsync(request, obj));
+                await (uid == admittedUid ? Task.CompletedTask : AdmitAsync(request, obj, options));
                 admittedUid = current == cached ? null : uid;
                 plan = Decide(definition, obj, options, request.Now);
             }
@@ -98,9 +98,10 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
         }
     }
 
-    private async Task AdmitAsync(VerbRequest request, JsonObject obj)
+    private async Task AdmitAsync(VerbRequest request, JsonObject obj, DeleteOptions options)
     {
         AdmissionRequest admitted = request.Admission(AdmissionOperation.Delete, request.Name, null, obj);
+        admitted.Options = options.ToJson();
         await admission.MutateAsync(admitted, request.Cancel);
         await admission.ValidateAsync(admitted, request.Cancel);
         request.Warnings.AddRange(admitted.Warnings.Except(request.Warnings));

@@ -34,7 +34,7 @@ internal sealed class FieldOwnership(SchemaSet schemas)
 
         ManagedFields.OnUpdate(
             old, next, request.FieldManager, request.Definition.GroupVersionKind.ApiVersion, request.SubresourceName, request.Now,
-            schema, FilterOf(request, schema));
+            schema, FilterOf(request, schema), old is null ? null : request.Versions);
     }
 
     public static ScaleOwners ScaleOwnersOf(VerbRequest request, JsonObject parent, TypeSchema schema) =>

@@ -1,10 +1,12 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
+using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
 using Kapell.Kinds.Resources;
 using Kapell.Machinery;
+using Kapell.Machinery.Decoding;
 
 namespace Kapell.ApiServer.Verbs;
 
@@ -12,7 +14,7 @@ namespace Kapell.ApiServer.Verbs;
 /// <remarks>Kubernetes: apiserver/pkg/registry/generic/registry/store.go, endpoints/handlers</remarks>
 internal sealed class GenericRegistry(
     IAuthorizer authorizer, AdmissionChain admission, EtcdStorage storage, StoreMirror mirror, FieldOwnership ownership,
-    Func<int, int> randomBelow)
+    Func<ResourceSet> served, Func<int, int> randomBelow)
 {
     private const int GeneratedNameAttempts = 8;
     private static readonly FieldPath MetadataPath = FieldPath.New("metadata");
@@ -188,14 +190,10 @@ internal sealed class GenericRegistry(
         }
     }
 
-    /// <summary>Runs admission and validation for an update. Returns the object to store, or null if the update is a no-op.</summary>
-    /// <param name="current">The stored object in the request's version.</param>
-    /// <param name="stored">The stored object in its storage version.</param>
-    private async Task<(JsonObject? Next, AdmissionRequest? Admitted)> PrepareUpdateAsync(
-        VerbRequest request, StoredObject current, StoredObject stored, Produce produce)
+    /// <summary>Computes the object that an update asks for, with the owners of its fields.</summary>
+    private JsonObject Wanted(VerbRequest request, JsonObject old, long revision, Produce produce)
     {
         ResourceDefinition definition = request.Definition;
-        JsonObject old = current.ToNode();
         JsonObject next = produce(old.DeepClone().AsObject()); // the copy of an unread node shares its parsed document
         JsonObject metadata = ObjectMeta.Of(next);
         JsonObject oldMetadata = ObjectMeta.Of(old);
@@ -203,7 +201,7 @@ internal sealed class GenericRegistry(
         next["apiVersion"] = definition.GroupVersionKind.ApiVersion;
         next["kind"] = definition.Kind;
         ObjectMeta.EnsureNamespace(metadata, definition, request.Namespace);
-        CheckVersion(request, metadata, current.Revision);
+        CheckVersion(request, metadata, revision);
         ObjectMeta.CarryOver(metadata, oldMetadata);
         if (metadata.Text("uid") != oldMetadata.Text("uid"))
         {
@@ -228,6 +226,22 @@ internal sealed class GenericRegistry(
         request.Subresource?.Convert?.Invoke(next);
         ownership.OnWrite(request, old, next);
         request.Warn(ObjectMeta.DropOwnersSaidTwice(metadata)); // the manager of a patch owns its duplicates
+        return next;
+    }
+
+    /// <summary>Runs admission and validation for an update. Returns the object to store, or null if the update is a no-op.</summary>
+    /// <param name="current">The stored object in the request's version.</param>
+    /// <param name="stored">The stored object in its storage version.</param>
+    private async Task<(JsonObject? Next, AdmissionRequest? Admitted)> PrepareUpdateAsync(
+        VerbRequest request, StoredObject current, StoredObject stored, Produce produce)
+    {
+        ResourceDefinition definition = request.Definition;
+        JsonObject old = current.ToNode();
+        ResourceSet resources = served();
+        request.Versions = resources.OtherVersionsOf(definition).Any() ? new ManagerVersions(request, resources, storage.Converter!) : null;
+        JsonObject Compute() => Wanted(request, old, current.Revision, produce);
+        JsonObject next = request.Versions is { } versions ? await versions.RunAsync(Compute) : Compute();
+        JsonObject oldMetadata = ObjectMeta.Of(old);
         AdmissionRequest admitted = request.Admission(AdmissionOperation.Update, request.Name, next, old);
         try
         {
@@ -238,6 +252,7 @@ internal sealed class GenericRegistry(
             List<FieldError> errors = NewFaults(request, next, old);
             if (request.Subresource is null or { View: not null })
             {
+                request.Warnings.AddRange(MetadataWarnings.Of(definition, ObjectMeta.Of(next), oldMetadata).Except(request.Warnings));
                 bool sameSpec = oldMetadata.LongOrNull("generation") > 0
                     && ObjectMeta.Of(next).LongOrNull("generation") == oldMetadata.LongOrNull("generation");
                 request.Warnings.AddRange(
@@ -252,6 +267,13 @@ internal sealed class GenericRegistry(
             await admission.ValidateAsync(admitted, request.Cancel);
             admitted.Warnings.ForEach(request.Warn);
             StoredZeros.DropFromUpdate(definition, stored, next);
+
+            // An unchanged object keeps its form, as in a storage migration; but not in an apply, whose result tools compare.
+            if (request.FieldsAreTracked || !IsUnchanged(next, old))
+            {
+                AddNulls(definition, next);
+            }
+
             if (IsUnchanged(next, old) && !stored.IsStale && !IsFinished(definition, next) && !IsOfOldVersion(definition, stored))
             {
                 return (null, null);
@@ -417,6 +439,7 @@ internal sealed class GenericRegistry(
             throw new StatusException(Status.Invalid(definition.GroupVersionKind.GroupKind, name, errors));
         }
 
+        request.Warnings.AddRange(MetadataWarnings.Of(definition, ObjectMeta.Of(obj), null));
         request.Warnings.AddRange(definition.Warnings?.Invoke(obj) ?? []);
         await admission.ValidateAsync(admitted, request.Cancel);
         admitted.Warnings.ForEach(request.Warn);
@@ -425,6 +448,7 @@ internal sealed class GenericRegistry(
     private async Task<StoredObject> StoreNewAsync(VerbRequest request, JsonObject obj, string name)
     {
         ResourceDefinition definition = request.Definition;
+        AddNulls(definition, obj);
         if (!request.DryRun)
         {
             // Upstream checks this in its storage layer: after validation and admission, and not in a dry run.
@@ -440,6 +464,14 @@ internal sealed class GenericRegistry(
         return await storage.GetAsync(definition, request.Namespace, name, request.Cancel) is null
             ? StoredObject.Unstored(EtcdStorage.KeyOf(request.Namespace, name), JsonBytes.Of(obj))
             : throw new StatusException(Status.AlreadyExists(definition.GroupResource, name));
+    }
+
+    private static void AddNulls(ResourceDefinition definition, JsonObject obj)
+    {
+        if (definition.Custom is null && BuiltinSchemas.Set.Find(definition.SchemaName) is { } schema)
+        {
+            NullFields.Add(obj, schema);
+        }
     }
 
     private static StoredObject Preview(StoredObject current, JsonObject next)

@@ -144,7 +144,8 @@ internal sealed class PatchEngine(Decoder decoder)
         return result;
 
         JsonObject ApplyTo(JsonObject? live) => ServerSideApply.Apply(live, config, request.FieldManager, patch.Force, kind.ApiVersion,
-            request.SubresourceName, request.Now, schema!, FieldOwnership.FilterOf(request, schema!));
+            request.SubresourceName, request.Now, schema!, FieldOwnership.FilterOf(request, schema!),
+            request.Subresource?.View is null ? request.Versions : null);
     }
 
     /// <summary>Refuses a malformed patch, independently of the target object.</summary>

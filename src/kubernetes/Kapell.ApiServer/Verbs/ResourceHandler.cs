@@ -189,7 +189,7 @@ internal sealed class ResourceHandler(
             VerbRequest one = new()
             {
                 Definition = definition, Namespace = item.Namespace, Name = item.Name, User = context.Caller(), DryRun = dryRun,
-                Now = time.GetUtcNow(), Cancel = cancellation, AuditAnnotations = context.AuditAnnotations(),
+                Now = time.GetUtcNow(), Cancel = cancellation, AuditAnnotations = context.AuditAnnotations(), UrlLacksName = true,
             };
             try
             {
@@ -273,8 +273,22 @@ internal sealed class ResourceHandler(
             Validation = kind is "CreateOptions" or "UpdateOptions" or "PatchOptions"
                 ? QueryOptions.Validation(context.Request.Query, kind) : FieldValidation.Ignore,
             FieldManager = QueryOptions.FieldManager(context.Request, kind), Now = time.GetUtcNow(), Cancel = cancellation,
-            AuditAnnotations = context.AuditAnnotations(),
+            AuditAnnotations = context.AuditAnnotations(), UrlLacksName = info.Verb == "create", Options = OptionsOf(context.Request.Query),
         };
+
+    private static JsonObject? OptionsOf(IQueryCollection query)
+    {
+        JsonObject? given = null;
+        foreach (string name in (ReadOnlySpan<string>)["fieldManager", "fieldValidation"])
+        {
+            if (query.First(name) is { Length: > 0 } value)
+            {
+                (given ??= [])[name] = value;
+            }
+        }
+
+        return given;
+    }
 
     private static string NamespaceOf(RequestInfo info, ResourceDefinition definition) => definition.Namespaced ? info.Namespace : "";
 }

@@ -54,6 +54,15 @@ internal sealed class VerbRequest
 
     public bool IsPatch { get; init; }
 
+    /// <summary>True for a POST, and for each object of a deletecollection.</summary>
+    public bool UrlLacksName { get; init; }
+
+    /// <summary>The query's <c>fieldManager</c> and <c>fieldValidation</c>; null if it has neither.</summary>
+    public JsonObject? Options { get; init; }
+
+    /// <summary>The object's other API versions during an update; null if it has none.</summary>
+    public ManagerVersions? Versions { get; set; }
+
     public string SubresourceName => Subresource?.Name ?? "";
 
     public RequestFacts Facts => new(Namespace, User.Name, Now) { User = User, NewUid = static () => Guid.NewGuid().ToString() };
@@ -62,5 +71,6 @@ internal sealed class VerbRequest
     {
         Operation = operation, Definition = Definition, Subresource = SubresourceName, Namespace = Namespace, Name = name,
         Object = obj, OldObject = old, User = User, DryRun = DryRun, AuditAnnotations = AuditAnnotations, IsPatch = IsPatch,
+        UrlLacksName = UrlLacksName, Options = Options,
     };
 }

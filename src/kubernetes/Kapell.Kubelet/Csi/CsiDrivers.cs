@@ -129,7 +129,7 @@ internal sealed class CsiDrivers(KubeletOptions options, KubeClient? client, Fun
                 json = (await api.UpdateAsync(CsiNodes, key, json, stopping)).ToNode();
             }
 
-            if (!JsonNode.DeepEquals(json["spec"], wanted["spec"]))
+            if (!json["spec"].SameAs(wanted["spec"]))
             {
                 json["spec"] = wanted["spec"]!.DeepClone();
                 await api.UpdateAsync(CsiNodes, key, json, stopping);

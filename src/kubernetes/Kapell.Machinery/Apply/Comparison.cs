@@ -25,6 +25,9 @@ internal sealed class Comparison
 
     public FieldSet Removed { get; } = new();
 
+    /// <summary>The paths that their former owners lose.</summary>
+    public FieldSet Lost => field ??= Changed.Union(Removed);
+
     /// <summary>True if an item of a keyed list has none of its keys, so that no path names it.</summary>
     public bool HasKeylessItem { get; private set; }
 

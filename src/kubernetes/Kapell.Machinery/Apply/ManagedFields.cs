@@ -24,7 +24,7 @@ public static class ManagedFields
         OnUpdate(old, @new, manager, apiVersion, subresource, now, schema, UsualFilter(subresource, schema));
 
     internal static void OnUpdate(JsonObject? old, JsonObject @new, string manager, string apiVersion, string subresource,
-        DateTimeOffset now, TypeSchema schema, FieldFilter filter)
+        DateTimeOffset now, TypeSchema schema, FieldFilter filter, IOtherVersions? versions = null)
     {
         ManagerId self = ManagerId.Of(manager, false, apiVersion, subresource);
         JsonObject? metadata = @new.Object("metadata");
@@ -47,6 +47,7 @@ public static class ManagedFields
         }
 
         TypedPlace root = new(schema.OpenValue, null);
+        entries.Versions = versions;
         WholeValueOwners.Expand(entries, old, root);
         Update(entries, old ?? [], @new, self, apiVersion, now, schema, filter);
         WholeValueOwners.Exempt(entries, @new, root);
@@ -64,12 +65,12 @@ public static class ManagedFields
         }
 
         FieldSet changed = comparison.Changed;
-        FieldSet taken = changed.Difference(Stripped), lost = changed.Union(comparison.Removed);
+        FieldSet taken = changed.Difference(Stripped), lost = comparison.Lost;
 
         // Most updates change only the values of their manager's own fields, whose set then stays the same object.
         ManagerEntry? own = entries.All.GetValueOrDefault(self);
         bool keepsSet = own is not null && own.Set.Covers(taken) && !own.Set.Overlaps(lost.Difference(taken));
-        entries.TakeFromOthers(lost, keepsSet ? self : null);
+        entries.TakeFromOthers(new VersionedChange(old, @new, apiVersion, comparison, filter, entries.Versions), keepsSet ? self : null);
         if (!taken.IsEmpty)
         {
             FieldSet set = keepsSet ? own!.Set : entries.All.GetValueOrDefault(self)?.Set.Union(taken) ?? taken;

@@ -39,6 +39,9 @@ internal sealed class ManagerEntries
 
     public Dictionary<ManagerId, ManagerEntry> All { get; } = [];
 
+    /// <summary>The versions whose entries have other paths than the request's object. Null if there are none.</summary>
+    public IOtherVersions? Versions { get; set; }
+
     /// <summary>
     /// Reads the entries from the request's object, or from the live object if they are absent or malformed, so that clients unaware of
     /// managedFields do not erase them. An empty list or entry resets them. Requests to a subresource cannot set them.
@@ -132,16 +135,18 @@ internal sealed class ManagerEntries
     }
 
     /// <summary>Returns, for each other manager, the changed paths that it owns.</summary>
-    public List<(ManagerId Manager, FieldSet Set)> ConflictsWith(FieldSet changed, ManagerId self) =>
-        [.. All.Where(e => e.Key != self).Select(e => (e.Key, e.Value.Set.Intersection(changed))).Where(c => !c.Item2.IsEmpty)];
+    public List<(ManagerId Manager, FieldSet Set)> ConflictsWith(VersionedChange change, ManagerId self) =>
+        [.. All.Where(e => e.Key != self).Select(e => (e.Key, e.Value.Set.Intersection(change.In(e.Value.ApiVersion).Changed)))
+            .Where(c => !c.Item2.IsEmpty)];
 
     /// <summary>Removes the changed or removed paths from all other managers' entries.</summary>
-    public void TakeFromOthers(FieldSet lost, ManagerId? self)
+    public void TakeFromOthers(VersionedChange change, ManagerId? self)
     {
         foreach ((ManagerId id, ManagerEntry entry) in All.ToArray())
         {
             if (id != self)
             {
+                FieldSet lost = change.In(entry.ApiVersion).Lost;
                 Put(id, entry.Set.Overlaps(lost) ? entry with { Set = entry.Set.Difference(lost) } : entry);
             }
         }

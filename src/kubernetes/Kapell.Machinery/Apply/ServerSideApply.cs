@@ -27,7 +27,7 @@ public static class ServerSideApply
 
     internal static JsonObject Apply(
         JsonObject? live, JsonObject config, string manager, bool force, string apiVersion, string subresource, DateTimeOffset now,
-        TypeSchema schema, FieldFilter filter)
+        TypeSchema schema, FieldFilter filter, IOtherVersions? versions = null)
     {
         string version = config.Text("apiVersion");
         if (version != apiVersion)
@@ -51,11 +51,12 @@ public static class ServerSideApply
             ManagedFields.Update(entries, [], before, first, apiVersion, now, schema, filter);
         }
 
+        entries.Versions = versions;
         WholeValueOwners.Expand(entries, before, root);
         Run run = new(entries, before, config, ManagerId.Of(manager, true, apiVersion, subresource), apiVersion, now, schema, filter);
         JsonObject result = run.Merged();
-        Comparison comparison = run.Compare(result);
-        List<(ManagerId Manager, FieldSet Set)> conflicts = force ? [] : run.Conflicts(comparison);
+        VersionedChange change = run.Compare(result);
+        List<(ManagerId Manager, FieldSet Set)> conflicts = force ? [] : run.Conflicts(change);
         if (conflicts.Count > 0 && manager == Kubectl)
         {
             conflicts = WithoutLastApplied(conflicts, before, apiVersion, root);
@@ -66,7 +67,7 @@ public static class ServerSideApply
             throw new StatusException(ApplyConflicts.ToStatus(conflicts));
         }
 
-        run.Settle(result, comparison, create: live is null);
+        run.Settle(result, change, create: live is null);
         if (manager == Kubectl)
         {
             RenewLastApplied(result, config);
@@ -188,42 +189,71 @@ public static class ServerSideApply
     {
         private readonly TypedPlace _root = new(schema.OpenValue, null);
         private readonly FieldSet _claimed = TypedWalks.ToFieldSet(config, new TypedPlace(schema.OpenValue, null), filter);
-        private readonly FieldSet? _last = entries.All.GetValueOrDefault(self)?.Set;
-        private readonly string? _lastTime = entries.All.GetValueOrDefault(self)?.Time;
+        private readonly ManagerEntry? _last = entries.All.GetValueOrDefault(self);
 
         public JsonObject Merged()
         {
             JsonObject merged = TypedWalks.Merge(live, config, _root);
-            if (_last is null || _claimed.Covers(_last))
-            {
-                return merged;
-            }
-
-            // Prune: remove the fields of this manager's last apply, then restore those that any manager still owns.
-            // Kubernetes: sigs.k8s.io/structured-merge-diff/merge Updater.prune
-            FieldSet last = TypedWalks.WithNamedFields(_last, _root);
-            FieldSet owned = entries.All.Where(e => e.Key != self).Aggregate(_claimed, (all, e) => all.Union(e.Value.Set));
-            owned = TypedWalks.WithNamedFields(owned, _root);
-            FieldSet all = TypedWalks.WithNamedFields(TypedWalks.ToFieldSet(merged, _root), _root);
-            JsonObject pruned = TypedWalks.Remove(merged, last, _root);
-            pruned = TypedWalks.Remove(merged, all.Difference(SetOf(pruned).Union(owned)), _root);
-            return TypedWalks.Remove(merged, all.Difference(SetOf(pruned)).Intersection(last).Difference(_claimed), _root);
+            bool omitsNothing = _last is null || (VersionOf(_last) == apiVersion && _claimed.Covers(_last.Set));
+            return omitsNothing ? merged : Pruned(new View(merged, apiVersion, _root), _last!);
         }
 
-        public Comparison Compare(JsonObject result) => new(live, result, _root, filter, _claimed);
+        public VersionedChange Compare(JsonObject result) =>
+            new(live, result, apiVersion, new Comparison(live, result, _root, filter, _claimed), filter, entries.Versions);
 
-        public List<(ManagerId Manager, FieldSet Set)> Conflicts(Comparison comparison) => entries.ConflictsWith(comparison.Changed, self);
+        public List<(ManagerId Manager, FieldSet Set)> Conflicts(VersionedChange change) => entries.ConflictsWith(change, self);
 
-        public void Settle(JsonObject result, Comparison comparison, bool create)
+        public void Settle(JsonObject result, VersionedChange change, bool create)
         {
-            entries.TakeFromOthers(comparison.Changed.Union(comparison.Removed), self);
+            entries.TakeFromOthers(change, self);
             bool changed = create || !JsonNode.DeepEquals(live, result);
             FieldSet set = _claimed.Difference(ManagedFields.Stripped);
-            entries.Put(self, new ManagerEntry(apiVersion, changed ? KubeTime.Format(now) : _lastTime, set));
+            entries.Put(self, new ManagerEntry(apiVersion, changed ? KubeTime.Format(now) : _last?.Time, set));
             WholeValueOwners.Exempt(entries, result, _root);
             entries.WriteTo(result);
         }
 
-        private FieldSet SetOf(JsonObject obj) => TypedWalks.WithNamedFields(TypedWalks.ToFieldSet(obj, _root), _root);
+        /// <summary>Removes the fields of this manager's last apply, then restores those that any manager owns in its version.</summary>
+        /// <remarks>Kubernetes: sigs.k8s.io/structured-merge-diff/merge Updater.prune</remarks>
+        private JsonObject Pruned(View merged, ManagerEntry lastApply)
+        {
+            View former = In(VersionOf(lastApply), merged);
+            FieldSet last = TypedWalks.WithNamedFields(lastApply.Set, former.Root);
+            View pruned = former.Without(last);
+            IEnumerable<ManagerEntry> owners =
+                entries.All.Where(e => e.Key != self).Select(static e => e.Value).Append(new ManagerEntry(apiVersion, null, _claimed));
+            foreach (IGrouping<string, ManagerEntry> same in owners.GroupBy(VersionOf).OrderBy(same => same.Key != former.Version))
+            {
+                View whole = In(same.Key, former);
+                FieldSet owned = same.Aggregate(new FieldSet(), static (all, e) => all.Union(e.Set));
+                owned = TypedWalks.WithNamedFields(owned, whole.Root);
+                pruned = whole.Without(whole.Paths.Difference(In(same.Key, pruned).Paths.Union(owned)));
+            }
+
+            FieldSet gone = former.Paths.Difference(In(former.Version, pruned).Paths).Intersection(last);
+            return In(apiVersion, former.Without(former.Version == apiVersion ? gone.Difference(_claimed) : gone)).Value;
+        }
+
+        private string VersionOf(ManagerEntry entry) =>
+            entries.Versions?.SchemaOf(entry.ApiVersion) is null ? apiVersion : entry.ApiVersion;
+
+        private View In(string version, View view)
+        {
+            if (version == view.Version)
+            {
+                return view;
+            }
+
+            TypedPlace root = new((entries.Versions!.SchemaOf(version) ?? schema).OpenValue, null);
+            return new View(entries.Versions.Convert(view.Value, view.Version, version), version, root);
+        }
+    }
+
+    /// <summary>An object in one API version.</summary>
+    private sealed record View(JsonObject Value, string Version, TypedPlace Root)
+    {
+        public FieldSet Paths => field ??= TypedWalks.WithNamedFields(TypedWalks.ToFieldSet(Value, Root), Root);
+
+        public View Without(FieldSet paths) => new(TypedWalks.Remove(Value, paths, Root), Version, Root);
     }
 }

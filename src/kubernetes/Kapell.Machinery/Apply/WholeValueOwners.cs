@@ -49,7 +49,8 @@ internal static class WholeValueOwners
     {
         if (root.Value.Type is { IsCustom: true })
         {
-            Visit([.. entries.All.Values.Select(static e => e.Set)], live, root, visit);
+            IEnumerable<ManagerEntry> ofThisVersion = entries.All.Values.Where(e => entries.Versions?.SchemaOf(e.ApiVersion) is null);
+            Visit([.. ofThisVersion.Select(static e => e.Set)], live, root, visit);
         }
     }
 

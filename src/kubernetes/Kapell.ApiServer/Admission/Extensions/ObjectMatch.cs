@@ -17,7 +17,7 @@ internal sealed class ObjectMatch
     private readonly bool _equivalent;
 
     /// <param name="match">The object with the rules and selectors; null matches everything.</param>
-    /// <param name="rules">The name of the field with the rules. If the field is absent, all resources match.</param>
+    /// <param name="rules">The name of the field with the rules. Without rules, all resources match.</param>
     public ObjectMatch(JsonObject? match, string rules)
     {
         _rules = [.. match.Items(rules)];
@@ -25,43 +25,76 @@ internal sealed class ObjectMatch
         _namespaces = SelectorOf(match.Object("namespaceSelector"));
         _objects = SelectorOf(match.Object("objectSelector"));
         _equivalent = match.Text("matchPolicy") != "Exact";
-        HasRules = match?[rules] is not null;
     }
 
-    public bool HasRules { get; }
-
-    /// <param name="definition">
-    /// The group and version that a rule must name. Null: the request's own, or with matchPolicy <c>Equivalent</c> any that serves the same
-    /// objects.
-    /// </param>
-    public bool IsAbout(AdmissionRequest request, ResourceDefinition? definition = null) =>
-        (!HasRules || _rules.Any(r => Fits(r, request, definition))) && !_excluded.Any(r => Fits(r, request, null));
-
-    /// <param name="ns">The labels of the object's namespace, or a Namespace's own. Null for cluster-scoped objects.</param>
-    public bool Selects(AdmissionRequest request, IReadOnlyDictionary<string, string>? ns) =>
-        (ns is null || _namespaces.Matches(ns))
-        && (_objects.IsEverything || _objects.Matches(LabelsOf(request.Object))
-            || (request.OldObject is not null && _objects.Matches(LabelsOf(request.OldObject))));
-
-    public static IReadOnlyDictionary<string, string> LabelsOf(JsonObject? o) => o.Object("metadata").TextMap("labels");
-
-    private static LabelSelector SelectorOf(JsonObject? selector) =>
-        selector is null ? LabelSelector.Everything : Validating.TrySelector(selector, out LabelSelector parsed) ? parsed
-            : LabelSelector.Nothing;
-
-    private bool Fits(JsonObject rule, AdmissionRequest request, ResourceDefinition? definition)
+    /// <summary>
+    /// Returns the version in which the rules match the request: its own, or with matchPolicy <c>Equivalent</c> another served one. Null if
+    /// no rule matches, or an exclusion does.
+    /// </summary>
+    public ResourceDefinition? VersionFor(AdmissionRequest request, ResourceSet served)
     {
-        bool any = _equivalent && definition is null;
-        ResourceDefinition asked = definition ?? request.Definition;
+        if (FirstFit(_excluded, request, served) is not null)
+        {
+            return null;
+        }
 
+        return _rules.Length == 0 ? request.Definition : FirstFit(_rules, request, served);
+    }
+
+    /// <param name="ns">The namespace of a namespaced object.</param>
+    public bool Selects(AdmissionRequest request, KubeObject? ns) =>
+        SelectsNamespace(request, ns) && (_objects.IsEverything || SelectsObject(request));
+
+    private static Dictionary<string, string> LabelsOf(JsonObject? o) => o.Object("metadata").TextMap("labels");
+
+    // An invalid selector, which only an old server of upstream can have stored, exempts nothing.
+    private static LabelSelector SelectorOf(JsonObject? selector) =>
+        selector is not null && Validating.TrySelector(selector, out LabelSelector parsed) ? parsed : LabelSelector.Everything;
+
+    private bool SelectsNamespace(AdmissionRequest request, KubeObject? ns)
+    {
+        if (request.IsOfNamespace)
+        {
+            bool writesLabels = request.Subresource.Length == 0 && request.Object is not null;
+            return _namespaces.Matches(LabelsOf(writesLabels ? request.Object : request.OldObject));
+        }
+
+        return request.Namespace.Length == 0 || _namespaces.Matches(ns?.Labels ?? LabelsOf(null));
+    }
+
+    // Neither an absent object nor the options of a connection match any selector. A Scale does not have its parent's labels.
+    private bool SelectsObject(AdmissionRequest request)
+    {
+        bool Matches(JsonObject? o) => o is not null && _objects.Matches(LabelsOf(request.Subresource == "scale" ? null : o));
+        return request.Operation != AdmissionOperation.Connect && (Matches(request.Object) || Matches(request.OldObject));
+    }
+
+    private ResourceDefinition? FirstFit(JsonObject[] rules, AdmissionRequest request, ResourceSet served)
+    {
+        if (rules.Any(rule => Fits(rule, request, request.Definition)))
+        {
+            return request.Definition;
+        }
+
+        if (!_equivalent)
+        {
+            return null;
+        }
+
+        IEnumerable<ResourceDefinition> others = served.OtherVersionsOf(request.Definition)
+            .Where(other => request.Subresource.Length == 0 || other.Subresources.Any(sub => sub.Name == request.Subresource));
+        return rules.SelectMany(rule => others.Where(other => Fits(rule, request, other))).FirstOrDefault();
+    }
+
+    private static bool Fits(JsonObject rule, AdmissionRequest request, ResourceDefinition version)
+    {
         bool Has(string field, string value) => rule.Texts(field).Any(v => v == "*" || v == value);
-        bool namespaced = request.Namespace.Length > 0 && request.Resource != new GroupResource("", "namespaces");
+        bool namespaced = request.Namespace.Length > 0 && !request.IsOfNamespace;
         bool scope = rule.Text("scope") switch { "Namespaced" => namespaced, "Cluster" => !namespaced, _ => true };
-        string[] names = [.. rule.Texts("resourceNames")];
         return scope && Has("operations", request.Operation.ToString().ToUpperInvariant())
-            && (Has("apiGroups", asked.Group) || (any && asked.EquivalentGroups.Any(g => Has("apiGroups", g))))
-            && (any || Has("apiVersions", asked.Version)) && rule.Texts("resources").Any(r => IsResource(r, request))
-            && (names.Length == 0 || names.Contains(request.Name));
+            && Has("apiGroups", version.Group) && Has("apiVersions", version.Version)
+            && rule.Texts("resources").Any(r => IsResource(r, request))
+            && (!rule.HasItems("resourceNames") || rule.Texts("resourceNames").Contains(request.ReviewedName));
     }
 
     // Matches a rule's resource: "pods", "pods/log", "pods/*", "*/scale", "*" (all resources, no subresources) or "*/*" (everything).

@@ -37,7 +37,7 @@ internal sealed class PolicySource(
     public bool MayApplyTo(AdmissionRequest request) => configurations.MayApplyTo(request);
 
     /// <param name="request">The request; the caller may mutate its object between two policies.</param>
-    /// <param name="known">The conversion cache of <see cref="RequestVersions.SeenByAsync"/>.</param>
+    /// <param name="known">The conversion cache of <see cref="RequestVersions.InAsync"/>.</param>
     /// <param name="cancellation">Cancels the enumeration.</param>
     /// <exception cref="StatusException">Required parameters are missing.</exception>
     public async IAsyncEnumerable<PolicyUse> ForAsync(
@@ -45,23 +45,22 @@ internal sealed class PolicySource(
         [EnumeratorCancellation] CancellationToken cancellation)
     {
         foreach ((PolicyEntry policy, IReadOnlyList<KubeObject> bindings) in configurations.For(request)
-            .SelectMany(static set => set.Items.Select(p => (Policy: Of(p, "matchConstraints"), set.Bindings)))
-            .Where(p => p.Policy.Match.IsAbout(request)))
+            .SelectMany(static set => set.Items.Select(p => (Policy: Of(p, "matchConstraints"), set.Bindings))))
         {
-            foreach (PolicyEntry binding in bindings.Select(static b => Of(b, "matchResources"))
-                .Where(b => b.Spec.Text("policyName") == policy.Name && b.Match.IsAbout(request)))
+            if (versions.For(policy.Match, request) is not { } version)
             {
-                KubeObject? ns = request.Namespace.Length == 0 ? null
-                    : await objects.FindAsync("", "namespaces", new ObjectKey("", request.Namespace), cancellation);
-                IReadOnlyDictionary<string, string>? labels = request.Resource == new GroupResource("", "namespaces")
-                    ? ObjectMatch.LabelsOf(request.Object ?? request.OldObject) : ns?.Labels;
-                if (policy.Match.Selects(request, labels) && binding.Match.Selects(request, labels)
-                    && await versions.SeenByAsync(policy.Match, request, known, cancellation) is { } seen)
+                continue;
+            }
+
+            KubeObject? ns = request.Namespace.Length == 0 || request.IsOfNamespace ? null
+                : await objects.FindAsync("", "namespaces", new ObjectKey("", request.Namespace), cancellation);
+            foreach (PolicyEntry binding in bindings.Select(static b => Of(b, "matchResources"))
+                .Where(b => b.Spec.Text("policyName") == policy.Name && policy.Match.Selects(request, ns)))
+            {
+                foreach (JsonNode? parameters in await ParametersAsync(policy, binding, request, ns, cancellation))
                 {
-                    foreach (JsonNode? parameters in await ParametersAsync(policy, binding, request, cancellation))
-                    {
-                        yield return new PolicyUse(policy, binding, seen, ns, parameters);
-                    }
+                    AdmissionRequest seen = await versions.InAsync(version, request, known, cancellation);
+                    yield return new PolicyUse(policy, binding, seen, ns, parameters);
                 }
             }
         }
@@ -73,11 +72,12 @@ internal sealed class PolicySource(
     public async ValueTask ChangeAsync(PolicyEntry policy, AdmissionRequest request, Func<AdmissionRequest, ValueTask> change,
         CancellationToken cancellation)
     {
-        if (await versions.SeenByAsync(policy.Match, request, null, cancellation) is not { } seen)
+        if (versions.For(policy.Match, request) is not { } version)
         {
             return;
         }
 
+        AdmissionRequest seen = await versions.InAsync(version, request, null, cancellation);
         JsonObject? before = seen.Object;
         await change(seen);
         if (!ReferenceEquals(seen, request) && !ReferenceEquals(before, seen.Object))
@@ -101,23 +101,40 @@ internal sealed class PolicySource(
         return new PolicyEntry(o.Name, spec, new ObjectMatch(spec.Object(match), "resourceRules"));
     });
 
+    /// <summary>Returns the parameter of each evaluation that a binding asks for: none if it does not match the request.</summary>
     private async Task<IReadOnlyList<JsonNode?>> ParametersAsync(PolicyEntry policy, PolicyEntry binding, AdmissionRequest request,
-        CancellationToken cancellation)
+        KubeObject? home, CancellationToken cancellation)
     {
-        if (policy.Spec.Object("paramKind") is not { } kind || binding.Spec.Object("paramRef") is not { } reference)
+        // An unknown paramKind is a fault of the policy, so it counts even where no binding matches.
+        ResourceDefinition? definition = null;
+        if (policy.Spec.Object("paramKind") is { } kind
+            && !served().TryGet(GroupVersionKind.Of(kind.Text("apiVersion"), kind.Text("kind")), out definition))
+        {
+            return Missing($"failed to find resource referenced by paramKind: '{kind.Text("apiVersion")}, Kind={kind.Text("kind")}'");
+        }
+
+        if (versions.For(binding.Match, request) is null || !binding.Match.Selects(request, home))
+        {
+            return [];
+        }
+
+        if (definition is null || binding.Spec.Object("paramRef") is not { } reference)
         {
             return [null];
         }
 
-        string apiVersion = kind.Text("apiVersion");
-        int slash = apiVersion.IndexOf('/', StringComparison.Ordinal);
-        GroupVersionKind wanted = new(slash < 0 ? "" : apiVersion[..slash], apiVersion[(slash + 1)..], kind.Text("kind"));
-        if (!served().TryGet(wanted, out ResourceDefinition? definition))
+        string ns = reference.Text("namespace");
+        if (!definition.Namespaced && ns.Length > 0)
         {
-            return Missing($"failed to find resource referenced by paramKind: '{apiVersion}, Kind={kind.Text("kind")}'");
+            return Missing("paramRef.namespace must not be provided for a cluster-scoped `paramKind`");
         }
 
-        string ns = !definition.Namespaced ? "" : reference.Text("namespace") is { Length: > 0 } named ? named : request.Namespace;
+        ns = definition.Namespaced && ns.Length == 0 ? request.ReviewedNamespace : ns;
+        if (definition.Namespaced && ns.Length == 0)
+        {
+            return Missing("cannot use namespaced paramRef in policy binding that matches cluster-scoped resources");
+        }
+
         List<JsonNode?> found = [];
         if (reference.Text("name") is { Length: > 0 } name)
         {

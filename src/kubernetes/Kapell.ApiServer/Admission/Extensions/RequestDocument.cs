@@ -23,17 +23,38 @@ internal static class RequestDocument
         {
             ["uid"] = uid, ["kind"] = Kind(request.Definition), ["resource"] = Resource(request.Definition), ["requestKind"] = Kind(asked),
             ["requestResource"] = Resource(asked),
-            ["name"] = request.Name,
-            ["namespace"] = request.Namespace, ["operation"] = operation.ToUpperInvariant(), ["userInfo"] = User(request.User),
+            ["operation"] = operation.ToUpperInvariant(), ["userInfo"] = User(request.User),
             ["object"] = request.Object?.DeepClone(),
             ["oldObject"] = request.OldObject?.DeepClone(), ["dryRun"] = request.DryRun,
-            ["options"] = request.Operation == AdmissionOperation.Connect ? null
-                : new JsonObject { ["kind"] = operation + "Options", ["apiVersion"] = "meta.k8s.io/v1" },
+            ["options"] = request.Operation == AdmissionOperation.Connect ? null : Options(request),
         };
+        if (request.ReviewedName is { Length: > 0 } name)
+        {
+            json["name"] = name;
+        }
+
+        if (request.ReviewedNamespace is { Length: > 0 } ns)
+        {
+            json["namespace"] = ns;
+        }
+
         if (request.Subresource.Length > 0)
         {
             json["subResource"] = request.Subresource;
             json["requestSubResource"] = request.Subresource;
+        }
+
+        return json;
+    }
+
+    private static JsonObject Options(AdmissionRequest request)
+    {
+        JsonObject json = request.Options?.DeepClone().AsObject() ?? [];
+        json["kind"] = request.Operation + "Options";
+        json["apiVersion"] = "meta.k8s.io/v1";
+        if (request.DryRun)
+        {
+            json["dryRun"] = new JsonArray("All");
         }
 
         return json;

@@ -11,43 +11,30 @@ namespace Kapell.ApiServer.Admission.Extensions;
 /// <remarks>Kubernetes: apiserver/pkg/admission/plugin/webhook/generic VersionedObject</remarks>
 internal sealed class RequestVersions(Func<ResourceSet> served, VersionConverter converter)
 {
+    /// <inheritdoc cref="ObjectMatch.VersionFor"/>
+    public ResourceDefinition? For(ObjectMatch match, AdmissionRequest request) => match.VersionFor(request, served());
+
     /// <param name="known">A cache of conversions by version. Null while the object can still be mutated.</param>
-    /// <returns>
-    /// The same request when the rules name its version; a copy in another version when they name that; null when they name neither.
-    /// </returns>
-    public async ValueTask<AdmissionRequest?> SeenByAsync(
-        ObjectMatch match, AdmissionRequest request, IDictionary<ResourceDefinition, AdmissionRequest>? known,
+    /// <returns>The same request if it has that version and is not for a view; otherwise a copy.</returns>
+    public async ValueTask<AdmissionRequest> InAsync(
+        ResourceDefinition version, AdmissionRequest request, IDictionary<ResourceDefinition, AdmissionRequest>? known,
         CancellationToken cancellation)
     {
         if (ViewOf(request) is { View: { } view })
         {
-            return match.IsAbout(request)
-                ? request.In(request.Definition, request.Object is { } now ? view(now) : null,
-                    request.OldObject is { } old ? view(old) : null) : null;
+            return request.In(version, request.Object is { } now ? view(now) : null, request.OldObject is { } old ? view(old) : null);
         }
 
-        if (match.IsAbout(request, request.Definition))
+        if (ReferenceEquals(version, request.Definition))
         {
             return request;
         }
 
-        // Subresources such as eviction have their own kinds, which exist in only one version and need no conversion.
-        ResourceDefinition? other = !match.IsAbout(request) ? null : request.Subresource is not ("" or "status") ? request.Definition
-            : served().All.FirstOrDefault(d => IsEquivalent(d, request.Definition) && match.IsAbout(request, d));
-        if (other == request.Definition)
+        if (known is null || !known.TryGetValue(version, out AdmissionRequest? seen))
         {
-            return request;
-        }
-
-        if (other is null || known?.TryGetValue(other, out AdmissionRequest? seen) != true)
-        {
-            seen = other is null ? null : request.In(other, await ConvertAsync(request.Object, request.Definition, other, cancellation),
-                await ConvertAsync(request.OldObject, request.Definition, other, cancellation));
-        }
-
-        if (other is not null && known is not null)
-        {
-            known[other] = seen!;
+            seen = request.In(version, await ConvertAsync(request.Object, request.Definition, version, cancellation),
+                await ConvertAsync(request.OldObject, request.Definition, version, cancellation));
+            known?.Add(version, seen);
         }
 
         return seen;
@@ -84,9 +71,6 @@ internal sealed class RequestVersions(Func<ResourceSet> served, VersionConverter
     private static SubresourceDefinition? ViewOf(AdmissionRequest request) =>
         request.Operation == AdmissionOperation.Connect || request.Subresource.Length == 0 ? null
         : request.Definition.Subresources.FirstOrDefault(s => s.Name == request.Subresource && s.View is not null);
-
-    private static bool IsEquivalent(ResourceDefinition a, ResourceDefinition b) =>
-        a.Plural == b.Plural && (a.Group == b.Group || b.EquivalentGroups.Contains(a.Group));
 
     private async ValueTask<JsonObject?> ConvertAsync(JsonObject? o, ResourceDefinition from, ResourceDefinition to,
         CancellationToken cancellation)

@@ -56,29 +56,26 @@ internal sealed class WebhookAdmission(
     private async ValueTask<AdmissionRequest?> SeenByAsync(Webhook hook, AdmissionRequest original,
         IDictionary<ResourceDefinition, AdmissionRequest>? known, CancellationToken cancellation)
     {
-        AdmissionRequest? request;
+        if (versions.For(hook.Match, original) is not { } version)
+        {
+            return null;
+        }
+
+        KubeObject? ns = original.Namespace.Length == 0 ? null
+            : await objects.FindAsync("", "namespaces", new ObjectKey("", original.Namespace), cancellation);
+        if (!hook.Match.Selects(original, ns))
+        {
+            return null;
+        }
+
+        AdmissionRequest request;
         try
         {
-            request = await versions.SeenByAsync(hook.Match, original, known, cancellation);
+            request = await versions.InAsync(version, original, known, cancellation);
         }
         catch (StatusException e)
         {
             return hook.MayFail ? null : throw Failed(hook, e.Message);
-        }
-
-        if (request is null)
-        {
-            return null;
-        }
-
-        KubeObject? ns = request.Namespace.Length == 0 ? null
-            : await objects.FindAsync("", "namespaces", new ObjectKey("", request.Namespace), cancellation);
-        IReadOnlyDictionary<string, string>? labels = request.Resource == new GroupResource("", "namespaces")
-            ? ObjectMatch.LabelsOf(request.Object ?? request.OldObject)
-            : request.Namespace.Length == 0 ? null : ns?.Labels ?? new Dictionary<string, string>();
-        if (!hook.Match.Selects(request, labels))
-        {
-            return null;
         }
 
         try

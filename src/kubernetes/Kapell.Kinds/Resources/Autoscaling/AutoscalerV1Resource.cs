@@ -15,6 +15,7 @@ namespace Kapell.Kinds.Resources.Autoscaling;
 internal static class AutoscalerV1Resource
 {
     private const string Prefix = "autoscaling.alpha.kubernetes.io/";
+    private const long DefaultCpuPercent = 80;
 
     public static ResourceDefinition Definition { get; } = AutoscalerResource.Definition with
     {
@@ -24,6 +25,7 @@ internal static class AutoscalerV1Resource
         {
             // The round trip sets the defaults of v2, and writes the annotations as a read returns them.
             ToStorage(o);
+            AutoscalerResource.Definition.Default!(o);
             FromStorage(o);
         },
         PrepareForCreate = static (o, facts) =>
@@ -159,7 +161,7 @@ internal static class AutoscalerV1Resource
 
         spec.Remove("targetCPUUtilizationPercentage");
         status.Remove("currentCPUUtilizationPercentage");
-        AutoscalerResource.Definition.Default!(o);
+        spec["metrics"] ??= new JsonArray(Cpu("target", DefaultCpuPercent));
     }
 
     private static JsonObject Cpu(string field, long percent)

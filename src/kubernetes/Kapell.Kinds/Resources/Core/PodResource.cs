@@ -193,9 +193,9 @@ internal static class PodResource
 
     private static void UpdateEphemeralContainers(JsonObject updated, JsonObject old, RequestFacts facts)
     {
-        JsonNode? containers = updated.Object("spec").Array("ephemeralContainers")?.DeepClone();
+        JsonObject wanted = updated.ObjectOrNew("spec");
         ReplaceAllBut(updated, old);
-        updated.ObjectOrNew("spec")["ephemeralContainers"] = containers;
+        updated.ObjectOrNew("spec").TakeFrom("ephemeralContainers", wanted);
         Strategies.CountGeneration(updated, old, updated["spec"].SameAs(old["spec"]));
     }
 
