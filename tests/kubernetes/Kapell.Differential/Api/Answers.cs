@@ -11,7 +11,7 @@ internal static partial class Answers
     /// <summary>The end of a difference in the owner of a zero or absent value.</summary>
     public const string OfZero = " (a zero)";
 
-    /// <summary>Lists the differences in acceptance, in the returned object, and in the owners of its fields.</summary>
+    /// <summary>Lists the differences in acceptance, the returned object and its form, the owners of its fields, and warnings.</summary>
     public static IReadOnlyList<string> Differences(Answer ours, Answer upstream, bool ignoresStatus = false)
     {
         if (ours.IsSuccess != upstream.IsSuccess || (ours.Code >= 500 && upstream.Code < 500))
@@ -33,9 +33,50 @@ internal static partial class Answers
             .. JsonDifference.Between(ours.Code, upstream.Code, "code").Select(static difference => $"{difference}"),
             .. JsonDifference.Between(left, right).Where(static d => !IsZero(d.Ours) || !IsZero(d.Upstream))
                 .Select(static d => $"object {d}"),
+            .. Forms(left, right, ""),
+            .. ours.Warnings.Except(upstream.Warnings).Select(static warning => $"warning only ours: {warning}"),
+            .. upstream.Warnings.Except(ours.Warnings).Select(static warning => $"warning only upstream: {warning}"),
             .. OnlyIn(ourOwners, upstreamOwners, "ours"),
             .. OnlyIn(upstreamOwners, ourOwners, "upstream"),
         ];
+    }
+
+    /// <summary>False for a difference in form, warnings or cells, after which the servers still hold the same object.</summary>
+    public static bool IsOfContent(string difference) => !Regex.IsMatch(difference, @"^(form|warning|object \.cells)");
+
+    /// <summary>Lists the places at which the two have different spellings of nothing: an absent field, null, or a zero.</summary>
+    private static IEnumerable<string> Forms(JsonNode? ours, JsonNode? upstream, string path)
+    {
+        static string Show(JsonObject owner, string name) => owner.ContainsKey(name) ? JsonDifference.Show(owner[name]) : "absent";
+        IEnumerable<string> OfField(JsonObject left, JsonObject right, string name)
+        {
+            bool areZeros = (left[name], right[name]) is not (JsonObject, JsonObject) && IsZero(left[name]) && IsZero(right[name]);
+            return areZeros && Show(left, name) != Show(right, name)
+                ? [$"form {path}.{name} ours: {Show(left, name)} upstream: {Show(right, name)}"]
+                : Forms(left[name], right[name], $"{path}.{name}");
+        }
+
+        return (ours, upstream) switch
+        {
+            (JsonObject left, JsonObject right) =>
+                left.Concat(right).Select(static field => field.Key).Distinct().SelectMany(name => OfField(left, right, name)),
+            (JsonArray left, JsonArray right) when left.Count == right.Count =>
+                left.SelectMany((item, i) => Forms(item, right[i], $"{path}[{i}]")),
+            _ => [],
+        };
+    }
+
+    /// <summary>Returns a table's cells by their column's number and name, without ages.</summary>
+    private static JsonObject Cells(JsonObject table)
+    {
+        JsonObject cells = [];
+        foreach ((int index, JsonObject column) in table.Items("columnDefinitions").Index())
+        {
+            string texts = string.Join(' ', table.Items("rows").Select(row => row.Array("cells")?.ElementAtOrDefault(index)?.ToString()));
+            cells[$"{index} {column["name"]}"] = Age().Replace(Chance().Replace(texts, "1"), "age");
+        }
+
+        return new JsonObject { ["cells"] = cells };
     }
 
     /// <summary>Returns the body without what a server allocates, draws at random or reads from its clock.</summary>
@@ -45,6 +86,11 @@ internal static partial class Answers
         {
             JsonArray names = [.. answer.Body.Items("items").Select(static item => item.Object("metadata").Text("name"))];
             return new JsonObject { ["items"] = names };
+        }
+
+        if (answer.Body.Text("kind") == "Table")
+        {
+            return Cells(answer.Body);
         }
 
         string text = answer.Text;
@@ -119,8 +165,11 @@ internal static partial class Answers
 
     // UIDs, times after those of the samples, token volumes, tokens, cluster IPs and node ports.
     [GeneratedRegex("""[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|2(?!020)\d{3}-\d\d-\d\dT[\d:.]+Z|(?<=kube-api-access-)\w{5}"""
-        + """|eyJ[\w-]+\.[\w.-]+|10\.96\.\d+\.\d+|(?<=odePort":)3\d{4}\b""")]
+        + """|eyJ[\w-]+\.[\w.-]+|10\.96\.\d+\.\d+|(?<=odePort":)3\d{4}\b|(?<=:)3\d{4}(?=/)""")]
     private static partial Regex Chance();
+
+    [GeneratedRegex(@"\b(\d+[smhdy])+\b")]
+    private static partial Regex Age();
 
     [GeneratedRegex("[b-z2-9]{5}$")]
     private static partial Regex GeneratedSuffix();

@@ -95,9 +95,9 @@ internal sealed class CaseRunner(Servers servers)
         {
             (Answer ours, Answer upstream) = await servers.BothAsync(client => step.SendAsync(client, subject));
             IReadOnlyList<string> differences = Compare((ours, upstream), subject.SteersServer);
-            if (differences.Count == 0 && (ours.IsSuccess || step.Target.Subresource == "/eviction"))
+            if (!differences.Any(Answers.IsOfContent) && (ours.IsSuccess || step.Target.Subresource == "/eviction"))
             {
-                differences = await CompareEffectAsync(subject, step);
+                differences = [.. differences, .. await CompareEffectAsync(subject, step)];
             }
 
             // Only an apply tells a zero from an absent field.
@@ -113,7 +113,7 @@ internal sealed class CaseRunner(Servers servers)
                 Assert.True(upstream.IsSuccess, $"The sample {subject.Name} is invalid: {upstream}");
                 fromSetup = differences;
             }
-            else if (step.Writes && differences.Except(fromSetup).Any())
+            else if (step.Writes && differences.Except(fromSetup).Any(Answers.IsOfContent))
             {
                 return null; // after a tolerated difference, the servers hold different objects
             }
@@ -128,6 +128,11 @@ internal sealed class CaseRunner(Servers servers)
         if (step.Verb == Verb.Delete || step.Target.Schema != subject.Main.Schema)
         {
             return Compare(await servers.BothAsync(client => client.GetAsync(subject.Url)), subject.SteersServer);
+        }
+
+        if (step.Writes && !step.IsCreate && !subject.SteersServer)
+        {
+            return Compare(await servers.BothAsync(client => client.GetTableAsync(subject.Url)), ignoresStatus: false);
         }
 
         if (step.Verb != Verb.Protobuf)

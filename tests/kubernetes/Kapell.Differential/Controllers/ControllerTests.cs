@@ -17,6 +17,8 @@ public sealed class ControllerTests(ITestOutputHelper output)
         ClusterScenarios.Accounts, ClusterScenarios.Certificates,
     ];
 
+    private readonly ConcurrentQueue<string> _races = [];
+
     [Fact]
     public async Task Controllers_and_scheduler_settle_as_upstreams_do()
     {
@@ -46,13 +48,18 @@ public sealed class ControllerTests(ITestOutputHelper output)
 
         output.WriteLine($"{scenarios.Length} scenarios with {scenarios.Sum(static s => s.Steps.Length)} steps: {failures.Count} differ");
         Assert.True(failures.IsEmpty, string.Join('\n', failures));
+
+        // A race shows by chance, so it fails only a run with a chosen seed, such as the soak's.
+        string races = string.Join('\n', _races);
+        output.WriteLine($"{_races.Count} deletions differ in only some plays\n{races}");
+        Assert.True(_races.IsEmpty || !Seeds.IsChosen, races);
     }
 
     private static bool Shows(List<Finding> findings, Finding wanted) => findings.Exists(f => f.Difference.Path == wanted.Difference.Path);
 
     /// <summary>
     /// Upstream's controllers race with each other, and differ from themselves now and then. So only a difference that two slower plays
-    /// show too counts. The invariants of <c>Kapell.Control.Tests</c> judge races.
+    /// show too counts. A deletion that differs in only some plays is noted as a race.
     /// </summary>
     private async Task<List<Finding>> SteadyFindingsAsync(Lockstep lockstep, Scenario scenario)
     {
@@ -62,10 +69,18 @@ public sealed class ControllerTests(ITestOutputHelper output)
             output.WriteLine($"{scenario.Family} {scenario.Seed}, step {steps}: {difference} after {scenario.Steps[steps - 1]}");
         }
 
+        List<Finding> ever = [.. findings];
         for (int replay = 0; replay < 2 && findings.Count > 0; replay++)
         {
             List<Finding> again = await lockstep.PlayAsync(scenario.Steps[..findings[^1].Steps], slowness: 2);
             findings.RemoveAll(finding => !Shows(again, finding));
+            ever.AddRange(again);
+        }
+
+        ever.RemoveAll(finding => Shows(findings, finding));
+        foreach (Finding race in ever.Where(static f => f.Difference.Path.StartsWith(".deleted ", StringComparison.Ordinal)))
+        {
+            _races.Enqueue($"{Seeds.HowToRepeat(scenario.Family, scenario.Seed)}\n  race in step {race.Steps}: {race.Difference}");
         }
 
         return findings;

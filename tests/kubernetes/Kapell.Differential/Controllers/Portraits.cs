@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
+using Kapell.Differential.Harness;
 using Kapell.Machinery;
 
 namespace Kapell.Differential.Controllers;
@@ -45,7 +46,18 @@ internal sealed partial class Portraits(string ns)
 
     public string TitleOf(KubeObject o) => $"{o.Kind}/{Text(o.Name)}";
 
-    public JsonNode Of(KubeObject o) => Copy(o.Root)!;
+    public JsonNode Of(KubeObject o)
+    {
+        JsonObject portrait = Copy(o.Root)!.AsObject();
+
+        // Whether a last status was written before or after an edit can depend on timing, so CI's fixed seeds leave this out.
+        if (Seeds.IsChosen && o is { Kind: not "Pod", IsDeleting: false } && o.Status.Long("observedGeneration") is > 0 and long seen)
+        {
+            portrait.ObjectOrNew("status")["observedGeneration"] = seen == o.Metadata.Long("generation") ? "current" : "behind";
+        }
+
+        return portrait;
+    }
 
     public static string ImageOf(JsonElement podSpec) => podSpec.Items("containers").First().Text("image");
 

@@ -38,10 +38,19 @@ internal sealed class ApiClient : IDisposable
     public Task<Answer> SendAsync(string method, string path, JsonNode? body = null, string contentType = Json) =>
         SendBytesAsync(method, path, body is null ? null : Encoding.UTF8.GetBytes(body.ToJsonString()), contentType, Json);
 
-    public async Task<Answer> SendBytesAsync(string method, string path, byte[]? body, string contentType, string accept)
+    public Task<Answer> GetTableAsync(string path) => SendBytesAsync("GET", path, null, Json, Json + ";as=Table;v=v1;g=meta.k8s.io");
+
+    /// <param name="user">The user to impersonate, if any.</param>
+    public async Task<Answer> SendBytesAsync(
+        string method, string path, byte[]? body, string contentType, string accept, string? user = null)
     {
         using HttpRequestMessage request = new(new HttpMethod(method), path);
         request.Headers.TryAddWithoutValidation("Accept", accept);
+        if (user is not null)
+        {
+            request.Headers.Add("Impersonate-User", user);
+        }
+
         if (body is not null)
         {
             request.Content = new ByteArrayContent(body) { Headers = { ContentType = new MediaTypeHeaderValue(contentType) } };

@@ -44,6 +44,11 @@ internal sealed class Intended
 
     public bool Explains(string difference)
     {
+        if (Regex.IsMatch(difference, @"=> refused ours: 5\d\d "))
+        {
+            return false; // no rule excuses an internal error
+        }
+
         string? reason = _rules.Find(rule => rule.Pattern.IsMatch(difference)).Reason;
         if (reason is null)
         {

@@ -8,6 +8,9 @@ namespace Kapell.Differential.Harness;
 /// <summary>Chooses the generated cases. A case's input depends only on its name and seed, so that it can be repeated alone.</summary>
 internal static class Seeds
 {
+    /// <summary>True if <c>KAPELL_SEED</c> is set, which it is not in CI.</summary>
+    public static bool IsChosen => Number("KAPELL_SEED") is not null;
+
     /// <summary>Returns <c>KAPELL_COUNT</c> consecutive seeds, from <c>KAPELL_SEED</c> or 1.</summary>
     public static IEnumerable<int> Range(int defaultCount) =>
         Enumerable.Range(Number("KAPELL_SEED") ?? 1, Number("KAPELL_COUNT") ?? defaultCount);
