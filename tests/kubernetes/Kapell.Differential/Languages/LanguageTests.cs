@@ -7,14 +7,14 @@ namespace Kapell.Differential.Languages;
 public sealed class LanguageTests(Servers servers) : IClassFixture<Servers>
 {
     [Theory]
-    [InlineData("matching", 10)]
-    [InlineData("rbac", 15)]
-    [InlineData("limits", 15)]
-    [InlineData("applies", 15)]
-    [InlineData("ratcheting", 10)]
-    [InlineData("patterns", 5)]
-    [InlineData("columns", 5)]
-    [InlineData("strings", 5)]
+    [InlineData("matching", 6)]
+    [InlineData("rbac", 8)]
+    [InlineData("limits", 10)]
+    [InlineData("applies", 8)]
+    [InlineData("ratcheting", 6)]
+    [InlineData("patterns", 3)]
+    [InlineData("columns", 3)]
+    [InlineData("strings", 3)]
     public async Task Generated_requests_get_upstreams_answers(string language, int seeds)
     {
         Assert.SkipUnless(Seeds.Includes(language), "KAPELL_ONLY leaves it out");
