@@ -1,5 +1,7 @@
+using Kapell.Base;
 using Kapell.Cel.Syntax;
-using Kapell.Machinery.Structural;
+using Kapell.Cel.Types;
+using Kapell.Cel.Values;
 
 namespace Kapell.Cel;
 
@@ -10,52 +12,49 @@ public sealed class CelProgram
     public const long CallCostMax = 1_000_000;
 
     private readonly Expression _expression;
-    private readonly StructuralSchema? _schema;
+    private readonly CelEnvironment _environment;
 
-    private CelProgram(string text, Expression expression, string kind, StructuralSchema? schema)
+    internal CelProgram(string text, Expression expression, Diagnostics diagnostics, CelEnvironment environment)
     {
-        (Text, Kind) = (text, kind);
-        (_expression, _schema) = (expression, schema);
+        (Text, Diagnostics) = (text, diagnostics);
+        (_expression, _environment) = (expression, environment);
     }
 
     /// <summary>The expression's source text.</summary>
     public string Text { get; }
 
     /// <summary>The CEL type of the result (bool, int, double or string); empty if it is not known at compile time.</summary>
-    public string Kind { get; }
+    public string Kind => Type.Kind is TypeKind.Bool or TypeKind.Int or TypeKind.Double or TypeKind.String ? Type.ToString() : "";
 
     /// <summary>The worst-case cost of an evaluation, for the largest values of the first schema among the declared variables.</summary>
     [Obsolete($"Use {nameof(EstimateCost)}.")]
     public double CostEstimate =>
-        new CostEstimator((_schema is null ? null : CostType.Of(_schema)) ?? CostType.Unknown).Of(_expression).Cost;
+        EstimateCost(new CostScope(_environment.Variables.Values.FirstOrDefault(static t => t != StaticType.Dyn, StaticType.Dyn)));
 
-    /// <summary>Parses and type-checks an expression.</summary>
+    internal StaticType Type => _expression.Type;
+
+    internal Diagnostics Diagnostics { get; }
+
+    /// <summary>Parses and type-checks an expression. Unlike Kubernetes, it accepts all that can run: <c>1 == 1.0</c>.</summary>
     /// <param name="types">The declared variables and their types.</param>
     /// <exception cref="CelException">The expression is invalid; the message gives the position and the reason.</exception>
     public static CelProgram Compile(string text, IReadOnlyDictionary<string, CelDeclaration> types)
     {
-        Expression expression = Parser.Parse(text);
-        string kind = Checker.KindOf(new Checker(text, types).Check(expression));
-        return new CelProgram(text, expression, kind, types.Values.FirstOrDefault(static t => t.Schema is not null)?.Schema);
+        CelProgram program = Declare(types).CompileStored(text);
+        if (program.Diagnostics.FirstError is { } error)
+        {
+            throw error;
+        }
+
+        return program;
     }
 
-    /// <summary>Checks an expression more strictly than <see cref="Compile"/>, which must keep accepting stored ones.</summary>
+    /// <summary>Checks an expression as strictly as Kubernetes checks a new one.</summary>
     /// <returns>The first error with the line that it points at, as cel-go prints it; null if there is none.</returns>
-    public static string? FindTypeError(string text, IReadOnlyDictionary<string, CelDeclaration> types)
-    {
-        try
-        {
-            new Checker(text, types) { IsStrict = true }.Check(Parser.Parse(text));
-            return null;
-        }
-        catch (CelException e)
-        {
-            return e.Message + e.Excerpt;
-        }
-    }
+    public static string? FindTypeError(string text, IReadOnlyDictionary<string, CelDeclaration> types) => Declare(types).FindFault(text);
 
     /// <summary>Returns the worst-case cost of an evaluation, for the largest values that the scope's schema allows.</summary>
-    public ulong EstimateCost(CostScope scope) => new CostEstimator(scope.Type).Of(_expression).Cost;
+    public ulong EstimateCost(CostScope scope) => new CostEstimator(scope.Type, _environment.Dialect).Of(_expression).Cost;
 
     /// <summary>Evaluates the expression and reports the actual cost.</summary>
     /// <param name="variables">The variables' values by name. Each function is called lazily, when its variable is needed.</param>
@@ -63,14 +62,36 @@ public sealed class CelProgram
     /// <exception cref="CelException">The evaluation failed or exceeded the cost limit.</exception>
     public object? Run(IReadOnlyDictionary<string, Func<object?>> variables, long costMax, out long cost)
     {
-        Evaluation run = new(variables, costMax);
+        Budget budget = new(costMax);
         try
         {
-            return run.Run(_expression);
+            return Run(variables, budget) switch
+            {
+                CelQuantity quantity => quantity.Value,
+                CelDuration duration => duration.Truncated,
+                CelTimestamp time => time.Truncated,
+                GoUrl url when Uri.TryCreate(url.ToString(), UriKind.RelativeOrAbsolute, out Uri? uri) => uri,
+                var value => value,
+            };
         }
         finally
         {
-            cost = run.Cost;
+            cost = budget.Cost;
         }
+    }
+
+    internal object? Run(IReadOnlyDictionary<string, Func<object?>> variables, Budget budget) =>
+        new Evaluation(variables, budget, isLenient: Diagnostics.First is not null).Run(_expression, null);
+
+    internal bool Uses(string variable) => Uses(_expression, variable);
+
+    private static bool Uses(Expression node, string variable) => node.Global == variable || node.Children.Any(c => Uses(c, variable));
+
+    private static CelEnvironment Declare(IReadOnlyDictionary<string, CelDeclaration> declarations)
+    {
+        // Variables with one schema share one type, so that they can be compared.
+        Dictionary<CelDeclaration, StaticType> types = declarations.Values.Distinct()
+            .ToDictionary(static d => d, static d => (d.Schema is null ? null : SchemaTypes.Of(d.Schema)) ?? StaticType.Dyn);
+        return new CelEnvironment(declarations.ToDictionary(static d => d.Key, d => types[d.Value], StringComparer.Ordinal));
     }
 }

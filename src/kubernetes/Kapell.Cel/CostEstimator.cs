@@ -1,5 +1,7 @@
+using Kapell.Cel.Costs;
 using Kapell.Cel.Functions;
 using Kapell.Cel.Syntax;
+using Kapell.Cel.Types;
 using Kapell.Cel.Values;
 
 namespace Kapell.Cel;
@@ -8,224 +10,130 @@ namespace Kapell.Cel;
 /// Estimates an expression's worst-case cost for the largest values that a schema allows. The API server refuses rules by this number, so
 /// it must equal upstream's exactly.
 /// </summary>
+/// <param name="root">The declared type of the expression's variables.</param>
 /// <remarks>cel-go: checker/cost.go</remarks>
-internal sealed class CostEstimator
+internal sealed class CostEstimator(StaticType root, Dialect dialect)
 {
-    private const ulong ListCost = 10;
-    private const ulong MapCost = 30;
-    private readonly CostType _self;
-    private readonly CallCosts _calls;
-    private readonly List<(string Name, Estimate Value)> _bound = [];
+    private static readonly Size One = Size.Exactly(1);
 
-    /// <param name="self">The type of the rule's variables.</param>
-    public CostEstimator(CostType self)
-    {
-        _self = self;
-        _calls = new CallCosts(SizeAt);
-    }
+    // In a CRD's rule, Kubernetes takes the first step of every path for the variable: also a type's name, or a step from a computed value.
+    private readonly StaticType? _otherStart = dialect == Dialect.DeviceSelector ? null : root;
 
-    public Estimate Of(Expression expression)
+    public Estimate Of(Expression node, Scope<Estimate>? scope = null)
     {
-        switch (expression)
+        switch (node)
         {
             case Literal literal:
-                return OfLiteral(literal.Value);
-            case Name name:
-                int at = _bound.FindLastIndex(b => b.Name == name.Text);
-                return at >= 0 ? Reached(1, _bound[at].Value.Type, _bound[at].Value.Path, _bound[at].Value)
-                    : Reached(1, _self, [name.Text]);
-            case Select select:
-                return OfSelect(select, Of(select.Operand));
-            case Syntax.Index index:
-                return OfIndex(index, Of(index.Operand), Of(index.Key));
-            case Logic logic:
-                return Computed(Size.Add(Of(logic.Left).Cost, Of(logic.Right).Cost), CostType.Truth);
-            case Conditional conditional:
-                Estimate then = Of(conditional.Then), other = Of(conditional.Else);
-                return Choice(Of(conditional.Condition).Cost, then, other);
-            case ListOf list:
-                Estimate[] items = [.. list.Items.Select(i => Of(i.Value))];
-                return new Estimate(Sum(ListCost, items), CostType.ListOf(items.FirstOrDefault()?.Type ?? CostType.Unknown), [],
-                    Size.Exactly(items.Length),
-                    new EntrySizes(true, new Size(1, 1), Union(items)));
-            case MapOf map:
-                Estimate[] keys = [.. map.Entries.Select(e => Of(e.Key))], values = [.. map.Entries.Select(e => Of(e.Value))];
-                return new Estimate(Sum(MapCost, [.. keys, .. values]), CostType.MapOf(values.FirstOrDefault()?.Type ?? CostType.Unknown),
-                    [], Size.Exactly(keys.Length),
-                    new EntrySizes(false, Union(keys), Union(values)));
+                return new Estimate(0, node.Type, Size.Exactly(CelValues.SizeOf(literal.Value))) { Number = literal.Value as long? };
+            case Name name when scope?.Find(name.Text)?.Value is { } local:
+                Size? size = SizeOf(local.Declared, node.Type) ?? local.KnownSize;
+                return local with { Cost = 1, Type = node.Type, KnownSize = size, Number = null };
+            case Name or { Global: not null }:
+                return Reached(1, node.Type, node.Constant is null ? root : _otherStart);
             case Bind bind:
-                Estimate value = Of(bind.Value);
-                return Bound(value, Within(() => Of(bind.Body), (bind.Variable, value)));
+                Estimate value = Of(bind.Value, scope), body = Of(bind.Body, new(bind.Variable, value, scope));
+                return new Estimate(Sum(CallCost.NewList, value, body), node.Type, body.KnownSize) { Entries = body.Entries };
             case Loop loop:
-                return OfLoop(loop, Of(loop.Over));
-            case Call call:
-                return OfCall(call);
+                return OfLoop(loop, Of(loop.Over, scope), scope);
             default:
-                return Computed(1, CostType.Unknown);
+                return Combine(node, Array.ConvertAll(node.Children, child => Of(child, scope)));
         }
     }
 
-    private static Estimate OfLiteral(object? value) => value switch
+    private Estimate Combine(Expression node, Estimate[] a) => node switch
     {
-        string s => new Estimate(0, CostType.Text, [], Size.Exactly(s.EnumerateRunes().Count())),
-        byte[] b => new Estimate(0, new CostType(ValueKind.Bytes), [], Size.Exactly(b.Length)),
-        _ => new Estimate(0, TypeOf(value), [], new Size(1, 1)),
+        Select { Test: true } or Logic => Computed(Sum(0, a), node.Type),
+        Select { Optional: true } => Computed(Sum(1, a), node.Type),
+        Select select => Reached(Sum(a[0].Type.Kind is TypeKind.Map or TypeKind.Object ? 1u : 0, a), node.Type,
+            Step(a[0], FieldOf(a[0].Declared, select.Field))),
+        Conditional => new Estimate(Sum(Math.Max(a[1].Cost, a[2].Cost), a[0]), node.Type, a[1].Size.Union(a[2].Size))
+        {
+            Entries = EntrySizes.Union(a[1].Entries, a[2].Entries),
+        },
+        ListOf => new Estimate(Sum(CallCost.NewList, a), node.Type, Size.Exactly(a.Length)) { Entries = new(true, One, Union(a)) },
+        MapOf => new Estimate(Sum(CallCost.NewMap, a), node.Type, Size.Exactly(a.Length / 2))
+        {
+            Entries = new(false, Union(a.Where(static (_, i) => i % 2 == 0)), Union(a.Where(static (_, i) => i % 2 == 1))),
+        },
+        Call { Function: "_[_]" } when a[0].Type.Kind != TypeKind.Optional => OfIndex(node, a[0], Sum(1, a)),
+        _ => OfCall((Call)node, a),
     };
 
-    private static CostType TypeOf(object? value) => value switch
+    private Estimate OfIndex(Expression node, Estimate operand, ulong cost)
     {
-        bool => CostType.Truth,
-        long => CostType.Int,
-        double => CostType.Double,
-        ulong => new CostType(ValueKind.Uint),
-        _ => CostType.Unknown,
-    };
-
-    private Estimate OfSelect(Select select, Estimate operand)
-    {
-        if (select.Test)
-        {
-            return Computed(operand.Cost, CostType.Truth);
-        }
-
-        CostType holder = operand.Type.Kind == ValueKind.Optional ? operand.Type.Element ?? CostType.Unknown : operand.Type;
-        CostType field = holder.Fields?.GetValueOrDefault(select.Field)
-            ?? (holder.Kind == ValueKind.Map ? holder.Element : null) ?? CostType.Unknown;
-        ulong cost = Size.Add(operand.Cost, select.Optional || operand.Type.Kind is ValueKind.Map or ValueKind.Object ? 1u : 0);
-        return select.Optional ? Computed(cost, CostType.OptionalOf(field))
-            : Reached(cost, operand.Type.Kind == ValueKind.Optional ? CostType.OptionalOf(field) : field, [.. operand.Path, select.Field]);
+        Estimate item = Reached(cost, node.Type, Step(operand, operand.Declared?.Parameters.LastOrDefault()));
+        return item with { KnownSize = operand.Entries?.Value ?? item.KnownSize };
     }
 
-    private Estimate OfIndex(Syntax.Index index, Estimate operand, Estimate key)
+    private static Estimate OfCall(Call call, Estimate[] a)
     {
-        ulong cost = Sum(1, [operand, key]);
-        CostType element = operand.Type.Element ?? CostType.Unknown;
-        if (index.Optional)
+        ulong cost = call.Overloads.Length == 0 ? 1u : 0;
+        Size? size = null;
+        foreach (Overload overload in call.Overloads)
         {
-            return Computed(cost, CostType.OptionalOf(element));
+            (ulong own, Size? result) = overload.Cost.WorstCase(a);
+            cost = Math.Max(cost, own);
+            size = result?.Union(size ?? result.Value) ?? size;
         }
 
-        Estimate found = Reached(cost, element, [.. operand.Path, operand.Type.Kind == ValueKind.List ? "@items" : "@values"]);
-        return operand.Entries is { } entries ? found with { Size = entries.Value } : found;
-    }
-
-    private static Estimate Choice(ulong condition, Estimate then, Estimate other) =>
-        new(Size.Add(condition, Math.Max(then.Cost, other.Cost)),
-        then.Type.Kind == ValueKind.Unknown ? other.Type : then.Type, [], then.SizeOrUnknown.Union(other.SizeOrUnknown),
-        EntrySizes.Union(then.Entries, other.Entries));
-
-    private static Estimate Bound(Estimate value, Estimate body) => body with { Cost = Sum(ListCost, [value, body]), Path = [] };
-
-    private Estimate OfLoop(Loop loop, Estimate range)
-    {
-        bool isList = range.Entries?.IsList ?? range.Type.Kind == ValueKind.List;
-        CostType element = range.Type.Element ?? CostType.Unknown;
-        Estimate key = Reached(1, isList ? CostType.Int : CostType.Text, [.. range.Path, isList ? "@indices" : "@keys"],
-            Sized(range.Entries?.Key));
-        Estimate value = Reached(1, element, [.. range.Path, isList ? "@items" : "@values"], Sized(range.Entries?.Value));
-        Estimate first = loop.Second is null && isList ? value : key;
-        return Within(() => OfLoop(loop, range, first),
-            loop.Second is null ? [(loop.First, first)] : [(loop.First, first), (loop.Second, value)]);
+        EntrySizes? entries = (call.Function, a.Length) switch
+        {
+            ("dyn", 1) => a[0].Entries,
+            ("_+_", 2) => EntrySizes.Union(a[0].Entries, a[1].Entries),
+            _ => null,
+        };
+        return new Estimate(Sum(cost, a), call.Type, size ?? SizeOf(null, call.Type)) { Entries = entries };
     }
 
     /// <summary>Estimates a macro as its expanded comprehension: a condition and a step for each item, plus the result.</summary>
-    private Estimate OfLoop(Loop loop, Estimate range, Estimate first)
+    private Estimate OfLoop(Loop loop, Estimate range, Scope<Estimate>? outer)
     {
-        Estimate body = Of(loop.Body);
-        ulong filter = loop.Filter is null ? 0 : Of(loop.Filter).Cost;
+        bool isList = range.Entries?.IsList ?? range.Type.Kind == TypeKind.List;
+        StaticType[] declared = range.Declared?.Parameters ?? [];
+        Estimate key = Reached(1, StaticType.Dyn, Step(range, !isList && declared.Length == 2 ? declared[0] : null));
+        Estimate value = Reached(1, StaticType.Dyn, Step(range, declared.LastOrDefault()));
+        Scope<Estimate> scope = Scope<Estimate>.Of(
+            loop, isList, key with { KnownSize = range.Entries?.Key }, value with { KnownSize = range.Entries?.Value }, outer);
         (ulong ends, ulong step) = loop.Kind switch
         {
             LoopKind.All => (1UL, 3UL),
             LoopKind.Exists => (1UL, 4UL),
             LoopKind.ExistsOne => (2UL, 2UL),
-            LoopKind.Filter => (ListCost + 1, ListCost + 3),
-            LoopKind.Map => (ListCost + 1, ListCost + 2),
-            _ => (MapCost + 1, 3UL),
+            LoopKind.List => (CallCost.NewList + 1, CallCost.NewList + 2),
+            LoopKind.TransformMap => (CallCost.NewMap + 1, 3UL),
+            _ => (CallCost.NewMap + 1, 2UL),
         };
-        ulong each = Size.Add(Size.Add(body.Cost, filter), step);
-        ulong cost = Size.Add(Size.Add(range.Cost, ends), Size.Multiply(range.SizeOrUnknown.Max, each));
-        if (loop.Kind is LoopKind.All or LoopKind.Exists or LoopKind.ExistsOne)
+        Estimate body = Of(loop.Body, scope);
+        ulong each = loop.Filter is null ? Sum(step, body) : Sum(step, body, Of(loop.Filter, scope));
+        ulong cost = Size.Add(Sum(ends, range), Size.Multiply(range.Size.Max, each));
+        return new Estimate(cost, loop.Type, loop.Type.IsScalar ? One : range.Size)
         {
-            return Computed(cost, CostType.Truth);
-        }
-
-        Estimate item = loop.Kind == LoopKind.Filter ? first : body;
-        CostType type = loop.Kind == LoopKind.TransformMap ? CostType.MapOf(item.Type) : CostType.ListOf(item.Type);
-        EntrySizes? entries = loop.Kind == LoopKind.TransformMap ? null
-            : new EntrySizes(true, new Size(1, 1), item.SizeOrUnknown.Union(default));
-        return new Estimate(cost, type, [], range.SizeOrUnknown, entries);
+            Entries = loop.Kind == LoopKind.List ? new EntrySizes(true, One, body.Size.Union(default)) : null,
+        };
     }
 
-    private Estimate OfCall(Call call)
+    private StaticType? Step(Estimate from, StaticType? next) => from.HasPath ? next : _otherStart;
+
+    private static StaticType? FieldOf(StaticType? holder, string name) =>
+        holder?.Parameters.Contains(StaticType.Attribute) == true ? StaticType.Attribute : holder?.Fields?.GetValueOrDefault(name);
+
+    private static Estimate Reached(ulong cost, StaticType type, StaticType? declared) =>
+        new(cost, type, SizeOf(declared, type)) { HasPath = true, Declared = declared };
+
+    private static Estimate Computed(ulong cost, StaticType type) => new(cost, type, SizeOf(null, type));
+
+    private static Size? SizeOf(StaticType? declared, StaticType type)
     {
-        bool isSpace = call.Target is Name { Text: { } space } && Library.Namespaces.Contains(space)
-            && !_bound.Exists(b => b.Name == space);
-        string name = isSpace ? $"{((Name)call.Target!).Text}.{call.Function}" : call.Function;
-        Estimate? target = call.Target is null || isSpace ? null : Of(call.Target);
-        if (target is not null && call.Function is "optMap" or "optFlatMap" && call.Arguments is [Name variable, Expression body])
+        if (declared is not null)
         {
-            Estimate held = Computed(Size.Add(target!.Cost, 1), target.Type.Element ?? CostType.Unknown);
-            Estimate made = Bound(held, Within(() => Of(body), (variable.Text, held)));
-            bool wraps = call.Function == "optMap";
-            return Choice(held.Cost, wraps ? Computed(Size.Add(made.Cost, 1), CostType.OptionalOf(made.Type)) : made,
-                Computed(1, CostType.OptionalOf(CostType.Unknown)));
+            return new Size(0, (ulong)declared.ElementsMax);
         }
 
-        Estimate[] arguments = [.. call.Arguments.Select(Of)];
-        (ulong own, Size? size) = _calls.Of(call, name, target, arguments);
-        CostType type = ResultTypes.Of(name, target?.Type, [.. arguments.Select(static a => a.Type)]);
-        Estimate result = Computed(Sum(Size.Add(own, target?.Cost ?? 0), arguments), type);
-        return name == "dyn" && arguments is [{ } same] ? result with { Size = same.Size, Entries = same.Entries }
-            : result with { Size = size ?? result.Size,
-                Entries = name == "_+_" ? EntrySizes.Union(arguments[0].Entries, arguments[1].Entries) : null };
+        return type.IsScalar ? One : null;
     }
 
-    /// <summary>
-    /// Estimates a value reached by a field path. Its size comes from the schema, otherwise from its type or its variable.
-    /// </summary>
-    private Estimate Reached(ulong cost, CostType type, string[] path, Estimate? variable = null) =>
-        new(cost, type, path, SizeAt(path) ?? (type.IsScalar ? new Size(1, 1) : variable?.Size), variable?.Entries);
+    private static ulong Sum(ulong cost, params Estimate[] parts) => parts.Aggregate(cost, static (sum, p) => Size.Add(sum, p.Cost));
 
-    private static Estimate Computed(ulong cost, CostType type) => new(cost, type, [], type.IsScalar ? new Size(1, 1) : null);
-
-    private static Estimate? Sized(Size? size) => size is null ? null : new Estimate(0, CostType.Unknown, [], size);
-
-    /// <summary>Looks up a value's size in the schema. The path's first element is the variable and is skipped.</summary>
-    private Size? SizeAt(string[] path)
-    {
-        if (path.Length == 0)
-        {
-            return null;
-        }
-
-        CostType? at = _self;
-        foreach (string step in path.Skip(1))
-        {
-            at = step switch
-            {
-                "@items" or "@values" => at.Element,
-                "@keys" => at.Kind == ValueKind.Map ? CostType.Text : null,
-                _ => at.Fields?.GetValueOrDefault(step),
-            };
-            if (at is null)
-            {
-                return null;
-            }
-        }
-
-        return new Size(0, (ulong)at.ElementsMax);
-    }
-
-    private Estimate Within(Func<Estimate> estimate, params (string Name, Estimate Value)[] names)
-    {
-        _bound.AddRange(names);
-        Estimate result = estimate();
-        _bound.RemoveRange(_bound.Count - names.Length, names.Length);
-        return result;
-    }
-
-    private static ulong Sum(ulong cost, Estimate[] parts) => parts.Aggregate(cost, static (sum, p) => Size.Add(sum, p.Cost));
-
-    private static Size Union(Estimate[] parts) =>
-        parts.Length == 0 ? default : parts.Select(static p => p.SizeOrUnknown).Aggregate(static (a, b) => a.Union(b));
+    private static Size Union(IEnumerable<Estimate> parts) =>
+        parts.Select(static p => p.Size).DefaultIfEmpty().Aggregate(static (a, b) => a.Union(b));
 }

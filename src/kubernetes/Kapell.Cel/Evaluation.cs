@@ -1,3 +1,5 @@
+using System.Collections.ObjectModel;
+using Kapell.Cel.Costs;
 using Kapell.Cel.Functions;
 using Kapell.Cel.Syntax;
 using Kapell.Cel.Values;
@@ -5,243 +7,250 @@ using Kapell.Cel.Values;
 namespace Kapell.Cel;
 
 /// <summary>One evaluation of an expression. It tracks the actual cost and fails when the limit is exceeded.</summary>
-internal sealed class Evaluation(IReadOnlyDictionary<string, Func<object?>> variables, long costMax)
+/// <param name="isLenient">True for a stored expression that fails the type check: it may call any overload that fits its values.</param>
+/// <remarks>The costs are those of cel-go's interpreter/runtimecost.go.</remarks>
+internal sealed class Evaluation(IReadOnlyDictionary<string, Func<object?>> variables, Budget budget, bool isLenient)
 {
-    // As upstream, traversing ten characters costs one unit.
-    private const int TextPerStep = 10;
-    private readonly List<(string Name, object? Value)> _bound = [];
+    private const int ErrorWork = 4096;
 
-    public long Cost { get; private set; }
+    public static object? OfConstant(Expression node, Budget budget) =>
+        new Evaluation(ReadOnlyDictionary<string, Func<object?>>.Empty, budget, isLenient: false).Run(node, null);
 
-    public object? Run(Expression expression)
+    public object? Run(Expression node, Scope<object?>? scope)
     {
-        // cel-go: interpreter/runtimecost.go
-        Spend(expression switch { Literal or Logic or Conditional or Select { Test: true } => 0, _ => 1 });
-        switch (expression)
-        {
-            case Literal literal:
-                return literal.Value;
-            case Name name:
-                return Variable(name.Text);
-            case Select select:
-                return TypeNames.Of(select) ?? Field(select);
-            case Syntax.Index index:
-                return At(index);
-            case Logic logic:
-                return Decide(logic);
-            case Conditional conditional:
-                return Run(Truth(Run(conditional.Condition), "_?_:_") ? conditional.Then : conditional.Else);
-            case ListOf list:
-                return List(list);
-            case MapOf map:
-                return Map(map);
-            case Loop loop:
-                return new LoopRun(this, loop).Run();
-            case Bind bind:
-                return With(bind.Variable, Run(bind.Value), () => Run(bind.Body));
-            case Call call:
-                return Invoke(call);
-            default:
-                throw new CelException("unknown expression");
-        }
+        budget.Spend(StartsPath(node) ? 1u : 0);
+        return Resolve(node, scope);
     }
 
-    public object? With(string name, object? value, Func<object?> run)
+    public bool Holds(Expression node, Scope<object?>? scope) => Run(node, scope) switch
     {
-        _bound.Add((name, value));
+        bool truth => truth,
+        var other => throw CelException.NoOverload("bool", other),
+    };
+
+    /// <summary>Evaluates an operand of a commutative AND or OR. Its error counts only if no other operand decides the result.</summary>
+    public bool Decides(Expression node, Scope<object?>? scope, bool decisive, ref CelException? failure)
+    {
         try
         {
-            return run();
+            return Holds(node, scope) == decisive;
         }
-        finally
+        catch (CelException e) when (!budget.IsExceeded)
         {
-            _bound.RemoveAt(_bound.Count - 1);
+            failure ??= e;
         }
+
+        budget.Work(ErrorWork);
+        return false;
     }
 
-    public static bool Truth(object? value, string function) => value is bool b ? b : throw CelException.NoOverload(function, value);
-
-    public void Spend(long steps)
+    // A path of selections and indexes costs 1 for each step, and 1 as a whole unless it is a presence test or begins with a conditional.
+    private static bool StartsPath(Expression node)
     {
-        Cost += steps;
-        if (Cost > costMax)
+        if (node.Constant is not null || node is not (Name or Select { Test: false } or Call { IsIndex: true }))
         {
-            throw new CelException("operation cancelled: actual cost limit exceeded");
-        }
-    }
-
-    private bool IsKnown(string name) => _bound.Exists(b => b.Name == name) || variables.ContainsKey(name);
-
-    private object? Variable(string name)
-    {
-        for (int i = _bound.Count - 1; i >= 0; i--)
-        {
-            if (_bound[i].Name == name)
-            {
-                return _bound[i].Value;
-            }
+            return false;
         }
 
-        return variables.TryGetValue(name, out Func<object?>? value) ? value()
-            : CelTypes.Known.TryGetValue(name, out CelType? type) ? type
-            : throw new CelException($"undeclared reference to '{name}' (in container '')");
-    }
-
-    private object? Field(Select select)
-    {
-        object? operand = Run(select.Operand);
-        bool optional = select.Optional || operand is CelOptional;
-        if (operand is CelOptional maybe)
+        while (node is Select or Call { IsIndex: true })
         {
-            if (!maybe.HasValue)
-            {
-                return select.Test ? false : CelOptional.None;
-            }
-
-            operand = maybe.Value;
+            node = node.Children[0];
         }
 
-        object? value = null;
-        bool found = operand is CelMap map ? map.TryGet(map.IsObject ? JsonValues.Unescape(select.Field) : select.Field, out value)
-            : select.Test ? false : throw new CelException($"no such key: {select.Field}");
-        return select.Test ? found && (value is not null || operand is not CelMap { IsObject: true })
-            : optional ? (found ? new CelOptional(true, value) : CelOptional.None)
-            : found ? value : throw new CelException($"no such key: {select.Field}");
+        return node is not Conditional;
     }
 
-    private object? At(Syntax.Index index)
+    private object? Resolve(Expression node, Scope<object?>? scope)
     {
-        object? operand = Run(index.Operand);
-        object? key = Run(index.Key);
-        bool optional = index.Optional || operand is CelOptional;
-        operand = operand is CelOptional { HasValue: true } maybe ? maybe.Value : operand;
-        (bool found, object? value) = operand switch
+        budget.Work(Budget.PerItem);
+        return node switch
         {
-            CelOptional => (false, null),
-            IReadOnlyList<object?> list => key switch
-            {
-                long i => i >= 0 && i < list.Count ? (true, list[(int)i]) : (false, null),
-                ulong or double when Convert.ToDouble(key, System.Globalization.CultureInfo.InvariantCulture) is double d
-                    && d == Math.Floor(d) => d >= 0 && d < list.Count ? (true, list[(int)d])
-                    : (false, null),
-                _ => throw CelException.NoOverload("_[_]", operand, key),
-            },
-            CelMap map when key is not null => map.TryGet(key, out object? item) ? (true, item) : (false, null),
-            _ => throw CelException.NoOverload("_[_]", operand, key),
+            { Constant: { } constant } => constant.Value,
+            { Global: { } name } => Variable(name),
+            Name name => Local(name.Text, scope),
+            Select select => Field(select, Resolve(select.Operand, scope)),
+            Call { IsIndex: true } index => Index(index, scope),
+            Call call => Invoke(call, scope),
+            Logic logic => Decide(logic, scope),
+            Conditional choice => Resolve(Holds(choice.Condition, scope) ? choice.Then : choice.Else, scope),
+            ListOf list => List(list, scope),
+            MapOf map => Map(map, scope),
+            Loop loop => new LoopRun(this, budget, loop).Run(scope),
+            Bind bind => Bound(bind, scope),
+            _ => ((Literal)node).Value,
         };
-        return optional ? (found ? new CelOptional(true, value) : CelOptional.None)
-            : found ? value : throw new CelException(
-                operand is CelMap ? $"no such key: {Conversions.Text(key)}" : $"index out of bounds: {Conversions.Text(key)}");
     }
 
-    // CEL's logical operators are commutative: an operand that determines the result wins over an error in the other.
-    private object Decide(Logic logic)
+    private object? Variable(string name) =>
+        (variables.GetValueOrDefault(name) ?? throw new CelException($"no such attribute(s): {name}")).Invoke();
+
+    private static object? Local(string name, Scope<object?>? scope)
     {
-        string function = logic.And ? "_&&_" : "_||_";
-        CelException? failure = null;
-        foreach (Expression side in (Expression[])[logic.Left, logic.Right])
+        Scope<object?> local = scope?.Find(name) ?? throw new CelException(Diagnostics.Undeclared(name));
+        return local.Value is Func<Constant> bound ? bound().Value : local.Value;
+    }
+
+    private object? Bound(Bind bind, Scope<object?>? scope)
+    {
+        // Lazy<T> would rethrow an error at each level of nesting, and every rethrow takes more of the stack.
+        Constant? known = null;
+        Func<Constant> value = () => known ??= new Constant(Run(bind.Value, scope));
+        return Run(bind.Body, new(bind.Variable, value, scope));
+    }
+
+    private object? Field(Select select, object? operand)
+    {
+        if (operand is CelOptional { HasValue: false })
         {
-            try
+            return select.Test ? false : operand;
+        }
+
+        bool isOptional = select.Optional || operand is CelOptional;
+        bool found = TrySelect(operand is CelOptional present ? present.Value : operand, select, out object? value);
+        budget.Spend(found || !isOptional ? 1u : 0);
+        if (select.Test || isOptional)
+        {
+            return select.Test ? found : JsonValues.Maybe(found, value);
+        }
+
+        if (!found)
+        {
+            throw new CelException($"no such key: {select.Field}");
+        }
+
+        return value;
+    }
+
+    private bool TrySelect(object? holder, Select select, out object? value)
+    {
+        value = null;
+        switch (holder)
+        {
+            case CelMap { IsObject: true } fields when isLenient || fields.HasSchema:
+                // A field that is null counts as absent.
+                return fields.TryGet(JsonValues.Unescape(select.Field), out value) && (value is not null || (isLenient && !select.Test));
+            case CelMap map:
+                return map.TryGet(select.Field, out value);
+            case IReadOnlyList<object?> when !isLenient:
+                throw new CelException("unsupported index type 'string' in list");
+            default:
+                return false;
+        }
+    }
+
+    private object? Index(Call call, Scope<object?>? scope)
+    {
+        object? operand = Resolve(call.Arguments[0], scope);
+        if (operand is CelOptional { HasValue: false })
+        {
+            return operand;
+        }
+
+        object? item = Operators.Index(operand, Resolve(call.Arguments[1], scope), call.Function == "_[?_]");
+        budget.Spend(item is CelOptional { HasValue: false } ? 0u : 1);
+        return item;
+    }
+
+    private bool Decide(Logic logic, Scope<object?>? scope)
+    {
+        CelException? failure = null;
+        foreach (Expression operand in logic.Operands)
+        {
+            if (Decides(operand, scope, !logic.And, ref failure))
             {
-                if (Truth(Run(side), function) != logic.And)
-                {
-                    return !logic.And;
-                }
-            }
-            catch (CelException e) when (Cost <= costMax)
-            {
-                failure ??= e;
+                return !logic.And;
             }
         }
 
         return failure is null ? logic.And : throw failure;
     }
 
-    private object?[] List(ListOf list)
+    private object?[] List(ListOf list, Scope<object?>? scope)
     {
+        budget.Spend(CallCost.NewList);
         List<object?> items = [];
         foreach ((Expression value, bool optional) in list.Items)
         {
-            object? item = Run(value);
-            if (!optional)
+            if (Element(value, optional, scope) is { HasValue: true } item)
             {
-                items.Add(item);
-            }
-            else if (item is CelOptional { HasValue: true } present)
-            {
-                items.Add(present.Value);
+                items.Add(item.Value);
             }
         }
 
         return [.. items];
     }
 
-    private MadeMap Map(MapOf map)
+    private MadeMap Map(MapOf map, Scope<object?>? scope)
     {
-        List<KeyValuePair<object, object?>> entries = [];
-        foreach ((Expression keyed, Expression value, bool optional) in map.Entries)
+        budget.Spend(map.TypeName is null ? CallCost.NewMap : CallCost.NewObject);
+        MadeMap made = new([]);
+        foreach ((Expression key, Expression value, bool optional) in map.Entries)
         {
-            object key = Run(keyed) is { } k and (long or ulong or bool or string) ? k : throw new CelException("unsupported key type");
-            object? item = Run(value);
-            if (entries.Exists(e => CelValues.Same(e.Key, key)))
-            {
-                throw new CelException($"Failed with repeated key");
-            }
-
-            if (!optional || item is CelOptional { HasValue: true })
-            {
-                entries.Add(KeyValuePair.Create(key, optional ? ((CelOptional)item!).Value : item));
-            }
+            made.Set(Run(key, scope), Element(value, optional, scope));
         }
 
-        return new MadeMap(entries);
+        return made;
     }
 
-    private object? Invoke(Call call)
+    private CelOptional Element(Expression node, bool isOptional, Scope<object?>? scope) => Run(node, scope) switch
     {
-        if (call.Target is null)
+        var value when !isOptional => new CelOptional(true, value),
+        CelOptional optional => optional,
+        var other => throw new CelException($"cannot initialize an optional element from a value of type {CelTypes.NameOf(other)}"),
+    };
+
+    private object? Invoke(Call call, Scope<object?>? scope)
+    {
+        // cel-go charges for a call even if an argument fails.
+        budget.Spend(call.FixedCost ?? 0);
+        object?[] values = new object?[call.Arguments.Length];
+        for (int i = 0; i < values.Length; i++)
         {
-            object?[] arguments = [.. call.Arguments.Select(Run)];
-            Charge(call, arguments);
-            return call.Function switch
+            values[i] = Run(call.Arguments[i], scope);
+            if (call is { Function: "or" or "orValue", IsMember: true }
+                && values is [not (CelOptional { HasValue: false } or ICelReceiver), _])
             {
-                "!_" => !Truth(arguments[0], "!_"),
-                "-_" => Operators.Negate(arguments[0]),
-                ['_', ..] or "@in" => Operators.Apply(call.Function, arguments[0], arguments[1]),
-                _ => Library.Global(call.Function, arguments),
-            };
+                // These functions short-circuit, and cel-go lets a value that is no optional pass through them.
+                return call.Function == "orValue" && values[0] is CelOptional present ? present.Value : values[0];
+            }
         }
 
-        if (call.Target is Name { Text: { } space } && Library.Namespaces.Contains(space) && !IsKnown(space))
+        foreach (Overload overload in isLenient ? Library.Find(call.Function, call.IsMember, values.Length) : call.Overloads)
         {
-            object?[] arguments = [.. call.Arguments.Select(Run)];
-            Charge(call, arguments);
-            return Library.Global($"{space}.{call.Function}", arguments);
+            if (overload.Accepts(values))
+            {
+                Arguments arguments = new(values, budget);
+                Charge(call, overload.Cost, arguments);
+                return overload.Run(arguments);
+            }
         }
 
-        if (call.Function is "optMap" or "optFlatMap" && call.Arguments is [Name variable, Expression body])
+        budget.Spend(call.FixedCost is null ? 1u : 0);
+        if (call.IsMember && values[0] is ICelReceiver receiver)
         {
-            return Run(call.Target) is not CelOptional { HasValue: true } present ? CelOptional.None
-                : With(variable.Text, present.Value, () => call.Function == "optMap" ? new CelOptional(true, Run(body)) : Run(body));
+            return receiver.Call(call.Function, values[1..]);
         }
 
-        object? target = Run(call.Target);
-        object?[] rest = [.. call.Arguments.Select(Run)];
-        Charge(call, [target, .. rest]);
-        return Library.Member(call.Function, target, rest);
+        throw CelException.NoOverload(call.Function, values);
     }
 
-    // The cost never exceeds upstream's by much, or rules that it accepts would fail here.
-    private void Charge(Call call, object?[] values)
+    private void Charge(Call call, CallCost cost, Arguments arguments)
     {
-        static long Steps(object? value) =>
-            value switch { string s => s.Length, byte[] b => b.Length, IReadOnlyList<object?> l => l.Count, _ => 0 } / TextPerStep;
-        Spend(call.Function switch
+        // cel-go turns a constant list of primitives into a set, whose lookups are free.
+        bool isSetLookup = call is { Function: "@in", Overloads.Length: 1, Arguments: [_, { Constant.Value: object?[] set }] }
+            && set is [string or long or ulong or double or bool, ..];
+        if (isSetLookup || call.FixedCost is not null)
         {
-            "size" or "orValue" or "dyn" or "type" => 0,
-            "_+_" when values[0] is IReadOnlyList<object?> => 0,
-            "_==_" or "_!=_" or "_<_" or "_<=_" or "_>_" or "_>=_" or "startsWith" or "endsWith" => Math.Max(0, values.Min(Steps) - 1),
-            _ => values.Sum(Steps),
-        });
+            return;
+        }
+
+        ulong actual = cost.Actual(arguments);
+        if (cost.NeedsStaticDispatch && call.Overloads.Length != 1)
+        {
+            budget.Work((long)Math.Min(actual, int.MaxValue));
+            actual = 1;
+        }
+
+        budget.Spend(actual);
     }
 }

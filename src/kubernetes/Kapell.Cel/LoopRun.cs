@@ -1,3 +1,4 @@
+using Kapell.Cel.Costs;
 using Kapell.Cel.Syntax;
 using Kapell.Cel.Values;
 
@@ -6,59 +7,92 @@ namespace Kapell.Cel;
 /// <summary>
 /// Evaluates a comprehension macro over a list's items or a map's keys. With two variables it binds index and item, or key and value.
 /// </summary>
-internal sealed class LoopRun(Evaluation run, Loop loop)
+/// <remarks>cel-go expands a macro into a condition, a step and a result that read an accumulator. The costs here are theirs.</remarks>
+internal sealed class LoopRun(Evaluation run, Budget budget, Loop loop)
 {
-    public object? Run()
+    public object Run(Scope<object?>? outer)
     {
-        IEnumerable<(object? First, object? Second)> items = run.Run(loop.Over) switch
+        IEnumerable<Scope<object?>> rounds = run.Run(loop.Over, outer) switch
         {
-            IReadOnlyList<object?> list when loop.Second is null => list.Select(i => (i, (object?)null)),
-            IReadOnlyList<object?> list => list.Select((item, i) => ((object?)(long)i, item)),
-            CelMap map => map.Keys.Select(k => ((object?)k, map.TryGet(k, out object? v) ? v : null)),
-            var other => throw CelException.NoOverload(loop.Kind.ToString().ToLowerInvariant(), other),
+            IReadOnlyList<object?> list => list.Select((item, i) => Scope<object?>.Of(loop, isList: true, (long)i, item, outer)),
+            CelMap map => map.Keys.Select(k => Scope<object?>.Of(loop, isList: false, k, loop.Second is null ? null : map.At(k), outer)),
+            var other => throw new CelException($"got '{CelTypes.NameOf(other)}', expected iterable type"),
         };
+        if (loop.Filter is { } filter)
+        {
+            rounds = rounds.Where(scope => run.Holds(filter, scope));
+        }
+
+        budget.Spend(1);
         return loop.Kind switch
         {
-            LoopKind.All => Quantified(items, stopAt: false),
-            LoopKind.Exists => Quantified(items, stopAt: true),
-            LoopKind.ExistsOne => items.Count(i => Evaluation.Truth(Body(i), "exists_one")) == 1,
-            LoopKind.Filter => items.Where(i => Evaluation.Truth(Body(i), "filter")).Select(i => i.First).ToArray(),
-            LoopKind.Map => items.Where(Passes).Select(Body).ToArray(),
-            _ => new MadeMap([.. items.Where(Passes).Select(i => KeyValuePair.Create(i.First!, Body(i)))]),
+            LoopKind.All => Quantified(rounds, stopAt: false),
+            LoopKind.Exists => Quantified(rounds, stopAt: true),
+            LoopKind.ExistsOne => ExactlyOne(rounds),
+            LoopKind.List => rounds.Select(Item).ToArray(),
+            _ => Map(rounds),
         };
     }
 
-    // As with the logical operators, an item that determines the result wins over errors in other items.
-    private bool Quantified(IEnumerable<(object? First, object? Second)> items, bool stopAt)
+    private bool Quantified(IEnumerable<Scope<object?>> rounds, bool stopAt)
     {
         CelException? failure = null;
-        foreach ((object? First, object? Second) item in items)
+        bool isDecided = false;
+        foreach (Scope<object?> scope in rounds)
         {
-            try
+            budget.Spend(stopAt ? 3u : 2);
+            if (isDecided)
             {
-                if (Evaluation.Truth(Body(item), stopAt ? "exists" : "all") == stopAt)
-                {
-                    return stopAt;
-                }
+                break;
             }
-            catch (CelException e) when (!e.Message.Contains("cost limit", StringComparison.Ordinal))
+
+            budget.Spend(1);
+            isDecided = run.Decides(loop.Body, scope, stopAt, ref failure);
+        }
+
+        if (!isDecided && failure is not null)
+        {
+            throw failure;
+        }
+
+        return isDecided == stopAt;
+    }
+
+    private bool ExactlyOne(IEnumerable<Scope<object?>> rounds)
+    {
+        int count = rounds.Count(scope => run.Holds(loop.Body, scope));
+        budget.Spend(1 + (2 * (ulong)count));
+        return count == 1;
+    }
+
+    private object? Item(Scope<object?> scope)
+    {
+        budget.Spend(loop.Body.Constant is null ? CallCost.NewList + 2 : 2);
+        return run.Run(loop.Body, scope);
+    }
+
+    private MadeMap Map(IEnumerable<Scope<object?>> rounds)
+    {
+        MadeMap made = new([]);
+        foreach (Scope<object?> scope in rounds)
+        {
+            object? value = run.Run(loop.Body, scope);
+            if (loop.Kind == LoopKind.TransformMap)
             {
-                failure ??= e;
+                budget.Spend(3);
+                made.Insert(scope.Outer!.Value!, value);
+                continue;
+            }
+
+            budget.Spend(2);
+            CelMap entries = value as CelMap ?? throw CelException.NoOverload("transformMapEntry", value);
+            budget.Work(4L * Budget.PerItem * entries.Count);
+            foreach (object key in entries.Keys)
+            {
+                made.Insert(key, entries.At(key));
             }
         }
 
-        return failure is null ? !stopAt : throw failure;
-    }
-
-    private bool Passes((object? First, object? Second) item) => loop.Filter is null || Evaluation.Truth(Of(item, loop.Filter), "filter");
-
-    private object? Body((object? First, object? Second) item) => Of(item, loop.Body);
-
-    private object? Of((object? First, object? Second) item, Expression expression)
-    {
-        // cel-go expands a macro into a condition and a step that read an accumulator, and counts them in each iteration.
-        run.Spend(loop.Kind switch { LoopKind.All => 3, LoopKind.Exists => 4, _ => 1 });
-        return run.With(loop.First, item.First, () => loop.Second is null ? run.Run(expression)
-            : run.With(loop.Second, item.Second, () => run.Run(expression)));
+        return made;
     }
 }

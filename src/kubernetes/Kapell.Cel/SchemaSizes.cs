@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Kapell.Cel.Types;
 using Kapell.Machinery.Structural;
 
 namespace Kapell.Cel;
@@ -10,5 +11,5 @@ public static class SchemaSizes
     /// <summary>Returns the maximum size of a value of the schema.</summary>
     /// <returns>The maximum number of list items, map entries or string bytes; 1 for other types.</returns>
     public static double Most(JsonObject? schema) =>
-        schema is null ? 1 : Math.Max(1, CostType.Of(StructuralSchema.Read(schema))?.ElementsMax ?? 1);
+        schema is null ? 1 : Math.Max(1, SchemaTypes.Of(StructuralSchema.Read(schema))?.ElementsMax ?? 1);
 }

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Cel;
+using Kapell.Cel.Types;
 using Kapell.Cel.Values;
 using Kapell.Machinery;
 using Kapell.Machinery.Structural;
@@ -33,10 +34,12 @@ internal sealed class CustomRules
         return errors;
     }
 
-    /// <summary>Compiles one rule with <c>self</c> and <c>oldSelf</c> declared; CRD validation uses the same method.</summary>
-    /// <exception cref="CelException">The rule does not compile.</exception>
-    public static CelProgram Compile(string expression, StructuralSchema schema) =>
-        CelProgram.Compile(expression, new Dictionary<string, CelDeclaration> { ["self"] = new(schema), ["oldSelf"] = new(schema) });
+    /// <summary>Declares <c>self</c> and <c>oldSelf</c> for one rule and its messageExpression.</summary>
+    public static CelEnvironment EnvironmentOf(JsonObject rule, StaticType self) => new(new Dictionary<string, StaticType>
+    {
+        ["self"] = self,
+        ["oldSelf"] = rule.Bool("optionalOldSelf") ? StaticType.OptionalOf(self) : self,
+    });
 
     public List<FieldError> Check(JsonObject obj, JsonObject? old, StructuralSchema root)
     {
@@ -54,10 +57,8 @@ internal sealed class CustomRules
     {
         if (schema.Json["x-kubernetes-validations"] is JsonArray { Count: > 0 } rules)
         {
-            StructuralSchema seen = isRoot || schema.IsEmbedded ? schema.AsObject() : schema; // a copy of the whole schema
-            _rules[schema] = [.. rules.OfType<JsonObject>().Select(r => new Rule(r, Compile(r.Text("rule"), seen),
-                r.Text("messageExpression") is { Length: > 0 } message ? Compile(message, seen) : null,
-                r.Text("rule").Contains("oldSelf", StringComparison.Ordinal)))];
+            StaticType self = SchemaTypes.Of(schema, isRoot) ?? StaticType.Dyn;
+            _rules[schema] = [.. rules.OfType<JsonObject>().Select(r => Rule.Compile(r, EnvironmentOf(r, self)))];
         }
 
         bool hasTransitions = _rules.GetValueOrDefault(schema, []).Any(static r => r.IsTransition);
@@ -135,7 +136,7 @@ internal sealed class CustomRules
             {
                 string at = rule.Json.Text("fieldPath").TrimStart('.');
                 errors.Add(Error(rule.Json.Text("reason"), at.Length == 0 ? path : path.Child(at), value,
-                    Message(rule, variables, text, limit)));
+                    Message(rule, variables, text, ref left)));
             }
         }
         catch (CelException e)
@@ -143,7 +144,7 @@ internal sealed class CustomRules
             errors.Add(FieldError.Invalid(path, schema.Type,
                 cost > left ? $"validation failed due to running out of cost budget, {NoFurther}"
                 : cost > limit ? $"'{e.Message}': {NoFurther} due to call cost exceeds limit for rule: {named}"
-                : e.Message.StartsWith("found no matching overload", StringComparison.Ordinal)
+                : e.IsTypeMismatch
                     ? $"'{e.Message}': call arguments did not match a supported operator, function or macro signature for rule: {named}"
                 : $"{e.Message} evaluating rule: {named}"));
         }
@@ -151,11 +152,12 @@ internal sealed class CustomRules
         left = cost > limit ? -1 : left - cost;
     }
 
-    private static string Message(Rule rule, Dictionary<string, Func<object?>> variables, string text, long left)
+    private static string Message(Rule rule, Dictionary<string, Func<object?>> variables, string text, ref long left)
     {
+        Budget budget = new(Math.Min(left, CelProgram.CallCostMax));
         try
         {
-            if (rule.Message?.Run(variables, left, out _) is string { Length: > 0 } made)
+            if (MessageExpression.TextOf(rule.Message?.Run(variables, budget)) is { } made)
             {
                 return made;
             }
@@ -163,6 +165,10 @@ internal sealed class CustomRules
         catch (CelException)
         {
             // If messageExpression fails, fall back to the static message.
+        }
+        finally
+        {
+            left -= budget.Cost;
         }
 
         return rule.Json.Text("message") is { Length: > 0 } message ? message : "failed rule: " + text;
@@ -177,5 +183,13 @@ internal sealed class CustomRules
         _ => value is JsonValue ? FieldError.Invalid(path, value, fault) : FieldError.InvalidWithoutValue(path, fault),
     };
 
-    private sealed record Rule(JsonObject Json, CelProgram Program, CelProgram? Message, bool IsTransition);
+    private sealed record Rule(JsonObject Json, CelProgram Program, CelProgram? Message, bool IsTransition)
+    {
+        public static Rule Compile(JsonObject json, CelEnvironment environment)
+        {
+            CelProgram program = environment.CompileStored(json.Text("rule"));
+            CelProgram? message = json.Text("messageExpression") is { Length: > 0 } text ? environment.CompileStored(text) : null;
+            return new Rule(json, program, message, program.Uses("oldSelf"));
+        }
+    }
 }

@@ -1,71 +1,131 @@
-using System.Globalization;
+using Kapell.Cel.Costs;
 using Kapell.Cel.Values;
 
 namespace Kapell.Cel.Functions;
 
-/// <summary>
-/// The functions of lists: Kubernetes' own, cel-go's lists and sets extensions, and those of its math extension that take lists.
-/// </summary>
+/// <summary>The functions of lists: Kubernetes' own, and cel-go's lists and sets extensions.</summary>
 internal static class Collections
 {
-    private const int RangeMax = 1_000_000;
+    public static IEnumerable<Overload> Overloads() =>
+    [
+        .. Operators.OrderedTypes.SelectMany(static type => Ordered(type)),
+        new(".sum(list(int)) int", a => Sum(a.List(0), 0L, a.Budget), ListCosts.Traverse),
+        new(".sum(list(uint)) uint", a => Sum(a.List(0), 0UL, a.Budget), ListCosts.Traverse),
+        new(".sum(list(double)) double", a => Sum(a.List(0), 0.0, a.Budget), ListCosts.Traverse),
+        new(".sum(list(duration)) duration", a => Sum(a.List(0), TimeSpan.Zero, a.Budget), ListCosts.Traverse),
+        new(".indexOf(list(T), T) int", a => IndexOf(a.List(0), a[1], a.Budget), ListCosts.Traverse),
+        new(".lastIndexOf(list(T), T) int", a => (long)Array.FindLastIndex([.. a.List(0)], i => CelValues.Same(i, a[1], a.Budget)),
+            ListCosts.Traverse),
+        new("sets.contains(list(T), list(T)) bool", a => Contains(a, 0, 1), ListCosts.Pairs(1)),
+        new("sets.equivalent(list(T), list(T)) bool", a => Contains(a, 0, 1) && Contains(a, 1, 0), ListCosts.Pairs(2)),
+        new("sets.intersects(list(T), list(T)) bool", a => a.List(0).Any(i => IndexOf(a.List(1), i, a.Budget) >= 0), ListCosts.Pairs(1)),
+        new("lists.range(int) list(int)", Range, ListCosts.Range),
+        new(".reverse(list(T)) list(T)", a => a.List(0).Reverse().ToArray(), ListCosts.Reverse),
+        new(".distinct(list(T)) list(T)", Distinct, ListCosts.SelfCompare(ofText: false)),
+        new(".slice(list(T), int, int) list(T)", a => Slice(a.List(0), a.Int(1), a.Int(2)), ListCosts.Slice),
+        new(".flatten(list(list(T))) list(T)", a => Flatten(a.List(0), 1, a.Budget), ListCosts.Flatten),
+        new(".flatten(list(dyn), int) list(dyn)", a => Flatten(a.List(0), a.Int(1), a.Budget), ListCosts.Flatten),
+    ];
 
-    public static object? Global(string name, object?[] a) => (name, a) switch
+    /// <summary>Returns the overloads for lists of a type with an ordering.</summary>
+    public static Overload[] Ordered(string type, bool isStoredOnly = false)
     {
-        ("sets.contains", [IReadOnlyList<object?> x, IReadOnlyList<object?> y]) => Contains(x, y),
-        ("sets.equivalent", [IReadOnlyList<object?> x, IReadOnlyList<object?> y]) => Contains(x, y) && Contains(y, x),
-        ("sets.intersects", [IReadOnlyList<object?> x, IReadOnlyList<object?> y]) => x.Any(i => y.Any(j => CelValues.Same(i, j))),
-        ("math.greatest", [IReadOnlyList<object?> x]) => Extreme(x, 1),
-        ("math.least", [IReadOnlyList<object?> x]) => Extreme(x, -1),
-        ("math.greatest", { Length: > 0 }) => Extreme(a, 1),
-        ("math.least", { Length: > 0 }) => Extreme(a, -1),
-        ("math.abs", [long x]) => x == long.MinValue ? throw new CelException("integer overflow") : Math.Abs(x),
-        ("math.abs", [double x]) => Math.Abs(x),
-        ("math.ceil", [double x]) => Math.Ceiling(x),
-        ("math.floor", [double x]) => Math.Floor(x),
-        ("math.round", [double x]) => Math.Round(x, MidpointRounding.AwayFromZero),
-        ("lists.range", [long n and >= 0 and <= RangeMax]) => Enumerable.Range(0, (int)n).Select(i => (object?)(long)i).ToArray(),
-        _ => null,
-    };
+        CallCost sorting = ListCosts.SelfCompare(ofText: type is "string" or "bytes");
+        Overload Row(string signature, Func<Arguments, object?> run, CallCost cost) =>
+            new(signature, run, cost) { IsStoredOnly = isStoredOnly };
+        return
+        [
+            Row($".isSorted(list({type})) bool", a => !a.List(0).Zip(a.List(0).Skip(1), Order).Contains(1), ListCosts.Traverse),
+            Row($".min(list({type})) {type}", a => Extreme(a.List(0), "min"), ListCosts.Traverse),
+            Row($".max(list({type})) {type}", a => Extreme(a.List(0), "max"), ListCosts.Traverse),
+            Row($".sort(list({type})) list({type})", a => Sort(a.List(0), a.List(0)), sorting),
+            Row($".@sortByAssociatedKeys(list(T), list({type})) list(T)", a => Sort(a.List(0), a.List(1)), sorting),
+        ];
+    }
 
-    public static object? Member(string name, IReadOnlyList<object?> list, object?[] a) => (name, a) switch
+    public static long IndexOf(IReadOnlyList<object?> list, object? item, Budget budget)
     {
-        ("isSorted", []) => list.Zip(list.Skip(1)).All(p => Order(p.First, p.Second) <= 0),
-        ("sum", []) => list.Count == 0 ? 0L : list.Skip(1).Aggregate(list[0], (sum, i) => Operators.Apply("_+_", sum, i)),
-        ("min", []) => list.Count == 0 ? throw new CelException("min called on empty list") : Extreme(list, -1),
-        ("max", []) => list.Count == 0 ? throw new CelException("max called on empty list") : Extreme(list, 1),
-        ("indexOf", [var x]) => (long)Array.FindIndex([.. list], i => CelValues.Same(i, x)),
-        ("lastIndexOf", [var x]) => (long)Array.FindLastIndex([.. list], i => CelValues.Same(i, x)),
-        ("join", []) => Join(list, ""),
-        ("join", [string by]) => Join(list, by),
-        ("reverse", []) => list.Reverse().ToArray(),
-        ("distinct", []) => Distinct(list),
-        ("flatten", []) => list.SelectMany(i => i as IReadOnlyList<object?> ?? [i]).ToArray(),
-        ("sort", []) => list.Order(Comparer<object?>.Create(Order)).ToArray(),
-        ("slice", [long from, long to]) => from >= 0 && from <= to && to <= list.Count
-            ? list.Skip((int)from).Take((int)(to - from)).ToArray()
-            : throw new CelException(
-                string.Create(CultureInfo.InvariantCulture, $"cannot slice({from}, {to}), list is length {list.Count}")),
-        _ => null,
-    };
+        budget.Work(Budget.PerItem);
+        for (int i = 0; i < list.Count; i++)
+        {
+            if (CelValues.Same(list[i], item, budget))
+            {
+                return i;
+            }
+        }
 
-    private static bool Contains(IReadOnlyList<object?> all, IReadOnlyList<object?> some) =>
-        some.All(i => all.Any(j => CelValues.Same(i, j)));
+        return -1;
+    }
 
-    private static int Order(object? a, object? b) => CelValues.Compare(a, b) ?? throw CelException.NoOverload("_<_", a, b);
+    public static object? Sum(IEnumerable<object?> items, object? start, Budget budget) => items.Aggregate(start, (sum, item) =>
+    {
+        object?[] terms = [sum, item];
+        Overload add = Array.Find(Library.Find("_+_", isMember: false, 2), o => o.Accepts(terms))
+            ?? throw CelException.NoOverload("_+_", terms);
+        return add.Run(new Arguments(terms, budget));
+    });
 
-    private static object Extreme(IReadOnlyList<object?> list, int sign) =>
-        list.Aggregate((best, i) => Order(i, best) * sign > 0 ? i : best) ?? Library.Null;
+    public static object? Extreme(IReadOnlyList<object?> list, string function)
+    {
+        if (list.Count == 0)
+        {
+            throw new CelException($"{function} called on empty list");
+        }
 
-    private static string Join(IReadOnlyList<object?> list, string by) =>
-        string.Join(by, list.Select(i => i as string ?? throw CelException.NoOverload("join", list)));
+        return list.Aggregate((best, item) => Order(item, best) == (function == "max" ? 1 : -1) ? item : best);
+    }
 
-    private static object?[] Distinct(IReadOnlyList<object?> list)
+    // Kubernetes passes over two items of different types, as long as each type has an ordering.
+    private static int? Order(object? a, object? b) => CelValues.Compare(a, b)
+        ?? (CelValues.Compare(a, a) is null || CelValues.Compare(b, b) is null ? throw CelException.NoOverload("_<_", a, b) : null);
+
+    private static bool Contains(Arguments a, int all, int some) => a.List(some).All(item => IndexOf(a.List(all), item, a.Budget) >= 0);
+
+    private static object?[] Range(Arguments a)
+    {
+        long count = Math.Clamp(a.Int(0), 0, int.MaxValue);
+        a.Budget.Work(4 * Budget.PerItem * count);
+        return [.. Enumerable.Range(0, (int)count).Select(static i => (long)i)];
+    }
+
+    private static object?[] Slice(IReadOnlyList<object?> list, long from, long to)
+    {
+        if (from < 0 || from > to || to > list.Count)
+        {
+            throw new CelException($"cannot slice({from}, {to}), list is length {list.Count}");
+        }
+
+        return [.. Enumerable.Range((int)from, (int)(to - from)).Select(i => list[i])];
+    }
+
+    private static object?[] Sort(IReadOnlyList<object?> list, IReadOnlyList<object?> keys)
+    {
+        if (keys.DistinctBy(CelTypes.KindOf).Count() > 1)
+        {
+            throw new CelException("list elements must have the same type");
+        }
+
+        Comparer<object?> order = Comparer<object?>.Create(static (a, b) => a is double x ? x.CompareTo(b) : CelValues.Compare(a, b) ?? 0);
+        return [.. list.Zip(keys).OrderBy(static pair => pair.Second, order).Select(static pair => pair.First)];
+    }
+
+    private static object?[] Flatten(IReadOnlyList<object?> list, long depth, Budget budget)
+    {
+        if (depth < 0)
+        {
+            throw new CelException("level must be non-negative");
+        }
+
+        budget.Work(4L * Budget.PerItem * list.Count);
+        return [.. list.SelectMany(item => depth > 0 && item is IReadOnlyList<object?> inner ? Flatten(inner, depth - 1, budget) : [item])];
+    }
+
+    private static object?[] Distinct(Arguments a)
     {
         List<object?> seen = [];
-        foreach (object? item in list)
+        foreach (object? item in a.List(0))
         {
-            if (!seen.Any(s => CelValues.Same(s, item)))
+            if (IndexOf(seen, item, a.Budget) < 0)
             {
                 seen.Add(item);
             }

@@ -1,22 +1,40 @@
-using System.Globalization;
 using System.Text;
-using System.Text.RegularExpressions;
+using Kapell.Cel.Costs;
 using Kapell.Cel.Values;
-using Kapell.Machinery;
 
 namespace Kapell.Cel.Functions;
 
-/// <summary>The string functions: CEL's standard ones, cel-go's strings extension, and Kubernetes' find and findAll.</summary>
+/// <summary>CEL's standard string functions, and version 2 of cel-go's strings extension. Indexes count code points.</summary>
 internal static class Texts
 {
-    public static object? Global(string name, object?[] a) => (name, a) switch
-    {
-        ("strings.quote", [string s]) => $"\"{string.Concat(s.Select(Quoted))}\"",
-        ("base64.encode", [byte[] b]) => Convert.ToBase64String(b),
-        ("base64.decode", [string s]) => Convert.TryFromBase64String(s, new byte[s.Length], out _) ? Convert.FromBase64String(s)
-            : throw new CelException("illegal base64 data"),
-        _ => null,
-    };
+    private const StringComparison Ordinal = StringComparison.Ordinal;
+
+    public static IEnumerable<Overload> Overloads() =>
+    [
+        new(".contains(string, string) bool", a => a.Text(0).Contains(a.Text(1), Ordinal), TextCosts.Contains),
+        new(".startsWith(string, string) bool", a => a.Text(0).StartsWith(a.Text(1), Ordinal), TextCosts.Affix),
+        new(".endsWith(string, string) bool", a => a.Text(0).EndsWith(a.Text(1), Ordinal), TextCosts.Affix),
+        new(".charAt(string, int) string", CharAt),
+        new(".indexOf(string, string) int", a => IndexOf(a, 0, isLast: false), ListCosts.Traverse),
+        new(".indexOf(string, string, int) int", a => IndexOf(a, a.Int(2), isLast: false), ListCosts.Traverse),
+        new(".lastIndexOf(string, string) int", a => CodePoints(a.Text(0), a.Text(0).LastIndexOf(a.Text(1), Ordinal)), ListCosts.Traverse),
+        new(".lastIndexOf(string, string, int) int", a => IndexOf(a, a.Int(2), isLast: true), ListCosts.Traverse),
+        new(".lowerAscii(string) string", a => MapAscii(a.Text(0), char.ToLowerInvariant), TextCosts.Copy),
+        new(".upperAscii(string) string", a => MapAscii(a.Text(0), char.ToUpperInvariant), TextCosts.Copy),
+        new(".replace(string, string, string) string", a => Replace(a, -1), TextCosts.Replace),
+        new(".replace(string, string, string, int) string", a => Replace(a, a.Int(3)), TextCosts.Replace),
+        new(".split(string, string) list(string)", a => Split(a, -1), TextCosts.Split),
+        new(".split(string, string, int) list(string)", a => Split(a, a.Int(2)), TextCosts.Split),
+        new(".substring(string, int) string", a => a.Text(0)[Offset(a, a.Int(1))..], TextCosts.Copy),
+        new(".substring(string, int, int) string", Substring, TextCosts.Copy),
+        new(".trim(string) string", a => a.Text(0).Trim(), TextCosts.Copy),
+        new(".join(list(string)) string", a => Join(a, ""), TextCosts.Join),
+        new(".join(list(string), string) string", a => Join(a, a.Text(1)), TextCosts.Join),
+        new(".format(string, list(dyn)) string", a => new StringFormat(a.Budget, isLenient: false).Run(a.Text(0), a.List(1)),
+            TextCosts.Parse),
+        new("strings.quote(string) string", a => $"\"{string.Concat(a.Text(0).Select(Quoted))}\"", TextCosts.Quote),
+        new("jsonpatch.escapeKey(string) string", a => a.Text(0).Replace("~", "~0", Ordinal).Replace("/", "~1", Ordinal), TextCosts.Copy),
+    ];
 
     private static string Quoted(char c) => c switch
     {
@@ -24,156 +42,96 @@ internal static class Texts
         '\v' => "\\v", _ => c.ToString(),
     };
 
-    public static object? Member(string name, string s, object?[] a) => (name, a) switch
-    {
-        ("contains", [string x]) => s.Contains(x, StringComparison.Ordinal),
-        ("startsWith", [string x]) => s.StartsWith(x, StringComparison.Ordinal),
-        ("endsWith", [string x]) => s.EndsWith(x, StringComparison.Ordinal),
-        ("matches", [string x]) => Expression(x).IsMatch(s),
-        ("find", [string x]) => Expression(x).Match(s).Value,
-        ("findAll", [string x]) => Found(s, x, int.MaxValue),
-        ("findAll", [string x, long n]) => Found(s, x, n < 0 ? int.MaxValue : (int)Math.Min(n, int.MaxValue)),
-        ("charAt", [long i]) => i == s.Length ? "" : i >= 0 && i < s.Length ? s[(int)i].ToString()
-            : throw new CelException($"index out of range: {i}"),
-        ("indexOf", [string x]) => (long)s.IndexOf(x, StringComparison.Ordinal),
-        ("indexOf", [string x, long from]) => (long)s.IndexOf(x, At(s, from), StringComparison.Ordinal),
-        ("lastIndexOf", [string x]) => (long)s.LastIndexOf(x, StringComparison.Ordinal),
-        ("lastIndexOf", [string x, long to]) => s.AsSpan(0, Math.Min(s.Length, At(s, to) + x.Length)).LastIndexOf(x) is int at ? (long)at
-            : 0L,
-        ("lowerAscii", []) => string.Create(s.Length, s, static (to, from) => Encode(from, to, char.IsAsciiLetterUpper, 32)),
-        ("upperAscii", []) => string.Create(s.Length, s, static (to, from) => Encode(from, to, char.IsAsciiLetterLower, -32)),
-        ("replace", [string x, string y]) => Replace(s, x, y, -1),
-        ("replace", [string x, string y, long n]) => Replace(s, x, y, n),
-        ("split", [string x]) => Split(s, x, -1),
-        ("split", [string x, long n]) => Split(s, x, n),
-        ("substring", [long from]) => s[At(s, from)..],
-        ("substring", [long from, long to]) => from <= to ? s[At(s, from)..At(s, to)]
-            : throw new CelException($"invalid substring range. start: {from}, end: {to}"),
-        ("trim", []) => s.Trim(),
-        ("reverse", []) => string.Concat(s.EnumerateRunes().Reverse()),
-        ("format", [IReadOnlyList<object?> items]) => Format(s, items),
-        _ => null,
-    };
+    private static string MapAscii(string text, Func<char, char> map) => string.Concat(text.Select(c => char.IsAscii(c) ? map(c) : c));
 
-    private static void Encode(string from, Span<char> to, Func<char, bool> changes, int by)
+    /// <summary>Converts an index of a code point in the first argument to one of a UTF-16 unit.</summary>
+    private static int Offset(Arguments a, long index)
     {
-        for (int i = 0; i < from.Length; i++)
+        (string text, long size) = (a.Text(0), (long)a.SizeOf(0));
+        if (index < 0 || index > size)
         {
-            to[i] = changes(from[i]) ? (char)(from[i] + by) : from[i];
+            throw new CelException($"index out of range: {index}");
         }
+
+        return size == text.Length ? (int)index : text.EnumerateRunes().Take((int)index).Sum(static rune => rune.Utf16SequenceLength);
     }
 
-    private static int At(string s, long index) =>
-        index >= 0 && index <= s.Length ? (int)index : throw new CelException($"index out of range: {index}");
+    private static long CodePoints(string text, int offset) => offset < 0 ? -1 : CelValues.SizeOf(text[..offset]);
 
-    private static Regex Expression(string pattern)
+    private static string CharAt(Arguments a)
     {
-        try
-        {
-            return GoRegex.Compile(pattern);
-        }
-        catch (ArgumentException e)
-        {
-            throw new CelException($"error parsing regexp: {e.Message}");
-        }
+        (string text, int at) = (a.Text(0), Offset(a, a.Int(1)));
+        return at == text.Length ? "" : text.Substring(at, char.IsSurrogatePair(text, at) ? 2 : 1);
     }
 
-    private static object?[] Found(string s, string pattern, int most) =>
-        [.. Expression(pattern).Matches(s).Take(most).Select(m => (object?)m.Value)];
-
-    private static string Replace(string s, string old, string with, long times)
+    private static long IndexOf(Arguments a, long from, bool isLast)
     {
-        StringBuilder text = new();
-        int at = 0;
-        while (times != 0 && old.Length > 0 && s.IndexOf(old, at, StringComparison.Ordinal) is int next and >= 0)
+        (string text, string part) = (a.Text(0), a.Text(1));
+        if (part.Length == 0 || from >= (long)a.SizeOf(0))
         {
-            text.Append(s, at, next - at).Append(with);
-            at = next + old.Length;
-            times--;
+            return part.Length == 0 ? from : -1;
         }
 
-        return text.Append(s, at, s.Length - at).ToString();
+        int at = Offset(a, from), end = Math.Min(text.Length, at + part.Length);
+        return CodePoints(text, isLast ? text.AsSpan(0, end).LastIndexOf(part) : text.IndexOf(part, at, Ordinal));
     }
 
-    private static object?[] Split(string s, string by, long most)
+    private static string Substring(Arguments a)
     {
-        if (most == 0)
+        if (a.Int(1) > a.Int(2))
         {
-            return [];
+            throw new CelException($"invalid substring range. start: {a.Int(1)}, end: {a.Int(2)}");
         }
 
-        string[] parts = by.Length == 0 ? [.. s.EnumerateRunes().Select(r => r.ToString())]
-            : s.Split(by, most < 0 ? int.MaxValue : (int)Math.Min(most, int.MaxValue));
-        return [.. parts];
+        return a.Text(0)[Offset(a, a.Int(1))..Offset(a, a.Int(2))];
     }
 
-    private static string Format(string form, IReadOnlyList<object?> items)
+    /// <summary>Finds the occurrences that do not overlap. The empty string occurs before each code point, and at the end.</summary>
+    private static IEnumerable<int> Occurrences(string text, string part)
     {
-        StringBuilder text = new();
-        int next = 0;
-        for (int i = 0; i < form.Length; i++)
+        for (int at = 0; at <= text.Length && (at = text.IndexOf(part, at, Ordinal)) >= 0; at += Math.Max(1, part.Length))
         {
-            if (form[i] != '%')
+            if (at == text.Length || !char.IsLowSurrogate(text[at]))
             {
-                text.Append(form[i]);
-                continue;
+                yield return at;
             }
-
-            int start = ++i;
-            while (i < form.Length && (char.IsAsciiDigit(form[i]) || form[i] == '.'))
-            {
-                i++;
-            }
-
-            if (i >= form.Length)
-            {
-                throw new CelException("unexpected end of string");
-            }
-
-            if (form[i] == '%')
-            {
-                text.Append('%');
-                continue;
-            }
-
-            object? item = next < items.Count ? items[next++] : throw new CelException($"index {next} out of range");
-            int digits = form[start..i].Split('.') is [_, { Length: > 0 } d] ? int.Parse(d, CultureInfo.InvariantCulture) : 6;
-            text.Append((form[i], item) switch
-            {
-                ('s', _) => Show(item),
-                ('d', long or ulong) => Conversions.Text(item),
-                ('f', double or long or ulong) => Convert.ToDouble(item, CultureInfo.InvariantCulture).ToString("F" + digits,
-                    CultureInfo.InvariantCulture),
-                ('e', double or long or ulong) => Convert.ToDouble(item, CultureInfo.InvariantCulture)
-                    .ToString("0." + new string('0', digits) + "e+00", CultureInfo.InvariantCulture),
-                ('x', long l) => l.ToString("x", CultureInfo.InvariantCulture),
-                ('X', long l) => l.ToString("X", CultureInfo.InvariantCulture),
-                ('x', string s) => Convert.ToHexStringLower(Encoding.UTF8.GetBytes(s)),
-                ('X', string s) => Convert.ToHexString(Encoding.UTF8.GetBytes(s)),
-                ('x', ulong u) => u.ToString("x", CultureInfo.InvariantCulture),
-                ('X', ulong u) => u.ToString("X", CultureInfo.InvariantCulture),
-                ('x', byte[] b) => Convert.ToHexStringLower(b),
-                ('X', byte[] b) => Convert.ToHexString(b),
-                ('o', long l) => Convert.ToString(l, 8),
-                ('o', ulong u) => Convert.ToString(unchecked((long)u), 8),
-                ('b', long l) => Convert.ToString(l, 2),
-                ('b', ulong u) => u.ToString("b", CultureInfo.InvariantCulture),
-                ('b', bool b) => b ? "1" : "0",
-                _ => throw new CelException($"error during formatting: unrecognized formatting clause \"{form[i]}\""),
-            });
         }
-
-        return text.ToString();
     }
 
-    private static string Show(object? item) => item switch
+    /// <summary>Converts the limit of replace, split or findAll, where a negative number means all.</summary>
+    public static int Limit(long count) => count < 0 ? int.MaxValue : int.CreateSaturating(count);
+
+    private static string Replace(Arguments a, long times)
     {
-        null => "null",
-        IReadOnlyList<object?> list => "[" + string.Join(", ", list.Select(Show)) + "]",
-        CelMap map => "{" + string.Join(", ",
-            map.Keys.Select(k => (Show(k), map.TryGet(k, out object? v) ? Show(v) : "")).OrderBy(p => p.Item1, StringComparer.Ordinal)
-            .Select(p => $"{p.Item1}: {p.Item2}")) + "}",
-        CelType type => type.Name,
-        _ => Conversions.Text(item),
-    };
+        (string text, string old, string with) = (a.Text(0), a.Text(1), a.Text(2));
+        StringBuilder made = new();
+        int done = 0;
+        foreach (int at in Occurrences(text, old).Take(Limit(times)))
+        {
+            a.Budget.Work(4L * with.Length);
+            made.Append(text, done, at - done).Append(with);
+            done = at + old.Length;
+        }
+
+        return made.Append(text, done, text.Length - done).ToString();
+    }
+
+    private static object?[] Split(Arguments a, long most)
+    {
+        (string text, string by) = (a.Text(0), a.Text(1));
+        if (by.Length > 0)
+        {
+            return [.. text.Split(by, Limit(most))];
+        }
+
+        int[] starts = [.. Occurrences(text, "").SkipLast(1).Take(Limit(most)), text.Length];
+        a.Budget.Work(4L * Budget.PerItem * starts.Length);
+        return [.. starts.Zip(starts.Skip(1), (start, end) => text[start..end])];
+    }
+
+    private static string Join(Arguments a, string by)
+    {
+        a.Budget.Work((long)Budget.PerItem * a.List(0).Count);
+        return string.Join(by, a.List(0).Select(static item => item as string ?? throw CelException.NoOverload("join", item)));
+    }
 }

@@ -4,9 +4,9 @@ using System.Text;
 namespace Kapell.Cel.Syntax;
 
 /// <summary>Splits an expression into tokens, following the syntax in cel-spec.</summary>
-internal sealed class Lexer(string text)
+internal sealed class Lexer(string text, Diagnostics diagnostics)
 {
-    private static readonly string[] Symbols = ["&&", "||", "==", "!=", "<=", ">=", ".?", "[?", "{", "}", "[", "]", "(", ")", ".", ",", "?",
+    private static readonly string[] Symbols = ["&&", "||", "==", "!=", "<=", ">=", "{", "}", "[", "]", "(", ")", ".", ",", "?",
         ":", "+", "-", "*", "/", "%", "!", "<", ">"];
     private int _at;
 
@@ -26,14 +26,14 @@ internal sealed class Lexer(string text)
         }
     }
 
-    public CelException Fault(int at, string why)
+    private CelException Fault(int at, string why) => diagnostics.Fault(at, why);
+
+    private void NonstandardIf(bool condition, int at)
     {
-        int line = text.AsSpan(0, Math.Min(at, text.Length)).Count('\n') + 1;
-        int column = at - text.LastIndexOf('\n', Math.Max(0, Math.Min(at, text.Length) - 1));
-        return new CelException($"ERROR: <input>:{line}:{column}: {why}")
+        if (condition)
         {
-            Excerpt = $"\n | {text.Split('\n')[line - 1]}\n | {new string('.', Math.Max(0, column - 1))}^",
-        };
+            diagnostics.Nonstandard(at, $"Syntax error: token recognition error at: '{text[at]}'");
+        }
     }
 
     private void SkipBlank()
@@ -42,6 +42,7 @@ internal sealed class Lexer(string text)
         {
             if (char.IsWhiteSpace(text[_at]))
             {
+                NonstandardIf(text[_at] is not (' ' or '\t' or '\n' or '\f' or '\r'), _at);
                 _at++;
             }
             else if (text[_at] == '/' && _at + 1 < text.Length && text[_at + 1] == '/')
@@ -62,6 +63,7 @@ internal sealed class Lexer(string text)
         char c = text[_at];
         if (StringStart() is var (raw, bytes, quoteAt))
         {
+            NonstandardIf(bytes && c is 'r' or 'R', start);
             _at = quoteAt;
             string value = Quoted(start, raw, bytes);
             return new Token(TokenKind.Value, start, text[start.._at], bytes ? Encoding.Latin1.GetBytes(value) : value);
@@ -86,6 +88,7 @@ internal sealed class Lexer(string text)
 
         if (c == '`')
         {
+            NonstandardIf(true, start);
             int end = text.IndexOf('`', _at + 1);
             _at = end < 0 ? throw Fault(start, "Syntax error: unterminated quoted name") : end + 1;
             return new Token(TokenKind.Name, start, text[(start + 1)..end]);
@@ -112,6 +115,7 @@ internal sealed class Lexer(string text)
     {
         if (text[_at] == '0' && _at + 1 < text.Length && text[_at + 1] is 'x' or 'X')
         {
+            NonstandardIf(text[_at + 1] == 'X', _at + 1);
             _at += 2;
             while (_at < text.Length && char.IsAsciiHexDigit(text[_at]))
             {
@@ -207,6 +211,11 @@ internal sealed class Lexer(string text)
                 _at++;
                 Escape(value, bytes);
             }
+            else if (text[_at] == '\r')
+            {
+                value.Append('\n');
+                _at += text.AsSpan(_at).StartsWith("\r\n") ? 2 : 1;
+            }
             else if (bytes)
             {
                 int count = char.IsSurrogatePair(text, _at) ? 2 : 1;
@@ -226,6 +235,7 @@ internal sealed class Lexer(string text)
         char c = _at < text.Length ? text[_at++] : throw Fault(start, "Syntax error: unterminated string");
         (int digits, int numberBase) = c switch { 'x' or 'X' => (2, 16), 'u' => (4, 16), 'U' => (8, 16), >= '0' and <= '3' => (2, 8),
             _ => (0, 0) };
+        NonstandardIf(bytes && digits > 2, start);
         if (digits == 0)
         {
             value.Append(c switch

@@ -1,3 +1,5 @@
+using Kapell.Cel.Values;
+
 namespace Kapell.Cel.Syntax;
 
 /// <summary>Parses an expression into a syntax tree. Length and depth are limited, so that no input can overflow the stack.</summary>
@@ -5,36 +7,62 @@ internal sealed class Parser
 {
     private const int TextMax = 100_000;
     private const int DepthMax = 250;
-    private static readonly string[] Relations = ["==", "!=", "<", "<=", ">", ">="];
+    private const int StoredChainMax = 1000;
+    private const string TooDeep = "expression recursion limit exceeded: 250";
 
-    private readonly Lexer _lexer;
+    private readonly Diagnostics _diagnostics;
+    private readonly Macros _macros;
     private readonly List<Token> _tokens;
     private int _at;
     private int _depth;
 
-    private Parser(string text)
+    private Parser(string text, Diagnostics diagnostics, Dialect dialect)
     {
-        _lexer = new Lexer(text);
-        _tokens = _lexer.All();
+        _diagnostics = diagnostics;
+        _macros = new Macros(diagnostics, dialect);
+        _tokens = new Lexer(text, diagnostics).All();
     }
 
     /// <exception cref="CelException">The text has a syntax error; the message gives its position.</exception>
-    public static Expression Parse(string text)
+    public static Expression Parse(string text, Diagnostics diagnostics, Dialect dialect)
     {
-        if (text.Length > TextMax)
+        if (CelValues.SizeOf(text) > TextMax)
         {
             throw new CelException($"the expression has {text.Length} characters; the limit is {TextMax}");
         }
 
-        Parser parser = new(text);
+        Parser parser = new(text, diagnostics, dialect);
         Expression all = parser.Ternary();
-        return parser.Now.Kind == TokenKind.End ? all : throw parser.Unexpected();
+        if (parser.Now.Kind != TokenKind.End)
+        {
+            throw parser.Unexpected();
+        }
+
+        // Chains such as a + b + c are parsed in a loop, but the later passes recurse into them.
+        if (all.Depth > StoredChainMax)
+        {
+            throw diagnostics.Fault(0, TooDeep);
+        }
+
+        parser.NonstandardIf(all.Depth > DepthMax, 0, TooDeep);
+        return all;
     }
+
+    /// <summary>Returns <c>a.b.c</c> for a name with plain selections; null for any other expression.</summary>
+    public static string? QualifiedName(Expression node) => node switch
+    {
+        Name name => name.Text,
+        Select { Optional: false, Test: false, Depth: < DepthMax } select when QualifiedName(select.Operand) is { } outer =>
+            $"{outer}.{select.Field}",
+        _ => null,
+    };
 
     private Token Now => _tokens[_at];
 
+    private bool IsNegativeNumber => Now is { Kind: TokenKind.Symbol, Text: "-" } && _tokens[_at + 1].Value is long or double;
+
     private CelException Unexpected() =>
-        _lexer.Fault(Now.At, Now.Kind == TokenKind.End ? "Syntax error: mismatched input '<EOF>'"
+        _diagnostics.Fault(Now.At, Now.Kind == TokenKind.End ? "Syntax error: mismatched input '<EOF>'"
             : $"Syntax error: extraneous input '{Now.Text}'");
 
     private bool Take(string symbol)
@@ -52,7 +80,7 @@ internal sealed class Parser
     {
         if (!Take(symbol))
         {
-            throw _lexer.Fault(Now.At, $"Syntax error: mismatched input '{Now.Text}' expecting '{symbol}'");
+            throw _diagnostics.Fault(Now.At, $"Syntax error: mismatched input '{Now.Text}' expecting '{symbol}'");
         }
     }
 
@@ -60,7 +88,7 @@ internal sealed class Parser
     {
         if (++_depth > DepthMax)
         {
-            throw _lexer.Fault(Now.At, "expression recursion limit exceeded: 250");
+            throw _diagnostics.Fault(Now.At, TooDeep);
         }
 
         Expression condition = Or();
@@ -77,50 +105,23 @@ internal sealed class Parser
         return condition;
     }
 
-    private Expression Or()
+    private Expression Or() => Terms(And, "||");
+
+    private Expression And() => Terms(Relation, "&&");
+
+    private Expression Terms(Func<Expression> term, string symbol)
     {
-        Expression left = And();
-        while (Now.At is int at && Take("||"))
+        List<Expression> terms = [term()];
+        int at = Now.At;
+        while (Take(symbol))
         {
-            left = new Logic(at, And: false, left, And());
+            terms.Add(term());
         }
 
-        return left;
+        return terms.Count == 1 ? terms[0] : new Logic(at, symbol == "&&", [.. terms]);
     }
 
-    private Expression And()
-    {
-        Expression left = Relation();
-        while (Now.At is int at && Take("&&"))
-        {
-            left = new Logic(at, And: true, left, Relation());
-        }
-
-        return left;
-    }
-
-    private Expression Relation()
-    {
-        Expression left = Sum();
-        while (true)
-        {
-            int at = Now.At;
-            if (Now.Kind == TokenKind.Symbol && Relations.Contains(Now.Text))
-            {
-                string op = _tokens[_at++].Text;
-                left = new Call(at, $"_{op}_", null, [left, Sum()]);
-            }
-            else if (Now is { Kind: TokenKind.Name, Text: "in" })
-            {
-                _at++;
-                left = new Call(at, "@in", null, [left, Sum()]);
-            }
-            else
-            {
-                return left;
-            }
-        }
-    }
+    private Expression Relation() => Chain(Sum, "==", "!=", "<", "<=", ">", ">=", "in");
 
     private Expression Sum() => Chain(Product, "+", "-");
 
@@ -129,11 +130,10 @@ internal sealed class Parser
     private Expression Chain(Func<Expression> part, params ReadOnlySpan<string> operators)
     {
         Expression left = part();
-        while (Now.Kind == TokenKind.Symbol && operators.Contains(Now.Text))
+        while (operators.Contains(Now.Text))
         {
-            int at = Now.At;
-            string op = _tokens[_at++].Text;
-            left = new Call(at, $"_{op}_", null, [left, part()]);
+            Token op = _tokens[_at++];
+            left = new Call(op.At, op.Text == "in" ? "@in" : $"_{op.Text}_", IsMember: false, left, part());
         }
 
         return left;
@@ -141,34 +141,20 @@ internal sealed class Parser
 
     private Expression Unary()
     {
-        int at = Now.At;
-        if (Now is { Kind: TokenKind.Symbol, Text: "!" or "-" } && ++_depth > DepthMax)
+        Token op = Now;
+        if (op.Text is not ("!" or "-") || IsNegativeNumber)
         {
-            throw _lexer.Fault(at, "expression recursion limit exceeded: 250");
+            return Member();
         }
 
-        if (Take("!"))
+        // Repeated operators cancel each other out.
+        bool isOdd = false;
+        while (Take(op.Text))
         {
-            Expression operand = Unary();
-            _depth--;
-            return new Call(at, "!_", null, [operand]);
+            isOdd = !isOdd;
         }
 
-        if (Take("-"))
-        {
-            bool isDirect = Now.Kind != TokenKind.Symbol;
-            Expression operand = Unary();
-            _depth--;
-            return operand switch
-            {
-                Literal { Value: long and not long.MinValue } l => new Literal(at, -(long)l.Value),
-                Literal { Value: long.MinValue } when isDirect => operand with { At = at },
-                Literal { Value: double } d => new Literal(at, -(double)d.Value),
-                _ => new Call(at, "-_", null, [operand]),
-            };
-        }
-
-        return Member();
+        return isOdd ? new Call(op.At, op.Text + "_", IsMember: false, Member()) : Member();
     }
 
     private Expression Member()
@@ -177,25 +163,20 @@ internal sealed class Parser
         while (true)
         {
             int at = Now.At;
-            if (Take(".?"))
+            if (Take("."))
             {
-                operand = new Select(at, operand, Field(), Optional: true, Test: false);
-            }
-            else if (Take("."))
-            {
-                string name = Field();
-                operand = Take("(") ? Macros.Expand(new Call(at, name, operand, Arguments(")")), _lexer)
-                    : new Select(at, operand, name, Optional: false, Test: false);
-            }
-            else if (Take("[?"))
-            {
-                operand = new Index(at, operand, Ternary(), Optional: true);
-                Expect("]");
+                bool optional = Take("?");
+                string name = Identifier();
+                operand = !optional && Now.Text == "(" ? Invocation(name, operand) : new Select(at, operand, name, optional, Test: false);
             }
             else if (Take("["))
             {
-                operand = new Index(at, operand, Ternary(), Optional: false);
+                operand = new Call(at, Take("?") ? "_[?_]" : "_[_]", IsMember: false, operand, Ternary());
                 Expect("]");
+            }
+            else if (Now.Text == "{" && QualifiedName(operand) is { } type)
+            {
+                operand = Map(type);
             }
             else
             {
@@ -204,15 +185,18 @@ internal sealed class Parser
         }
     }
 
-    private string Field() => Now.Kind == TokenKind.Name ? _tokens[_at++].Text : throw Unexpected();
+    private string Identifier()
+    {
+        NonstandardIf(Now.Text == "in", Now.At, "Syntax error: extraneous input 'in'");
+        return Now.Kind == TokenKind.Name ? _tokens[_at++].Text : throw Unexpected();
+    }
 
     private Expression Primary()
     {
-        Token token = Now;
-        if (token.Kind == TokenKind.Value)
+        int at = Now.At;
+        if (Now.Kind == TokenKind.Value || IsNegativeNumber)
         {
-            _at++;
-            return new Literal(token.At, token.Value);
+            return new Literal(at, Value());
         }
 
         if (Take("("))
@@ -222,84 +206,86 @@ internal sealed class Parser
             return inner;
         }
 
-        if (Take("[") || Now is { Kind: TokenKind.Symbol, Text: "[?" })
+        if (Take("["))
         {
-            return List(token.At, firstOptional: Take("[?"));
+            return new ListOf(at, Elements("]", optional => (Ternary(), optional)));
         }
 
-        if (Take("{"))
+        if (Now.Text == "{")
         {
-            return Map(token.At);
+            return Map(null);
         }
 
-        // A leading dot only marks the name as global.
-        Take(".");
-        if (Now.Kind != TokenKind.Name)
-        {
-            throw Unexpected();
-        }
-
-        string name = _tokens[_at++].Text;
-        return Take("(") ? Macros.Expand(new Call(token.At, name, null, Arguments(")")), _lexer) : new Name(token.At, name);
+        bool hasLeadingDot = Take(".");
+        string name = Identifier();
+        NonstandardIf(JsonValues.IsReserved(name), at, $"reserved identifier: {name}");
+        return Now.Text == "(" ? Invocation(name, null) : new Name(at, name, hasLeadingDot);
     }
 
-    private List<Expression> Arguments(string end)
+    private object? Value()
     {
-        List<Expression> all = [];
-        while (!Take(end))
+        bool isNegative = Take("-");
+        Token token = _tokens[_at++];
+        NonstandardIf(token.Value is long.MinValue && !isNegative, token.At, "invalid int literal");
+        NonstandardIf(token.Value is double.PositiveInfinity, token.At, "invalid double literal");
+        return token.Value switch
         {
-            if (all.Count > 0)
-            {
-                Expect(",");
-            }
+            long whole when isNegative => unchecked(-whole),
+            double real when isNegative => -real,
+            var value => value,
+        };
+    }
 
-            all.Add(Ternary());
+    private Expression Invocation(string function, Expression? target)
+    {
+        int at = Now.At;
+        List<Expression> arguments = target is null ? [] : [target];
+        Expect("(");
+        if (!Take(")"))
+        {
+            do
+            {
+                arguments.Add(Ternary());
+            }
+            while (Take(","));
+            Expect(")");
         }
 
+        return _macros.Expand(new Call(at, function, target is not null, [.. arguments]));
+    }
+
+    private MapOf Map(string? type)
+    {
+        int at = Now.At;
+        Expect("{");
+        return new MapOf(at, type, Elements("}", optional =>
+        {
+            Expression key = type is null ? Ternary() : new Literal(Now.At, JsonValues.Unescape(Identifier()));
+            Expect(":");
+            return (key, Ternary(), optional);
+        }));
+    }
+
+    /// <param name="element">Parses an element, given whether a question mark precedes it.</param>
+    private List<T> Elements<T>(string end, Func<bool, T> element)
+    {
+        List<T> all = [];
+        bool more = !Take(",");
+        while (more && Now.Text != end)
+        {
+            all.Add(element(Take("?")));
+            more = Take(",");
+        }
+
+        Expect(end);
         return all;
     }
 
-    private ListOf List(int at, bool firstOptional)
+    private void NonstandardIf(bool condition, int at, string why)
     {
-        List<(Expression, bool)> items = [];
-        while (!Take("]"))
+        if (condition)
         {
-            if (items.Count > 0)
-            {
-                Expect(",");
-                if (Take("]"))
-                {
-                    break;
-                }
-            }
-
-            bool optional = (firstOptional && items.Count == 0) || Take("?");
-            items.Add((Ternary(), optional));
+            _diagnostics.Nonstandard(at, why);
         }
-
-        return new ListOf(at, items);
-    }
-
-    private MapOf Map(int at)
-    {
-        List<(Expression, Expression, bool)> entries = [];
-        while (!Take("}"))
-        {
-            if (entries.Count > 0)
-            {
-                Expect(",");
-                if (Take("}"))
-                {
-                    break;
-                }
-            }
-
-            bool optional = Take("?");
-            Expression key = Ternary();
-            Expect(":");
-            entries.Add((key, Ternary(), optional));
-        }
-
-        return new MapOf(at, entries);
     }
 }

@@ -6,6 +6,12 @@ public sealed class CelException(string message) : Exception(message)
     /// <summary>The source line of a compile error and a mark below it, each after a line break; empty for other errors.</summary>
     internal string Excerpt { get; init; } = "";
 
-    internal static CelException NoOverload(string function, params object?[] arguments) =>
-        new($"found no matching overload for '{function}' applied to '({string.Join(", ", arguments.Select(Values.CelTypes.NameOf))})'");
+    /// <summary>True if a function got values of types that it does not take.</summary>
+    internal bool IsTypeMismatch { get; private init; }
+
+    internal static CelException NoOverload(string function, params ReadOnlySpan<object?> arguments) =>
+        new($"no such overload: {function}({string.Join(", ", arguments.ToArray().Select(Values.CelTypes.NameOf))})")
+        {
+            IsTypeMismatch = true,
+        };
 }

@@ -16,6 +16,11 @@ public abstract class CelMap
 
     /// <summary>True for an object with declared fields, which expressions select by their escaped names; false for a map.</summary>
     public virtual bool IsObject => false;
+
+    /// <summary>False for JSON without a schema, which Kubernetes treats as a plain map.</summary>
+    internal virtual bool HasSchema => true;
+
+    internal object? At(object key) => TryGet(key, out object? value) ? value : null;
 }
 
 /// <summary>A map created by an expression.</summary>
@@ -29,14 +34,40 @@ internal sealed class MadeMap(IReadOnlyList<KeyValuePair<object, object?>> entri
 
     public override bool TryGet(object key, out object? value) => _byKey.TryGetValue(key, out value);
 
+    /// <summary>Sets an entry of a literal, or removes it if the value is absent.</summary>
+    public void Set(object? key, CelOptional value)
+    {
+        if (key is null or byte[] or IReadOnlyList<object?> or CelMap or CelOptional)
+        {
+            throw new CelException($"unsupported key type: {CelTypes.NameOf(key)}");
+        }
+
+        if (value.HasValue)
+        {
+            _byKey[key] = value.Value;
+        }
+        else
+        {
+            _byKey.Remove(key);
+        }
+    }
+
+    public void Insert(object key, object? value)
+    {
+        if (!_byKey.TryAdd(key, value))
+        {
+            throw new CelException($"insert failed: key {key} already exists");
+        }
+    }
+
     private sealed class KeyComparer : IEqualityComparer<object>
     {
         public static readonly KeyComparer Instance = new();
 
-        public new bool Equals(object? a, object? b) => CelValues.Same(a, b);
+        public new bool Equals(object? a, object? b) => CelValues.SameScalar(a, b);
 
         public int GetHashCode(object key) =>
             key is long or ulong or double ? Convert.ToDouble(key, System.Globalization.CultureInfo.InvariantCulture).GetHashCode()
-                : key.GetHashCode();
+                : key is CelOptional ? 0 : key.GetHashCode();
     }
 }

@@ -1,39 +1,50 @@
 using System.Net;
+using Kapell.Base;
 using Kapell.Cel.Functions;
 using Kapell.Machinery;
 
 namespace Kapell.Cel.Values;
 
-/// <summary>The CEL type names of values, for error messages and <c>type(x)</c>.</summary>
+/// <summary>The run-time types of values, for dispatch, error messages and <c>type(x)</c>.</summary>
 internal static class CelTypes
 {
-    public static string NameOf(object? value) => value switch
+    public static TypeKind KindOf(object? value) => value switch
     {
-        null => "null_type",
-        bool => "bool",
-        long => "int",
-        ulong => "uint",
-        double => "double",
-        string => "string",
-        byte[] => "bytes",
-        TimeSpan => "google.protobuf.Duration",
-        DateTimeOffset => "google.protobuf.Timestamp",
-        IReadOnlyList<object?> => "list",
-        CelMap => "map",
-        CelType => "type",
-        CelOptional => "optional_type",
-        Quantity => "kubernetes.Quantity",
-        IPAddress => "net.IP",
-        Cidr => "net.CIDR",
-        Uri => "kubernetes.URL",
-        SemanticVersion => "kubernetes.Semver",
-        _ => value.GetType().Name,
+        null => TypeKind.Null,
+        string => TypeKind.String,
+        bool => TypeKind.Bool,
+        long => TypeKind.Int,
+        ulong => TypeKind.Uint,
+        double => TypeKind.Double,
+        CelMap => TypeKind.Map,
+        CelOptional => TypeKind.Optional,
+        byte[] => TypeKind.Bytes,
+        IReadOnlyList<object?> => TypeKind.List,
+        TimeSpan or CelDuration => TypeKind.Duration,
+        DateTimeOffset or CelTimestamp => TypeKind.Timestamp,
+        CelType => TypeKind.Type,
+        Quantity or CelQuantity => TypeKind.Quantity,
+        IPAddress => TypeKind.IP,
+        Cidr => TypeKind.Cidr,
+        GoUrl or Uri => TypeKind.Url,
+        SemanticVersion => TypeKind.Semver,
+        NamedFormat => TypeKind.Format,
+        ICelReceiver => TypeKind.Receiver,
+        _ => TypeKind.Dyn,
     };
 
-    public static readonly IReadOnlyDictionary<string, CelType> Known = new[]
+    public static string NameOf(object? value) => NameOfKind(KindOf(value));
+
+    public static string NameOfKind(TypeKind kind) => kind switch
     {
-        "null_type", "bool", "int", "uint", "double", "string", "bytes", "google.protobuf.Duration", "google.protobuf.Timestamp", "list",
-        "map", "type", "optional_type",
-        "kubernetes.Quantity", "net.IP", "net.CIDR", "kubernetes.URL", "kubernetes.Semver",
-    }.ToDictionary(n => n, n => new CelType(n), StringComparer.Ordinal);
+        TypeKind.Null => "null_type",
+        TypeKind.Duration or TypeKind.Timestamp => $"google.protobuf.{kind}",
+        TypeKind.Optional => "optional_type",
+        TypeKind.Quantity or TypeKind.Semver => $"kubernetes.{kind}",
+        TypeKind.IP => "net.IP",
+        TypeKind.Cidr => "net.CIDR",
+        TypeKind.Url => "kubernetes.URL",
+        TypeKind.Format => "kubernetes.NamedFormat",
+        _ => kind.ToString().ToLowerInvariant(),
+    };
 }

@@ -1,3 +1,5 @@
+using System.Net;
+using Kapell.Base;
 using Kapell.Machinery;
 
 namespace Kapell.Cel.Values;
@@ -8,29 +10,47 @@ internal static class CelValues
     /// <summary>The result of <see cref="Compare"/> if a number is NaN: neither less, equal nor greater.</summary>
     internal const int Unordered = 2;
 
-    public static bool Same(object? a, object? b)
+    /// <summary>True for a value of one of Kubernetes' own types.</summary>
+    public static bool IsOpaque(object? value) => CelTypes.KindOf(value) >= TypeKind.Quantity;
+
+    /// <summary>Returns the number of code points, bytes, items or entries; 1 for other values.</summary>
+    public static long SizeOf(object? value) => value switch
     {
-        switch (a, b)
+        string s => s.AsSpan().ContainsAnyInRange('\ud800', '\udfff') ? s.EnumerateRunes().Count() : s.Length,
+        byte[] bytes => bytes.Length,
+        IReadOnlyList<object?> list => list.Count,
+        CelMap map => map.Count,
+        CelOptional { Value: not CelOptional } optional => SizeOf(optional.Value),
+        IPAddress ip => ip.GetAddressBytes().Length,
+        Cidr range => (range.Network.PrefixLength + 7) / 8,
+        _ => 1,
+    };
+
+    public static bool Same(object? a, object? b, Budget budget)
+    {
+        budget.Work(Budget.PerItem + (a switch { string text => text.Length, byte[] bytes => bytes.Length, _ => 0 } >> 6));
+        return (a, b) switch
         {
-            case (null, null):
-                return true;
-            case (long or ulong or double, long or ulong or double):
-                return CompareNumbers(a, b) == 0;
-            case (byte[] x, byte[] y):
-                return x.AsSpan().SequenceEqual(y);
-            case (KeyedList x, IReadOnlyList<object?> y):
-                return x.HasSameItems(y);
-            case (IReadOnlyList<object?> x, IReadOnlyList<object?> y):
-                return x.Count == y.Count && x.Zip(y).All(p => Same(p.First, p.Second));
-            case (CelMap x, CelMap y):
-                return x.Count == y.Count
-                    && x.Keys.All(k => x.TryGet(k, out object? left) && y.TryGet(k, out object? right) && Same(left, right));
-            case (CelOptional x, CelOptional y):
-                return x.HasValue == y.HasValue && Same(x.Value, y.Value);
-            default:
-                return a is not null && a.Equals(b);
-        }
+            (string x, _) => x.Equals(b),
+            (KeyedList x, IReadOnlyList<object?> y) => x.HasSameItems(y, budget),
+            (IReadOnlyList<object?> x, IReadOnlyList<object?> y) => x.Count == y.Count && SameItems(x, y, budget),
+            (CelMap x, CelMap y) => x.Count == y.Count && SameEntries(x, y, budget),
+            (CelOptional x, CelOptional y) => x.HasValue == y.HasValue && Same(x.Value, y.Value, budget),
+            _ => SameScalar(a, b),
+        };
     }
+
+    public static bool SameItems(IEnumerable<object?> a, IEnumerable<object?> b, Budget budget) =>
+        a.Zip(b).All(pair => Same(pair.First, pair.Second, budget));
+
+    public static bool SameScalar(object? a, object? b) => (a, b) switch
+    {
+        (GoUrl or Uri, GoUrl or Uri) => a.ToString() == b.ToString(),
+        _ => Compare(a, b) is int order ? order == 0 : Equals(a, b),
+    };
+
+    private static bool SameEntries(CelMap a, CelMap b, Budget budget) =>
+        a.Keys.All(key => b.TryGet(key, out object? other) && Same(a.At(key), other, budget));
 
     /// <summary>Compares two values: -1, 0, 1 or <see cref="Unordered"/>; null if their types have no ordering.</summary>
     public static int? Compare(object? a, object? b) => (a, b) switch
@@ -39,9 +59,10 @@ internal static class CelValues
         (string x, string y) => Math.Sign(CompareTexts(x, y)),
         (bool x, bool y) => x.CompareTo(y),
         (byte[] x, byte[] y) => Math.Sign(x.AsSpan().SequenceCompareTo(y)),
-        (TimeSpan x, TimeSpan y) => x.CompareTo(y),
-        (DateTimeOffset x, DateTimeOffset y) => x.CompareTo(y),
-        (Quantity x, Quantity y) => Math.Sign(x.CompareTo(y)),
+        (TimeSpan or CelDuration, TimeSpan or CelDuration) => CelDuration.From(a).Nanoseconds.CompareTo(CelDuration.From(b).Nanoseconds),
+        (DateTimeOffset or CelTimestamp, DateTimeOffset or CelTimestamp) =>
+            CelTimestamp.From(a).Nanoseconds.CompareTo(CelTimestamp.From(b).Nanoseconds),
+        (Quantity or CelQuantity, Quantity or CelQuantity) => Math.Sign(CelQuantity.From(a).Value.CompareTo(CelQuantity.From(b).Value)),
         _ => null,
     };
 

@@ -1,146 +1,81 @@
-using System.Buffers;
 using System.Globalization;
+using System.Net;
 using System.Text;
-using Kapell.Machinery;
+using System.Text.RegularExpressions;
+using System.Text.Unicode;
 
 namespace Kapell.Cel.Values;
 
-/// <summary>The type conversion functions, such as <c>int(x)</c>, <c>string(x)</c> and <c>duration(x)</c>.</summary>
-internal static class Conversions
+/// <summary>Converts between scalar values and text, as Go does.</summary>
+internal static partial class Conversions
 {
-    private static readonly SearchValues<char> NumberSigns = SearchValues.Create("0123456789.");
-    private static readonly (string Unit, double Seconds)[] Units =
-        [("ns", 1e-9), ("us", 1e-6), ("µs", 1e-6), ("ms", 1e-3), ("s", 1), ("m", 60), ("h", 3600)];
-
-    public static object Int(object? value) => value switch
-    {
-        long l => l,
-        ulong u and <= long.MaxValue => (long)u,
-        double d when d > long.MinValue && d < long.MaxValue => (long)d,
-        string s when long.TryParse(s, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long l) => l,
-        DateTimeOffset t => t.ToUnixTimeSeconds(),
-        string => throw new CelException("type conversion error from 'string' to 'int'"),
-        ulong or double => throw new CelException("integer overflow"),
-        _ => throw CelException.NoOverload("int", value),
-    };
-
-    public static object Uint(object? value) => value switch
-    {
-        ulong u => u,
-        long and >= 0 => (ulong)(long)value,
-        double d when d >= 0 && d < ulong.MaxValue => (ulong)d,
-        string s when ulong.TryParse(s, NumberStyles.None, CultureInfo.InvariantCulture, out ulong u) => u,
-        string => throw new CelException("type conversion error from 'string' to 'uint'"),
-        long or double => throw new CelException("unsigned integer overflow"),
-        _ => throw CelException.NoOverload("uint", value),
-    };
-
-    public static object Double(object? value) => value switch
-    {
-        double d => d,
-        long l => (double)l,
-        ulong u => (double)u,
-        string s when double.TryParse(s, NumberStyles.Float, CultureInfo.InvariantCulture, out double d) => d,
-        string => throw new CelException("type conversion error from 'string' to 'double'"),
-        _ => throw CelException.NoOverload("double", value),
-    };
-
-    public static object Bool(object? value) => value switch
-    {
-        bool b => b,
-        "1" or "t" or "T" or "true" or "TRUE" or "True" => true,
-        "0" or "f" or "F" or "false" or "FALSE" or "False" => false,
-        string => throw new CelException("type conversion error from 'string' to 'bool'"),
-        _ => throw CelException.NoOverload("bool", value),
-    };
-
     public static string Text(object? value) => value switch
     {
         string s => s,
         bool b => b ? "true" : "false",
         long l => l.ToString(CultureInfo.InvariantCulture),
-        ulong u => u.ToString(CultureInfo.InvariantCulture),
-        double d => double.IsPositiveInfinity(d) ? "+Inf" : double.IsNegativeInfinity(d) ? "-Inf"
-            : d.ToString("R", CultureInfo.InvariantCulture).Replace("E", "e", StringComparison.Ordinal),
-        byte[] b => Utf8(b),
-        TimeSpan t => (t.Ticks / (decimal)TimeSpan.TicksPerSecond).ToString("0.#########", CultureInfo.InvariantCulture) + "s",
-        DateTimeOffset t => t.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.FFFFFFF'Z'", CultureInfo.InvariantCulture),
-        Quantity or System.Net.IPAddress or Cidr or Uri => value.ToString()!,
+        double d => Shortest(d),
+        byte[] b when Utf8.IsValid(b) => Encoding.UTF8.GetString(b),
+        byte[] => throw new CelException("invalid UTF-8 in bytes, cannot convert to string"),
+        TimeSpan or CelDuration => CelDuration.From(value).ToString(),
+        DateTimeOffset or CelTimestamp => CelTimestamp.From(value).ToString(),
+        IPAddress ip => Address(ip),
+        _ when CelTypes.KindOf(value) is TypeKind.Uint or TypeKind.Quantity or TypeKind.Cidr or TypeKind.Url => value!.ToString()!,
         _ => throw CelException.NoOverload("string", value),
     };
 
-    public static object Bytes(object? value) =>
-        value switch { byte[] b => b, string s => Encoding.UTF8.GetBytes(s), _ => throw CelException.NoOverload("bytes", value) };
-
-    public static object Duration(object? value) => value switch
+    public static double? ParseDouble(string text) => text.ToLowerInvariant() switch
     {
-        TimeSpan t => t,
-        string s => TryDuration(s, out TimeSpan t) ? t
-            : throw new CelException($"type conversion error from 'string' to 'google.protobuf.Duration'"),
-        _ => throw CelException.NoOverload("duration", value),
+        "nan" => double.NaN,
+        "inf" or "+inf" or "infinity" or "+infinity" => double.PositiveInfinity,
+        "-inf" or "-infinity" => double.NegativeInfinity,
+        var number when ParseDigits(DigitSeparator().Replace(number, "")) is double value && double.IsFinite(value) => value,
+        _ => null,
     };
 
-    public static object Timestamp(object? value) => value switch
+    private static double? ParseDigits(string text)
     {
-        DateTimeOffset t => t,
-        long l and > -62135596800 and < 253402300800 => DateTimeOffset.FromUnixTimeSeconds(l),
-        string s => KubeTime.TryParse(s, out DateTimeOffset t) ? t
-            : throw new CelException($"parsing time \"{s}\" as \"2006-01-02T15:04:05Z07:00\": cannot parse \"{s}\" as \"2006\""),
-        _ => throw CelException.NoOverload("timestamp", value),
-    };
-
-    /// <summary>Parses a duration in Go's syntax: <c>1h30m</c>, <c>-1.5s</c>, <c>0</c>.</summary>
-    public static bool TryDuration(string text, out TimeSpan duration)
-    {
-        duration = TimeSpan.Zero;
-        string rest = text.TrimStart('-', '+');
-        bool negative = text.StartsWith('-');
-        if (rest == "0" || rest.Length == 0)
+        if (HexFloat().Match(text) is not { Success: true, Groups: var parts })
         {
-            return rest == "0";
+            const NumberStyles Style = NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
+            return double.TryParse(text, Style, CultureInfo.InvariantCulture, out double number) ? number : null;
         }
 
-        double seconds = 0;
-        while (rest.Length > 0)
-        {
-            int digits = rest.AsSpan().IndexOfAnyExcept(NumberSigns);
-            if (digits <= 0 || !double.TryParse(rest.AsSpan(0, digits), NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture,
-                out double number))
-            {
-                return false;
-            }
-
-            rest = rest[digits..];
-            (string unit, double worth) = Array.Find(Units,
-                u => rest.StartsWith(u.Unit, StringComparison.Ordinal)
-                    && (u.Unit != "m" || !rest.StartsWith("ms", StringComparison.Ordinal)));
-            if (unit is null)
-            {
-                return false;
-            }
-
-            seconds += number * worth;
-            rest = rest[unit.Length..];
-        }
-
-        if (seconds > 315_576_000_000)
-        {
-            return false;
-        }
-
-        duration = TimeSpan.FromTicks((long)Math.Round(seconds * TimeSpan.TicksPerSecond) * (negative ? -1 : 1));
-        return true;
+        double mantissa = (double)UInt128.Parse(parts[1].Value + parts[2].Value, NumberStyles.HexNumber, CultureInfo.InvariantCulture);
+        int exponent = int.Parse(parts[3].Value, CultureInfo.InvariantCulture) - (4 * parts[2].Length);
+        return Math.ScaleB(text[0] == '-' ? -mantissa : mantissa, exponent);
     }
 
-    private static string Utf8(byte[] bytes)
+    /// <summary>Prints the fewest digits that identify the number, with an exponent from a million up, as <c>%g</c> does.</summary>
+    private static string Shortest(double number)
     {
-        try
+        if (double.IsInfinity(number))
         {
-            return new UTF8Encoding(false, throwOnInvalidBytes: true).GetString(bytes);
+            return number > 0 ? "+Inf" : "-Inf";
         }
-        catch (ArgumentException)
+
+        string text = number.ToString("R", CultureInfo.InvariantCulture).Replace('E', 'e');
+        if (!(Math.Abs(number) >= 1e6) || text.Contains('e'))
         {
-            throw new CelException("invalid UTF-8 in bytes, cannot convert to string");
+            return text;
         }
+
+        string[] parts = text.TrimStart('-').Split('.');
+        string digits = string.Concat(parts).Insert(1, ".").TrimEnd('0').TrimEnd('.');
+        return $"{(number < 0 ? "-" : "")}{digits}e+{parts[0].Length - 1:D2}";
     }
+
+    // .NET ends some IPv6 addresses in the notation of IPv4, as in ::1.2.3.4.
+    private static string Address(IPAddress ip)
+    {
+        (string text, byte[] b) = (ip.ToString(), ip.GetAddressBytes());
+        return b.Length == 4 || !text.Contains('.') ? text
+            : $"{text[..text.LastIndexOf(':')]}:{(b[12] << 8) | b[13]:x}:{(b[14] << 8) | b[15]:x}";
+    }
+
+    [GeneratedRegex("(?<=[0-9])_(?=[0-9])")]
+    private static partial Regex DigitSeparator();
+
+    [GeneratedRegex(@"^[-+]?0x(?!\.?p)([0-9a-f]{0,16})(?:\.([0-9a-f]{0,16}))?p([-+]?[0-9]{1,9})\z")]
+    private static partial Regex HexFloat();
 }

@@ -42,21 +42,28 @@ public static class JsonValues
 
     /// <summary>Converts a CEL value to JSON. Timestamps and durations become strings, bytes become base64.</summary>
     /// <exception cref="CelException">The value has no JSON form.</exception>
-    public static JsonNode? ToJson(object? value) => value switch
+    public static JsonNode? ToJson(object? value) => ToJson(value, new Budget());
+
+    private static JsonNode? ToJson(object? value, Budget budget)
     {
-        null => null,
-        bool b => b,
-        long l => l,
-        ulong u => u,
-        double d => d,
-        string s => s,
-        byte[] b => Convert.ToBase64String(b),
-        TimeSpan or DateTimeOffset => Conversions.Text(value),
-        IReadOnlyList<object?> list => new JsonArray([.. list.Select(ToJson)]),
-        CelMap map => new JsonObject(
-            map.Keys.Select(k => KeyValuePair.Create(Conversions.Text(k), map.TryGet(k, out object? v) ? ToJson(v) : null))),
-        _ => throw new CelException($"a value of type {CelTypes.NameOf(value)} has no JSON form"),
-    };
+        // A list can contain another many times over at almost no cost.
+        budget.Work((8 * Budget.PerItem) + (2 * CelValues.SizeOf(value)));
+        return value switch
+        {
+            null => null,
+            bool b => b,
+            long l => l,
+            ulong u => u,
+            double d when double.IsFinite(d) => d,
+            string s => s,
+            byte[] b => Convert.ToBase64String(b),
+            TimeSpan or DateTimeOffset or CelDuration or CelTimestamp => Conversions.Text(value),
+            IReadOnlyList<object?> list => new JsonArray([.. list.Select(item => ToJson(item, budget))]),
+            CelMap map => new JsonObject(
+                map.Keys.DistinctBy(Conversions.Text).Select(k => KeyValuePair.Create(Conversions.Text(k), ToJson(map.At(k), budget)))),
+            _ => throw new CelException($"a value of type {CelTypes.NameOf(value)} has no JSON form"),
+        };
+    }
 
     /// <summary>
     /// Escapes a field name for CEL: <c>a-b</c> becomes <c>a__dash__b</c>, and <c>namespace</c> becomes <c>__namespace__</c>.
@@ -64,6 +71,11 @@ public static class JsonValues
     public static string Escape(string name) => Reserved.Contains(name) ? $"__{name}__"
         : name.Replace("__", "__underscores__", StringComparison.Ordinal).Replace(".", "__dot__", StringComparison.Ordinal)
             .Replace("-", "__dash__", StringComparison.Ordinal).Replace("/", "__slash__", StringComparison.Ordinal);
+
+    internal static bool IsReserved(string name) => Reserved.Contains(name);
+
+    /// <summary>True for a list or map that was read with a schema.</summary>
+    internal static bool IsTyped(object? value) => value is KeyedList or JsonList { HasSchema: true } or JsonMap { HasSchema: true };
 
     internal static string Unescape(string name)
     {
@@ -98,10 +110,11 @@ public static class JsonValues
 
     private static object Typed(string text, string format) => format switch
     {
+        "date-time" when CelTimestamp.Parse(text) is { } exact => exact,
         "date-time" when KubeTime.TryParse(text, out DateTimeOffset time) => time,
         "date" when DateTimeOffset.TryParseExact(text, "yyyy-MM-dd", CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal,
             out DateTimeOffset day) => day,
-        "duration" when Conversions.TryDuration(text, out TimeSpan duration) => duration,
+        "duration" when CelDuration.ParseField(text) is { } duration => duration,
         "byte" when Convert.TryFromBase64String(text, new byte[text.Length], out _) => Convert.FromBase64String(text),
         _ => text,
     };
@@ -109,6 +122,8 @@ public static class JsonValues
     private sealed class JsonList(JsonArray list, StructuralSchema? items) : IReadOnlyList<object?>
     {
         public int Count => list.Count;
+
+        public bool HasSchema => items is not null;
 
         public object? this[int index] => Of(list[index], items);
 
@@ -125,6 +140,8 @@ public static class JsonValues
 
         // A schema with additionalProperties describes a map; any other JSON object has declared fields.
         public override bool IsObject => schema?.AdditionalProperties is null;
+
+        internal override bool HasSchema => schema is not null;
 
         public override bool TryGet(object key, out object? value)
         {

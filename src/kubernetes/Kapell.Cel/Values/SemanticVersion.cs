@@ -30,25 +30,25 @@ public sealed partial record SemanticVersion(long Major, long Minor, long Patch,
             : Compare(Before.Split('.'), other.Before.Split('.'));
     }
 
-    internal static object? Global(string name, object?[] a) => (name, a) switch
+    /// <summary>Parses as Kubernetes does, which unlike <see cref="Parse"/> refuses <c>1.0.0-01</c> and <c>1.0.0-a..b</c>.</summary>
+    /// <param name="normalizes">True to drop a leading v and leading zeros, and to add missing parts.</param>
+    internal static SemanticVersion? ParseExactly(string text, bool normalizes)
     {
-        ("semver", [string s]) => Parse(s) ?? throw new CelException($"invalid semantic version \"{s}\""),
-        ("semver", [string s, bool lenient]) => Parse(s, lenient) ?? throw new CelException($"invalid semantic version \"{s}\""),
-        ("isSemver", [string s]) => Parse(s) is not null,
-        ("isSemver", [string s, bool lenient]) => Parse(s, lenient) is not null,
-        _ => null,
-    };
+        if (normalizes)
+        {
+            string[] parts = text[(text.StartsWith('v') ? 1 : 0)..].Split('.', 3);
+            text = string.Join('.', parts.Select(WithOneNumber).Concat(["0", "0"]).Take(3));
+        }
 
-    internal object? Member(string name, object?[] a) => (name, a) switch
-    {
-        ("major", []) => Major,
-        ("minor", []) => Minor,
-        ("patch", []) => Patch,
-        ("compareTo", [SemanticVersion other]) => (long)Math.Sign(Against(other)),
-        ("isLessThan", [SemanticVersion other]) => Against(other) < 0,
-        ("isGreaterThan", [SemanticVersion other]) => Against(other) > 0,
-        _ => null,
-    };
+        return Exact().IsMatch(text) ? Parse(text) : null;
+
+        static string WithOneNumber(string part) => part.TrimStart('0') switch
+        {
+            _ when part.Length <= 1 => part,
+            [>= '1' and <= '9', ..] rest => rest,
+            var rest => "0" + rest,
+        };
+    }
 
     /// <summary>
     /// Compares pre-release identifiers: numeric ones by value and before alphanumeric ones, those in ASCII order, and a shorter list
@@ -58,8 +58,8 @@ public sealed partial record SemanticVersion(long Major, long Minor, long Patch,
     {
         for (int i = 0; i < Math.Min(a.Length, b.Length); i++)
         {
-            bool x = long.TryParse(a[i], CultureInfo.InvariantCulture, out long left),
-                y = long.TryParse(b[i], CultureInfo.InvariantCulture, out long right);
+            bool x = long.TryParse(a[i], NumberStyles.None, CultureInfo.InvariantCulture, out long left),
+                y = long.TryParse(b[i], NumberStyles.None, CultureInfo.InvariantCulture, out long right);
             int order = x && y ? left.CompareTo(right) : x != y ? (x ? -1 : 1) : string.CompareOrdinal(a[i], b[i]);
             if (order != 0)
             {
@@ -72,6 +72,9 @@ public sealed partial record SemanticVersion(long Major, long Minor, long Patch,
 
     [GeneratedRegex(@"^(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)(?:-([0-9A-Za-z.-]+))?(?:\+[0-9A-Za-z.-]+)?$")]
     private static partial Regex Strict();
+
+    [GeneratedRegex(@"^(?>[0-9.]+)(?>[-.](?!0[0-9]+([.+]|\z))[0-9A-Za-z-]+)*(\+[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?\z")]
+    private static partial Regex Exact();
 
     [GeneratedRegex(@"^v?0*(\d+)(?:\.0*(\d+))?(?:\.0*(\d+))?(?:-([0-9A-Za-z.-]+))?(?:\+[0-9A-Za-z.-]+)?$")]
     private static partial Regex Lenient();

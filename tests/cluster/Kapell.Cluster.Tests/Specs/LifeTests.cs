@@ -100,7 +100,7 @@ public sealed class LifeTests(ClusterFixture cluster) : IClassFixture<ClusterFix
         { "admissionregistration.k8s.io/v1/mutatingwebhookconfigurations", false, Webhooks, "" },
         { "admissionregistration.k8s.io/v1/mutatingadmissionpolicies", false,
             $"spec: {{reinvocationPolicy: Never, matchConstraints: {{resourceRules: {Rules}}}, "
-                + "mutations: [{patchType: JSONPatch, jsonPatch: {expression: '[]'}}]}", "" },
+                + "mutations: [{patchType: JSONPatch, jsonPatch: {expression: '[JSONPatch{}].filter(p, false)'}}]}", "" },
         { "admissionregistration.k8s.io/v1/mutatingadmissionpolicybindings", false, "spec: {policyName: none.example.com}", "" },
         { "storagemigration.k8s.io/v1/storageversionmigrations", false,
             "spec: {resource: {group: none.example.com, resource: nones}}", "" },

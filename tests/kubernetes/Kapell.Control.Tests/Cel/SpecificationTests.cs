@@ -1,5 +1,6 @@
 using System.Globalization;
 using Kapell.Cel;
+using Kapell.Cel.Types;
 using Kapell.Cel.Values;
 
 namespace Kapell.Control.Tests.Cel;
@@ -11,6 +12,7 @@ namespace Kapell.Control.Tests.Cel;
 public sealed class SpecificationTests
 {
     private const long CostMax = 10_000_000;
+    private const string OlderFormat = "version 2 of the strings extension prints this differently: ext/formatting.go";
 
     /// <summary>
     /// Tests to skip, because Kubernetes' CEL lacks the feature or differs: prefixes of FILE/SECTION/TEST, or words in an expression.
@@ -30,16 +32,20 @@ public sealed class SpecificationTests
         ("cel.@block", "an optimizer's macro"),
         ("math_ext/", "the math extension; math.greatest and math.least work all the same"),
         ("namespace/", "containers of names"), ("fields/qualified_identifier_resolution", "variables with dots in their names"),
-        ("parse/receiver_function_names", "expressions that nobody has checked"),
-        ("basic/variables/unbound_is_runtime_error", "expressions that nobody has checked"),
         ("network_ext/ipv4/ipv4_equals_ipv6", "addresses in two forms: Kubernetes refuses IPv4 in IPv6"),
         ("network_ext/ipv4/ipv4_not_equals_ipv6", "addresses in two forms"),
         ("string_ext/format/NaN support for decimal", "a later version of the strings extension"),
         ("string_ext/format/positive infinity", "a later version of the strings extension"),
         ("string_ext/format/negative infinity", "a later version of the strings extension"),
         ("string_ext/format/dyntype NaN/infinity", "a later version of the strings extension"),
+        ("%e\"", OlderFormat), ("string_ext/format/scientific notation", OlderFormat),
+        ("string_ext/format/list support", OlderFormat), ("string_ext/format/dyntype support for lists", OlderFormat),
+        ("string_ext/format/map support", OlderFormat), ("string_ext/format/dyntype support for maps", OlderFormat),
+        ("ndexOf('a', 30)", "cel-go 0.26 finds nothing beyond the end of a string: ext/strings.go"),
+        ("optionals/optionals/map_null_entry_no_such_key", "Kubernetes does not set cel-go's EnableErrorOnBadPresenceTest"),
+        ("optionals/optionals/map_present_key_invalid_field", "Kubernetes does not set cel-go's EnableErrorOnBadPresenceTest"),
+        ("fn('abc'", "a function that the test declares"), ("tuple(", "a function that the test declares"),
         ("timestamps/duration_converters/get_milliseconds", "cel-go counts all milliseconds of a duration, and so do we"),
-        ("999999999Z", "nanoseconds: times here are exact to 100 ns"), ("'1ns'", "nanoseconds"), ("'-1ns'", "nanoseconds"),
     ];
 
     [Fact]
@@ -90,13 +96,15 @@ public sealed class SpecificationTests
         object? value;
         try
         {
-            CelProgram program = CelProgram.Compile(expression, types);
+            CelProgram program = test.Text("disable_check") == "true"
+                ? new CelEnvironment(types.ToDictionary(static t => t.Key, static _ => StaticType.Dyn)).CompileStored(expression)
+                : CelProgram.Compile(expression, types);
             if (test.Text("check_only") == "true")
             {
                 return null;
             }
 
-            value = program.Run(variables, CostMax, out _);
+            value = program.Run(variables, new Budget(CostMax));
         }
         catch (CelException e)
         {
@@ -105,7 +113,8 @@ public sealed class SpecificationTests
 
         TextProto? result = test.Message("typed_result")?.Message("result") ?? test.Message("value");
         object? wanted = result is null ? true : ValueOf(result);
-        return fails ? $"is {Text(value)}, not an error" : CelValues.Same(value, wanted) || (value is double.NaN && wanted is double.NaN)
+        return fails ? $"is {Text(value)}, not an error" : CelValues.Same(value, wanted, new Budget())
+            || (value is double.NaN && wanted is double.NaN)
             ? null : $"is {Text(value)}, not {Text(wanted)}";
     }
 
@@ -134,12 +143,14 @@ public sealed class SpecificationTests
                 [.. message!.All("entries")
                     .Select(static e => KeyValuePair.Create(ValueOf(e.Message("key")!)!, ValueOf(e.Message("value")!)))]),
             "object_value" when message!.Message("[type.googleapis.com/google.protobuf.Duration]") is { } d =>
-                new TimeSpan((Number(d, "seconds") * TimeSpan.TicksPerSecond) + (Number(d, "nanos") / 100)),
+                CelDuration.ValueOf(Nanoseconds(d)),
             "object_value" when message!.Message("[type.googleapis.com/google.protobuf.Timestamp]") is { } t =>
-                DateTimeOffset.UnixEpoch.AddTicks((Number(t, "seconds") * TimeSpan.TicksPerSecond) + (Number(t, "nanos") / 100)),
+                CelTimestamp.From(DateTimeOffset.UnixEpoch).Add(Nanoseconds(t)),
             _ => $"a message: {string.Join(' ', message?.Names ?? [text])}",
         };
     }
+
+    private static Int128 Nanoseconds(TextProto time) => ((Int128)Number(time, "seconds") * CelDuration.Second) + Number(time, "nanos");
 
     private static long Number(TextProto message, string field) =>
         message.Has(field) ? long.Parse(message.Text(field), CultureInfo.InvariantCulture) : 0;

@@ -25,7 +25,10 @@ public sealed class CelTests
     [InlineData("1 + 2 * 3 - 4 / 2 == 5 && 7 % 4 == 3 && -2 < 1 && !(1 > 2)")]
     [InlineData("'c' > 'a' && 'c' >= 'a' && 'a' < 'c' && !('c' <= 'a')")]
     [InlineData("b'c' > b'a' && b'aaa' > b'a' && b'aaa' >= b'a' && b'a' < b'c'")]
-    [InlineData("!(double('NaN') > 1.0) && !(double('NaN') <= 1.0)")]
+    [InlineData("[1, 2].first().value() == 1 && [1, 2].last().value() == 2 && optional.unwrap([optional.of(1)]) == [1]")]
+    [InlineData("url('https://A.test:443/x/../y').getHost() == 'A.test:443' && url('/a b').getEscapedPath() == '/a%20b'")]
+    [InlineData("['bb', 'a'].sortBy(x, size(x)) == ['a', 'bb'] && [3, 1, 3].distinct().sort().reverse() == [3, 1]")]
+    [InlineData("lists.range(4).slice(1, 3) == [[1], [2]].flatten() && [[[1]]].flatten(2) == [1]")]
     [InlineData("1 == 1.0 && 1u == 1 && 2 in [1, 2, 3] && !('x' in {'y': 1})")]
     [InlineData("self.spec.ports.all(p, p.port > 0 && p.port < 100) && self.spec.ports.exists(p, p.name == 'dns')")]
     [InlineData("self.spec.ports.map(p, p.port) == [80, 53] && self.spec.ports.filter(p, p.port > 60).size() == 1")]
@@ -79,8 +82,8 @@ public sealed class CelTests
     [InlineData("9223372036854775807 + 1", "integer overflow")]
     [InlineData("-(-9223372036854775808)", "integer overflow")]
     [InlineData("timestamp('9999-12-31T23:59:59Z') - timestamp('0001-01-01T00:00:00Z')", "duration overflow")]
-    [InlineData("{'a': 1}.?a.b", "no such key: b")]
-    [InlineData("'a' + 1", "found no matching overload for '_+_' applied to '(string, int)'")]
+    [InlineData("double('NaN') > 1.0", "NaN values cannot be ordered")]
+    [InlineData("dyn('a') + 1", "no such overload: _+_(string, int)")]
     [InlineData("[1][5]", "index out of bounds: 5")]
     [InlineData("{'a': 1}['b']", "no such key: b")]
     [InlineData("self.spec.absent == 'x'", "no such key: absent")]
@@ -95,6 +98,8 @@ public sealed class CelTests
     [InlineData("other.x", "undeclared reference to 'other'")]
     [InlineData("self.spec.replicas >", "Syntax error")]
     [InlineData("self.spec.name > 1", "found no matching overload for '_>_' applied to '(string, int)'")]
+    [InlineData("'a' + 1", "found no matching overload for '_+_' applied to '(string, int)'")]
+    [InlineData("self.spec.name.startswith('a')", "undeclared reference to 'startswith'")]
     [InlineData("'abc", "unterminated string")]
     [InlineData("a b", "Syntax error")]
     public void Invalid_expressions_are_refused_at_compile_time(string expression, string wanted) =>
@@ -114,8 +119,38 @@ public sealed class CelTests
     public void Too_deep_or_too_long_expressions_are_refused()
     {
         Assert.Throws<CelException>(() => Run(new string('(', 5000) + "1" + new string(')', 5000)));
-        Assert.Throws<CelException>(() => Run(new string('!', 50_000) + "true"));
+        Assert.Equal(true, Run(new string('!', 50_000) + "true"));
+        Assert.Equal(true, Run(string.Join("&&", Enumerable.Repeat("true", 10_000))));
         Assert.Throws<CelException>(() => Run(new string('1', 200_000)));
+    }
+
+    [Theory]
+    [InlineData("1", "+1", 40_000, "", "recursion limit")]
+    [InlineData("self", ".a", 40_000, "{}", "Syntax error")]
+    [InlineData("[1]", ".map(x, {x: x})", 60, "", "more than 1000 parts")]
+    [InlineData("optional.of(1)", ".optMap(x, x)", 60, "", "too much time or memory")]
+    [InlineData("[[1]]", ".map(x, x + x)", 60, "", "too much time or memory")]
+    [InlineData("['a']", ".map(x, dyn(x) + dyn(x))", 60, "", "too much time or memory")]
+    [InlineData("['aaaa']", ".map(x, x.replace('', x))", 60, "", "too much time or memory")]
+    [InlineData("[1]", ".map(x, [x, x])", 60, ".all(x, x == x)", "too much time or memory")]
+    [InlineData("lists.range(9223372036854775807)", "", 0, "", "cost limit")]
+    public void Expressions_that_explode_are_stopped(string start, string step, int steps, string end, string wanted)
+    {
+        string text = start + string.Concat(Enumerable.Repeat(step, steps)) + end;
+        Assert.Contains(wanted, Assert.Throws<CelException>(() => Run(text, CelProgram.CallCostMax)).Message, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("self.spec.half < 1 && self.spec.replicas == 3.0 && self.spec.name != null")]
+    [InlineData("[1, 'a'][1] == 'a' && (true ? 1 : 'a') == 1 && self.spec.any.thing[0] == 1 && size(self) == 1")]
+    [InlineData("math.greatest(1, 2.5) == 2.5 && math.least([3, 2]) == 2 && math.abs(-1) == 1 && base64.encode(b'a') == 'YQ=='")]
+    [InlineData("quantity('1') < quantity('2') && quantity('2').isGreaterThan(1) && string(quantity('1Gi')) == '1Gi'")]
+    [InlineData("'ab'.reverse() == 'ba' && '%.1f'.format([1]) == '1.0' && [1].existsOne(x, x == 1)")]
+    [InlineData("cel.bind(var, self.spec.`my-field`, var == 1) && self['spec']['min'] == 1")]
+    public void Earlier_releases_expressions_still_hold_but_are_refused_as_new_ones(string expression)
+    {
+        Assert.Equal(true, Run(expression));
+        Assert.NotNull(CelProgram.FindTypeError(expression, new Dictionary<string, CelDeclaration> { ["self"] = new(Schema) }));
     }
 
     private static object? Run(string expression, long cost = 10_000)

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Cel;
+using Kapell.Cel.Values;
 using Kapell.Kinds.Resources.AdmissionRegistration;
 using Xunit;
 
@@ -88,22 +89,22 @@ public sealed class MutatingPolicyTests
     }
 
     [Theory]
-    [InlineData("Object{a: 1, b: Object.b{c: 'Object{x: 1}'}}", """{"a": 1, "b": {"c": 'Object{x: 1}'}}""")]
-    [InlineData("[JSONPatch{op: r'\\', path: \"/a\", value: Object.spec{}}]", """[{"op": r'\', "path": "/a", "value": {}}]""")]
-    [InlineData("a ? Object{?b: c, `d-e`: [Object.d{}]} : object.Object", "")]
-    [InlineData("Object {\n // Object{\n spec : Object.spec {x: {\"k\": v, \"l\": w}, y: f(a, b)}}",
-        "{\n // Object{\n \"spec\" : {\"x\": {\"k\": v, \"l\": w}, \"y\": f(a, b)}}")]
-    public void Type_names_become_maps(string text, string maps)
+    [InlineData("Object{a: 1, b: Object.b{c: 'Object{x: 1}'}}", """{"a":1,"b":{"c":"Object{x: 1}"}}""")]
+    [InlineData("[JSONPatch{op: r'\\', path: \"/a\", value: Object.spec{}}]", """[{"op":"\\","path":"/a","value":{}}]""")]
+    [InlineData("Object {\n // Object{\n spec : Object.spec {x: {'k': 1}, ?y: optional.none()}}", """{"spec":{"x":{"k":1}}}""")]
+    [InlineData("Object{__if__: 1, a__dot__b__dash__c__slash__d: 2, ____: 3, `e-f`: 4}", """{"if":1,"a.b-c/d":2,"____":3,"e-f":4}""")]
+    public void Object_literals_become_JSON(string text, string json)
     {
-        if (maps.Length == 0)
-        {
-            Assert.Contains("expected \"Object.d-e\"", Assert.Throws<CelException>(() => MutationText.ToMaps(text)).Message,
-                StringComparison.Ordinal);
-            return;
-        }
-
-        Assert.Equal(maps, MutationText.ToMaps(text));
+        CelProgram program = PolicyEnvironment.OfStored(null).CompileStored(text);
+        Assert.Equal(json, JsonValues.ToJson(program.Run(new Dictionary<string, Func<object?>>(), new Budget()))!.ToJsonString());
     }
+
+    [Theory]
+    [InlineData("true ? Object{e: [Object.d{}]} : object", "expected \"Object.e\"")]
+    [InlineData("JSONPatch{operation: 'add'}", "undefined field 'operation'")]
+    [InlineData("Pod{}", "undeclared reference to 'Pod'")]
+    public void Object_literals_are_checked(string text, string fault) =>
+        Assert.Contains(fault, PolicyEnvironment.OfStored(null).FindFault(text), StringComparison.Ordinal);
 
     [Theory]
     [InlineData(""" "mutations":[] """, "spec.mutations: Required value")]

@@ -4,7 +4,6 @@ using System.Net;
 using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Subresources;
-using Kapell.Kinds.Resources.AdmissionRegistration;
 using Kapell.Machinery;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Time.Testing;
@@ -51,18 +50,6 @@ public sealed class SmallPartTests
     [InlineData("224.0.0.1 239.0.0.1 169.254.0.1 127.0.0.2 :: ::1 ::ffff:224.0.0.1", false)]
     public void Global_unicast_addresses_are_recognized(string addresses, bool expected) =>
         Assert.All(addresses.Split(' '), a => Assert.Equal(expected, ReachableAddresses.IsGlobalUnicast(IPAddress.Parse(a))));
-
-    [Theory]
-    [InlineData("Object{} // Object{", "{} // Object{")]
-    [InlineData("Object{a: 4 / 2} /", """{"a": 4 / 2} /""")]
-    [InlineData("""['\'Object{', b'\'Object{', BR'\', rb'\', Object{}]""", """['\'Object{', b'\'Object{', BR'\', rb'\', {}]""")]
-    [InlineData("['''it's Object{''', '', Object{}]", "['''it's Object{''', '', {}]")]
-    [InlineData("Object{__if__: 1, a__dot__b__dash__c__slash__d: 2, ____: 3}", """{"if": 1, "a.b-c/d": 2, "____": 3}""")]
-    [InlineData("Object{__a__: 1, __ab: 2, abc__: 3}", """{"a": 1, "__ab": 2, "abc__": 3}""")]
-    [InlineData("a. Object{} + 1Object{} + Object.a", "a. Object{} + 1Object{} + Object.a")]
-    [InlineData("Object{`a", "{`a")]
-    [InlineData("Object{a: 'b", """{"a": 'b""")]
-    public void Only_type_names_of_a_mutation_become_maps(string text, string maps) => Assert.Equal(maps, MutationText.ToMaps(text));
 
 #pragma warning disable CS0618 // programs built against these obsolete types still use them
     [Fact]

@@ -4,6 +4,7 @@ using Kapell.ApiServer.Verbs;
 using Kapell.Etcd.Client;
 using Kapell.Kinds.Resources.ApiExtensions;
 using Kapell.Machinery;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
@@ -102,6 +103,69 @@ public sealed class StoredFaultsTests
 
         Assert.Empty(DefinitionValidation.ValidateUpdate(Definition("true"), Definition("true")));
         Assert.Single(DefinitionValidation.ValidateUpdate(Definition("self.("), Definition("true")));
+    }
+
+    [Fact]
+    public async Task A_stored_rule_that_fails_the_type_check_still_judges_and_lets_its_schema_change()
+    {
+        const string Definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", Url = Definitions + "/things.a.test";
+        const string Former = "self.n == 1.0 || self.kind.startswith('a')";
+        static string Definition(string rule, int maximum = 5) => $$"""
+            {"metadata":{"name":"things.a.test"},"spec":{"group":"a.test","scope":"Cluster","names":{"plural":"things","kind":"Thing"},
+            "versions":[{"name":"v1","served":true,"storage":true,"schema":{"openAPIV3Schema":{"type":"object",
+            "properties":{"n":{"type":"integer","maximum":{{maximum}} } },"x-kubernetes-validations":[{"rule":"{{rule}}"}]} } }]} }
+            """;
+
+        MemoryEtcd store = new();
+        await using (TestServer first = await TestServer.StartAsync(store: store))
+        {
+            (await first.Post(Definitions, Definition(Former))).Is(422);
+            (await first.Post(Definitions, Definition("self.n == 7"))).Is(201);
+        }
+
+        await ReplaceAsync(store, "/registry/apiextensions.k8s.io/customresourcedefinitions/things.a.test", "self.n == 7", Former);
+        await using TestServer server = await TestServer.StartAsync(store: store);
+        Task<TestAnswer> Create(int n) =>
+            server.Post("/apis/a.test/v1/things",
+                $$"""{"apiVersion":"a.test/v1","kind":"Thing","metadata":{"name":"a{{n}}"},"n":{{n}} }""");
+        (await Wait.ForAsync(() => Create(1), static answer => answer.Code != 404)).Is(201);
+        (await Create(2)).Is(422);
+        (await server.Patch(Url, Merge, Definition(Former, maximum: 6))).Is(200);
+        (await server.Patch(Url, Merge, Definition("self.n == 2.0"))).Is(422);
+    }
+
+    [Fact]
+    public async Task A_stored_policy_that_fails_the_type_check_still_judges_and_can_be_changed()
+    {
+        const string Policies = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies";
+        MemoryEtcd store = await StoreAsync(Policies, """
+            {"matchConstraints":{"resourceRules":[{"apiGroups":[""],"apiVersions":["v1"],"operations":["CREATE"],"resources":["secrets"]}]},
+            "validations":[{"expression":"7 == 7"}]}
+            """);
+        await ReplaceAsync(store, "/registry/validatingadmissionpolicies/x", "7 == 7", "math.abs(size(request.name)) in [1.0, 'a']");
+
+        await using TestServer server = await TestServer.StartAsync(store: store);
+        (await server.Patch(Policies + "/x", Merge, """{"spec":{"failurePolicy":"Ignore"}}""")).Is(200);
+        (await server.Patch(Policies + "/x", Merge, """{"spec":{"validations":[{"expression":"math.abs(1) == 1"}]}}""")).Is(422);
+        (await server.Post("/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings",
+            """{"metadata":{"name":"x"},"spec":{"policyName":"x","validationActions":["Deny"]}}""")).Is(201);
+        Task<TestAnswer> Create(string name) =>
+            server.Post("/api/v1/namespaces/default/secrets?dryRun=All", $$"""{"metadata":{"name":"{{name}}"} }""");
+        await Wait.ForAsync(() => Create("ab"), static answer => answer.Code == 422);
+        (await Create("a")).Is(201);
+    }
+
+    [Theory]
+    [InlineData("resource.kubernetes.io/pod-claim-name", "device.capacity.a.b > quantity('1')", 201)]
+    [InlineData("resource.kubernetes.io/pod-claim-name", "other.driver == 'a'", 422)]
+    [InlineData("other", "device.capacity.a.b > quantity('1')", 422)]
+    public async Task A_claim_from_a_template_may_have_a_selector_of_an_earlier_release(string annotation, string selector, int code)
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        (await server.Post("/apis/resource.k8s.io/v1/namespaces/default/resourceclaims", $$"""
+            {"metadata":{"name":"a","annotations":{"{{annotation}}":"a"} },"spec":{"devices":{"requests":[
+            {"name":"a","exactly":{"deviceClassName":"a","selectors":[{"cel":{"expression":"{{selector}}"} }]} }]} } }
+            """)).Is(code);
     }
 
     [Theory]

@@ -1,5 +1,6 @@
 using Kapell.ApiServer.Http;
 using Kapell.Cel;
+using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
@@ -14,14 +15,24 @@ internal sealed class CelAuthorizer(AccessAnswers access, AuthorizationAttribute
     public static CelAuthorizer For(IAuthorizer access, UserInfo user) =>
         new(new AccessAnswers(access), new AuthorizationAttributes { User = user, Verb = "" });
 
+    /// <summary>Returns <c>authorizer.requestResource</c>: a check of the object that the request is about.</summary>
+    public CelAuthorizer About(AdmissionRequest request) => With(attributes with
+    {
+        IsResourceRequest = true, Group = request.Definition.Group, Version = "*", Resource = request.Definition.Plural,
+        Subresource = request.Subresource, Namespace = request.Namespace, Name = request.Name,
+    });
+
     public object? Call(string function, IReadOnlyList<object?> arguments) => (function, arguments) switch
     {
+        ("path" or "resource", [string blank]) when blank.Trim().Length == 0 => throw new CelException($"{function} must not be empty"),
+        ("serviceAccount", [string ns, string name]) when Names.IsDns1123Label(ns).Count + Names.IsDns1123Subdomain(name).Count > 0 =>
+            throw new CelException($"Invalid service account namespace or name: {ns}/{name}"),
         ("path", [string path]) => With(attributes with { Path = path, IsResourceRequest = false }),
         ("group", [string group]) => With(attributes with { Group = group, Version = "*", IsResourceRequest = true }),
         ("serviceAccount", [string ns, string name]) => With(attributes with
         {
             User = new UserInfo { Name = $"system:serviceaccount:{ns}:{name}",
-                Groups = ["system:serviceaccounts", "system:serviceaccounts:" + ns, UserInfo.AllAuthenticated] },
+                Groups = ["system:serviceaccounts", "system:serviceaccounts:" + ns] },
         }),
         ("resource", [string resource]) => With(attributes with { Resource = resource }),
         ("subresource", [string subresource]) => With(attributes with { Subresource = subresource }),
@@ -29,7 +40,7 @@ internal sealed class CelAuthorizer(AccessAnswers access, AuthorizationAttribute
         ("fieldSelector", [string selector]) => With(attributes with { FieldSelector = selector }),
         ("labelSelector", [string selector]) => With(attributes with { LabelSelector = selector }),
         ("name", [string name]) => With(attributes with { Name = name }),
-        ("check", [string verb]) => new Answer(access.To(attributes with { Verb = verb.ToLowerInvariant() })),
+        ("check", [string verb]) => new Answer(access.To(attributes with { Verb = verb })),
         _ => throw new CelException($"found no matching overload for '{function}'"),
     };
 

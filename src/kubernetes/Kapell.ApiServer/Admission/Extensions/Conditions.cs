@@ -1,7 +1,10 @@
+using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Cel;
 using Kapell.Cel.Values;
+using Kapell.Kinds.Resources.AdmissionRegistration;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;
@@ -11,16 +14,21 @@ internal sealed class Conditions
 {
     /// <summary>The CEL cost budget that all expressions of one policy share for one request.</summary>
     private const long CostMax = 10_000_000;
+    private const long MatchCostMax = 2_500_000;
+    private const int VariableDepthMax = 250;
 
-    private static readonly Dictionary<string, CelDeclaration> Declared =
-        new[] { "object", "oldObject", "request", "authorizer", "namespaceObject", "params", "variables", "jsonpatch" }
-        .ToDictionary(n => n, _ => CelDeclaration.Any, StringComparer.Ordinal);
+    // The compiled expressions live as long as the stored version of their policy or webhook.
+    private static readonly ConditionalWeakTable<JsonObject, Programs> Compiled = [];
 
+    private readonly JsonObject _owner;
     private readonly Dictionary<string, Func<object?>> _values;
     private long _left = CostMax;
 
-    public Conditions(AdmissionRequest request, KubeObject? ns, JsonNode? parameters, ICelReceiver? authorizer)
+    /// <param name="owner">A policy's spec or a webhook. Each of its <c>variables</c> is evaluated at its first use.</param>
+    public Conditions(JsonObject owner, AdmissionRequest request, KubeObject? ns, JsonNode? parameters, IAuthorizer access)
     {
+        _owner = owner;
+        CelAuthorizer authorizer = CelAuthorizer.For(access, request.User);
         Dictionary<string, object?> made = new(StringComparer.Ordinal);
         Func<object?> Once(string name, Func<object?> make) =>
             () => made.TryGetValue(name, out object? value) ? value : made[name] = make();
@@ -31,17 +39,13 @@ internal sealed class Conditions
             ["request"] = Once("request", () => JsonValues.Of(RequestDocument.Of(request, ""))),
             ["namespaceObject"] = Once("namespaceObject", () => JsonValues.Of(ns?.ToNode())),
             ["params"] = Once("params", () => JsonValues.Of(parameters)), ["authorizer"] = () => authorizer,
-            ["jsonpatch"] = static () => new JsonPatchFunctions(),
+            ["authorizer.requestResource"] = () => authorizer.About(request),
+            ["variables"] = Once("variables", () => new LazyVariables(this)),
         };
     }
 
-    /// <summary>Declares a policy's <c>variables</c>. Each is evaluated lazily and may refer to earlier ones.</summary>
-    public void Declare(IEnumerable<JsonObject> variables)
-    {
-        LazyVariables all = new(
-            variables.ToDictionary(v => v.Text("name"), v => (Func<object?>)(() => Run(v.Text("expression"))), StringComparer.Ordinal));
-        _values["variables"] = () => all;
-    }
+    /// <summary>Starts a new budget. Match conditions, audit annotations and validations each have their own.</summary>
+    public void ResetBudget() => _left = CostMax;
 
     /// <exception cref="CelException">The expression does not compile, or its evaluation failed.</exception>
     public async ValueTask<object?> RunAsync(string expression, CancellationToken cancellation)
@@ -61,23 +65,38 @@ internal sealed class Conditions
 
     private object? Run(string expression)
     {
-        CelProgram program = CelProgram.Compile(expression, Declared);
-        long cost = 0;
+        Budget budget = new(Math.Clamp(_left, 0, CelProgram.CallCostMax));
+        object? value;
         try
         {
-            return program.Run(_values, Math.Min(_left, CelProgram.CallCostMax), out cost);
+            // A run that waits for the authorizer is repeated, so only a finished or failed one is charged.
+            value = Compiled.GetValue(_owner, static owner => new Programs(owner)).Of(expression).Run(_values, budget);
         }
-        finally
+        catch (CelException)
         {
-            _left = Math.Max(0, _left - cost);
+            Charge(budget);
+            throw;
+        }
+
+        Charge(budget);
+        return value;
+    }
+
+    private void Charge(Budget budget)
+    {
+        _left = Math.Max(-1, _left - budget.Cost);
+        if (_left < 0)
+        {
+            throw new CelException("validation failed due to running out of cost budget, no further validation rules will be run");
         }
     }
 
     /// <summary>True if all matchConditions hold. An evaluation error is thrown only if no other condition is false.</summary>
-    public async ValueTask<bool> AllHoldAsync(JsonObject owner, CancellationToken cancellation)
+    public async ValueTask<bool> AllHoldAsync(CancellationToken cancellation)
     {
         CelException? failure = null;
-        foreach (JsonObject condition in owner.Items("matchConditions"))
+        _left = MatchCostMax;
+        foreach (JsonObject condition in _owner.Items("matchConditions"))
         {
             try
             {
@@ -92,27 +111,64 @@ internal sealed class Conditions
             }
         }
 
+        ResetBudget();
         return failure is null ? true : throw failure;
     }
 
-    private sealed class LazyVariables(IReadOnlyDictionary<string, Func<object?>> variables) : CelMap
+    private sealed class Programs(JsonObject owner)
     {
-        private readonly Dictionary<string, object?> _known = new(StringComparer.Ordinal);
+        private readonly CelEnvironment _environment = PolicyEnvironment.OfStored(owner);
+        private readonly ConcurrentDictionary<string, CelProgram> _byText = new(StringComparer.Ordinal);
 
-        public override int Count => variables.Count;
+        public CelProgram Of(string expression) => _byText.GetOrAdd(expression, _environment.CompileStored);
+    }
 
-        public override IEnumerable<object> Keys => variables.Keys;
+    private sealed class LazyVariables(Conditions conditions) : CelMap
+    {
+        private readonly ILookup<string, string> _expressions =
+            conditions._owner.Items("variables")
+                .ToLookup(static v => v.Text("name"), static v => v.Text("expression"), StringComparer.Ordinal);
+
+        private readonly Dictionary<string, (object? Value, string? Failure)> _known = new(StringComparer.Ordinal);
+        private int _depth;
+
+        public override int Count => _expressions.Count;
+
+        public override IEnumerable<object> Keys => _expressions.Select(static named => named.Key);
 
         public override bool TryGet(object key, out object? value)
         {
             value = null;
-            if (key is not string name || !variables.TryGetValue(name, out Func<object?>? make))
+            if (key is not string name || !_expressions.Contains(name))
             {
                 return false;
             }
 
-            value = _known.TryGetValue(name, out object? known) ? known : _known[name] = make();
+            (value, string? failure) = _known.TryGetValue(name, out (object?, string?) known) ? known : _known[name] = Evaluate(name);
+            if (failure is not null)
+            {
+                throw new CelException($"composited variable \"{name}\" fails to evaluate: {failure}");
+            }
+
             return true;
+        }
+
+        private (object? Value, string? Failure) Evaluate(string name)
+        {
+            try
+            {
+                // A variable can reach itself through dyn(variables). The last one of a name wins.
+                return ++_depth > VariableDepthMax ? (null, $"variables are nested more than {VariableDepthMax} deep")
+                    : (conditions.Run(_expressions[name].Last()), null);
+            }
+            catch (CelException e)
+            {
+                return (null, e.Message);
+            }
+            finally
+            {
+                _depth--;
+            }
         }
     }
 }

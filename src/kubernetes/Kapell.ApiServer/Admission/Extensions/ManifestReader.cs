@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Registry;
+using Kapell.Kinds;
 using Kapell.Kinds.Resources.AdmissionRegistration;
 using Kapell.Machinery;
 using Kapell.Machinery.Decoding;
@@ -104,7 +105,7 @@ internal static class ManifestReader
             errors.Add(FieldError.Invalid(metadata.Child("name"), name, $"must end with {Suffix}"));
         }
 
-        errors.AddRange(kind.Validate?.Invoke(o) ?? []);
+        errors.AddRange(FormerExpressions.Excuse(kind.Validate?.Invoke(o) ?? [], o, PolicyEnvironment.OfStored(o.Object("spec"))));
         errors.AddRange(kind.ValidateCreate?.Invoke(o) ?? []);
         errors.AddRange(References(o).Select(static field => FieldError.Forbidden(field, NoReferences)));
         document.Demand(errors);

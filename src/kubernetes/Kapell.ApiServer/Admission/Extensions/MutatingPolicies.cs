@@ -2,7 +2,6 @@ using System.Runtime.CompilerServices;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Cel;
-using Kapell.Kinds.Resources.AdmissionRegistration;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;
@@ -47,19 +46,14 @@ internal sealed class MutatingPolicies(PolicySource source, IAuthorizer access) 
     private async ValueTask MutateAsync(PolicyUse use, AdmissionRequest request, CancellationToken cancellation)
     {
         JsonObject spec = use.Policy.Spec;
-        JsonObject[] variables =
-            [.. spec.Items("variables")
-                .Select(static v => new JsonObject { ["name"] = v.Text("name"),
-                    ["expression"] = MutationText.ToMaps(v.Text("expression")) })];
         bool isFirst = true;
         foreach (JsonObject mutation in spec.Items("mutations"))
         {
             // Each mutation sees the result of the previous one.
-            Conditions conditions = new(request, use.Namespace, use.Parameters, CelAuthorizer.For(access, request.User));
-            conditions.Declare(variables);
+            Conditions conditions = new(spec, request, use.Namespace, use.Parameters, access);
             try
             {
-                if (isFirst && !await conditions.AllHoldAsync(spec, cancellation))
+                if (isFirst && !await conditions.AllHoldAsync(cancellation))
                 {
                     return;
                 }
@@ -88,10 +82,9 @@ internal sealed class MutatingPolicies(PolicySource source, IAuthorizer access) 
 
     private static async ValueTask<object?> RunAsync(Conditions conditions, string expression, CancellationToken cancellation)
     {
-        string maps = MutationText.ToMaps(expression);
         try
         {
-            return await conditions.RunAsync(maps, cancellation);
+            return await conditions.RunAsync(expression, cancellation);
         }
         catch (CelException e)
         {

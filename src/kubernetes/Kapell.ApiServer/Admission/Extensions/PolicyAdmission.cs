@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.Cel;
+using Kapell.Kinds;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission.Extensions;
@@ -25,11 +26,10 @@ internal sealed class PolicyAdmission(PolicySource source, IAuthorizer access) :
     private async ValueTask JudgeAsync(PolicyUse use, AdmissionRequest request, CancellationToken cancellation)
     {
         (PolicyEntry policy, PolicyEntry binding, bool mayFail) = (use.Policy, use.Binding, use.MayFail);
-        Conditions conditions = new(request, use.Namespace, use.Parameters, CelAuthorizer.For(access, request.User));
-        conditions.Declare(policy.Spec.Items("variables"));
+        Conditions conditions = new(policy.Spec, request, use.Namespace, use.Parameters, access);
         try
         {
-            if (!await conditions.AllHoldAsync(policy.Spec, cancellation))
+            if (!await conditions.AllHoldAsync(cancellation))
             {
                 return;
             }
@@ -41,6 +41,7 @@ internal sealed class PolicyAdmission(PolicySource source, IAuthorizer access) :
         }
 
         await PolicyNotes.AddAsync(policy.Name, policy.Spec, conditions, request, mayFail, cancellation);
+        conditions.ResetBudget();
         int index = -1;
         foreach (JsonObject validation in policy.Spec.Items("validations"))
         {
@@ -71,7 +72,7 @@ internal sealed class PolicyAdmission(PolicySource source, IAuthorizer access) :
         try
         {
             if (validation.Text("messageExpression") is { Length: > 0 } text
-                && await conditions.RunAsync(text, cancellation) is string { Length: > 0 } message)
+                && MessageExpression.TextOf(await conditions.RunAsync(text, cancellation)) is { } message)
             {
                 return message;
             }

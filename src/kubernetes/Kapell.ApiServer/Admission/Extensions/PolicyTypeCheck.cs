@@ -4,6 +4,8 @@ using Kapell.ApiServer.Http;
 using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Registry;
 using Kapell.Cel;
+using Kapell.Cel.Types;
+using Kapell.Kinds.Resources.AdmissionRegistration;
 using Kapell.Machinery;
 using Kapell.Machinery.Schemas;
 using Kapell.Machinery.Structural;
@@ -26,19 +28,20 @@ internal static class PolicyTypeCheck
         }
 
         JsonElement paramKind = policy.Spec.Get("paramKind");
-        CelDeclaration parameters = served.All.FirstOrDefault(
+        StaticType parameters = served.All.FirstOrDefault(
             d => d.Kind == paramKind.Text("kind") && d.GroupVersionKind.ApiVersion == paramKind.Text("apiVersion")) is { } known
-            ? Declare(known) : CelDeclaration.Any;
-        (ResourceDefinition Kind, CelDeclaration Type)[] kinds = [.. served.All
+            ? Declare(known) : StaticType.Dyn;
+        JsonObject? spec = policy.ToNode().Object("spec");
+        (ResourceDefinition Kind, CelEnvironment Environment)[] kinds = [.. served.All
             .Where(d => policy.Spec.Get("matchConstraints").Items("resourceRules").Any(r => Names(r, d)))
             .OrderBy(static d => $"{d.Group} {d.Version} {d.Kind}", StringComparer.Ordinal).Take(KindsMax)
-            .Select(static d => (d, Declare(d)))];
+            .Select(d => (d, new PolicyEnvironment(Declare(d), parameters).DeclareAll(spec).Expressions))];
         JsonArray warnings = [];
         foreach ((int i, JsonElement validation) in policy.Spec.Items("validations").Index())
         {
             foreach (string field in ((string[])["expression", "messageExpression"]).Where(f => validation.Text(f).Length > 0))
             {
-                string warning = string.Join('\n', kinds.Select(k => Check(validation.Text(field), k.Kind, k.Type, parameters))
+                string warning = string.Join('\n', kinds.Select(k => Check(validation.Text(field), k.Kind, k.Environment))
                     .OfType<string>());
                 if (warning.Length > 0)
                 {
@@ -60,26 +63,17 @@ internal static class PolicyTypeCheck
         return Has("apiGroups", kind.Group) && Has("apiVersions", kind.Version) && Has("resources", kind.Plural);
     }
 
-    private static string? Check(string expression, ResourceDefinition kind, CelDeclaration type, CelDeclaration parameters) =>
-        CelProgram.FindTypeError(expression, new Dictionary<string, CelDeclaration>(StringComparer.Ordinal)
-        {
-            ["object"] = type,
-            ["oldObject"] = type,
-            ["params"] = parameters,
-            ["request"] = CelDeclaration.Any,
-            ["authorizer"] = CelDeclaration.Any,
-            ["namespaceObject"] = CelDeclaration.Any,
-            ["variables"] = CelDeclaration.Any,
-        }) is { } error ? $"{kind.Group}/{kind.Version}, Kind={kind.Kind}: {error}\n" : null;
+    private static string? Check(string expression, ResourceDefinition kind, CelEnvironment environment) =>
+        environment.FindFault(expression) is { } error ? $"{kind.Group}/{kind.Version}, Kind={kind.Kind}: {error}\n" : null;
 
-    private static CelDeclaration Declare(ResourceDefinition kind)
+    private static StaticType Declare(ResourceDefinition kind)
     {
         JsonObject schema = kind.Custom?.Schema.AsObject().Json ?? Describe(BuiltinSchemas.Set.Get(kind.SchemaName).OpenValue);
         schema.ObjectOrNew("properties")["metadata"] = Describe(BuiltinSchemas.Set.Get(Metadata).OpenValue);
-        return new CelDeclaration(StructuralSchema.Read(schema));
+        return SchemaTypes.Of(StructuralSchema.Read(schema)) ?? StaticType.Dyn;
     }
 
-    /// <summary>Writes a built-in type as a CRD would declare it. An empty schema allows anything.</summary>
+    /// <summary>Writes a built-in type as a CRD would declare it. An int-or-string has the type dyn.</summary>
     private static JsonObject Describe(ValueSchema value) => value.Kind switch
     {
         ValueKind.Text => new() { ["type"] = "string" },
@@ -93,6 +87,6 @@ internal static class PolicyTypeCheck
             ["properties"] = new JsonObject(
                 value.Type.Fields.Select(static f => KeyValuePair.Create(f.Name, (JsonNode?)Describe(f.Value)))),
         },
-        _ => [],
+        _ => new() { ["x-kubernetes-int-or-string"] = true },
     };
 }

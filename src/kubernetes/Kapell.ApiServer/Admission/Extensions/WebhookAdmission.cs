@@ -84,7 +84,7 @@ internal sealed class WebhookAdmission(
         try
         {
             return !hook.Json.HasItems("matchConditions")
-                || await new Conditions(request, ns, null, CelAuthorizer.For(access, request.User)).AllHoldAsync(hook.Json, cancellation)
+                || await new Conditions(hook.Json, request, ns, null, access).AllHoldAsync(cancellation)
                 ? request : null;
         }
         catch (CelException e)

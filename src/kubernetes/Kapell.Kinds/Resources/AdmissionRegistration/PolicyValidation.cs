@@ -1,8 +1,10 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Kapell.Cel;
+using Kapell.Cel.Syntax;
+using Kapell.Cel.Types;
+using Kapell.Cel.Values;
 using Kapell.Machinery;
-using Kapell.Machinery.Structural;
 
 namespace Kapell.Kinds.Resources.AdmissionRegistration;
 
@@ -12,20 +14,13 @@ internal static partial class PolicyValidation
     private const int AuditAnnotationsMax = 20;
     private const int AuditExpressionBytesMax = 5 * 1024;
     private const int ConditionsMax = 64;
-    private static readonly string[] Basic = ["object", "oldObject", "request", "authorizer", "namespaceObject"];
-
-    private static readonly string[] Reserved =
-    [
-        "true", "false", "null", "in", "as", "break", "const", "continue", "else", "for", "function", "if", "import", "let", "loop",
-        "package", "namespace", "return", "var", "void", "while",
-    ];
 
     public static List<FieldError> Policy(JsonObject o)
     {
         List<FieldError> errors = [];
         JsonObject spec = o.Object("spec") ?? [];
         FieldPath path = FieldPath.New("spec");
-        Dictionary<string, CelDeclaration> known = Common(errors, spec, path);
+        PolicyEnvironment known = Common(errors, spec, path, Dialect.Base);
         if (!spec.HasItems("validations") && !spec.HasItems("auditAnnotations"))
         {
             errors.Add(FieldError.Required(path.Child("validations"), "validations or auditAnnotations must contain at least one item"));
@@ -35,8 +30,8 @@ internal static partial class PolicyValidation
         foreach (JsonObject validation in spec.Items("validations"))
         {
             FieldPath at = path.Child("validations").Index(i++);
-            Expression(errors, validation, "expression", at, known, required: true, "bool");
-            Expression(errors, validation, "messageExpression", at, known.Where(static k => k.Key != "authorizer").ToDictionary(),
+            Expression(errors, validation, "expression", at, known.Expressions, required: true, "bool");
+            Expression(errors, validation, "messageExpression", at, known.Messages,
                 required: validation.Text("messageExpression").Length > 0, "string");
             Validating.UnlessEmpty(errors, at, validation, "message", static message => message.Trim() switch
             {
@@ -69,7 +64,7 @@ internal static partial class PolicyValidation
             }
 
             Validating.NotTooLong(errors, at, annotation, "valueExpression", AuditExpressionBytesMax);
-            Expression(errors, annotation, "valueExpression", at, known, required: true, "string", "one of [string null_type]");
+            Expression(errors, annotation, "valueExpression", at, known.Expressions, required: true, "string", "null_type");
         }
 
         return errors;
@@ -80,7 +75,7 @@ internal static partial class PolicyValidation
         List<FieldError> errors = [];
         JsonObject spec = o.Object("spec") ?? [];
         FieldPath path = FieldPath.New("spec");
-        Dictionary<string, CelDeclaration> known = Common(errors, spec, path, "jsonpatch");
+        PolicyEnvironment known = Common(errors, spec, path, Dialect.Mutation);
         NoDeletions(errors, spec.Object("matchConstraints"), path.Child("matchConstraints"));
         if (!spec.HasItems("mutations"))
         {
@@ -102,7 +97,8 @@ internal static partial class PolicyValidation
                 }
                 else if (type == its)
                 {
-                    Expression(errors, mutation.Object(field) ?? [], "expression", at.Child(field), known, required: true);
+                    Expression(errors, mutation.Object(field) ?? [], "expression", at.Child(field), known.Expressions, required: true,
+                        type == "JSONPatch" ? "list(JSONPatch)" : "Object");
                 }
             }
         }
@@ -196,7 +192,7 @@ internal static partial class PolicyValidation
 
     /// <summary>Validates the fields that validating and mutating policies share.</summary>
     /// <returns>The CEL variables that the policy's expressions may use.</returns>
-    private static Dictionary<string, CelDeclaration> Common(List<FieldError> errors, JsonObject spec, FieldPath path, params string[] more)
+    private static PolicyEnvironment Common(List<FieldError> errors, JsonObject spec, FieldPath path, Dialect dialect)
     {
         if (spec.Object("matchConstraints") is not { } match)
         {
@@ -212,7 +208,7 @@ internal static partial class PolicyValidation
             Rules(errors, match, path.Child("matchConstraints"));
         }
 
-        Dictionary<string, CelDeclaration> known = Basic.Concat(more).ToDictionary(n => n, _ => CelDeclaration.Any, StringComparer.Ordinal);
+        PolicyEnvironment known = new(StaticType.Dyn, spec.Has("paramKind") ? StaticType.Dyn : null, dialect);
         if (spec.Has("paramKind"))
         {
             Validating.RequiredName(errors, path.Child("paramKind", "apiVersion"), spec.Object("paramKind").Text("apiVersion"),
@@ -220,29 +216,23 @@ internal static partial class PolicyValidation
             Validating.RequiredName(errors, path.Child("paramKind", "kind"), spec.Object("paramKind").Text("kind"),
                 static k => [.. Names.IsDns1035Label(k.ToLowerInvariant())
                     .Select(static m => "may have mixed case, but should otherwise match: " + m)]);
-            known["params"] = CelDeclaration.Any;
         }
 
         int i = 0;
-        JsonObject declared = [];
         foreach (JsonObject variable in spec.Items("variables"))
         {
             FieldPath at = path.Child("variables").Index(i++);
-            if (!Identifier().IsMatch(variable.Text("name")) || Reserved.Contains(variable.Text("name")))
+            if (!Identifier().IsMatch(variable.Text("name")) || JsonValues.IsReserved(variable.Text("name")))
             {
                 errors.Add(variable.Text("name").Length == 0 ? FieldError.Required(at.Child("name"), "name is not specified")
                     : FieldError.Invalid(at.Child("name"), variable.Text("name"), "must be a valid CEL identifier"));
             }
 
-            Expression(errors, variable, "expression", at, known, required: true);
-
-            // Later expressions may use this variable. It is declared as dynamically typed.
-            declared[variable.Text("name")] = new JsonObject { ["x-kubernetes-preserve-unknown-fields"] = true };
-            known["variables"] = new CelDeclaration(
-                StructuralSchema.Read(new JsonObject { ["type"] = "object", ["properties"] = declared.DeepClone() }));
+            Expression(errors, variable, "expression", at, known.Expressions, required: true);
+            known.Declare(variable);
         }
 
-        Conditions(errors, spec, path, known.ContainsKey("params"));
+        Conditions(errors, spec, path, spec.Has("paramKind"));
         Validating.OneOf(errors, path.Child("failurePolicy"), spec.Text("failurePolicy"), "Fail", "Ignore");
         return known;
     }
@@ -250,8 +240,7 @@ internal static partial class PolicyValidation
     /// <summary>Validates the matchConditions of a webhook or policy.</summary>
     public static void Conditions(List<FieldError> errors, JsonObject owner, FieldPath path, bool withParams = false)
     {
-        Dictionary<string, CelDeclaration> known = Basic.Concat(withParams ? ["params"] : []).ToDictionary(n => n, _ => CelDeclaration.Any,
-            StringComparer.Ordinal);
+        PolicyEnvironment known = new(StaticType.Dyn, withParams ? StaticType.Dyn : null);
         if (owner.Array("matchConditions") is { Count: > ConditionsMax } many)
         {
             errors.Add(FieldError.TooMany(path.Child("matchConditions"), many.Count, ConditionsMax));
@@ -275,7 +264,7 @@ internal static partial class PolicyValidation
                 Validating.Messages(errors, at.Child("name"), condition.Text("name"), Names.IsQualifiedName(condition.Text("name")));
             }
 
-            Expression(errors, condition, "expression", at, known, required: true, "bool");
+            Expression(errors, condition, "expression", at, known.Expressions, required: true, "bool");
         }
     }
 
@@ -336,8 +325,7 @@ internal static partial class PolicyValidation
     }
 
     private static void Expression(List<FieldError> errors, JsonObject owner, string field, FieldPath path,
-        IReadOnlyDictionary<string, CelDeclaration> known, bool required, string kind = "",
-        string? shown = null)
+        CelEnvironment environment, bool required, params string[] resultTypes)
     {
         string text = owner.Text(field).Trim();
         if (text.Length == 0)
@@ -352,10 +340,11 @@ internal static partial class PolicyValidation
 
         try
         {
-            CelProgram program = CelProgram.Compile(known.ContainsKey("jsonpatch") ? MutationText.ToMaps(text) : text, known);
-            if (kind.Length > 0 && program.Kind.Length > 0 && program.Kind != kind)
+            string type = environment.Compile(text).Type.ToString();
+            if (resultTypes.Length > 0 && !resultTypes.Contains(type))
             {
-                errors.Add(FieldError.Invalid(path.Child(field), text, $"must evaluate to {shown ?? kind} but got {program.Kind}"));
+                string wanted = resultTypes is [string one] ? one : $"one of [{string.Join(' ', resultTypes)}]";
+                errors.Add(FieldError.Invalid(path.Child(field), text, $"must evaluate to {wanted} but got {type}"));
             }
         }
         catch (CelException e)

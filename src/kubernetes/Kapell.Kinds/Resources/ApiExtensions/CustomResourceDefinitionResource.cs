@@ -26,9 +26,10 @@ internal static class CustomResourceDefinitionResource
         Default = Default,
         PrepareForCreate = PrepareForCreate,
         PrepareForUpdate = PrepareForUpdate,
-        Validate = static crd => DefinitionValidation.Validate(crd),
+        ValidateCreate = static crd => DefinitionValidation.Validate(crd),
         Warnings = DefinitionValidation.Warnings,
-        ValidateUpdate = DefinitionValidation.ValidateUpdate,
+        ValidateUpdate = static (crd, old) =>
+            [.. DefinitionValidation.Validate(crd, old), .. DefinitionValidation.ValidateUpdate(crd, old)],
         // The first delete only marks the CRD; CrdController removes the finalizer when no custom resource is left.
         HoldsDeletion = static crd => !crd.Object("metadata").Has("deletionTimestamp"),
         PrepareForDelete = static crd =>

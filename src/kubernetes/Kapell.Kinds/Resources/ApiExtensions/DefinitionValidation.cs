@@ -15,7 +15,8 @@ internal static class DefinitionValidation
     private static readonly string[] ColumnTypes = ["boolean", "date", "integer", "number", "string"];
     private static readonly string[] ColumnFormats = ["byte", "date", "date-time", "double", "float", "int32", "int64", "password"];
 
-    public static List<FieldError> Validate(JsonObject crd)
+    /// <param name="old">The stored CRD, in an update.</param>
+    public static List<FieldError> Validate(JsonObject crd, JsonObject? old = null)
     {
         List<FieldError> errors = [];
         JsonObject spec = crd.Object("spec") ?? [];
@@ -38,7 +39,7 @@ internal static class DefinitionValidation
         }
 
         Names(errors, path.Child("names"), names);
-        Versions(errors, path.Child("versions"), spec);
+        Versions(errors, path.Child("versions"), spec, old);
         if (spec.Bool("preserveUnknownFields"))
         {
             errors.Add(FieldError.Invalid(path.Child("preserveUnknownFields"), true,
@@ -80,7 +81,7 @@ internal static class DefinitionValidation
             i++;
         }
 
-        errors.AddRange(FaultsInChangedSchemas(spec, before));
+        errors.AddRange(FaultsInChangedSchemas(spec, old));
         return errors;
     }
 
@@ -91,11 +92,11 @@ internal static class DefinitionValidation
     private static IEnumerable<FieldError> FaultsInChangedSchemas(JsonObject spec, JsonObject before)
     {
         static JsonObject? SchemaOf(JsonObject version) => version.Object("schema", "openAPIV3Schema");
-        static List<FieldError> FaultsOf(JsonObject version, int index) => SchemaOf(version) is not { } schema ? [] :
+        List<FieldError> FaultsOf(JsonObject version, int index) => SchemaOf(version) is not { } schema ? [] :
             SchemaValidation.Validate(schema, FieldPath.New("spec", "versions").Index(index).Child("schema", "openAPIV3Schema"),
-                hasStatus: version.Object("subresources").Has("status"));
+                hasStatus: version.Object("subresources").Has("status"), before);
 
-        JsonObject[] stored = [.. before.Items("versions")];
+        JsonObject[] stored = [.. before.Object("spec").Items("versions")];
         bool IsChanged(JsonObject version) => !stored.Any(old => SchemaOf(old).SameAs(SchemaOf(version)));
         if (!spec.Items("versions").Any(IsChanged) || !stored.SelectMany(FaultsOf).Any())
         {
@@ -168,7 +169,7 @@ internal static class DefinitionValidation
         }
     }
 
-    private static void Versions(List<FieldError> errors, FieldPath path, JsonObject spec)
+    private static void Versions(List<FieldError> errors, FieldPath path, JsonObject spec, JsonObject? old)
     {
         JsonObject[] versions = [.. spec.Items("versions")];
 
@@ -194,7 +195,7 @@ internal static class DefinitionValidation
             {
                 errors.AddRange(Place(i, "schema", "validation") is { } place
                     ? SchemaValidation.Validate(schema, place.Child("openAPIV3Schema"),
-                        hasStatus: versions[i].Object("subresources").Has("status")) : []);
+                        hasStatus: versions[i].Object("subresources").Has("status"), old) : []);
             }
             else
             {

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
 using Kapell.Cel;
+using Kapell.Cel.Types;
 using Kapell.Machinery;
 using Kapell.Machinery.Structural;
 
@@ -11,14 +12,16 @@ namespace Kapell.Kinds.Resources.ApiExtensions;
 /// limits per rule and per schema.
 /// </summary>
 /// <remarks>Kubernetes: k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/validation</remarks>
-internal sealed class RuleValidation
+/// <param name="excused">The expressions that need only parse, and whose costs do not count.</param>
+internal sealed class RuleValidation(IReadOnlySet<string> excused)
 {
     private const string Rules = "x-kubernetes-validations";
     private const ulong CostMax = 10_000_000;
     private const ulong TotalMax = 100_000_000;
     private const int CulpritsMax = 4;
     private readonly List<FieldError> _errors = [];
-    private readonly List<(FieldPath Path, ulong Cost)> _costs = [];
+    private readonly List<(FieldPath Path, string Text, ulong Cost)> _costs = [];
+    private readonly HashSet<string> _refused = [];
     private ulong _total;
 
     /// <summary>Validates the fields of each rule without compiling its expressions.</summary>
@@ -65,12 +68,27 @@ internal sealed class RuleValidation
     }
 
     /// <param name="schema">A schema that has passed the structural validation.</param>
-    public static List<FieldError> Validate(StructuralSchema schema, FieldPath path)
+    /// <param name="stored">The CRD before an update. Its expressions that this release would refuse may stay.</param>
+    public static List<FieldError> Validate(StructuralSchema schema, FieldPath path, JsonObject? stored)
     {
-        RuleValidation validation = new();
+        List<FieldError> errors = Run(schema, path, [])._errors;
+        if (errors.Count == 0 || stored is null)
+        {
+            return errors;
+        }
+
+        IEnumerable<JsonObject> schemas =
+            stored.Object("spec").Items("versions").Select(static v => v.Object("schema", "openAPIV3Schema") ?? []);
+        return Run(schema, path, [.. schemas.SelectMany(old => Run(StructuralSchema.Read(old), path, [])._refused)])._errors;
+    }
+
+    private static RuleValidation Run(StructuralSchema schema, FieldPath path, HashSet<string> excused)
+    {
+        RuleValidation validation = new(excused);
         validation.Check(schema, path, isObject: true, times: 1, broken: null);
         if (validation._total > TotalMax)
         {
+            validation._refused.UnionWith(validation._costs.Select(static c => c.Text));
             validation._errors.AddRange(
                 validation._costs.Where(static c => c.Cost >= TotalMax / 100).OrderByDescending(static c => c.Cost).Take(CulpritsMax)
                 .Select(static c => FieldError.Forbidden(c.Path,
@@ -79,7 +97,7 @@ internal sealed class RuleValidation
                 TooMuch("x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema", validation._total, TotalMax)));
         }
 
-        return validation._errors;
+        return validation;
     }
 
     /// <param name="times">The maximum number of such values in one object (cardinality); null if unbounded.</param>
@@ -88,7 +106,7 @@ internal sealed class RuleValidation
     {
         if (schema.Json[Rules] is JsonArray { Count: > 0 })
         {
-            RulesOf(isObject || schema.IsEmbedded ? schema.AsObject() : schema, path, times, broken);
+            RulesOf(schema, path, isObject, times, broken);
         }
 
         foreach ((string name, StructuralSchema property) in schema.Properties)
@@ -108,9 +126,9 @@ internal sealed class RuleValidation
         }
     }
 
-    private void RulesOf(StructuralSchema schema, FieldPath path, ulong? times, FieldPath? broken)
+    private void RulesOf(StructuralSchema schema, FieldPath path, bool isRoot, ulong? times, FieldPath? broken)
     {
-        if (CostScope.Of(schema) is not { } scope)
+        if (SchemaTypes.Of(schema, isRoot) is not { } self)
         {
             _errors.Add(FieldError.Internal(path.Child(Rules),
                 "internal error: failed to construct type information for x-kubernetes-validations rules: unable to convert structural "
@@ -118,20 +136,21 @@ internal sealed class RuleValidation
             return;
         }
 
+        CostScope scope = new(self);
         int i = 0;
         foreach (JsonObject rule in schema.Json.Items(Rules))
         {
             FieldPath at = path.Child(Rules).Index(i++);
             string text = rule.Text("rule").Trim();
-            Compile(at.Child("rule"), rule, text, schema, scope, times ?? scope.TimesMax,
+            CelProgram? program = Compile(at.Child("rule"), rule, text, scope, times ?? scope.TimesMax,
                 ("bool", "cel expression must evaluate to a bool", "", "estimated rule cost"));
             if (rule.Text("messageExpression") is { Length: > 0 } message)
             {
-                Compile(at.Child("messageExpression"), rule, message, schema, scope, 1,
+                Compile(at.Child("messageExpression"), rule, message, scope, 1,
                     ("string", "messageExpression must evaluate to a string", "messageExpression ", "estimated messageExpression cost"));
             }
 
-            bool isTransition = text.Contains("oldSelf", StringComparison.Ordinal);
+            bool isTransition = program?.Uses("oldSelf") ?? text.Contains("oldSelf", StringComparison.Ordinal);
             if (isTransition && broken is not null)
             {
                 _errors.Add(FieldError.Invalid(at.Child("rule"), rule.Text("rule"),
@@ -144,30 +163,39 @@ internal sealed class RuleValidation
         }
     }
 
-    private void Compile(FieldPath path, JsonObject rule, string text, StructuralSchema schema, CostScope scope, ulong times,
+    private CelProgram? Compile(FieldPath path, JsonObject rule, string text, CostScope scope, ulong times,
         (string Kind, string WrongKind, string Prefix, string Cost) words)
     {
+        CelProgram? Refuse(FieldError error)
+        {
+            _errors.Add(error);
+            _refused.Add(text);
+            return null;
+        }
+
         try
         {
-            CelProgram program = CustomRules.Compile(text, schema);
-            if (program.Kind.Length > 0 && program.Kind != words.Kind)
+            CelEnvironment environment = CustomRules.EnvironmentOf(rule, scope.Type);
+            if (excused.Contains(text))
             {
-                _errors.Add(FieldError.Invalid(path, rule, words.WrongKind));
-                return;
+                return environment.CompileStored(text);
+            }
+
+            CelProgram program = environment.Compile(text);
+            if (program.Kind != words.Kind)
+            {
+                return Refuse(FieldError.Invalid(path, rule, words.WrongKind));
             }
 
             ulong one = program.EstimateCost(scope);
             ulong cost = times != 0 && one > ulong.MaxValue / times ? ulong.MaxValue : one * times;
             _total = _total > ulong.MaxValue - cost ? ulong.MaxValue : _total + cost;
-            _costs.Add((path, cost));
-            if (cost > CostMax)
-            {
-                _errors.Add(FieldError.Forbidden(path, TooMuch(words.Cost, cost, CostMax)));
-            }
+            _costs.Add((path, text, cost));
+            return cost > CostMax ? Refuse(FieldError.Forbidden(path, TooMuch(words.Cost, cost, CostMax))) : program;
         }
         catch (CelException e)
         {
-            _errors.Add(FieldError.Invalid(path, rule, $"{words.Prefix}compilation failed: {e.Message}"));
+            return Refuse(FieldError.Invalid(path, rule, $"{words.Prefix}compilation failed: {e.Message}"));
         }
     }
 

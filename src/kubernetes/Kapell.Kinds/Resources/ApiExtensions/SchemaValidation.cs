@@ -42,7 +42,8 @@ internal static class SchemaValidation
     ];
 
     /// <param name="hasStatus">True if the status subresource is enabled, which restricts the keywords at the schema's root.</param>
-    public static List<FieldError> Validate(JsonObject schema, FieldPath path, bool hasStatus = false)
+    /// <param name="stored">The CRD before an update.</param>
+    public static List<FieldError> Validate(JsonObject schema, FieldPath path, bool hasStatus, JsonObject? stored)
     {
         List<FieldError> errors = [];
         IEnumerable<string> keywords = schema.Where(static f => f.Value is not null && f.Value.AsText() != "" && f.Value.AsBool() != false)
@@ -76,7 +77,7 @@ internal static class SchemaValidation
         {
             // Compile the CEL rules only for a valid schema: otherwise they would cause misleading follow-up errors.
             StructuralSchema structural = StructuralSchema.Read(schema);
-            errors = RuleValidation.Validate(structural, path);
+            errors = RuleValidation.Validate(structural, path, stored);
             if (errors.Count == 0)
             {
                 Defaults(errors, structural, path);

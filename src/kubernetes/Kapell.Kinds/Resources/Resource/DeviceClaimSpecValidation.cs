@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Cel;
+using Kapell.Cel.Types;
 using Kapell.Kinds.Pods;
 using Kapell.Machinery;
 
@@ -15,7 +16,7 @@ internal static class DeviceClaimSpecValidation
 
     private const int SubrequestsMax = 8;
     private const int TextBytesMax = 10 * 1024;
-    private static readonly Dictionary<string, CelDeclaration> Device = new() { ["device"] = CelDeclaration.Any };
+    private static readonly CostScope Device = new(CelEnvironment.Devices.Variables["device"]);
 
     public static List<FieldError> Class(JsonObject o)
     {
@@ -145,19 +146,33 @@ internal static class DeviceClaimSpecValidation
                 return;
             }
 
-            Validating.RequiredName(errors, field, expression, ExpressionFaults);
+            if (ExpressionFault(field, expression) is { } fault)
+            {
+                errors.Add(fault);
+            }
         });
 
-    private static string[] ExpressionFaults(string expression)
+    private static FieldError? ExpressionFault(FieldPath path, string expression)
     {
+        if (expression.Length == 0)
+        {
+            return FieldError.Required(path, "");
+        }
+
         try
         {
-            return CelProgram.Compile(expression, Device).Kind is var kind and not ("" or "bool")
-                ? [$"must evaluate to bool or the unknown type, not {kind}"] : [];
+            CelProgram program = CelEnvironment.Devices.Compile(expression);
+            if (program.Kind != "bool" && program.Type != StaticType.Attribute)
+            {
+                return FieldError.Invalid(path, expression, $"must evaluate to bool or the unknown type, not {program.Type}");
+            }
+
+            return program.EstimateCost(Device) > CelProgram.CallCostMax
+                ? FieldError.Forbidden(path, "too complex, exceeds cost limit") : null;
         }
         catch (CelException e)
         {
-            return ["compilation failed: " + e.Message];
+            return FieldError.Invalid(path, expression, "compilation failed: " + e.Message);
         }
     }
 }

@@ -1,6 +1,8 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Tables;
+using Kapell.Cel;
+using Kapell.Core.Devices;
 using Kapell.Kinds.Pods;
 using Kapell.Machinery;
 
@@ -53,7 +55,12 @@ internal static class DeviceResources
         },
         PrepareForCreate = Strategies.CreateWithEmptyStatus,
         PrepareForUpdate = Strategies.UpdateWithoutStatus,
-        ValidateCreate = static o => DeviceClaimSpecValidation.Claim(o.Object("spec"), Spec),
+        ValidateCreate = static o =>
+        {
+            List<FieldError> errors = DeviceClaimSpecValidation.Claim(o.Object("spec"), Spec);
+            bool isFromTemplate = o.Object("metadata", "annotations").Has(ClaimMarks.PodClaimName);
+            return isFromTemplate ? FormerExpressions.Excuse(errors, o, CelEnvironment.Devices) : errors;
+        },
         ValidateUpdate = Validating.SpecIsImmutable,
         Subresources = [Strategies.Status("resource.k8s.io/v1 ResourceClaim", DeviceClaimStatus.Prepare, DeviceClaimStatus.Validate,
             Strategies.UsersMetadata)],

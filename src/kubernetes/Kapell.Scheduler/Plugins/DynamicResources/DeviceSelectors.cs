@@ -9,7 +9,6 @@ internal sealed class DeviceSelectors
 {
     private const int ProgramsMax = 1000;
     private const long StepsMax = 10_000_000; // generous: the API server has already checked the estimated cost
-    private static readonly Dictionary<string, CelDeclaration> Known = new() { ["device"] = CelDeclaration.Any };
     private readonly Dictionary<string, CelProgram> _programs = new(StringComparer.Ordinal);
 
     /// <param name="holder">The class spec or request with the <c>selectors</c>, all of which must match.</param>
@@ -53,7 +52,7 @@ internal sealed class DeviceSelectors
                 _programs.Clear();
             }
 
-            _programs.Add(expression, program = CelProgram.Compile(expression, Known));
+            _programs.Add(expression, program = CelEnvironment.Devices.CompileStored(expression));
         }
 
         return program;
