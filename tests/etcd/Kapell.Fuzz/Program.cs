@@ -62,6 +62,7 @@ internal static class Program
         new HpackTarget(), new Http2Target(), new RequestTarget(), new GatewayTarget(), new PeerTarget(), new CheckpointTarget(),
         new LogTarget(),
         new DatabaseTarget(), new SettingsTarget(), new TokenTarget(), new FilterTarget(), new HclTarget(),
+        new CelTarget(),
     ];
 
     private static string? Text(string[] args, string name) =>
