@@ -54,4 +54,8 @@ internal static partial class ReplicaLog
 
     [LoggerMessage(EventId = 1082, Level = LogLevel.Warning, Message = "cannot check or reserve disk space in {Directory}: {Reason}")]
     public static partial void ReserveFailed(ILogger logger, string directory, string reason);
+
+    [LoggerMessage(EventId = 1083, Level = LogLevel.Warning,
+        Message = "writes are refused: the disk of {Directory} must keep {MiB} MiB free for log and checkpoint; delete keys and compact")]
+    public static partial void NoRoomForValues(ILogger logger, string directory, long miB);
 }

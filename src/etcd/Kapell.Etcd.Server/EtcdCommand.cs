@@ -235,6 +235,7 @@ public static class EtcdCommand
             Redirect = options.Embedding?.PeerUrls ?? (static (_, urls) => urls),
         };
         await using PeerTransport transport = new(context, disk, settings.CheckpointDirectory, values);
+        transport.Snapshots.Resign = () => LeadershipTransfer.BeforeStoppingAsync(host.Shared, transport.IsConnected);
         host.Connect(transport);
         loaded.Replica.Applier.Tokens.Lifetime = options.Auth.SimpleTokenLifetime;
         SnapshotReceiver receiver = new(disk, settings.CheckpointDirectory, loaded.Replica.ClusterId, host.Times, time)
@@ -260,7 +261,7 @@ public static class EtcdCommand
         using EmbeddedMember embedded =
             new(host.Shared, host.Reserve, settings.LearnersMax, TimeSpan.FromMilliseconds(options.ElectionMilliseconds))
             {
-                Memory = options.QuotaFollowsMemory ? new MemoryGuard(options.Memory, time, logger) : null,
+                RoomBefore = options.QuotaFollowsMemory ? new MemoryGuard(options.Memory, time, logger).RoomBefore : null,
             };
         options.Embedding?.Started(embedded);
         ComparisonState comparison = new();

@@ -93,6 +93,21 @@ public readonly ref struct KeyValueRecord
         }
     }
 
+    /// <summary>Compares the value. For a damaged one its checksum decides, so that a committed comparison can still be applied.</summary>
+    internal bool HasValue(ReadOnlySpan<byte> value)
+    {
+        try
+        {
+            return ValueLength == value.Length && Value.SequenceEqual(value);
+        }
+        catch (Values.DamagedValueException)
+        {
+            byte[] whole = new byte[SizeOf(Key.Length, value.Length, CreateRevision, ModRevision, Version, Lease)];
+            Write(whole, Key, value, CreateRevision, ModRevision, Version, Lease);
+            return Storage.Crc32C.Compute(whole) == RecordPages.PlaceOf(Packed)!.Value.Crc;
+        }
+    }
+
     /// <exception cref="FormatException">The bytes are not a valid record, or it has no key.</exception>
     internal static KeyValueRecord ParseWithKey(ReadOnlySpan<byte> bytes)
     {

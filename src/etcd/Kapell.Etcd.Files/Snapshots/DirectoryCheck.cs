@@ -62,6 +62,9 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
 
     private const string DoWithout =
         "the member can start from another checkpoint and the log, and then writes a new one; check the device first (dmesg)";
+    private const string DropKey =
+        "if the cluster has other members, replace this one; otherwise start it, put or delete the key and compact, or restore a backup";
+
     private const string Newer = "start the newer version of Kapell that wrote it";
 
     private readonly DirectoryFindings _found = new();
@@ -270,7 +273,7 @@ internal sealed class DirectoryCheck(IDisk disk, ReplicaSettings settings)
             damaged.AddRange(reads.Verify(CancellationToken.None));
         }
 
-        _found.Faults.AddRange(damaged.Take(ReportedMax).Select(static d => new DirectoryFault(d.File, d.Offset, d.Reason, Replace)));
+        _found.Faults.AddRange(damaged.Take(ReportedMax).Select(static d => new DirectoryFault(d.File, d.Offset, d.Reason, DropKey)));
         return damaged.Count == 0;
     }
 

@@ -91,6 +91,7 @@ internal sealed class CheckpointScheduler(
         // Only a checkpoint frees value files, and spares the next start a conversion.
         bool namesFiles = NamesFiles;
         due |= namesFiles != _lastNamesFiles || loaded.Values.UnusedBytes >= Math.Max(BytesBetweenMin / 2, live);
+        due |= namesFiles && entries > 0 && loaded.Values.HasNewDamage;
         Volatile.Write(ref _isWanted, shared.Replica.Raft.CheckpointWanted);
         due |= _isWanted && entries > 0;
         if (!due || !_running.IsCompleted || shared.NowMilliseconds < Interlocked.Read(ref _pausedUntil))
@@ -101,6 +102,7 @@ internal sealed class CheckpointScheduler(
         Volatile.Write(ref _isLate, (long)entries * BytesOfAnEntry >= between);
         _lastBytes = log.BytesWritten;
         CheckpointHead head = CheckpointContent.HeadOf(shared.Replica);
+        loaded.Values.HasNewDamage = false;
         CheckpointSource source = null!;
         shared.Change(() => source = namesFiles ? shared.Store.BeginLocalCheckpoint() : shared.Store.BeginCheckpoint());
         shared.Replica.CheckpointBegun();

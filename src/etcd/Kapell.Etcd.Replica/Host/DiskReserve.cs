@@ -18,6 +18,7 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
     private readonly string _file = Path.Combine(directory, FileName);
     private long _held = HeldBefore(disk, directory);
     private long _room = long.MaxValue; // the free space with the reserve, less what was admitted since the last look
+    private int _isRefusalLogged; // 1 until the next look
     private bool _hadNone; // true if the disk filled up without a reserve
     // An empty reserve file means that the disk was full before the last stop.
     private volatile bool _isFull = disk.List(directory).Contains(FileName) && HeldBefore(disk, directory) == 0;
@@ -35,8 +36,20 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
     public bool IsFull => _isFull;
 
     /// <summary>Admits a write of so many bytes, unless less than <paramref name="keptBytes"/> would stay free. Thread-safe.</summary>
-    internal bool TryAdmit(long bytes, long keptBytes) =>
-        Volatile.Read(ref _room) - bytes >= keptBytes && Interlocked.Add(ref _room, -bytes) >= keptBytes;
+    internal bool TryAdmit(long bytes, long keptBytes)
+    {
+        if (Volatile.Read(ref _room) - bytes >= keptBytes && Interlocked.Add(ref _room, -bytes) >= keptBytes)
+        {
+            return true;
+        }
+
+        if (Interlocked.Exchange(ref _isRefusalLogged, 1) == 0)
+        {
+            ReplicaLog.NoRoomForValues(logger, directory, keptBytes >> 20);
+        }
+
+        return false;
+    }
 
     /// <summary>Marks the disk as full and releases the reserve. Called when a write finds no space, or free space is low.</summary>
     /// <returns>False if no reserve was held.</returns>
@@ -97,6 +110,7 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
         lock (_lock)
         {
             long free = disk.FreeBytes(directory);
+            Volatile.Write(ref _isRefusalLogged, 0);
             Volatile.Write(ref _room, free + Math.Min(_held, long.MaxValue - free));
             if (_held > wanted + (8 * StepBytes))
             {

@@ -287,6 +287,8 @@ internal sealed class TxnExecutor(MvccStore store)
 
     private static bool Holds(Compare compare, KeyValueRecord record) => compare.Target switch
     {
+        Compare.Types.CompareTarget.Value when compare.Result is Compare.Types.CompareResult.Equal or Compare.Types.CompareResult.NotEqual
+            => Judge(compare, record.HasValue(compare.Value.Span) ? 0 : 1),
         Compare.Types.CompareTarget.Value => Judge(compare, record.Value.SequenceCompareTo(compare.Value.Span)),
         Compare.Types.CompareTarget.Create => Judge(compare, record.CreateRevision.CompareTo(compare.CreateRevision)),
         Compare.Types.CompareTarget.Mod => Judge(compare, record.ModRevision.CompareTo(compare.ModRevision)),

@@ -1,7 +1,6 @@
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.Host;
 using Kapell.Etcd.Replica.Machine;
-using Kapell.Etcd.Server.Services;
 using Kapell.Mvcc;
 using Kapell.Raft;
 
@@ -26,11 +25,11 @@ internal sealed class EmbeddedMember(SharedStore shared, DiskReserve? reserve, i
     /// <summary>True while the member lives on its disk reserve. Its host must then refuse the writes that can wait.</summary>
     public bool IsDiskFull => reserve?.IsFull == true;
 
-    /// <summary>Null if only the quota limits the store.</summary>
-    public MemoryGuard? Memory { get; init; }
+    /// <summary>Gets the sizes of a write and of the store, and returns the free memory; null for no limit.</summary>
+    public Func<int, long, long?>? RoomBefore { get; init; }
 
     /// <summary>False if the process cannot hold this many more bytes. Its host must then refuse the writes that can wait.</summary>
-    public bool HasMemoryFor(int bytes) => !(Memory?.RoomBefore(bytes, shared.Store.LiveBytes) < bytes);
+    public bool HasMemoryFor(int bytes) => !(RoomBefore?.Invoke(bytes, shared.Store.LiveBytes) < bytes);
 
     /// <summary>Returns a key's value at a revision, or its oldest value if that revision is compacted.</summary>
     /// <returns>Null if the key does not exist then, or the member has ended.</returns>

@@ -35,7 +35,7 @@ internal sealed class EtcdUnusedFlags(FlagSet flags)
     public void Member()
     {
         Unused("initial-election-tick-advance", true, "election ticks are never fast-forwarded");
-        Unused("max-snapshots", 5UL, "two checkpoints are kept");
+        Unused("max-snapshots", 5UL, "up to two checkpoints are kept");
         Unused("max-wals", 5UL, "WAL segments are deleted once a checkpoint covers them");
         Unused("memory-mlock", false, NoDatabase);
         Unused("backend-bbolt-freelist-type", "map", NoDatabase);

@@ -29,6 +29,8 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     /// <summary>The IDs of removed members, whose requests are refused with that reason.</summary>
     public IReadOnlySet<ulong> Removed => _removed;
 
+    public SnapshotSender Snapshots => _snapshots;
+
     public PeerContext Context => _context;
 
     /// <summary>Returns a token that is cancelled soon after the member's removal.</summary>

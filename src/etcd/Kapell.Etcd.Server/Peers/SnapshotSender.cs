@@ -19,10 +19,13 @@ internal sealed class SnapshotSender(PeerContext context, IDisk disk, string dir
     // etcd has no rate limit, but a transfer at full speed slows the leader's disk and network for all clients.
     // etcd: server/etcdserver/api/rafthttp/snapshot_sender.go
     private const long BytesPerSecond = 256L << 20;
-    private static readonly TimeSpan Timeout = TimeSpan.FromHours(1);
+    private static readonly TimeSpan Timeout = TimeSpan.FromHours(1), PauseAfterDamage = TimeSpan.FromSeconds(10);
 
     private readonly ConcurrentDictionary<MemberId, Task> _running = new();
     private readonly CancellationTokenSource _stopping = new();
+
+    /// <summary>Passes the leadership on, because this member has a damaged value and so cannot send a snapshot.</summary>
+    public Func<Task>? Resign { get; set; }
 
     public bool IsRunning => _running.Values.Any(static t => !t.IsCompleted);
 
@@ -73,6 +76,11 @@ internal sealed class SnapshotSender(PeerContext context, IDisk disk, string dir
         catch (Exception e) when (e is IOException or HttpRequestException or OperationCanceledException)
         {
             ServerLog.SnapshotRefused(context.Logger, message.To, e.GetBaseException().Message);
+            if (e.GetBaseException() is DamagedValueException && Resign is not null)
+            {
+                await Resign();
+                await Task.WhenAny(Task.Delay(PauseAfterDamage, context.Time, _stopping.Token));
+            }
         }
         finally
         {

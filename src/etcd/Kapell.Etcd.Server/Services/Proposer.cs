@@ -105,7 +105,7 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
     /// for small ones.
     /// </summary>
     private bool HasRoomForValues(DiskReserve disk, int bytes) => shared.Store.Values is null
-        || disk.TryAdmit(2L * bytes, shared.Store.BytesWithoutFiles + (disk.StepBytes * (bytes > SmallWriteBytes ? 3 : 1)));
+        || disk.TryAdmit(2L * bytes, shared.Store.BytesWithoutFiles + (disk.StepBytes / 4 * (bytes > SmallWriteBytes ? 6 : 3)));
 
     /// <summary>With etcd's quota policy every put needs memory, because only clients compact the history.</summary>
     private void RequireMemory(IMessage request, int bytes)

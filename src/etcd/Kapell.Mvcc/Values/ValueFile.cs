@@ -66,7 +66,7 @@ internal sealed class ValueFile(ValueFolder folder, int number, IDiskFile? publi
     public void Read(ValuePlace place, ReadOnlySpan<byte> key, Span<byte> into)
     {
         Check.That(into.Length == place.Length);
-        string fault = "does not match its checksum";
+        string fault = Length - place.Offset < place.Length ? "is cut off" : "does not match its checksum";
         try
         {
             if (_file!.Read(place.Offset, into) == place.Length && Crc32C.Compute(into) == place.Crc)
@@ -86,6 +86,7 @@ internal sealed class ValueFile(ValueFolder folder, int number, IDiskFile? publi
             _damages ??= [];
             if (_damages.Count < DamagesMax && _damages.TryAdd(place.Offset, damage.Message))
             {
+                folder.HasNewDamage = true;
                 folder.Damaged?.Invoke(damage.Message);
             }
         }

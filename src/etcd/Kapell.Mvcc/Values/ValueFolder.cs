@@ -40,6 +40,9 @@ internal sealed class ValueFolder(IDisk disk, string directory, long memoryBytes
     /// <summary>Receives the message of each newly found damage.</summary>
     public Action<string>? Damaged { get; init; }
 
+    /// <summary>Set with each newly found damage, until a checkpoint has replaced the log entries that may need that value.</summary>
+    public bool HasNewDamage { get; set; }
+
     /// <summary>A failed fsync. The kernel may have dropped the pages, so only a replay of the log restores the values.</summary>
     public IOException? Failure { get; set; }
 
@@ -82,7 +85,7 @@ internal sealed class ValueFolder(IDisk disk, string directory, long memoryBytes
         }
         catch (FileNotFoundException)
         {
-            throw new CorruptLogException(path, 0, "the checkpoint needs this file, and it is missing");
+            throw new CorruptLogException(path, 0, "it is missing; with an empty file in its place, the member starts without its values");
         }
     }
 

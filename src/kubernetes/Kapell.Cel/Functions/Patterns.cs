@@ -12,7 +12,7 @@ internal static class Patterns
     // A compiled pattern takes roughly this much memory, and as much again for every hundred characters.
     private const long PatternBytes = 200_000;
     private const long CachedBytesMax = 48 << 20;
-    private static readonly ConcurrentDictionary<string, Regex> Cache = new(StringComparer.Ordinal);
+    private static readonly ConcurrentDictionary<(string Pattern, bool IsNew), Regex> Cache = new();
     private static long _cachedBytes;
 
     public static IEnumerable<Overload> Overloads() =>
@@ -24,9 +24,10 @@ internal static class Patterns
         new(".findAll(string, string, int) list(string)", a => FindAll(a).Take(Texts.Limit(a.Int(2))).ToArray(), TextCosts.Find),
     ];
 
-    public static Regex Compile(string pattern, Budget budget)
+    /// <param name="isNew">False to accept what only the syntax of earlier releases allows.</param>
+    public static Regex Compile(string pattern, Budget budget, bool isNew = true)
     {
-        if (Cache.TryGetValue(pattern, out Regex? known))
+        if (Cache.TryGetValue((pattern, isNew), out Regex? known))
         {
             return known;
         }
@@ -41,7 +42,7 @@ internal static class Patterns
 
         try
         {
-            return Cache[pattern] = GoRegex.Compile(pattern);
+            return Cache[(pattern, isNew)] = isNew ? GoRegex.Compile(pattern) : GoRegex.CompileStored(pattern);
         }
         catch (ArgumentException e)
         {
@@ -52,7 +53,7 @@ internal static class Patterns
     private static Regex PatternOf(Arguments a)
     {
         a.Budget.Work(a.Text(0).Length + a.Text(1).Length);
-        return Compile(a.Text(1), a.Budget);
+        return Compile(a.Text(1), a.Budget, isNew: false);
     }
 
     private static IEnumerable<object?> FindAll(Arguments a)

@@ -139,6 +139,9 @@ public sealed class ValueFileTests : IDisposable
         Assert.Throws<DamagedValueException>(Export);
         Assert.Equal(Read(_twin, 99), Read(_store, 99));
         Assert.Single(_store.Values!.Damages);
+        Assert.True(_store.TryGet("k0"u8, 0, out RecordAddress damaged));
+        Assert.True(_store.Read(damaged).HasValue(Read(_twin, 0)));
+        Assert.False(_store.Read(damaged).HasValue(new byte[1000]));
 
         Write(0, bytes: 1000);
         Compact();
