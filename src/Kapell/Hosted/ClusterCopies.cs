@@ -21,6 +21,12 @@ internal sealed class ClusterCopies(ClusterNamespace space, ClusterActions actio
     public async Task ForkAsync(string source, string name, JsonObject spec, DateTimeOffset? at, bool withVolumes)
     {
         HostedCluster? original = await space.FindAsync(source);
+        if (withVolumes && original is not null
+            && await new ClusterDeletion(space, TextWriter.Null).NodesWithoutClaimsAsync(original) is [_, ..] nodes)
+        {
+            throw new UpException($"the volumes of {string.Join(", ", nodes)} are in no claim that you can see", space.Describe(source));
+        }
+
         string volume = original?.Volume ?? await actions.ChooseVolumeAsync(source);
         JsonObject saved = await SpecOfAsync(volume, original);
         bool takesGroups = withVolumes || saved.Items("nodeGroups").Any(static group => group.Text("kind") == "Simulated");

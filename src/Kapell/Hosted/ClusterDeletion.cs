@@ -96,7 +96,7 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
     }
 
     /// <summary>The nodes whose volumes would end with their pods; all with volumes, for a user who may not look.</summary>
-    private async Task<string[]> NodesWithoutClaimsAsync(HostedCluster cluster)
+    public async Task<string[]> NodesWithoutClaimsAsync(HostedCluster cluster)
     {
         if (cluster.NodesWithVolumes is [])
         {
@@ -165,8 +165,9 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
         }
 
         HostedCluster[] others = [.. (await space.ListAsync()).Where(c => c.Object.Uid != deleted?.Object.Uid)];
-        bool StillCopies(HostedCluster copy) =>
-            !copy.HasServed || (copy.CopiesVolumes && ofNodes.Any(c => VolumeOf(c) == copy.Volume && NodeClaims.SinceOf(c) is null));
+        bool LacksFiles(HostedCluster copy) => MessageOf(copy, "Degraded").Contains(NodeClaims.Missing, StringComparison.Ordinal)
+            || ofNodes.Any(c => VolumeOf(c) == copy.Volume && NodeClaims.SinceOf(c) is null);
+        bool StillCopies(HostedCluster copy) => !copy.HasServed || (copy.CopiesVolumes && LacksFiles(copy));
         foreach (IGrouping<string, KubeObject> volume in claims.Concat(keys).GroupBy(VolumeOf))
         {
             if (others.Any(c => c.Volume == volume.Key || (c.Source == volume.Key && StillCopies(c))))

@@ -70,8 +70,10 @@ internal sealed class HostedRestore(KubeClient live, BucketOpener openBucket, bo
         }
     }
 
+    // The claims of nodes are left out: their files may be in the backup even if the store is not.
     private static bool IsPartOf(HostedCluster cluster, KubeObject item) => item.Uid == cluster.Object.Uid || cluster.Owns(item)
-        || (item.Labels.ContainsKey(HostedCluster.Label) && ClusterNamespace.VolumeOf(item) == cluster.Volume);
+        || (item.Labels.ContainsKey(HostedCluster.Label) && !item.Labels.ContainsKey(TenantObjects.NodeLabel)
+            && ClusterNamespace.VolumeOf(item) == cluster.Volume);
 
     private static KubeObject? Find(BackupObjects saved, string resource, string name) =>
         saved.All.FirstOrDefault(o => o.Resource.BuiltIn == resource && o.Value.Name == name)?.Value;

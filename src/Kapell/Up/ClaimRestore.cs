@@ -5,6 +5,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Core.Volumes;
+using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
 
 namespace Kapell.Cli.Up;
@@ -12,7 +13,7 @@ namespace Kapell.Cli.Up;
 /// <summary>Finds the data of a restored claim: in its retained volume, on this machine's disk, or in the backup.</summary>
 /// <param name="node">The name of this server's node.</param>
 internal sealed class ClaimRestore(
-    BackupObjects backup, KubeClient live, BackupVolumes files, NodeVolumes nodes, string node, bool isDryRun)
+    BackupObjects backup, KubeClient live, BackupVolumes files, NodeVolumes nodes, string node, TimeProvider time, bool isDryRun)
 {
     /// <summary>The annotations of a finished binding. With them, the binder would take a new claim for lost.</summary>
     private static readonly string[] Binding = [VolumeAnnotations.BindCompleted, VolumeAnnotations.BoundByController,
@@ -51,7 +52,12 @@ internal sealed class ClaimRestore(
         if (saved is null || (!isHere && IsDeletedWithClaim(saved)))
         {
             claim.ObjectOrNew("spec").Remove("volumeName");
-            claim.Object("metadata", "annotations")?.Remove(Hosting.Decisions.NodeClaims.SinceAnnotation);
+            if (claim.Object("metadata", "annotations") is { } marks && marks.ContainsKey(NodeClaims.SinceAnnotation))
+            {
+                // Without the annotation, a fork's claim would be filled again with its original's files.
+                marks[NodeClaims.SinceAnnotation] = KubeTime.Format(time.GetUtcNow());
+            }
+
             return $"EMPTY: its volume {key.Name} was deleted, and the backup has none of its files (see --backup-volumes)";
         }
 

@@ -54,7 +54,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
             using KubeClient live = ClusterRequests.AsAdministrator(layout, (int)server["securePort"]!, time);
             using BackupVolumes files = new(layout.Volumes, file, phrase, listed.MayHold, progress, output);
             ClaimRestore ClaimsOf(BackupObjects backup) =>
-                new(backup, live, files, new NodeVolumes(live, layout, time), server["nodeName"]!.ToString(), isDryRun);
+                new(backup, live, files, new NodeVolumes(live, layout, time), server["nodeName"]!.ToString(), time, isDryRun);
             await copy(aside.Client, live, ClaimsOf, report, stopping);
             report.End(aside.Facts.Time, isDryRun);
         });

@@ -16,6 +16,9 @@ internal static class NodeClaims
     /// </summary>
     public const string SinceAnnotation = "kapell.io/files-since";
 
+    /// <summary>What the status says of a node whose claim was refused.</summary>
+    public const string Missing = "has no claim for its volumes";
+
     private const string Subject = "nodes";
 
     /// <summary>A claim that is this much older than its pod was bound for an earlier pod.</summary>
@@ -57,7 +60,7 @@ internal static class NodeClaims
         KubeObject? source = SourceOf(now, node);
         if (Find(now, node) is not { } claim)
         {
-            return now.Try(Creation(now, group, node, source), $"the node {node} has no claim for its volumes");
+            return now.Try(Creation(now, group, node, source), $"the node {node} {Missing}");
         }
 
         if (claim.IsDeleting || SinceOf(claim) is not null)

@@ -89,7 +89,15 @@ internal sealed class NodeTunnels(TimeProvider time) : IPathEndpoint
 
         using (lent)
         {
-            await (lent?.Returned.WaitAsync(cancellation) ?? Task.CompletedTask);
+            try
+            {
+                await (lent?.Returned.WaitAsync(cancellation) ?? Task.CompletedTask);
+            }
+            catch (OperationCanceledException) when (lent is not null && context.RequestAborted.IsCancellationRequested)
+            {
+                // A node may hang up right after its answer, which the borrower has yet to read.
+                await Task.WhenAny(lent.Returned, Task.Delay(TimeSpan.FromSeconds(5), time, CancellationToken.None));
+            }
         }
     }
 

@@ -71,7 +71,8 @@ public sealed class NodeVolumesTests
         FolderTree.Delete(layout.Volumes);
         await using TestCluster live = await TestCluster.StartAsync(new TestClusterOptions { ApiServerOnly = true }, None);
         KubeObject space = await client.GetAsync(Resources.Namespaces, new ObjectKey("", "default"), None);
-        ClaimRestore restore = new(new BackupObjects(client, space, [], [], []), live.Client, files, nodes, "other", isDryRun: false);
+        ClaimRestore restore =
+            new(new BackupObjects(client, space, [], [], []), live.Client, files, nodes, "other", TimeProvider.System, isDryRun: false);
         JsonObject deleted = JsonNode.Parse("""{"metadata": {"name": "one"}, "spec": {"volumeName": "pvc-one"}}""")!.AsObject();
         Assert.Equal("with its files from the backup, on one", await restore.PrepareAsync(deleted, None));
         Assert.Equal("one", Assert.Single(await LocalClaims.ListAsync(live.Client, None)).Node);

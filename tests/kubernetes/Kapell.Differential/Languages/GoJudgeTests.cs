@@ -40,7 +40,23 @@ public sealed class GoJudgeTests(ITestOutputHelper output)
             ? [grammar.Draw(format, random), .. Enumerable.Range(0, SamplesOfPattern).Select(_ => Text("sample", random))]
             : [Text(format, random)];
         string[][] cases = [.. Seeds.Range(1000).Select(seed => Draw(Seeds.RandomOf(format, seed)))];
+        await CompareAsync(format, cases);
+    }
 
+    [Fact]
+    public async Task Each_known_script_has_the_code_points_that_it_has_in_Go()
+    {
+        const int CodePointsWithScripts = 0x33000;
+        string[] scripts = ["Cyrillic", "Greek", "Han", "Hangul", "Hebrew", "Hiragana", "Katakana", "Latin", "Thai"];
+        string[][] chunks = [.. Enumerable.Range(0, CodePointsWithScripts).Where(Rune.IsValid).Select(char.ConvertFromUtf32).Chunk(4096)];
+        foreach (string script in scripts)
+        {
+            await CompareAsync("pattern", [.. chunks.Select(chunk => chunk.Prepend($@"\p{{{script}}}").ToArray())]);
+        }
+    }
+
+    private async Task CompareAsync(string format, string[][] cases)
+    {
         using TestFolder folder = new();
         string file = folder.Write("cases.json", JsonSerializer.Serialize(cases));
         string[] expected = JsonSerializer.Deserialize<string[]>(await TestProcess.RunAsync(Judge(), format, file))!;
@@ -55,10 +71,6 @@ public sealed class GoJudgeTests(ITestOutputHelper output)
         output.WriteLine($"{format}: {cases.Length} texts, {expected.Count(Error.Equals)} refused by Go; {differences.Length} differ");
         Assert.True(differences.Length == 0, string.Join('\n', differences.Distinct().OrderBy(static line => line.Length).Take(20)));
     }
-
-    [Fact]
-    public async Task The_table_of_scripts_is_that_of_Go() => Assert.Equal((await TestProcess.RunAsync(Judge(), "scripts")).Trim(),
-        File.ReadAllText(Checkout.PathOf("src/kubernetes/Kapell.Machinery/Patterns/scripts.txt")).Trim());
 
     private static string Judge()
     {

@@ -4,8 +4,10 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Cel;
 using Kapell.Cel.Values;
+using Kapell.Kinds;
 using Kapell.Kinds.Resources.AdmissionRegistration;
 using Kapell.Machinery;
+using Kapell.Machinery.Decoding;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
@@ -34,8 +36,8 @@ internal sealed class Conditions
             () => made.TryGetValue(name, out object? value) ? value : made[name] = make();
         _values = new Dictionary<string, Func<object?>>(StringComparer.Ordinal)
         {
-            ["object"] = Once("object", () => JsonValues.Of(request.Object)),
-            ["oldObject"] = Once("oldObject", () => JsonValues.Of(request.OldObject)),
+            ["object"] = Once("object", () => JsonValues.Of(AsStored(request.Object, request))),
+            ["oldObject"] = Once("oldObject", () => JsonValues.Of(AsStored(request.OldObject, request))),
             ["request"] = Once("request", () => JsonValues.Of(RequestDocument.Of(request, ""))),
             ["namespaceObject"] = Once("namespaceObject", () => JsonValues.Of(ns?.ToNode())),
             ["params"] = Once("params", () => JsonValues.Of(parameters)), ["authorizer"] = () => authorizer,
@@ -61,6 +63,20 @@ internal sealed class Conditions
                 await e.Answer.WaitAsync(cancellation);
             }
         }
+    }
+
+    /// <summary>Adds the nulls of a stored object, so that an unchanged field is equal in <c>object</c> and <c>oldObject</c>.</summary>
+    private static JsonObject? AsStored(JsonObject? value, AdmissionRequest request)
+    {
+        if (value is null || request.Definition.Custom is not null || value.Text("kind") != request.Definition.Kind
+            || BuiltinSchemas.Set.Find(request.Definition.SchemaName) is not { } schema)
+        {
+            return value;
+        }
+
+        JsonObject copy = value.DeepClone().AsObject();
+        NullFields.Add(copy, schema);
+        return copy;
     }
 
     private object? Run(string expression)
