@@ -5,8 +5,8 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Core.Volumes;
-using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
+using static Kapell.Hosting.Decisions.NodeClaims;
 
 namespace Kapell.Cli.Up;
 
@@ -52,10 +52,10 @@ internal sealed class ClaimRestore(
         if (saved is null || (!isHere && IsDeletedWithClaim(saved)))
         {
             claim.ObjectOrNew("spec").Remove("volumeName");
-            if (claim.Object("metadata", "annotations") is { } marks && marks.ContainsKey(NodeClaims.SinceAnnotation))
+            if (claim.Object("metadata", "annotations") is { } marks && marks.ContainsKey(SinceAnnotation))
             {
                 // Without the annotation, a fork's claim would be filled again with its original's files.
-                marks[NodeClaims.SinceAnnotation] = KubeTime.Format(time.GetUtcNow());
+                marks[SinceAnnotation] = KubeTime.Format(time.GetUtcNow());
             }
 
             return $"EMPTY: its volume {key.Name} was deleted, and the backup has none of its files (see --backup-volumes)";
