@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Threading.Channels;
 using Kapell.ApiServer.Http;
 using Kapell.Base;
+using Kapell.Client;
 using Kapell.Component.Ports;
 using Kapell.Core.Nodes;
 using Kapell.Machinery;
@@ -96,7 +97,7 @@ internal sealed class NodeTunnels(TimeProvider time) : IPathEndpoint
             catch (OperationCanceledException) when (lent is not null && context.RequestAborted.IsCancellationRequested)
             {
                 // A node may hang up right after its answer, which the borrower has yet to read.
-                await Task.WhenAny(lent.Returned, Task.Delay(TimeSpan.FromSeconds(5), time, CancellationToken.None));
+                await Task.WhenAny(lent.Returned, time.DelayAsync(TimeSpan.FromSeconds(5), CancellationToken.None));
             }
         }
     }

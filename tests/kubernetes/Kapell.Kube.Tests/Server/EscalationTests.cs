@@ -54,12 +54,12 @@ public sealed class EscalationTests
 
         // Changing the message expression could leak the same parameters, so it needs the same permission.
         (await PatchAsync(server, Registration + "validatingadmissionpolicies/p",
-            """{"spec":{"validations":[{"expression":"false","messageExpression":"params.type"}]}}""")).Is(422);
+            """{"spec":{"validations":[{"expression":"false","messageExpression":"string(params.type)"}]}}""")).Is(422);
         (await PatchAsync(server, Registration + "validatingadmissionpolicies/p", """{"metadata":{"labels":{"a":"b"}}}""")).Is(200);
 
         await GrantAsync(server, "reader", """{"apiGroups":[""],"resources":["secrets"],"verbs":["get"]}""");
         (await PatchAsync(server, Registration + "validatingadmissionpolicies/p",
-            """{"spec":{"validations":[{"expression":"false","messageExpression":"params.type"}]}}""")).Is(200);
+            """{"spec":{"validations":[{"expression":"false","messageExpression":"string(params.type)"}]}}""")).Is(200);
         (await server.Post(Registration + "validatingadmissionpolicybindings", Binding, Alice)).Is(201);
     }
 
