@@ -35,13 +35,12 @@ public sealed class ConsulServerTests : IAsyncDisposable
         Assert.Equal("[]", await CallAsync(0, "catalog/service/web"));
     }
 
-    /// <summary>Without <c>KAPELL_FORMER</c>, this release also stands for the former one.</summary>
     [Fact(Explicit = true)]
     [Trait(Suite.Name, Suite.Slow)]
     public async Task Three_servers_are_upgraded_and_downgraded_one_at_a_time()
     {
         const string Settings = "server = true\nbootstrap_expect = 3\nencrypt = \"AAAAAAAAAAAAAAAAAAAAAA==\"";
-        string value = new('v', 200), former = FormerRelease.Program ?? Programs.Kapell;
+        string value = new('v', 200), former = await FormerRelease.ProgramAsync();
         TestProcess[] servers = [.. Enumerable.Range(0, 3).Select(i => Start(former, i, Settings))];
         for (int step = 0; step <= 2 * servers.Length; step++)
         {

@@ -7,8 +7,8 @@ namespace Kapell.SystemTests;
 /// Three servers go from the former release to this one and back, one at a time and under writes. The hosted cluster's manager and routers
 /// change with them; its pods have this release's image throughout.
 /// </summary>
-[Trait(Suite.Name, Suite.Soak)]
-[Collection(Lanes.Alone)]
+[Trait(Suite.Name, Suite.Slow)]
+[Collection(Lanes.Clusters)]
 public sealed class RollingUpgradeTests
 {
     private const string Kubectl = "kubectl --kubeconfig /var/lib/kapell/kubeconfig", InTeam = "kubectl --kubeconfig /tmp/team.yaml";
@@ -44,7 +44,7 @@ public sealed class RollingUpgradeTests
     [Fact(Explicit = true)]
     public async Task Three_servers_with_Consul_and_a_hosted_cluster_are_upgraded_and_downgraded_under_writes()
     {
-        (string images, string former) = (await NodeImage.FolderAsync(), await FormerRelease.ProgramAsync());
+        (string images, string former) = (await NodeImage.FolderAsync(), await FormerRelease.ProgramAsync(asOneFile: true));
         await using MachineLab lab = new();
         await lab.LabAsync("up", "--nodes=2", "--images", images);
         lab.SetWeight(Servers.Length);

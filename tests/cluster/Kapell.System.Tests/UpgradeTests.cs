@@ -31,11 +31,10 @@ public sealed class UpgradeTests
         await objects.AreUnchangedAsync("kube-root-ca.crt data", "ClusterTrustBundle - kubernetes.io:kube-apiserver-serving");
     }
 
-    /// <summary>Without <c>KAPELL_FORMER</c>, this release also stands for the former one.</summary>
     [Fact(Explicit = true)]
     public async Task Objects_survive_an_upgrade_a_storage_migration_and_a_downgrade()
     {
-        string former = FormerRelease.Program ?? Programs.Kapell;
+        string former = await FormerRelease.ProgramAsync();
         await using PortableCluster cluster = new(SampleObjects.BetaApi);
         SampleObjects objects = new(cluster);
         await cluster.StartAsync(former);

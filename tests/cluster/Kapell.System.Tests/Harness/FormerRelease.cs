@@ -14,8 +14,8 @@ internal static class FormerRelease
     public static string? Program { get; } = Environment.GetEnvironmentVariable("KAPELL_FORMER");
 
     /// <summary>Returns <see cref="Program"/>, or else the one that <c>eng/former-release</c> builds from the git history.</summary>
-    /// <remarks>That is one file, as <c>kapell upgrade</c> needs. It unpacks itself into the user's home.</remarks>
-    public static async Task<string> ProgramAsync()
+    /// <param name="asOneFile">True gives the form that <c>kapell upgrade</c> takes. It unpacks itself into the user's home.</param>
+    public static async Task<string> ProgramAsync(bool asOneFile = false)
     {
         if (Program is not null)
         {
@@ -25,7 +25,7 @@ internal static class FormerRelease
         TestProcess.Outcome built = await Build.Value;
         Assert.SkipWhen(built.ExitCode == LacksCommit, built.Errors.Trim());
         Assert.True(built.ExitCode == 0, $"{built}");
-        return Path.Combine(built.Output.Trim(), "kapell");
+        return Path.Combine(built.Output.Trim(), asOneFile ? "kapell" : "files/kapell");
     }
 
     /// <summary>Unpacks an archive into the folder. A missing archive is first written with <see cref="Program"/>.</summary>
