@@ -15,6 +15,12 @@ internal static class Program
 {
     public static async Task<int> Main(string[] args)
     {
+        if (Environment.ProcessId != 1)
+        {
+            Console.Error.WriteLine("this test changes the network and the mounts, and needs namespaces; next: tests/system/real-faults");
+            return 2;
+        }
+
         int rounds = Number(args, "--rounds", 10);
         int members = Number(args, "--members", 3);
         int seed = Number(args, "--seed", Environment.TickCount & 0xffff);
@@ -36,6 +42,7 @@ internal static class Program
             {
                 cluster.Members[i].Program = Text(args, "--program") ?? Programs.Kapell;
                 cluster.Members[i].WallClocks = Text(args, "--wall-clocks");
+                cluster.Members[i].IsCold = i == 0 || args.Contains("--cold");
                 cluster.Start(i);
             }
 

@@ -23,7 +23,8 @@ internal sealed class History(string prefix)
 
     public static ulong Now => (ulong)Stopwatch.GetTimestamp();
 
-    public string Unique() => $"v{Interlocked.Increment(ref _numbers)}";
+    /// <summary>A new value, which is long enough to go into a value file.</summary>
+    public string Unique() => $"v{Interlocked.Increment(ref _numbers)}".PadRight(128, '.');
 
     public Operation Begin(OperationKind kind, int member, string key, string? value = null, string? expected = null, string? other = null)
     {

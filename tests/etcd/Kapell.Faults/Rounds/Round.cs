@@ -18,6 +18,9 @@ internal sealed class Round(TestCluster cluster, FaultCounts counts, int number,
     private const int LeaseClients = 2;
     private const int Watchers = 3;
     private static readonly TimeSpan LeaseWait = TimeSpan.FromSeconds(15);
+
+    /// <summary>A member looks at its free space once a second, and refuses new keys until it has seen the emptied disk.</summary>
+    private static readonly TimeSpan RoomNoticed = TimeSpan.FromSeconds(5);
     private readonly History _history = new($"r{number}/");
     private readonly List<Watcher> _watchers = [];
 
@@ -57,6 +60,12 @@ internal sealed class Round(TestCluster cluster, FaultCounts counts, int number,
         await Task.WhenAll(clients.Take(Clients + LeaseClients));
         await LeasesEndAsync();
         Operation last = await calls.PutAsync(await cluster.LeaderAsync(), LastKey);
+        if (last.State == OperationState.Refused)
+        {
+            await Task.Delay(RoomNoticed);
+            last = await calls.PutAsync(await cluster.LeaderAsync(), LastKey);
+        }
+
         if (last.State != OperationState.Done)
         {
             throw cluster.Fail($"after all was healed: {last}");

@@ -74,6 +74,9 @@ internal sealed class Member : IDisposable
     /// </summary>
     public string? WallClocks { get; set; }
 
+    /// <summary>True if the member keeps its values in files, from its next start.</summary>
+    public bool IsCold { get; set; }
+
     private string LogPath => Path.Combine(_directory, "log");
 
     private string ClockPath => Path.Combine(_directory, "clock");
@@ -90,7 +93,7 @@ internal sealed class Member : IDisposable
             + $" --listen-client-urls {ClientUrl} --advertise-client-urls {ClientUrl} --listen-peer-urls {PeerUrl} "
             + $"--initial-advertise-peer-urls {PeerUrl}"
             + $" --initial-cluster {initialCluster} --initial-cluster-state {(joins ? "existing" : "new")} --snapshot-count "
-            + $"{snapshotCount}";
+            + $"{snapshotCount}{(IsCold ? " --values-in-memory-bytes=1" : "")}";
         ProcessStartInfo info = new("nsenter", command.Split(' ')) { RedirectStandardOutput = true, RedirectStandardError = true };
         lock (_lock)
         {
