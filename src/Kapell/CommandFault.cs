@@ -17,7 +17,8 @@ internal static class CommandFault
     public static string Explain(Exception e, bool isVerbose) => e switch
     {
         UpException or CommandFailedException or LabException => e.Message,
-        DirectoryNotFoundException => $"{e.Message}\n  next: create the folder, or mount its disk",
+        DirectoryNotFoundException => $"{e.Message}\n  next: create the folder, or mount its disk; no part of its path may be a file",
+        InvalidDataException => $"{e.Message}\n  next: use another copy of the file",
         IOException => $"{e.Message}\n  next: is the disk full, or does the folder belong to another user?",
         UnauthorizedAccessException => $"{e.Message}\n  next: run it as the user who started the cluster, or with sudo",
         KubeconfigException => $"{e.Message}\n  next: name another file with --kubeconfig or KUBECONFIG",

@@ -46,11 +46,20 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
                 {
                     bool hasFiles = volumes.Found.Contains(claim.Volume) && !volumes.Failed.Contains(claim.Volume);
                     output.WriteLine(VisibleText.Line($"{(hasFiles ? "with the" : "no")} files of {claim}"));
+                    if (volumes.Unsaved.Contains(claim.Volume) && !volumes.Failed.Contains(claim.Volume))
+                    {
+                        volumes.Faults.Add(VisibleText.Line($"the files of {claim} could not be saved"));
+                    }
                 }
             }
 
             volumes.Report(output);
             output.WriteLine(await CompareAsync(ClusterBackup.ReadHead(file, phrase).State, facts.Revision, digests, stopping));
+            if (volumes.HasLocalFault)
+            {
+                throw new UpException($"the volumes above cannot be tried in {scratch}; the backup may be whole", "make room there");
+            }
+
             if (volumes.Faults.Count > 0)
             {
                 throw new UpException($"{source} restores without the volumes above",

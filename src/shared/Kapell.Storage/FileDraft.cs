@@ -11,10 +11,10 @@ namespace Kapell.Storage;
 /// </summary>
 public sealed class FileDraft : IDisposable
 {
-    private readonly string _path;
     private readonly string _partial;
     private readonly SafeFileHandle _handle;
     private readonly FileStream? _named;
+    private string _path;
 
     /// <param name="path">The file to create or replace. Its directory must exist.</param>
     /// <param name="mode">The file's exact mode, whatever the umask. On Windows the file inherits its directory's ACL.</param>
@@ -56,6 +56,13 @@ public sealed class FileDraft : IDisposable
 
     /// <summary>Gives the content the file's name without any fsync. After a power loss the file may be old, empty or missing.</summary>
     public void CommitUnsynced() => Publish(sync: false);
+
+    /// <summary>Commits beside the file, which stays as it is, under its name with a suffix.</summary>
+    internal void CommitBeside(string suffix)
+    {
+        _path += suffix;
+        Commit();
+    }
 
     /// <summary>Discards the draft unless it was committed.</summary>
     public void Dispose()

@@ -17,9 +17,14 @@ internal static class ScratchFile
             bool hasVarTmp = Environment.GetEnvironmentVariable("TMPDIR") is null && Directory.Exists("/var/tmp");
             string own = Path.Combine(hasVarTmp ? "/var/tmp" : Path.GetTempPath(), "kapell-" + Path.GetRandomFileName());
             disk.CreateDirectory(own); // only for the owner, so that no other user opens the file before its mode is set
-            IDiskFile file = CreateIn(disk, own);
-            Directory.Delete(own);
-            return file;
+            try
+            {
+                return CreateIn(disk, own);
+            }
+            finally
+            {
+                Directory.Delete(own);
+            }
         }
     }
 

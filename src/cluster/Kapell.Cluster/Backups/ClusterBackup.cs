@@ -42,7 +42,7 @@ internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string Cl
 internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 {
     private const string About = "about.json", State = "state.json", Store = "store.db";
-    private const string NameFormat = "yyyyMMdd'T'HHmmss'Z'";
+    private const string NameFormat = "yyyyMMdd'T'HHmmss'Z'", Incomplete = ".incomplete";
     private const int PlainFormat = 1, SectionsFormat = 2;
 
     /// <summary>The file extension of backups.</summary>
@@ -129,14 +129,10 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 
     /// <param name="etcdPort">The store's client port on this machine.</param>
     /// <param name="withVolumes">True to include the local-path volumes. Pods may write to them during the backup.</param>
-    /// <exception cref="UpException">The store does not answer, or may be stale.</exception>
+    /// <exception cref="UpException">The store does not answer or may be stale, or an incomplete backup would replace one.</exception>
     public async Task<BackupFacts> SaveAsync(string file, int etcdPort, bool withVolumes, CancellationToken stopping)
     {
-        if (new FileInfo(file) is { Exists: true, Length: > 0 } && SealedFile.IdOf(SealedFile.HeadOf(file)) is null)
-        {
-            throw new UpException($"{file} exists, and is no backup", "choose another name, or delete it");
-        }
-
+        RefuseOtherFile(file);
         StoreMembers members = new(layout, etcdPort, time);
         StoreProgress own = await StoreProgress.ReadAsync(members, time, stopping);
         DateTimeOffset at = own.ConfirmedAt ?? StaleTime?.Invoke() ?? throw StoreProgress.Stale("no backup was saved");
@@ -150,6 +146,15 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         EtcdClientOptions store = members.Options([$"https://127.0.0.1:{etcdPort}"]);
         await using SnapshotStream snapshot = await SnapshotStream.OpenAsync(store, stopping);
         facts = await Task.Run(() => WriteAsync(draft.Stream, snapshot, facts, stopping), stopping);
+        if (facts.LacksClaims && TimeOf(file) is null && new FileInfo(file) is { Exists: true, Length: > 0 })
+        {
+            // The earlier backup may hold the only copy of what this one lacks.
+            RefuseOtherFile(file + Incomplete);
+            draft.CommitBeside(Incomplete);
+            throw new UpException($"{facts.LeftOut}\n{file} is not replaced; the new backup is {file}{Incomplete}",
+                "mend what each line names, then save again");
+        }
+
         draft.Commit();
         BackupLog.DeleteOf(file); // the log of an earlier backup with this name
         return facts;
@@ -216,6 +221,14 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         if (format == SectionsFormat)
         {
             volumes?.Read(new VolumeSections(source, phrase));
+        }
+    }
+
+    private static void RefuseOtherFile(string file)
+    {
+        if (new FileInfo(file) is { Exists: true, Length: > 0 } && SealedFile.IdOf(SealedFile.HeadOf(file)) is null)
+        {
+            throw new UpException($"{file} exists, and is no backup", "choose another name, or delete it");
         }
     }
 

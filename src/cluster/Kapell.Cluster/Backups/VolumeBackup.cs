@@ -27,13 +27,15 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
         LocalClaim[] remote = [.. claims.Where(claim => claim.Node != cluster?.Server)];
         string[] own = !Directory.Exists(layout.Volumes) ? [] : [.. Directory.GetFileSystemEntries(layout.Volumes)
             .Select(static path => Path.GetFileName(path)).Where(static name => !VolumeRestore.IsWorkFolder(name))];
-        foreach (LocalClaim claim in claims.Except(remote).ExceptBy(own, static claim => claim.Volume))
+        LocalClaim[] missing = [.. claims.Except(remote).ExceptBy(own, static claim => claim.Volume)];
+        foreach (LocalClaim claim in missing)
         {
             Lack($"{claim}", "its folder is missing");
         }
 
         VolumeSection[] table = [.. remote.Select(static claim => new VolumeSection(claim.Volume, claim.Node)),
-            .. own.Order(StringComparer.Ordinal).Select(static volume => new VolumeSection(volume, null))];
+            .. own.Order(StringComparer.Ordinal).Select(static volume => new VolumeSection(volume, null)),
+            .. missing.Select(static claim => new VolumeSection(claim.Volume, null))];
         sections.WriteTable(table);
 
         // A restore may have left a stale folder of another node's volume here, which must not stand in for the current one.
@@ -47,7 +49,7 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
             }
         }
 
-        for (int i = remote.Length; i < table.Length; i++)
+        for (int i = remote.Length; i < remote.Length + own.Length; i++)
         {
             string volume = table[i].Volume;
             string title = claims.FirstOrDefault(claim => claim.Volume == volume)?.ToString() ?? $"the volume {volume}";

@@ -34,6 +34,12 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     /// <summary>The volumes that <see cref="Faults"/> names.</summary>
     public HashSet<string> Failed { get; } = [];
 
+    /// <summary>True if this machine has caused one of the faults, as by a full disk. The backup may be whole.</summary>
+    public bool HasLocalFault { get; private set; }
+
+    /// <summary>The volumes that were missing, or whose node did not deliver, when the backup was saved.</summary>
+    public HashSet<string> Unsaved { get; } = [];
+
     /// <summary>A line for each volume that is restored with a difference, or whose former files were moved away.</summary>
     public List<string> Warnings { get; } = [];
 
@@ -54,7 +60,11 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     {
         try
         {
-            foreach (VolumeSection row in sections.ReadTable())
+            List<VolumeSection> table = sections.ReadTable();
+
+            // A volume's second row is the server's stale copy.
+            Unsaved.UnionWith(table.DistinctBy(static r => r.Volume).Where(static r => r.Offset == 0).Select(static r => r.Volume));
+            foreach (VolumeSection row in table)
             {
                 if (row.HasFiles)
                 {
@@ -134,6 +144,7 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
         }
         catch (Exception e) when (TreeArchive.IsFault(e))
         {
+            HasLocalFault |= e is not (InvalidDataException or FormatException or EndOfStreamException);
             Fail(volume, e.Message);
         }
     }

@@ -71,7 +71,7 @@ internal sealed class SavedStates(NamedCluster cluster, TimeProvider time) : ISt
 
     /// <summary>Unpacks a state, which finds any damage. The cluster may run meanwhile.</summary>
     /// <param name="peerUrl">The peer URL of the cluster's store.</param>
-    /// <param name="acceptsDamage">True does without the volumes that cannot be unpacked; false refuses them.</param>
+    /// <param name="acceptsDamage">True does without the damaged volumes; false refuses them.</param>
     public async Task StageAsync(string state, string nodeName, string peerUrl, bool acceptsDamage, TextWriter output)
     {
         BackupFacts facts = Check(state);
@@ -82,6 +82,13 @@ internal sealed class SavedStates(NamedCluster cluster, TimeProvider time) : ISt
         VolumeRestore volumes = new(Staged.Volumes, new VolumeProgress(time, Progress));
         ClusterBackup.Extract(FileOf(state), BackupPhrase.Ensure(Layout), snapshot, volumes);
         volumes.Report(output);
+        if (volumes.HasLocalFault)
+        {
+            FolderTree.Delete(Staged.DataDir);
+            throw new UpException($"nothing was changed, because the volumes above cannot be unpacked in {Folder}",
+                "a reset needs room for the present files and the saved ones; make room or mend the disk, then reset again");
+        }
+
         if (volumes.Faults.Count > 0 && !acceptsDamage)
         {
             FolderTree.Delete(Staged.DataDir);

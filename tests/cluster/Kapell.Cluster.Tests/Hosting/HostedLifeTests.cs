@@ -301,6 +301,7 @@ public sealed class HostedLifeTests
 
         await host.Client.DeleteAsync(Resources.PersistentVolumeClaims, pod.Key, new DeleteOptions { PreconditionUid = disk }, None);
         await host.UntilAsync("a", Phases.Ready, "with the files of default/db, is being deleted");
+        await FailsAsync("are in no claim", () => host.RunAsync("fork a b --with-volumes"));
         await FailsAsync("no restore brings back", () => host.RunAsync("delete a --abandon-volumes=false"));
         await host.Client.DeleteAsync(Resources.Pods, pod.Key, DeleteOptions.None, None);
         await host.UntilAsync("a", Phases.Ready, "the claim default/db lost its files");

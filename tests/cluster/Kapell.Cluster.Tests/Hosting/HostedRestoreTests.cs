@@ -30,6 +30,7 @@ public sealed class HostedRestoreTests
         await lost.MergeAsync(HostedCluster.Resource, Key("b"), new { metadata = new { labels = new { team = "blue" } } });
         string kubeconfig = await lost.RunAsync("kubeconfig b");
         await lost.Cluster.ApplyAsync("apiVersion: kapell.io/v1alpha1\nkind: Cluster\nmetadata: {name: a}\nspec: {volume: gone}", Space);
+        await lost.Cluster.ApplyAsync(PurgeTests.NodeClaim("gone", isFilled: true), Space);
         await lost.RunAsync("sleep b");
         await Wait.UntilAsync(() => !lost.Pods.Running.Any());
 
@@ -46,6 +47,10 @@ public sealed class HostedRestoreTests
         user = next.Connect(kubeconfig);
         await SucceedsAsync(() => user.GetAsync(Resources.ConfigMaps, new("default", "kept"), None));
         Assert.Contains("clusters/b exists", await RestoreAsync());
+
+        // A node's claim comes back without its store. Being empty, it must not say that it has the earlier files.
+        KubeObject claim = await next.Client.GetAsync(Resources.PersistentVolumeClaims, Key("gone-n1"), None);
+        Assert.True(KubeTime.TryParse(NodeClaims.SinceOf(claim), out DateTimeOffset since) && since.Year > 2020);
 
         // The lost cluster's API server stands for the one that a restore starts on a backup.
         async Task<string> RestoreAsync(bool isDryRun = false)

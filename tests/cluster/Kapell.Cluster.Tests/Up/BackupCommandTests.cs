@@ -65,6 +65,20 @@ public sealed class BackupCommandTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task An_incomplete_backup_replaces_no_earlier_one_and_fails_its_verification()
+    {
+        string file = Path.Combine(_folder.FullName, "nightly");
+        await ClaimAsync("saved", "Delete", "a row");
+        await RunAsync(0, "backup", "save", file, "--backup-volumes");
+        byte[] complete = await File.ReadAllBytesAsync(file, None);
+
+        Storage.FolderTree.Delete(Path.Combine(_layout.Volumes, "pvc-saved"));
+        Assert.Contains("is not replaced", await RunAsync(1, "backup", "save", file, "--backup-volumes"));
+        Assert.Equal(complete, await File.ReadAllBytesAsync(file, None));
+        Assert.Matches("shop/saved.* could not be saved", await RunAsync(1, "backup", "verify", file + ".incomplete"));
+    }
+
+    [Fact]
     public async Task A_deleted_namespace_works_again_and_nothing_runs_twice()
     {
         await UntilAsync(Resources.ServiceAccounts, "default", static o => o is not null);

@@ -94,6 +94,26 @@ public sealed class VolumeRoundTripTests : IAsyncDisposable
         await StageAsync(acceptsDamage: true);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Damage_is_told_from_a_folder_that_cannot_be_written(bool isDamaged)
+    {
+        _folder.Write("a/file", "text");
+        using MemoryStream file = new();
+        SealedFile.Write(file, "phrase").Dispose();
+        VolumeSections sections = new(file, "phrase");
+        VolumeSection row = new("a", null);
+        sections.WriteTable([row]);
+        sections.WriteTable([row with { Offset = sections.Append(Kubelet.Trees.TreeWalker.Read(_folder.Path, "a"), None) }]);
+        file.SetLength(file.Length - (isDamaged ? 1 : 0));
+
+        VolumeRestore restore = new(isDamaged ? Restored : _folder.PathOf("a/file"), new VolumeProgress(TimeProvider.System, null));
+        restore.Read(sections);
+        Assert.Equal(["a"], restore.Failed);
+        Assert.Equal(!isDamaged, restore.HasLocalFault);
+    }
+
     [Fact]
     public void A_volume_that_breaks_off_leaves_nothing_in_the_backup()
     {
