@@ -4,13 +4,13 @@ using Kapell.Machinery.Patterns;
 namespace Kapell.Machinery;
 
 /// <summary>
-/// Compiles regular expressions in Go's RE2 syntax, so that a pattern matches the same text here as upstream. Matching takes linear time,
-/// so user-supplied patterns are safe.
+/// Compiles regular expressions in Go's RE2 syntax, so that a pattern matches the same text here as upstream. A search takes at most
+/// the length of the text times the size of the pattern.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public static class GoRegex
 {
-    /// <summary>Parses an RE2 pattern and compiles it for the non-backtracking engine.</summary>
+    /// <summary>Parses an RE2 pattern and compiles it.</summary>
     /// <exception cref="ArgumentException">The pattern is invalid, or too long, deep or costly.</exception>
     public static Regex Compile(string pattern) => PatternParser.Compile(pattern);
 
@@ -34,5 +34,17 @@ public static class GoRegex
 
             return former;
         }
+    }
+
+    /// <summary>Finds the first match from a position on.</summary>
+    /// <param name="charge">Is told the search's steps, of about ten nanoseconds each, and may end it by throwing.</param>
+    internal static (int Start, int End)? Find(Regex pattern, string text, int start, Action<long> charge)
+    {
+        if (pattern is RuneRegex ours)
+        {
+            return new PatternSearch(ours.Code, groups: 1, charge).Find(text, start) is [int first, int end] ? (first, end) : null;
+        }
+
+        return pattern.Match(text, start) is { Success: true } match ? (match.Index, match.Index + match.Length) : null;
     }
 }

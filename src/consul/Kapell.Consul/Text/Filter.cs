@@ -158,7 +158,7 @@ internal sealed partial class Filter
             {
                 "==" or "!=" when !isNegated => n => (n?.ToString() ?? "") == value,
                 "in" or "contains" => n => Contains(n, value),
-                "matches" => n => pattern!.IsMatch(n?.ToString() ?? ""),
+                "matches" => n => pattern!.IsMatch((n?.ToString()).AsSpan()),
                 _ => throw Fault($"expected ==, !=, is, in, contains or matches before {verb}"),
             };
             isNegated |= verb == "!=";

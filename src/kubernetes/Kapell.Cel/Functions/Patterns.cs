@@ -9,7 +9,7 @@ namespace Kapell.Cel.Functions;
 /// <summary>The functions that take a regular expression: CEL's matches, and Kubernetes' find and findAll.</summary>
 internal static class Patterns
 {
-    // A compiled pattern takes roughly this much memory, and as much again for every hundred characters.
+    // At most, a pattern's classes take roughly this much memory, and as much again for every hundred characters.
     private const long PatternBytes = 200_000;
     private const long CachedBytesMax = 48 << 20;
     private static readonly ConcurrentDictionary<(string Pattern, bool IsNew), Regex> Cache = new();
@@ -17,9 +17,9 @@ internal static class Patterns
 
     public static IEnumerable<Overload> Overloads() =>
     [
-        new("matches(string, string) bool", a => PatternOf(a).IsMatch(a.Text(0))),
-        new(".matches(string, string) bool", a => PatternOf(a).IsMatch(a.Text(0)), TextCosts.Matches),
-        new(".find(string, string) string", a => PatternOf(a).Match(a.Text(0)).Value, TextCosts.Find),
+        new("matches(string, string) bool", a => Matches(a)),
+        new(".matches(string, string) bool", a => Matches(a), TextCosts.Matches),
+        new(".find(string, string) string", a => FindAll(a).FirstOrDefault(""), TextCosts.Find),
         new(".findAll(string, string) list(string)", a => FindAll(a).ToArray(), TextCosts.Find),
         new(".findAll(string, string, int) list(string)", a => FindAll(a).Take(Texts.Limit(a.Int(2))).ToArray(), TextCosts.Find),
     ];
@@ -56,20 +56,22 @@ internal static class Patterns
         return Compile(a.Text(1), a.Budget, isNew: false);
     }
 
+    private static bool Matches(Arguments a) => GoRegex.Find(PatternOf(a), a.Text(0), 0, a.Budget.Work) is not null;
+
     private static IEnumerable<object?> FindAll(Arguments a)
     {
-        string text = a.Text(0);
-        int end = -1;
-        for (Match match = PatternOf(a).Match(text); match.Success; match = match.NextMatch())
+        (Regex pattern, string text) = (PatternOf(a), a.Text(0));
+        int from = 0, lastEnd = -1;
+        while (from <= text.Length && GoRegex.Find(pattern, text, from, a.Budget.Work) is (int start, int end))
         {
             // Go finds no empty match directly after another match, or inside a code point.
             a.Budget.Work(8 * Budget.PerItem);
-            if (match.Length > 0 || (match.Index != end && (match.Index == text.Length || !char.IsLowSurrogate(text[match.Index]))))
+            if (end > start || (start != lastEnd && (start == text.Length || !char.IsLowSurrogate(text[start]))))
             {
-                yield return match.Value;
+                yield return text[start..end];
             }
 
-            end = match.Index + match.Length;
+            (from, lastEnd) = (end > start ? end : end + 1, end);
         }
     }
 }

@@ -1,10 +1,10 @@
 using System.Globalization;
-using System.Text;
 using System.Text.RegularExpressions;
+using static Kapell.Machinery.Patterns.Instruction;
 
 namespace Kapell.Machinery.Patterns;
 
-/// <summary>Parses the groups, alternatives, repetitions and anchors of RE2's syntax, and writes them in .NET's.</summary>
+/// <summary>Parses the groups, alternatives, repetitions and anchors of RE2's syntax, and compiles them.</summary>
 /// <remarks>Go: regexp/syntax, with the flags of regexp.Compile</remarks>
 internal sealed partial class PatternParser
 {
@@ -12,13 +12,16 @@ internal sealed partial class PatternParser
     private const int DepthMax = 200;
     private const int ClassesMax = 500; // different ones, literals included
     private const int CopiesMax = 1000; // Go's limit for the product of nested counts
-    private const char FirstClass = '\u0100';
+    private const int GroupsMax = 1000;
+    private const int InstructionsMax = 50_000;
+    private const int CopiedMax = 20 * InstructionsMax; // each level of nested repetitions copies its operand again
     private static readonly RuneSet ExceptNewline = RuneSet.Of([('\n', '\n')]).Complement();
 
     private readonly PatternReader _reader;
-    private readonly StringBuilder _outline = new(); // .NET's syntax, with FirstClass + n for the class number n
-    private readonly Dictionary<RuneSet, int> _classes = [];
+    private readonly List<Instruction> _code = [];
+    private readonly HashSet<RuneSet> _classes = [];
     private readonly List<string> _groups = ["0"];
+    private long _copied;
     private bool _isMultiline;
     private bool _dotMatchesNewline;
     private bool _isUngreedy;
@@ -40,20 +43,16 @@ internal sealed partial class PatternParser
             throw parser._reader.Fault("unexpected )");
         }
 
-        RuneSet[] classes = [.. parser._classes.OrderBy(static one => one.Value).Select(static one => one.Key)];
-        string outline = parser._outline.ToString();
-        Alphabet alphabet = new(classes, hasLines: outline.AsSpan().ContainsAny('^', '$'));
-        string[] written = Array.ConvertAll(classes, alphabet.Write);
-        string translated = string.Concat(outline.Select(c => c < FirstClass ? c.ToString() : written[c - FirstClass]));
-        try
+        if (parser._code.Count > InstructionsMax || parser._groups.Count > GroupsMax)
         {
-            return new RuneRegex(pattern, new Regex(translated, RegexOptions.NonBacktracking), alphabet, [.. parser._groups]);
+            throw TooLarge();
         }
-        catch (NotSupportedException e)
-        {
-            throw new ArgumentException($"{PatternReader.TooLarge}: use smaller counts, and check the length separately", e);
-        }
+
+        return new RuneRegex(pattern, [.. parser._code], [.. parser._groups]);
     }
+
+    private static ArgumentException TooLarge() =>
+        new($"{PatternReader.TooLarge}: use fewer groups or smaller counts, and check the length separately");
 
     [GeneratedRegex(@"\A(?:[*+?]|\{(?:0|[1-9][0-9]*)(?:,(?:0|[1-9][0-9]*)?)?\})")]
     private static partial Regex Repetition();
@@ -62,7 +61,8 @@ internal sealed partial class PatternParser
     private int Alternatives(int depth)
     {
         CheckDepth(depth);
-        int copies = 1;
+        int copies = 1, branch = _code.Count;
+        List<int> jumps = []; // from the end of each alternative to the end of the last
         Operand? last = null;
         while (_reader.Rest is [not ')', ..])
         {
@@ -77,8 +77,10 @@ internal sealed partial class PatternParser
             copies = Math.Max(copies, last?.Copies ?? 1);
             if (_reader.Take("|"))
             {
-                _outline.Append('|');
-                last = null;
+                _code.Insert(branch, new Fork(1, _code.Count - branch + 2));
+                jumps.Add(_code.Count);
+                _code.Add(new Fork(0, 0));
+                (branch, last) = (_code.Count, null);
             }
             else
             {
@@ -86,6 +88,7 @@ internal sealed partial class PatternParser
             }
         }
 
+        jumps.ForEach(at => _code[at] = new Fork(_code.Count - at, _code.Count - at));
         return Math.Max(copies, last?.Copies ?? 1);
     }
 
@@ -110,10 +113,13 @@ internal sealed partial class PatternParser
     {
         bool isLazy = _reader.Take("?") != _isUngreedy;
         int copies = operand.Copies;
+        int min = repetition == "+" ? 1 : 0;
+        int? max = repetition == "?" ? 1 : null;
         if (repetition[0] == '{')
         {
             int[] counts = Array.ConvertAll(repetition[1..^1].Split(',', StringSplitOptions.RemoveEmptyEntries),
                 static digits => digits.Length > 4 ? CopiesMax + 1 : int.Parse(digits, CultureInfo.InvariantCulture));
+            (min, max) = (counts[0], repetition[^2] == ',' ? null : counts[^1]);
             copies = repetition == "{0,}" ? copies : Math.Max(1, copies * counts[^1]);
             if (counts[0] > counts[^1] || copies > CopiesMax)
             {
@@ -126,13 +132,38 @@ internal sealed partial class PatternParser
             throw _reader.Fault("invalid nested repetition operator", start);
         }
 
-        if (operand.Repetitions > 0) // as in a*(?i)+
+        Instruction[] body = [.. _code[operand.Start..]];
+        _code.RemoveRange(operand.Start, body.Length);
+        AddCopies(body, min, max, isLazy);
+        return new Operand(operand.Start, copies, operand.Repetitions + 1);
+    }
+
+    /// <param name="max">Null for any number.</param>
+    private void AddCopies(Instruction[] body, int min, int? max, bool isLazy)
+    {
+        Fork Choice(int more, int enough) => isLazy ? new Fork(enough, more) : new Fork(more, enough);
+        int copies = max ?? Math.Max(min, 1);
+        int length = (copies * body.Length) + (copies - min) + (max is null ? 1 : 0), end = _code.Count + length;
+        _copied += length;
+        if (end > InstructionsMax || _copied > CopiedMax)
         {
-            _outline.Insert(operand.Start, "(?:").Append(')');
+            throw TooLarge();
         }
 
-        _outline.Append(repetition).Append(isLazy ? "?" : "");
-        return new Operand(operand.Start, copies, operand.Repetitions + 1);
+        for (int copy = 0; copy < copies; copy++)
+        {
+            if (copy >= min)
+            {
+                _code.Add(Choice(1, end - _code.Count));
+            }
+
+            _code.AddRange(body);
+        }
+
+        if (max is null)
+        {
+            _code.Add(Choice(-body.Length, 1));
+        }
     }
 
     /// <returns>Null for flags and for an empty quotation, which add nothing that could be repeated.</returns>
@@ -159,22 +190,22 @@ internal sealed partial class PatternParser
             return Add(_dotMatchesNewline ? RuneSet.All : ExceptNewline);
         }
 
-        (string? anchor, int length) = _reader.Rest switch
+        (char anchor, int length) = _reader.Rest switch
         {
-            ['^', ..] => (_isMultiline ? "^" : @"\A", 1),
-            ['$', ..] => (_isMultiline ? "$" : @"\z", 1),
-            ['\\', 'A' or 'z' or 'b' or 'B', ..] => (_reader.Rest[..2].ToString(), 2),
-            _ => (null, 0),
+            ['^', ..] => (_isMultiline ? '^' : 'A', 1),
+            ['$', ..] => (_isMultiline ? '$' : 'z', 1),
+            ['\\', 'A' or 'z' or 'b' or 'B', ..] => (_reader.Rest[1], 2),
+            _ => default,
         };
         _reader.At += length;
-        return anchor is null ? Add(_reader.TakeClass()) : Add($"(?m:{anchor})");
+        return length == 0 ? Add(_reader.TakeClass()) : Add(new Anchor(anchor));
     }
 
     private Operand? Group(int depth)
     {
         int start = _reader.At - 1;
         (bool, bool, bool, bool) outer = (_reader.IgnoresCase, _isMultiline, _dotMatchesNewline, _isUngreedy);
-        string opening = "("; // also for a named group, which .NET would number after all others
+        int number = _groups.Count;
         if (_reader.Take("?P<") || _reader.Take("?<"))
         {
             if (_reader.TakeUntil(">") is not { Length: > 0 } name || !name.All(static c => c == '_' || char.IsAsciiLetterOrDigit(c)))
@@ -188,22 +219,24 @@ internal sealed partial class PatternParser
         {
             _groups.Add(_groups.Count.ToString(CultureInfo.InvariantCulture));
         }
-        else if (SetFlags(start) == ':')
-        {
-            opening = "(?:";
-        }
-        else
+        else if (SetFlags(start) != ':')
         {
             return null;
         }
 
-        Operand group = Add(opening) with { Copies = Alternatives(depth + 1) };
+        bool captures = _groups.Count > number;
+        int first = captures ? Add(new Save(2 * number)).Start : _code.Count;
+        Operand group = new(first, Alternatives(depth + 1), Repetitions: 0);
         if (!_reader.Take(")"))
         {
             throw _reader.Fault("missing closing )");
         }
 
-        _outline.Append(')');
+        if (captures)
+        {
+            _code.Add(new Save((2 * number) + 1));
+        }
+
         (_reader.IgnoresCase, _isMultiline, _dotMatchesNewline, _isUngreedy) = outer;
         return group;
     }
@@ -242,20 +275,20 @@ internal sealed partial class PatternParser
 
     private Operand Add(RuneSet set)
     {
-        if (_classes.TryAdd(set, _classes.Count) && _classes.Count > ClassesMax)
+        if (!_classes.TryGetValue(set, out RuneSet? known) && _classes.Add(set) && _classes.Count > ClassesMax)
         {
             throw new ArgumentException($"{PatternReader.TooLarge}: it has more than {ClassesMax} different characters and classes");
         }
 
-        return Add(((char)(FirstClass + _classes[set])).ToString());
+        return Add(new Take(known ?? set));
     }
 
-    private Operand Add(string text)
+    private Operand Add(Instruction step)
     {
-        _outline.Append(text);
-        return new Operand(_outline.Length - text.Length, Copies: 1, Repetitions: 0);
+        _code.Add(step);
+        return new Operand(_code.Count - 1, Copies: 1, Repetitions: 0);
     }
 
-    /// <summary>The end of the outline from <paramref name="Start"/> on, to which a repetition would apply.</summary>
+    /// <summary>The end of the code from <paramref name="Start"/> on, to which a repetition would apply.</summary>
     private sealed record Operand(int Start, int Copies, int Repetitions);
 }

@@ -121,7 +121,9 @@ internal sealed class PatternReader(string pattern)
 
         string name = Take("{") ? TakeUntil("}") ?? "" : char.ConvertFromUtf32(TakeRune());
         bool hasCaret = name.StartsWith('^');
-        return Flagged(NamedClasses.Unicode(hasCaret ? name[1..] : name) ?? throw Fault(BadRange, start), hasCaret != (letter == 'P'));
+        RuneSet named = NamedClasses.Unicode(hasCaret ? name[1..] : name)
+            ?? throw new ArgumentException($"{Fault(BadRange, start).Message}; if that is a script, write the range of its code points");
+        return Flagged(named, hasCaret != (letter == 'P'));
     }
 
     // Folding comes before negation, so that (?i)\W does not match "k" by way of the Kelvin sign.

@@ -12,9 +12,6 @@ internal sealed class RuneSet : IEquatable<RuneSet>
 
     public static RuneSet All { get; } = Of([(0, RuneMax)]);
 
-    /// <summary>The code points at which membership changes, ascending.</summary>
-    public IReadOnlyList<int> Edges => _edges;
-
     public IEnumerable<(int First, int Last)> Ranges =>
         Enumerable.Range(0, _edges.Length / 2).Select(i => (_edges[2 * i], _edges[(2 * i) + 1] - 1));
 

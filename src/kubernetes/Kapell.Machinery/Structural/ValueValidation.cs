@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
 
 namespace Kapell.Machinery.Structural;
 
@@ -144,9 +145,9 @@ public static class ValueValidation
             errors.Add(FieldError.Invalid(path, text, $"{path} in body should be at least {min} chars long"));
         }
 
-        if (schema.Pattern is { } pattern && !pattern.IsMatch(text.AsSpan()))
+        if (schema.Pattern is { } pattern && PatternFault(pattern, text) is { } fault)
         {
-            errors.Add(FieldError.Invalid(path, text, $"{path} in body should match '{schema.Json.Text("pattern")}'"));
+            errors.Add(FieldError.Invalid(path, text, $"{path} in body {fault} '{schema.Json.Text("pattern")}'"));
         }
 
         if (schema.Json.Text("format") is { Length: > 0 } format && !TextFormats.Fits(format, text))
@@ -270,4 +271,27 @@ public static class ValueValidation
         && double.TryParse(node.ToJsonString(), NumberStyles.Float, CultureInfo.InvariantCulture, out double number) ? number : null;
 
     private static long? Limit(StructuralSchema schema, string name) => schema.Json[name].AsLong();
+
+    private static string? PatternFault(Regex pattern, string text)
+    {
+        const long StepsMax = 100_000_000;
+        long steps = 0;
+        void Charge(long more)
+        {
+            steps += more;
+            if (steps > StepsMax)
+            {
+                throw new RegexMatchTimeoutException();
+            }
+        }
+
+        try
+        {
+            return GoRegex.Find(pattern, text, 0, Charge) is null ? "should match" : null;
+        }
+        catch (RegexMatchTimeoutException)
+        {
+            return "is too long for the costly pattern";
+        }
+    }
 }

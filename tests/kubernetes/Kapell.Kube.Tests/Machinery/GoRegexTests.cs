@@ -16,8 +16,25 @@ public sealed class GoRegexTests
     [InlineData(@"a\b", "aé", true)]
     [InlineData(@"(?i)\W", "k", false)]
     [InlineData("^.{1,1000}$", "a", true)]
+    [InlineData("^[a-z]{1,1000}/[a-z]{1,1000}$", "a/b", true)]
     public void A_pattern_matches_code_points_by_the_classes_of_RE2(string pattern, string text, bool matches) =>
         Assert.Equal(matches, GoRegex.Compile(pattern).IsMatch(text));
+
+    [Fact]
+    public void Nested_counts_take_no_more_steps_than_the_text_times_the_pattern()
+    {
+        long steps = 0;
+        Assert.Equal((0, 800), GoRegex.Find(GoRegex.Compile("^([ab]{1,30}b?){1,30}$"), new string('a', 800), 0, more => steps += more));
+        Assert.InRange(steps, 800, 800 * 2000);
+    }
+
+    [Fact]
+    public void A_value_that_would_take_too_many_steps_is_refused()
+    {
+        StructuralSchema schema = StructuralSchema.Read(new JsonObject { ["type"] = "string", ["pattern"] = "(a?){1000}$" });
+        FieldError error = Assert.Single(ValueValidation.Validate(new string('a', 1 << 20), schema, FieldPath.Root));
+        Assert.EndsWith("is too long for the costly pattern '(a?){1000}$'", error.Body, StringComparison.Ordinal);
+    }
 
     [Fact]
     public void Matches_and_groups_have_their_places_in_the_given_text()
