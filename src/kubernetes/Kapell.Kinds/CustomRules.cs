@@ -121,11 +121,11 @@ internal sealed class CustomRules
     private static void Run(Rule rule, JsonNode value, JsonNode? old, StructuralSchema schema, FieldPath path, List<FieldError> errors,
         ref long left)
     {
-        object? before = JsonValues.Of(old, schema);
+        object? Before() => JsonValues.Of(old, schema);
         Dictionary<string, Func<object?>> variables = new()
         {
             ["self"] = () => JsonValues.Of(value, schema),
-            ["oldSelf"] = () => rule.Json.Bool("optionalOldSelf") ? JsonValues.Maybe(old is not null, before) : before,
+            ["oldSelf"] = () => rule.Json.Bool("optionalOldSelf") ? JsonValues.Maybe(old is not null, Before()) : Before(),
         };
         string text = rule.Json.Text("rule").Trim();
         string named = rule.Json.Text("message").Trim() is { Length: > 0 } message ? message : text;

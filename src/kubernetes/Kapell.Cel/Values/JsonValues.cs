@@ -112,6 +112,7 @@ public static class JsonValues
     {
         "date-time" when CelTimestamp.Parse(text) is { } exact => exact,
         "date-time" when KubeTime.TryParse(text, out DateTimeOffset time) => time,
+        "date-time" => throw new CelException($"Invalid date-time formatted string {text}"),
         "date" when DateTimeOffset.TryParseExact(text, "yyyy-MM-dd", CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal,
             out DateTimeOffset day) => day,
         "duration" when CelDuration.ParseField(text) is { } duration => duration,

@@ -20,6 +20,13 @@ public sealed class CelTests
           any: {type: object, x-kubernetes-preserve-unknown-fields: true}, maybe: {type: string, nullable: true}, absent: {type: string}}}}}
         """).ToNode());
 
+    [Fact]
+    public void A_time_that_Go_cannot_read_is_an_error_and_no_string()
+    {
+        StructuralSchema time = StructuralSchema.Read(YamlObject.Of("{type: string, format: date-time}").ToNode());
+        Assert.Throws<CelException>(() => JsonValues.Of("2020-01-01t00:00:00z", time));
+    }
+
     [Theory]
     [InlineData("self.spec.min <= self.spec.replicas && self.spec.replicas < 10")]
     [InlineData("1 + 2 * 3 - 4 / 2 == 5 && 7 % 4 == 3 && -2 < 1 && !(1 > 2)")]

@@ -121,10 +121,35 @@ public sealed class AdmissionRoutesTests
         (await Scale(4)).Is(200);
     }
 
-    private static async Task AddPolicyAsync(TestServer server, string resource, string operation, string expression)
+    [Fact]
+    public async Task A_field_that_is_stored_as_null_is_equal_in_the_old_and_the_new_object()
+    {
+        const string Roles = "/apis/rbac.authorization.k8s.io/v1/clusterroles";
+        await using TestServer server = await TestServer.StartAsync();
+        (await server.Post(Roles, """{"metadata":{"name":"r"}}""")).Is(201);
+        await AddPolicyAsync(server, "clusterroles", "UPDATE", "object.rules == oldObject.rules", "rbac.authorization.k8s.io");
+        const string Rules = """{"rules":[{"verbs":["get"],"nonResourceURLs":["/a"]}]}""", Merge = "application/merge-patch+json";
+        await server.Until(() => server.Patch(Roles + "/r?dryRun=All", Merge, Rules), static a => Task.FromResult(a.Code == 422));
+        (await server.Patch(Roles + "/r", Merge, """{"metadata":{"labels":{"a":"b"}}}""")).Is(200);
+    }
+
+    [Theory]
+    [InlineData("""{"matchConditions":[{"name":"a","expression":"namespaceObject.metadata.name == 'other'"}]}""")]
+    [InlineData("""{"auditAnnotations":[{"key":"a","valueExpression":"string(authorizer.path('/a').check('get').allowed())"}]}""")]
+    public async Task A_variable_without_a_value_in_its_place_fails_the_policy(string spec)
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        await AddPolicyAsync(server, "configmaps", "CREATE", "true");
+        const string Policy = Registration + "validatingadmissionpolicies/p";
+        (await server.Patch(Policy, "application/merge-patch+json", $"{{\"spec\":{spec}}}")).Is(200);
+        await server.Until(() => server.Post("/api/v1/namespaces/default/configmaps?dryRun=All", """{"metadata":{"name":"a"}}"""),
+            static a => Task.FromResult(a.Code != 201 && a.Message.Contains("denied request", StringComparison.Ordinal)));
+    }
+
+    private static async Task AddPolicyAsync(TestServer server, string resource, string operation, string expression, string group = "")
     {
         (await server.Post(Registration + "validatingadmissionpolicies", $$$"""
-            {"metadata":{"name":"p"},"spec":{"matchConstraints":{"resourceRules":[{"apiGroups":[""],"apiVersions":["v1"],"operations":["{{{operation}}}"],"resources":["{{{resource}}}"]}]},
+            {"metadata":{"name":"p"},"spec":{"matchConstraints":{"resourceRules":[{"apiGroups":["{{{group}}}"],"apiVersions":["v1"],"operations":["{{{operation}}}"],"resources":["{{{resource}}}"]}]},
              "validations":[{"expression":"{{{expression}}}"}]} }
             """)).Is(201);
         (await server.Post(Registration + "validatingadmissionpolicybindings",

@@ -25,29 +25,30 @@ internal sealed class Conditions
     private readonly JsonObject _owner;
     private readonly Dictionary<string, Func<object?>> _values;
     private long _left = CostMax;
+    private bool _isMatching;
 
     /// <param name="owner">A policy's spec or a webhook. Each of its <c>variables</c> is evaluated at its first use.</param>
-    public Conditions(JsonObject owner, AdmissionRequest request, KubeObject? ns, JsonNode? parameters, IAuthorizer access)
+    /// <param name="access">Null for audit annotations, in which <c>authorizer</c> compiles but has no value.</param>
+    public Conditions(JsonObject owner, AdmissionRequest request, KubeObject? ns, JsonNode? parameters, IAuthorizer? access)
     {
         _owner = owner;
-        CelAuthorizer authorizer = CelAuthorizer.For(access, request.User);
+        CelAuthorizer? authorizer = access is null ? null : CelAuthorizer.For(access, request.User);
+        CelAuthorizer Authorizer() => authorizer ?? throw new CelException("no such attribute(s): authorizer");
         Dictionary<string, object?> made = new(StringComparer.Ordinal);
         Func<object?> Once(string name, Func<object?> make) =>
             () => made.TryGetValue(name, out object? value) ? value : made[name] = make();
+        Func<object?> space = Once("namespaceObject", () => JsonValues.Of(ns?.ToNode()));
         _values = new Dictionary<string, Func<object?>>(StringComparer.Ordinal)
         {
             ["object"] = Once("object", () => JsonValues.Of(AsStored(request.Object, request))),
             ["oldObject"] = Once("oldObject", () => JsonValues.Of(AsStored(request.OldObject, request))),
             ["request"] = Once("request", () => JsonValues.Of(RequestDocument.Of(request, ""))),
-            ["namespaceObject"] = Once("namespaceObject", () => JsonValues.Of(ns?.ToNode())),
-            ["params"] = Once("params", () => JsonValues.Of(parameters)), ["authorizer"] = () => authorizer,
-            ["authorizer.requestResource"] = () => authorizer.About(request),
+            ["namespaceObject"] = () => _isMatching ? null : space(), // as upstream
+            ["params"] = Once("params", () => JsonValues.Of(parameters)), ["authorizer"] = Authorizer,
+            ["authorizer.requestResource"] = () => Authorizer().About(request),
             ["variables"] = Once("variables", () => new LazyVariables(this)),
         };
     }
-
-    /// <summary>Starts a new budget. Match conditions, audit annotations and validations each have their own.</summary>
-    public void ResetBudget() => _left = CostMax;
 
     /// <exception cref="CelException">The expression does not compile, or its evaluation failed.</exception>
     public async ValueTask<object?> RunAsync(string expression, CancellationToken cancellation)
@@ -111,7 +112,7 @@ internal sealed class Conditions
     public async ValueTask<bool> AllHoldAsync(CancellationToken cancellation)
     {
         CelException? failure = null;
-        _left = MatchCostMax;
+        (_left, _isMatching) = (MatchCostMax, true);
         foreach (JsonObject condition in _owner.Items("matchConditions"))
         {
             try
@@ -127,7 +128,7 @@ internal sealed class Conditions
             }
         }
 
-        ResetBudget();
+        (_left, _isMatching) = (CostMax, false);
         return failure is null ? true : throw failure;
     }
 

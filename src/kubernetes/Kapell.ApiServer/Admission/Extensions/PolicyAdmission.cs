@@ -40,8 +40,12 @@ internal sealed class PolicyAdmission(PolicySource source, IAuthorizer access) :
             return;
         }
 
-        await PolicyNotes.AddAsync(policy.Name, policy.Spec, conditions, request, mayFail, cancellation);
-        conditions.ResetBudget();
+        if (policy.Spec.Has("auditAnnotations"))
+        {
+            Conditions ofNotes = new(policy.Spec, request, use.Namespace, use.Parameters, access: null);
+            await PolicyNotes.AddAsync(policy.Name, policy.Spec, ofNotes, request, mayFail, cancellation);
+        }
+
         int index = -1;
         foreach (JsonObject validation in policy.Spec.Items("validations"))
         {
