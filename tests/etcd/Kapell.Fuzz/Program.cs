@@ -8,7 +8,7 @@ namespace Kapell.Fuzz;
 /// <summary>
 /// Fuzzes every entry point that parses untrusted bytes.
 /// <code>
-/// Kapell.Fuzz [--seconds S] [--seed N] [--only NAME]   fuzz each target, then a live member, for S seconds each (default 2)
+/// Kapell.Fuzz [--seconds S] [--seed N] [--only A,B]    fuzz each target, then a live member, for S seconds each (default 2)
 /// Kapell.Fuzz --again NAME FILE                        replay a saved input
 /// </code>
 /// Prints one line per target with the number of inputs; exits with 0 if no input failed.
@@ -35,7 +35,7 @@ internal static class Program
         ulong seed = ulong.Parse(Text(args, "--seed") ?? "1", CultureInfo.InvariantCulture);
         string? only = Text(args, "--only");
         Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"fuzz: {seconds} s a target, seed {seed}"));
-        foreach (FuzzTarget target in Make().Where(t => only is null || t.Name == only))
+        foreach (FuzzTarget target in Make().Where(t => only is null || only.Split(',').Contains(t.Name)))
         {
             runner.Run(target, TimeSpan.FromSeconds(seconds), seed);
             GC.Collect();
@@ -62,7 +62,8 @@ internal static class Program
         new HpackTarget(), new Http2Target(), new RequestTarget(), new GatewayTarget(), new PeerTarget(), new CheckpointTarget(),
         new LogTarget(), new PatternTarget(),
         new DatabaseTarget(), new SettingsTarget(), new TokenTarget(), new FilterTarget(), new HclTarget(),
-        new CelTarget(),
+        new CelTarget(), .. ApiTargets.Bodies(), .. ApiTargets.Strings(), .. NetworkTargets.All(),
+        .. UserFileTargets.Settings(), .. UserFileTargets.Archives(),
     ];
 
     private static string? Text(string[] args, string name) =>

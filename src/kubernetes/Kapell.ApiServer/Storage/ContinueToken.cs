@@ -21,20 +21,22 @@ internal readonly record struct ContinueToken(long Revision, string StartKey)
     public static ContinueToken Decode(string token)
     {
         JsonElement json;
+        string version, start;
         try
         {
             string base64 = token.Replace('-', '+').Replace('_', '/');
             byte[] bytes = Convert.FromBase64String(base64.PadRight((base64.Length + 3) / 4 * 4, '='));
             json = JsonDocument.Parse(bytes).RootElement;
+            (version, start) = (json.Text("v"), json.Text("start"));
         }
-        catch (Exception e) when (e is FormatException or JsonException or ArgumentException)
+        catch (Exception e) when (e is FormatException or JsonException or ArgumentException or InvalidOperationException)
         {
             throw Invalid("illegal base64 data");
         }
 
-        if (json.Text("v") != "meta.k8s.io/v1")
+        if (version != "meta.k8s.io/v1")
         {
-            throw Invalid("server does not recognize this encoded version \"" + json.Text("v") + "\"");
+            throw Invalid("server does not recognize this encoded version \"" + version + "\"");
         }
 
         long revision = json.Long("rv");
@@ -43,7 +45,6 @@ internal readonly record struct ContinueToken(long Revision, string StartKey)
             throw Invalid("incorrect encoded start resourceVersion (version meta.k8s.io/v1)");
         }
 
-        string start = json.Text("start");
         if (start.Length == 0)
         {
             throw Invalid("no start key (version meta.k8s.io/v1)");

@@ -29,7 +29,7 @@ internal sealed class PatternTarget() : FuzzTarget("pattern")
         {
             pattern = GoRegex.Compile(parts[0]);
         }
-        catch (ArgumentException e) when (e.GetType() == typeof(ArgumentException)) // .NET's own parser must never find a fault
+        catch (ArgumentException e) when (e.GetType() == typeof(ArgumentException)) // no index may be out of range
         {
             return false;
         }
