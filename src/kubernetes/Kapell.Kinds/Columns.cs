@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Tables;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds;
@@ -39,6 +40,8 @@ internal static class Columns
     public static PrinterColumn Number(string name, string description, int priority = 0) => new(name, "integer", description, priority);
 
     public static string NameOf(JsonElement o) => o.Get("metadata").Text("name");
+
+    public static string AgeOf(ObjectMetaView metadata, DateTimeOffset now) => HumanDuration.Since(metadata.CreationTimestamp, now);
 
     public static string ContainerNames(JsonElement podSpec) => string.Join(',', podSpec.Items("containers").Select(c => c.Text("name")));
 

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
@@ -183,10 +184,14 @@ public sealed record ResourceDefinition
     public IReadOnlyList<PrinterColumn>? Columns { get; init; }
 
     /// <summary>Builds a table row from the object and the current time: one cell per column, each a string, long or null.</summary>
-    public Func<JsonElement, DateTimeOffset, object?[]>? Row { get; init; }
+    public Func<JsonElement, DateTimeOffset, object?[]>? Row
+    {
+        get => RawRow is { } raw ? (o, now) => raw(JsonMarshal.GetRawUtf8Value(o).ToArray(), now) : field;
+        init => (field, RawRow) = (value, null);
+    }
 
-    /// <summary>Builds the same row from unparsed JSON, for a kind whose lists are long.</summary>
-    internal Func<ReadOnlySpan<byte>, DateTimeOffset, object?[]>? RawRow { get; init; }
+    /// <summary>Builds the row from unparsed JSON. A kind that has a view sets this instead of <see cref="Row"/>.</summary>
+    internal Func<ReadOnlyMemory<byte>, DateTimeOffset, object?[]>? RawRow { get; init; }
 
     /// <summary>Converts a stored object to this version in place, for example a core Event to events.k8s.io.</summary>
     public Action<JsonObject>? FromStorage { get; init; }

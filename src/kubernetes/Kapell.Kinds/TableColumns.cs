@@ -48,7 +48,7 @@ internal static class TableColumns
         return ToJson(cells);
     }
 
-    public static JsonArray Cells(ResourceDefinition definition, ReadOnlySpan<byte> json, DateTimeOffset now)
+    public static JsonArray Cells(ResourceDefinition definition, ReadOnlyMemory<byte> json, DateTimeOffset now)
     {
         if (definition.RawRow is { } row)
         {

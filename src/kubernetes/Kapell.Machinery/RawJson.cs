@@ -82,6 +82,18 @@ internal ref struct RawJson
     public static string Text(ReadOnlySpan<byte> json, ReadOnlySpan<byte> outer, ReadOnlySpan<byte> inner) =>
         Text(From(From(json, outer), inner));
 
+    /// <summary>Counts the members of an object, or the items of an array.</summary>
+    public static int Count(ReadOnlySpan<byte> json)
+    {
+        int count = 0;
+        for (RawJson cursor = new(json); cursor.MoveNext();)
+        {
+            count++;
+        }
+
+        return count;
+    }
+
     public bool MoveNext()
     {
         Start = SkipSeparators(End);

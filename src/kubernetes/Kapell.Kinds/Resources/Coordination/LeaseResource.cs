@@ -1,6 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
-using Kapell.ApiServer.Tables;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources.Coordination;
@@ -29,6 +29,7 @@ internal static class LeaseResource
         },
         Validate = LeaseValidation.Lease,
         Columns = [Columns.Name, Columns.Text("Holder", "Identity of the lease's holder."), Columns.Age],
-        Row = static (o, now) => [Columns.NameOf(o), o.Get("spec").Text("holderIdentity"), HumanDuration.Age(o, now)],
+        RawRow = ViewRow.Of<LeaseView>(static (lease, now) =>
+            [lease.Metadata.Name, lease.Spec.HolderIdentity ?? "", Columns.AgeOf(lease.Metadata, now)]),
     };
 }

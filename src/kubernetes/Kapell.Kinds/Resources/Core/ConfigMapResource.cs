@@ -1,7 +1,5 @@
-using System.Text.Json;
 using Kapell.ApiServer.Registry;
-using Kapell.ApiServer.Tables;
-using Kapell.Machinery;
+using Kapell.Kinds.Views;
 
 namespace Kapell.Kinds.Resources.Core;
 
@@ -22,9 +20,7 @@ internal static class ConfigMapResource
         Validate = DataValidation.ConfigMap,
         ValidateUpdate = DataValidation.ConfigMapUpdate,
         Columns = [Columns.Name, Columns.Text("Data", "Data contains the configuration data."), Columns.Age],
-        Row = static (o, now) => [Columns.NameOf(o), (long)(Count(o, "data") + Count(o, "binaryData")), HumanDuration.Age(o, now)],
+        RawRow = ViewRow.Of<ConfigMapView>(static (map, now) =>
+            [map.Metadata.Name, (long)(map.Data.Count() + map.BinaryData.Count()), Columns.AgeOf(map.Metadata, now)]),
     };
-
-    internal static int Count(JsonElement o, string name) =>
-        o.Get(name) is { ValueKind: JsonValueKind.Object } map ? map.EnumerateObject().Count() : 0;
 }

@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
-using Kapell.ApiServer.Tables;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources.Core;
@@ -28,7 +28,7 @@ internal static class EventResource
         Validate = EventValidation.Core,
         SelectableFields = Fields("involvedObject"),
         Columns = EventColumns,
-        Row = static (o, now) => Row(o, now, "involvedObject", "message"),
+        RawRow = ViewRow.Of<EventView>(EventPrinter.Row),
     };
 
     public static IReadOnlyList<PrinterColumn> EventColumns =>
@@ -72,45 +72,6 @@ internal static class EventResource
         }
 
         return fields;
-    }
-
-    public static object?[] Row(JsonElement e, DateTimeOffset now, string aboutField, string messageField)
-    {
-        bool core = aboutField == "involvedObject";
-        string first = e.Text(core ? "firstTimestamp" : "deprecatedFirstTimestamp");
-        string last = e.Text(core ? "lastTimestamp" : "deprecatedLastTimestamp");
-        string time = e.Text("eventTime");
-        long count = e.Long(core ? "count" : "deprecatedCount");
-        JsonElement series = e.Get("series");
-        first = first.Length == 0 ? time : first;
-        last = last.Length == 0 ? first : last;
-        if (series.ValueKind == JsonValueKind.Object)
-        {
-            last = series.Text("lastObservedTime");
-            count = series.Long("count");
-        }
-        else if (count == 0)
-        {
-            count = 1;
-        }
-
-        JsonElement about = e.Get(aboutField);
-        JsonElement source = e.Get(core ? "source" : "deprecatedSource");
-        string component = source.Text("component") is { Length: > 0 } c ? c : e.Text(core ? "reportingComponent" : "reportingController");
-        string host = source.Text("host") is { Length: > 0 } h ? h : e.Text("reportingInstance");
-        return
-        [
-            HumanDuration.Since(last, now),
-            e.Text("type"),
-            e.Text("reason"),
-            about.Text("kind").ToLowerInvariant() + "/" + about.Text("name"),
-            about.Text("fieldPath"),
-            host.Length == 0 ? component : component + ", " + host,
-            e.Text(messageField).Trim(),
-            HumanDuration.Since(first, now),
-            count.ToString(),
-            Columns.NameOf(e),
-        ];
     }
 
     private static void Default(JsonObject e)

@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
-using Kapell.ApiServer.Tables;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 using Kapell.Machinery.Decoding;
 
@@ -60,7 +60,7 @@ internal static class NodeResource
             Columns.Text("Kernel-Version", "Kernel version reported by the node.", 1),
             Columns.Text("Container-Runtime", "Container runtime and version reported by the node.", 1),
         ],
-        Row = Row,
+        RawRow = ViewRow.Of<NodeView>(Row),
     };
 
     /// <summary>Fields that the status of every node has, also before its kubelet has written one.</summary>
@@ -107,35 +107,35 @@ internal static class NodeResource
         }
     }
 
-    private static object?[] Row(JsonElement node, DateTimeOffset now)
+    private static object?[] Row(NodeView node, DateTimeOffset now)
     {
-        JsonElement info = node.Get("status", "nodeInfo");
+        NodeSystemInfoView info = node.Status.NodeInfo;
         return
         [
-            Columns.NameOf(node),
+            node.Metadata.Name,
             StatusOf(node),
             RolesOf(node),
-            HumanDuration.Age(node, now),
-            info.Text("kubeletVersion"),
+            Columns.AgeOf(node.Metadata, now),
+            info.KubeletVersion,
             Address(node, "InternalIP"),
             Address(node, "ExternalIP"),
-            OrUnknown(info.Text("osImage")),
-            OrUnknown(info.Text("kernelVersion")) + (info.Text("architecture") is { Length: > 0 } arch ? $" ({arch})" : ""),
-            OrUnknown(info.Text("containerRuntimeVersion")),
+            OrUnknown(info.OsImage),
+            OrUnknown(info.KernelVersion) + (info.Architecture is { Length: > 0 } arch ? $" ({arch})" : ""),
+            OrUnknown(info.ContainerRuntimeVersion),
         ];
     }
 
-    private static string StatusOf(JsonElement node)
+    private static string StatusOf(NodeView node)
     {
-        JsonElement ready = node.Get("status").Items("conditions").FirstOrDefault(c => c.Text("type") == "Ready");
-        string text = ready.ValueKind == JsonValueKind.Undefined ? "Unknown" : ready.Text("status") == "True" ? "Ready" : "NotReady";
-        return node.Get("spec").Bool("unschedulable") ? text + ",SchedulingDisabled" : text;
+        NodeConditionView ready = node.Status.Conditions.Find(c => c.Type == "Ready");
+        string text = !ready.Exists ? "Unknown" : ready.Status == "True" ? "Ready" : "NotReady";
+        return node.Spec.Unschedulable ? text + ",SchedulingDisabled" : text;
     }
 
-    private static string RolesOf(JsonElement node)
+    private static string RolesOf(NodeView node)
     {
         SortedSet<string> roles = new(StringComparer.Ordinal);
-        foreach ((string label, string value) in node.Get("metadata").TextMap("labels"))
+        foreach ((string label, string value) in node.Metadata.Labels)
         {
             if (label.StartsWith(RolePrefix, StringComparison.Ordinal) && label.Length > RolePrefix.Length)
             {
@@ -150,8 +150,8 @@ internal static class NodeResource
         return Columns.OrNone(string.Join(',', roles));
     }
 
-    private static string Address(JsonElement node, string type) =>
-        Columns.OrNone(node.Get("status").Items("addresses").FirstOrDefault(a => a.Text("type") == type).Text("address"));
+    private static string Address(NodeView node, string type) =>
+        Columns.OrNone(node.Status.Addresses.Find(a => a.Type == type).Address);
 
     private static string OrUnknown(string text) => text.Length == 0 ? Unknown : text;
 }

@@ -1,9 +1,9 @@
-using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Core.Pods;
 using Kapell.Kinds.Pods;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources.Core;
@@ -75,8 +75,7 @@ internal static class PodResource
             ["status.nominatedNodeName"] = static o => o.Get("status").Text("nominatedNodeName"),
         },
         Columns = PodPrinter.Columns,
-        Row = static (pod, now) => PodPrinter.Row(JsonMarshal.GetRawUtf8Value(pod), now),
-        RawRow = PodPrinter.Row,
+        RawRow = ViewRow.Of<PodView>(PodPrinter.Row),
     };
 
     /// <summary>Returns the deletion grace period: 0 for a pod that is unscheduled or has terminated.</summary>

@@ -1,7 +1,7 @@
 using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
-using Kapell.ApiServer.Tables;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources.Core;
@@ -42,8 +42,8 @@ internal static class SecretResource
             Columns.Text("Data", "Data contains the secret data."),
             Columns.Age,
         ],
-        Row = static (o, now) =>
-            [Columns.NameOf(o), o.Text("type"), (long)ConfigMapResource.Count(o, "data"), HumanDuration.Age(o, now)],
+        RawRow = ViewRow.Of<SecretView>(static (secret, now) =>
+            [secret.Metadata.Name, secret.Type, (long)secret.Data.Count(), Columns.AgeOf(secret.Metadata, now)]),
     };
 
     private static void Default(JsonObject secret)

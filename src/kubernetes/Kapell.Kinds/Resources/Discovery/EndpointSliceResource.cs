@@ -1,8 +1,7 @@
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
-using Kapell.ApiServer.Tables;
 using Kapell.Kinds.Resources.Core;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources.Discovery;
@@ -57,7 +56,8 @@ internal static class EndpointSliceResource
             Columns.Text("Endpoints", "The addresses of the endpoints."),
             Columns.Age,
         ],
-        Row = static (o, now) => [Columns.NameOf(o), o.Text("addressType"), Ports(o), Endpoints(o), HumanDuration.Age(o, now)],
+        RawRow = ViewRow.Of<EndpointSliceView>(static (slice, now) =>
+            [slice.Metadata.Name, slice.AddressType, Ports(slice), Endpoints(slice), Columns.AgeOf(slice.Metadata, now)]),
     };
 
     private static void PrepareForUpdate(JsonObject updated, JsonObject old, RequestFacts facts)
@@ -82,33 +82,35 @@ internal static class EndpointSliceResource
         }
     }
 
-    private static string Ports(JsonElement o)
+    private static string Ports(EndpointSliceView slice)
     {
-        if (!o.Items("ports").Any())
+        List<string> ports = [];
+        foreach (EndpointPortView port in slice.Ports)
         {
-            return Unset;
+            ports.Add(port.Port?.ToString() ?? (port.Name is { Length: > 0 } name ? name : "*"));
         }
 
-        List<string> shown = [];
-        bool more = false;
-        foreach (JsonElement port in o.Items("ports"))
+        return Abridged(ports);
+    }
+
+    private static string Endpoints(EndpointSliceView slice)
+    {
+        List<string> addresses = [];
+        foreach (EndpointView endpoint in slice.Endpoints)
         {
-            if (shown.Count == ShownMax)
+            foreach (string address in endpoint.Addresses)
             {
-                more = true;
-                break;
+                addresses.Add(address);
             }
-
-            shown.Add(port.Has("port") ? port.Long("port").ToString() : port.Text("name") is { Length: > 0 } name ? name : "*");
         }
 
-        return string.Join(',', shown) + (more ? $" + {o.Items("ports").Count() - ShownMax} more..." : "");
+        return Abridged(addresses);
     }
 
-    private static string Endpoints(JsonElement o)
+    private static string Abridged(List<string> all) => all.Count switch
     {
-        string[] all = [.. o.Items("endpoints").SelectMany(e => e.Items("addresses")).Select(a => a.GetString() ?? "")];
-        string shown = string.Join(',', all.Take(ShownMax));
-        return all.Length == 0 ? Unset : all.Length > ShownMax ? $"{shown} + {all.Length - ShownMax} more..." : shown;
-    }
+        0 => Unset,
+        <= ShownMax => string.Join(',', all),
+        _ => $"{string.Join(',', all.Take(ShownMax))} + {all.Count - ShownMax} more...",
+    };
 }

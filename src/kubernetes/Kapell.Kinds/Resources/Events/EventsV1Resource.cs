@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds.Resources.Core;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources.Events;
@@ -38,7 +39,7 @@ internal static class EventsV1Resource
         Validate = EventValidation.Events,
         ValidateCreate = EventValidation.EventsCreate,
         ValidateUpdate = EventValidation.EventsUpdate,
-        Row = static (o, now) => EventResource.Row(o, now, "regarding", "note"),
+        RawRow = ViewRow.Of<EventsV1EventView>(EventPrinter.Row),
         FromStorage = static e => Rename(e, "events.k8s.io/v1", static n => n.Stored, static n => n.Served),
         ToStorage = static e => Rename(e, "v1", static n => n.Served, static n => n.Stored),
     };
