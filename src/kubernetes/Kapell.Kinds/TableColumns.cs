@@ -40,43 +40,55 @@ internal static class TableColumns
         return columns;
     }
 
-    public static JsonArray Cells(ResourceDefinition definition, JsonElement obj, DateTimeOffset now)
-    {
-        object?[] cells = definition.Row is { } row && definition.Columns is not null
-            ? row(obj, now)
-            : [obj.Get("metadata").Text("name"), HumanDuration.Age(obj, now)];
-        return ToJson(cells);
-    }
+    public static JsonArray Cells(ResourceDefinition definition, JsonElement obj, DateTimeOffset now) =>
+        JsonNode.Parse(JsonBytes.Of(Row(definition, obj, now), Write))!.AsArray();
 
-    public static JsonArray Cells(ResourceDefinition definition, ReadOnlyMemory<byte> json, DateTimeOffset now)
+    /// <summary>Returns the cells of an unparsed object as a JSON array.</summary>
+    public static byte[] Cells(ResourceDefinition definition, ReadOnlyMemory<byte> json, DateTimeOffset now)
     {
         if (definition.RawRow is { } row)
         {
-            return ToJson(row(json, now));
+            return JsonBytes.Of(row(json, now), Write);
         }
 
         // Only a custom column can show managedFields.
         KubeObject whole = KubeObject.Sharing(json.ToArray());
-        return Cells(definition, definition.Custom is null ? whole.WithoutManagedFields().Root : whole.Root, now);
+        return JsonBytes.Of(Row(definition, definition.Custom is null ? whole.WithoutManagedFields().Root : whole.Root, now), Write);
     }
 
-    private static JsonArray ToJson(object?[] cells)
+    private static object?[] Row(ResourceDefinition definition, JsonElement obj, DateTimeOffset now) =>
+        definition.Row is { } row && definition.Columns is not null
+            ? row(obj, now)
+            : [obj.Get("metadata").Text("name"), HumanDuration.Age(obj, now)];
+
+    private static void Write(object?[] cells, Utf8JsonWriter json)
     {
-        JsonArray json = [];
+        json.WriteStartArray();
         foreach (object? cell in cells)
         {
-            json.Add(cell switch
+            switch (cell)
             {
-                null => null,
-                string s => JsonValue.Create(s),
-                long l => JsonValue.Create(l),
-                int i => JsonValue.Create(i),
-                bool b => JsonValue.Create(b),
-                JsonNode n => n,
-                _ => (JsonNode)JsonValue.Create(cell.ToString() ?? ""),
-            });
+                case null:
+                    json.WriteNullValue();
+                    break;
+                case long number:
+                    json.WriteNumberValue(number);
+                    break;
+                case int number:
+                    json.WriteNumberValue(number);
+                    break;
+                case bool flag:
+                    json.WriteBooleanValue(flag);
+                    break;
+                case JsonNode node:
+                    node.WriteTo(json);
+                    break;
+                default:
+                    json.WriteStringValue(cell.ToString() ?? "");
+                    break;
+            }
         }
 
-        return json;
+        json.WriteEndArray();
     }
 }

@@ -233,7 +233,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
         packed.WriteTo(unpacked);
         ReadOnlySpan<byte> json = unpacked.Written.Span;
         to.Write("{\"cells\":"u8);
-        to.Write(JsonBytes.Of(TableColumns.Cells(definition, unpacked.Written, now())));
+        to.Write(TableColumns.Cells(definition, unpacked.Written, now()));
         if (includeObject == "Object")
         {
             to.Write(",\"object\":"u8);
