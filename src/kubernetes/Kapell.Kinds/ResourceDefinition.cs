@@ -123,6 +123,12 @@ public sealed record ResourceDefinition
     /// <summary>Checks immutability and transition rules, given (new, old); runs after <see cref="Validate"/>.</summary>
     public Func<JsonObject, JsonObject, List<FieldError>>? ValidateUpdate { get; init; }
 
+    /// <summary>
+    /// The rules of <see cref="Validate"/> and <see cref="ValidateUpdate"/> that read metadata, given (new, old). If set, an update with
+    /// the stored spec gets only these and the stored status; <see cref="PrepareForUpdate"/> must have no more to do for such an update.
+    /// </summary>
+    internal Func<JsonObject, JsonObject, List<FieldError>>? ValidateMetadataUpdate { get; init; }
+
     /// <summary>Returns warnings about a valid object, which are sent as <c>Warning: 299</c> headers.</summary>
     public Func<JsonObject, List<string>>? Warnings { get; init; }
 

@@ -14,7 +14,7 @@ internal sealed class FieldOwnership(SchemaSet schemas)
     private static readonly FieldFilter OfSigningRequest = FieldFilter.Except("spec", "status");
 
     /// <summary>Records the request's field manager as the owner of the fields that differ between the old and the new object.</summary>
-    public void OnWrite(VerbRequest request, JsonObject? old, JsonObject next)
+    public void OnWrite(VerbRequest request, UpdateBase? old, JsonObject next)
     {
         if (request.FieldsAreTracked || (request.Definition.Custom?.Typed ?? schemas.Find(request.Definition.SchemaName)) is not { } schema)
         {
@@ -24,7 +24,7 @@ internal sealed class FieldOwnership(SchemaSet schemas)
         if (old is not null && request.Subresource is { View: { } view } sub && schemas.Find(sub.Kind) is { } scaleSchema)
         {
             ScaleOwners owners = ScaleOwnersOf(request, next, schema);
-            JsonObject before = view(old);
+            JsonObject before = view(old.Tree);
             JsonObject after = view(next);
             owners.CopyTo(before);
             ManagedFields.OnUpdate(before, after, request.FieldManager, sub.Kind.ApiVersion, sub.Name, request.Now, scaleSchema);
@@ -33,8 +33,8 @@ internal sealed class FieldOwnership(SchemaSet schemas)
         }
 
         ManagedFields.OnUpdate(
-            old, next, request.FieldManager, request.Definition.GroupVersionKind.ApiVersion, request.SubresourceName, request.Now,
-            schema, FilterOf(request, schema), old is null ? null : request.Versions);
+            old?.Tree, next, request.FieldManager, request.Definition.GroupVersionKind.ApiVersion, request.SubresourceName, request.Now,
+            schema, FilterOf(request, schema), old is null ? null : request.Versions, old?.View ?? default);
     }
 
     public static ScaleOwners ScaleOwnersOf(VerbRequest request, JsonObject parent, TypeSchema schema) =>

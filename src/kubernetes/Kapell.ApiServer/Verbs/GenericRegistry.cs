@@ -191,12 +191,12 @@ internal sealed class GenericRegistry(
     }
 
     /// <summary>Computes the object that an update asks for, with the owners of its fields.</summary>
-    private JsonObject Wanted(VerbRequest request, JsonObject old, long revision, Produce produce)
+    private JsonObject Wanted(VerbRequest request, UpdateBase old, long revision, Produce produce)
     {
         ResourceDefinition definition = request.Definition;
-        JsonObject next = produce(old.DeepClone().AsObject()); // the copy of an unread node shares its parsed document
+        JsonObject next = produce(old.Tree.DeepClone().AsObject()); // the copy of an unread node shares its parsed document
         JsonObject metadata = ObjectMeta.Of(next);
-        JsonObject oldMetadata = ObjectMeta.Of(old);
+        JsonObject oldMetadata = ObjectMeta.Of(old.Tree);
         CheckName(request, metadata);
         next["apiVersion"] = definition.GroupVersionKind.ApiVersion;
         next["kind"] = definition.Kind;
@@ -236,10 +236,11 @@ internal sealed class GenericRegistry(
         VerbRequest request, StoredObject current, StoredObject stored, Produce produce)
     {
         ResourceDefinition definition = request.Definition;
-        JsonObject old = current.ToNode();
+        using UpdateBase before = new(definition, current);
+        JsonObject old = before.Tree;
         ResourceSet resources = served();
         request.Versions = resources.OtherVersionsOf(definition).Any() ? new ManagerVersions(request, resources, storage.Converter!) : null;
-        JsonObject Compute() => Wanted(request, old, current.Revision, produce);
+        JsonObject Compute() => Wanted(request, before, current.Revision, produce);
         JsonObject next = request.Versions is { } versions ? await versions.RunAsync(Compute) : Compute();
         JsonObject oldMetadata = ObjectMeta.Of(old);
         AdmissionRequest admitted = request.Admission(AdmissionOperation.Update, request.Name, next, old);
@@ -247,9 +248,7 @@ internal sealed class GenericRegistry(
         {
             await admission.MutateAsync(admitted, request.Cancel);
             next = admitted.Object!;
-            PrepareForUpdate(request, next, old);
-            ValidateView(request, next);
-            List<FieldError> errors = NewFaults(request, next, old);
+            List<FieldError> errors = PrepareAndValidate(request, next, before);
             if (request.Subresource is null or { View: not null })
             {
                 request.Warnings.AddRange(MetadataWarnings.Of(definition, ObjectMeta.Of(next), oldMetadata).Except(request.Warnings));
@@ -269,12 +268,13 @@ internal sealed class GenericRegistry(
             StoredZeros.DropFromUpdate(definition, stored, next);
 
             // An unchanged object keeps its form, as in a storage migration; but not in an apply, whose result tools compare.
-            if (request.FieldsAreTracked || !IsUnchanged(next, old))
+            bool isUnchanged = before.IsSameAs(next);
+            if ((request.FieldsAreTracked || !isUnchanged) && AddNulls(definition, next))
             {
-                AddNulls(definition, next);
+                isUnchanged = before.IsSameAs(next);
             }
 
-            if (IsUnchanged(next, old) && !stored.IsStale && !IsFinished(definition, next) && !IsOfOldVersion(definition, stored))
+            if (isUnchanged && !stored.IsStale && !IsFinished(definition, next) && !IsOfOldVersion(definition, stored))
             {
                 return (null, null);
             }
@@ -288,30 +288,24 @@ internal sealed class GenericRegistry(
         }
     }
 
-    /// <summary>True if an update changes nothing. A write of zeros, which are not stored, has renewed only its manager's time.</summary>
-    /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/fieldmanager IgnoreManagedFieldsTimestampsTransformer</remarks>
-    private static bool IsUnchanged(JsonObject next, JsonObject old)
+    /// <summary>
+    /// Applies the kind's strategy to an admitted update, and returns its errors. A spec that is as stored needs neither normalization nor
+    /// validation, because both spare what is stored.
+    /// </summary>
+    private static List<FieldError> PrepareAndValidate(VerbRequest request, JsonObject next, UpdateBase before)
     {
-        static JsonObject Timeless(JsonObject o)
+        JsonObject old = before.Tree;
+        ObjectMeta.Copy(ObjectMeta.Of(next), ObjectMeta.Of(old), "generation");
+        if (request is { Subresource: null, Definition.ValidateMetadataUpdate: { } validate } && before.HasSpecOf(next))
         {
-            JsonObject copy = o.DeepClone().AsObject();
-            JsonObject[] entries = [.. ObjectMeta.Of(copy).Items("managedFields")];
-            ObjectMeta.Of(copy).Array("managedFields")?.Clear();
-            foreach (JsonObject entry in entries.OrderBy(static e => e.Text("manager"), StringComparer.Ordinal))
-            {
-                entry.Remove("time");
-                ObjectMeta.Of(copy).Array("managedFields")!.Add((JsonNode)entry);
-            }
-
-            return copy;
+            next.TakeFrom("status", old);
+            bool isValid = MetadataFaults(request, next, old).Count == 0 && validate(next, old).Count == 0;
+            return isValid ? [] : NewFaults(request, next, old);
         }
 
-        // Most updates change the status, and the metadata are the most expensive part to compare.
-        return next.Count == old.Count && JsonNode.DeepEquals(next["status"], old["status"])
-            && next.All(f => f.Key == "metadata" || JsonNode.DeepEquals(f.Value, old[f.Key]))
-            && ObjectMeta.Of(next).Count == ObjectMeta.Of(old).Count
-            && ObjectMeta.Of(next).All(f => f.Key == "managedFields" || JsonNode.DeepEquals(f.Value, ObjectMeta.Of(old)[f.Key]))
-            && (JsonNode.DeepEquals(next, old) || JsonNode.DeepEquals(Timeless(next), Timeless(old)));
+        PrepareForUpdate(request, next, old);
+        ValidateView(request, next);
+        return NewFaults(request, next, old);
     }
 
     private static List<FieldError> MetadataFaults(VerbRequest request, JsonObject next, JsonObject old)
@@ -360,8 +354,6 @@ internal sealed class GenericRegistry(
 
     private static void PrepareForUpdate(VerbRequest request, JsonObject next, JsonObject old)
     {
-        JsonObject metadata = ObjectMeta.Of(next);
-        ObjectMeta.Copy(metadata, ObjectMeta.Of(old), "generation");
         new Normalization(old).Apply(request.Definition, next, request.SubresourceName);
         if (request.Subresource is { } sub)
         {
@@ -466,13 +458,9 @@ internal sealed class GenericRegistry(
             : throw new StatusException(Status.AlreadyExists(definition.GroupResource, name));
     }
 
-    private static void AddNulls(ResourceDefinition definition, JsonObject obj)
-    {
-        if (definition.Custom is null && BuiltinSchemas.Set.Find(definition.SchemaName) is { } schema)
-        {
-            NullFields.Add(obj, schema);
-        }
-    }
+    /// <returns>False if the object stays as it is.</returns>
+    private static bool AddNulls(ResourceDefinition definition, JsonObject obj) =>
+        definition.Custom is null && BuiltinSchemas.Set.Find(definition.SchemaName) is { } schema && NullFields.Add(obj, schema);
 
     private static StoredObject Preview(StoredObject current, JsonObject next)
     {

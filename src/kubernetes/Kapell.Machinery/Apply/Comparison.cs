@@ -1,5 +1,7 @@
 using System.Text.Json.Nodes;
+using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Machinery.Apply;
 
@@ -13,11 +15,15 @@ internal sealed class Comparison
     private readonly FieldSet? _applied;
 
     /// <param name="applied">The paths of <paramref name="after"/> that an apply has set. The rest is read in <see cref="GoForm"/>.</param>
-    public Comparison(JsonObject before, JsonObject after, TypedPlace root, FieldFilter filter, FieldSet? applied = null)
+    /// <param name="stored">The bytes of <paramref name="before"/>, if known. A value that equals its bytes is not walked.</param>
+    public Comparison(JsonObject before, JsonObject after, TypedPlace root, FieldFilter filter, FieldSet? applied = null,
+        JsonView stored = default)
     {
         _filter = filter;
         _applied = applied;
-        CompareFields(before, after, root);
+
+        // A respelled object can differ from the stored one although their JSON is equal.
+        CompareFields(before, after, root, Respelled.Contains(after) ? default : stored);
     }
 
     /// <summary>The added and the modified paths. An added list or object is a path itself, beside its contents.</summary>
@@ -33,15 +39,23 @@ internal sealed class Comparison
 
     private bool IsApplied => _applied?.Has(_path) == true;
 
-    private void Compare(Slot before, Slot after, TypedPlace place)
+    /// <summary>True if a value is known to be unchanged. An object is left to the walk, which asks for each of its fields.</summary>
+    private static bool IsAsStored(Slot after, TypedPlace place, JsonView stored) =>
+        after.IsPresent && place.Value.Kind != ValueKind.Object && stored.DeepEquals(after.Value) && !MayLackKey(place.Field!);
+
+    /// <summary>True for the few built-in lists that can set <see cref="HasKeylessItem"/>, as an unchanged item does too.</summary>
+    private static bool MayLackKey(FieldSchema list) =>
+        list.ListMapKeys is [string key] && list.Value.Items?.Type?.Field(key) is { IsAlwaysWritten: false, DefaultJson: "" };
+
+    private void Compare(Slot before, Slot after, TypedPlace place, JsonView stored = default)
     {
-        if ((!before.IsPresent && !after.IsPresent) || _filter.Skips(_path))
+        if ((!before.IsPresent && !after.IsPresent) || _filter.Skips(_path) || IsAsStored(after, place, stored))
         {
             return;
         }
 
         TypedShape shape = place.ShapeOf(after.IsPresent ? after.Value : before.Value);
-        CompareAs(shape, before, after, place);
+        CompareAs(shape, before, after, place, stored);
         if (!before.IsPresent)
         {
             Changed.Insert(_path);
@@ -53,11 +67,11 @@ internal sealed class Comparison
         else if (place.ShapeOf(before.Value) != shape)
         {
             // A free-form value has changed its type.
-            CompareAs(place.ShapeOf(before.Value), before, after, place);
+            CompareAs(place.ShapeOf(before.Value), before, after, place, stored);
         }
     }
 
-    private void CompareAs(TypedShape shape, Slot before, Slot after, TypedPlace place)
+    private void CompareAs(TypedShape shape, Slot before, Slot after, TypedPlace place, JsonView stored)
     {
         if (shape == TypedShape.Leaf || (!place.HasChildren(before.Value) && !place.HasChildren(after.Value)))
         {
@@ -72,11 +86,11 @@ internal sealed class Comparison
         }
         else
         {
-            CompareFields(before.Value as JsonObject, after.Value as JsonObject, place);
+            CompareFields(before.Value as JsonObject, after.Value as JsonObject, place, stored);
         }
     }
 
-    private void CompareFields(JsonObject? before, JsonObject? after, TypedPlace place)
+    private void CompareFields(JsonObject? before, JsonObject? after, TypedPlace place, JsonView stored)
     {
         void CompareField(string name, Slot old, Slot now)
         {
@@ -84,7 +98,7 @@ internal sealed class Comparison
             _path.Add(child.Field is { } field && field.Name == name ? field.PathElement : PathElements.Field(name));
             old = before is null ? old : GoForm.Of(old, child.Field);
             now = after is null || IsApplied ? now : GoForm.Of(now, child.Field);
-            Compare(old, now, child);
+            Compare(old, now, child, stored.Field(name));
             _path.RemoveAt(_path.Count - 1);
         }
 

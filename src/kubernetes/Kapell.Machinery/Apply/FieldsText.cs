@@ -12,7 +12,7 @@ internal sealed class FieldsText
     private static readonly FieldsText?[] Recent = new FieldsText?[RecentMax]; // by hash; a collision replaces the entry
     private readonly byte[] _json;
 
-    private FieldsText(byte[] json) => _json = json;
+    private FieldsText(ReadOnlySpan<byte> json) => _json = json.ToArray();
 
     /// <summary>The parsed fields, which are shared and must not be changed; null if the text is malformed.</summary>
     public FieldSet? Set => field ??= FieldSet.FromJson(_json);
@@ -22,8 +22,8 @@ internal sealed class FieldsText
 
     private KubeObject Elements => field ??= new KubeObject(_json);
 
-    /// <param name="json">A valid JSON object, which never changes.</param>
-    public static FieldsText Of(byte[] json)
+    /// <param name="json">A valid JSON object, which is copied unless it is a recent one.</param>
+    public static FieldsText Of(ReadOnlySpan<byte> json)
     {
         if (json.Length > SharedBytesMax)
         {

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Machinery.Apply;
 
@@ -23,8 +24,9 @@ public static class ManagedFields
         JsonObject? old, JsonObject @new, string manager, string apiVersion, string subresource, DateTimeOffset now, TypeSchema schema) =>
         OnUpdate(old, @new, manager, apiVersion, subresource, now, schema, UsualFilter(subresource, schema));
 
+    /// <param name="stored">The bytes of <paramref name="old"/>, if known, which only save work.</param>
     internal static void OnUpdate(JsonObject? old, JsonObject @new, string manager, string apiVersion, string subresource,
-        DateTimeOffset now, TypeSchema schema, FieldFilter filter, IOtherVersions? versions = null)
+        DateTimeOffset now, TypeSchema schema, FieldFilter filter, IOtherVersions? versions = null, JsonView stored = default)
     {
         ManagerId self = ManagerId.Of(manager, false, apiVersion, subresource);
         JsonObject? metadata = @new.Object("metadata");
@@ -38,7 +40,7 @@ public static class ManagedFields
             return;
         }
 
-        ManagerEntries entries = ManagerEntries.Decode(old, @new, subresource, schema);
+        ManagerEntries entries = ManagerEntries.Decode(old, @new, subresource, schema, stored);
         if (old is not null && entries.All.Count == 0)
         {
             // An existing object without managedFields stays untracked until its first apply.
@@ -49,15 +51,15 @@ public static class ManagedFields
         TypedPlace root = new(schema.OpenValue, null);
         entries.Versions = versions;
         WholeValueOwners.Expand(entries, old, root);
-        Update(entries, old ?? [], @new, self, apiVersion, now, schema, filter);
+        Update(entries, old ?? [], @new, self, apiVersion, now, schema, filter, stored);
         WholeValueOwners.Exempt(entries, @new, root);
         entries.WriteTo(@new);
     }
 
     internal static void Update(ManagerEntries entries, JsonObject old, JsonObject @new, ManagerId self, string apiVersion,
-        DateTimeOffset now, TypeSchema schema, FieldFilter filter)
+        DateTimeOffset now, TypeSchema schema, FieldFilter filter, JsonView stored = default)
     {
-        Comparison comparison = new(old, @new, new TypedPlace(schema.OpenValue, null), filter);
+        Comparison comparison = new(old, @new, new TypedPlace(schema.OpenValue, null), filter, stored: stored);
         if (comparison.HasKeylessItem)
         {
             entries.All.Clear(); // as upstream, the object becomes untracked

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Machinery.Apply;
 
@@ -46,12 +47,13 @@ internal sealed class ManagerEntries
     /// Reads the entries from the request's object, or from the live object if they are absent or malformed, so that clients unaware of
     /// managedFields do not erase them. An empty list or entry resets them. Requests to a subresource cannot set them.
     /// </summary>
-    public static ManagerEntries Decode(JsonObject? live, JsonObject requested, string subresource, TypeSchema schema)
+    public static ManagerEntries Decode(JsonObject? live, JsonObject requested, string subresource, TypeSchema schema, JsonView stored)
     {
         JsonArray? liveList = live.Object("metadata").Array("managedFields");
+        JsonView storedList = stored.Field("metadata").Field("managedFields");
         if (subresource.Length > 0)
         {
-            return Read(liveList, schema) ?? new ManagerEntries();
+            return Read(liveList, schema, storedList) ?? new ManagerEntries();
         }
 
         JsonArray? list = requested.Object("metadata").Array("managedFields");
@@ -61,18 +63,22 @@ internal sealed class ManagerEntries
         }
 
         ManagerEntries? read = Read(list, schema);
-        return read is null || read.All.Count == 0 ? Read(liveList, schema) ?? new ManagerEntries() : read;
+        return read is null || read.All.Count == 0 ? Read(liveList, schema, storedList) ?? new ManagerEntries() : read;
     }
 
     /// <summary>Parses a managedFields list; null if an entry is malformed.</summary>
-    public static ManagerEntries? Read(JsonArray? list, TypeSchema schema)
+    /// <param name="stored">The bytes of the list, if known, from which each fieldsV1 is taken instead of being encoded again.</param>
+    public static ManagerEntries? Read(JsonArray? list, TypeSchema schema, JsonView stored = default)
     {
         ManagerEntries entries = new();
+        JsonView item = stored.FirstItem;
         foreach (JsonNode? node in list ?? [])
         {
+            JsonView fields = item.Field("fieldsV1");
+            item = item.NextItem;
             string operation = node.Text("operation");
             string apiVersion = node.Text("apiVersion");
-            byte[] json = JsonBytes.Of(node.Object("fieldsV1") ?? []);
+            ReadOnlySpan<byte> json = fields.IsObject ? fields.Bytes : JsonBytes.Of(node.Object("fieldsV1") ?? []);
             FieldsText? shared = schema.IsCustom ? null : FieldsText.Of(json); // WholeValueOwners changes the sets of custom resources
             if (operation is not ("Apply" or "Update") || apiVersion.Length == 0 || node.Text("fieldsType") != "FieldsV1"
                 || (shared is null ? FieldSet.FromJson(json) : shared.Set) is not { } set)

@@ -10,20 +10,23 @@ namespace Kapell.Machinery.Decoding;
 internal static class NullFields
 {
     /// <summary>Changes an object that is about to be stored. Metadata and status stay as they are.</summary>
-    public static void Add(JsonObject value, TypeSchema type)
+    /// <returns>True if a null was set.</returns>
+    public static bool Add(JsonObject value, TypeSchema type)
     {
         // Pod templates are hashed and compared, also by earlier releases, so a change could roll them out. Definitions are large.
         if (type.GoName is "PodSpec" or "CustomResourceDefinitionSpec")
         {
-            return;
+            return false;
         }
 
+        bool added = false;
         foreach (FieldSchema field in type.AlwaysWritten)
         {
             bool isNullable = field.Value.Kind == ValueKind.List || field.Wire is { ByPointer: true };
             if (isNullable && value[field.Name] is null or JsonArray { Count: 0 })
             {
                 value[field.Name] = null;
+                added = true;
             }
         }
 
@@ -31,23 +34,28 @@ internal static class NullFields
         {
             if (child is not JsonValue && name is not ("metadata" or "status") && type.Field(name) is { } field)
             {
-                AddBelow(child, field.Value);
+                added |= AddBelow(child, field.Value);
             }
         }
+
+        return added;
     }
 
-    private static void AddBelow(JsonNode? value, ValueSchema schema)
+    private static bool AddBelow(JsonNode? value, ValueSchema schema)
     {
+        bool added = false;
         if (value is JsonObject fields && schema is { Kind: ValueKind.Object, Type: { } type })
         {
-            Add(fields, type);
+            added = Add(fields, type);
         }
         else if (value is JsonArray list && schema.Items is { Kind: ValueKind.Object } items)
         {
             foreach (JsonNode? item in list)
             {
-                AddBelow(item, items);
+                added |= AddBelow(item, items);
             }
         }
+
+        return added;
     }
 }

@@ -6,7 +6,7 @@ namespace Kapell.Machinery.Schemas;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class TypeSchema
 {
-    private readonly Dictionary<string, FieldSchema> _byName;
+    private readonly Dictionary<string, int> _byName;
     private readonly FieldSchema[] _fields;
 
     internal TypeSchema(string name, string description, bool atomic, GroupVersionKind? kind, IReadOnlyList<FieldSchema> fields)
@@ -17,7 +17,7 @@ public sealed class TypeSchema
         Atomic = atomic;
         Kind = kind;
         _fields = [.. fields];
-        _byName = fields.ToDictionary(f => f.Name, StringComparer.Ordinal);
+        _byName = Enumerable.Range(0, fields.Count).ToDictionary(i => fields[i].Name, StringComparer.Ordinal);
         OpenValue = new ValueSchema(ValueKind.Object, null, () => this, GoName);
     }
 
@@ -45,6 +45,8 @@ public sealed class TypeSchema
     /// <summary>The fields, sorted by name.</summary>
     public IReadOnlyList<FieldSchema> Fields => _fields;
 
+    internal ReadOnlySpan<FieldSchema> FieldSpan => _fields;
+
     internal FieldSchema[] AlwaysWritten => field ??= Array.FindAll(_fields, static f => f.IsAlwaysWritten);
 
     /// <summary>The fields by their protobuf numbers; empty when the type has no protobuf form.</summary>
@@ -57,9 +59,11 @@ public sealed class TypeSchema
     private (byte[] Name, int Index)[][] ByLength => field ??= GroupByLength(_fields);
 
     /// <summary>Returns the field with the given case-sensitive name, or null.</summary>
-    public FieldSchema? Field(string name) => _byName.TryGetValue(name, out FieldSchema? found) ? found : null;
+    public FieldSchema? Field(string name) => _byName.TryGetValue(name, out int index) ? _fields[index] : null;
 
     internal FieldSchema? Field(ReadOnlySpan<byte> name) => IndexOf(name) is >= 0 and int index ? _fields[index] : null;
+
+    internal int IndexOf(string name) => _byName.TryGetValue(name, out int index) ? index : -1;
 
     /// <returns>The index in <see cref="Fields"/> of the field with this UTF-8 name; -1 if the type lacks it.</returns>
     internal int IndexOf(ReadOnlySpan<byte> name)

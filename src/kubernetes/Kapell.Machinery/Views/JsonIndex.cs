@@ -24,9 +24,9 @@ internal sealed class JsonIndex : IDisposable
     /// <param name="json">A valid JSON object (<see cref="RawJson.Validate"/>), which must not change before the index is disposed.</param>
     public JsonIndex(ReadOnlyMemory<byte> json, TypeSchema type)
     {
-        _json = json;
+        _json = json.TrimStart(" \t\r\n"u8);
         Reserve(RootEntry + 1);
-        int fields = AddFields(json.Span, 0, type, out int length);
+        int fields = AddFields(_json.Span, 0, type, out int length);
         _entries[RootEntry] = new Entry { Schema = type.OpenValue, Length = length, FirstChild = fields };
     }
 
@@ -36,6 +36,9 @@ internal sealed class JsonIndex : IDisposable
 
     /// <param name="field">An index into the <see cref="TypeSchema.Fields"/> of the entry's type.</param>
     public int FieldOf(int entry, int field) => _entries[entry].FirstChild == Absent ? Absent : _entries[entry].FirstChild + field;
+
+    public int FieldOf(int entry, string name) =>
+        _entries[entry].Schema?.Type?.IndexOf(name) is >= 0 and int field ? FieldOf(entry, field) : Absent;
 
     public int FirstItemOf(int list)
     {
@@ -58,14 +61,14 @@ internal sealed class JsonIndex : IDisposable
     /// <summary>Adds one entry for each field of the type, in the schema's order, and returns the first.</summary>
     private int AddFields(ReadOnlySpan<byte> json, int start, TypeSchema type, out int length)
     {
-        int first = Reserve(type.Fields.Count);
+        int first = Reserve(type.FieldSpan.Length);
         RawJson member = new(json[start..]);
         while (member.MoveNext())
         {
             int field = type.IndexOf(member.Name);
             if (field >= 0)
             {
-                Fill(first + field, json, start, ref member, type.Fields[field].Value);
+                Fill(first + field, json, start, ref member, type.FieldSpan[field].Value);
             }
         }
 
@@ -80,7 +83,7 @@ internal sealed class JsonIndex : IDisposable
         for (RawJson item = new(json[start..]); item.MoveNext();)
         {
             int entry = Reserve(1);
-            Fill(entry, json, start, ref item, _entries[list].Schema.Items!);
+            Fill(entry, json, start, ref item, _entries[list].Schema!.Items!);
             if (previous == Absent)
             {
                 _entries[list].FirstChild = entry;
@@ -126,7 +129,7 @@ internal sealed class JsonIndex : IDisposable
 
     private struct Entry
     {
-        public ValueSchema Schema;
+        public ValueSchema? Schema;
         public int Start, Length;
         public int FirstChild, NextItem;
     }

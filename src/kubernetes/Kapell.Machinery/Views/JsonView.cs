@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using System.Text.Json.Nodes;
 
 namespace Kapell.Machinery.Views;
 
@@ -17,8 +18,14 @@ internal readonly struct JsonView(JsonIndex? index, int entry)
 
     public JsonView NextItem => index is null ? default : new(index, index.ItemAfter(entry));
 
-    /// <inheritdoc cref="JsonIndex.FieldOf"/>
+    /// <inheritdoc cref="JsonIndex.FieldOf(int, int)"/>
     public JsonView Field(int field) => index is null ? default : new(index, index.FieldOf(entry, field));
+
+    /// <summary>Returns a field by its name, for code that serves every kind. A field that the schema lacks is absent.</summary>
+    public JsonView Field(string name) => index is null ? default : new(index, index.FieldOf(entry, name));
+
+    /// <summary>True if the value is present and equals the node, regardless of the order of fields.</summary>
+    public bool DeepEquals(JsonNode? node) => !Bytes.IsEmpty && RawEquality.AreEqual(Bytes, node);
 
     public string? AsText() => Bytes is [(byte)'"', ..] text ? RawJson.Text(text) : null;
 

@@ -34,6 +34,7 @@ internal static class PodResource
         Warnings = PodWarnings.Pod,
         ValidateCreate = PodValidation.PodCreate,
         ValidateUpdate = PodValidation.PodUpdate,
+        ValidateMetadataUpdate = PodValidation.MetadataUpdate,
         Subresources =
         [
             Strategies.Elsewhere("attach", "v1 PodAttachOptions", "create", "get"),
