@@ -24,16 +24,17 @@ public sealed class AllocationBudgetTests
     private const string Json = "application/json", Strategic = "application/strategic-merge-patch+json";
 
     [Theory]
-    [InlineData(Pods, "POST", "", Json, null, 92)]
+    [InlineData(Pods, "POST", "", Json, null, 78)]
     [InlineData(Pods, "GET", "/NAME", Json, "", 25)]
     [InlineData(Pods, "PATCH", "/NAME/status", Strategic, """{"status":{"phase":"Running"}}""", 72)]
+    [InlineData(Pods, "PATCH", "/NAME", Strategic, """{"metadata":{"labels":{"app":"db"}}}""", 92)]
     [InlineData(Pods, "POST", "/NAME/binding", Json, """{"metadata":{"name":"NAME"},"target":{"name":"n"}}""", 38)]
     [InlineData(Pods, "DELETE", "/NAME", Json, "", 41)]
-    [InlineData(Maps, "POST", "", Json, null, 25)]
+    [InlineData(Maps, "POST", "", Json, null, 22)]
     [InlineData(Maps, "PUT", "/NAME", Json, """{"metadata":{"name":"NAME"},"data":{"a":"c"}}""", 31)]
     [InlineData(Maps, "PATCH", "/NAME?fieldManager=m", "application/apply-patch+yaml",
         """{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"NAME"},"data":{"b":"c"}}""", 48)]
-    [InlineData(Leases, "PATCH", "/NAME", Strategic, """{"spec":{"renewTime":"2026-01-01T00:00:10.000000Z"}}""", 41)]
+    [InlineData(Leases, "PATCH", "/NAME", Strategic, """{"spec":{"renewTime":"2026-01-01T00:00:10.000000Z"}}""", 40)]
     public async Task A_request_stays_within_its_budget(string objects, string method, string path, string type, string? body,
         int kilobytes)
     {
@@ -75,12 +76,19 @@ public sealed class AllocationBudgetTests
         Assert.InRange(pods[^1].Packed.OwnBytes, 1, 1000);
     }
 
-    [Fact]
-    public void The_row_of_a_pod_allocates_only_its_cells()
+    [Theory]
+    [InlineData("pods", 550)]
+    [InlineData("nodes", 850)]
+    [InlineData("events", 350)]
+    [InlineData("endpointslices", 350)]
+    [InlineData("configmaps", 250)]
+    [InlineData("secrets", 250)]
+    [InlineData("leases", 250)]
+    public void A_row_allocates_only_its_cells(string plural, int bytes)
     {
-        byte[] pod = Encoding.UTF8.GetBytes(Pod("p").Replace("nginx", new string('x', 100_000)));
-        ResourceDefinition pods = BuiltinResources.All.First(static r => r.Plural == "pods");
-        Assert.InRange(BytesOf(() => TableColumns.Cells(pods, pod, default)), 1, 1500);
+        byte[] json = Encoding.UTF8.GetBytes(Pod("p").Replace("nginx", new string('x', 100_000))); // other kinds skip a pod's fields
+        ResourceDefinition kind = BuiltinResources.All.First(r => r.Plural == plural);
+        Assert.InRange(BytesOf(() => TableColumns.Cells(kind, json, default)), 1, bytes);
     }
 
     [Fact]
