@@ -1,6 +1,7 @@
 using System.Reflection;
 using Kapell.SystemTests.Harness;
 using Kapell.TestKit;
+using Xunit.Sdk;
 
 namespace Kapell.SystemTests;
 
@@ -24,6 +25,16 @@ public sealed class HarnessTests
     {
         (_, string? fault) = await new Script("done", "sleep", "infinity") { Limit = TimeSpan.FromSeconds(1) }.ExecuteAsync();
         Assert.StartsWith("killed; its limit was 1 s", fault, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("echo cannot open nginx; exit 1")]
+    [InlineData("true")]
+    public async Task A_check_of_a_command_needs_its_output_and_its_success(string command)
+    {
+        Shell shell = new("env");
+        await Assert.ThrowsAsync<TrueException>(() => shell.SaysAsync("nginx", command));
+        await Assert.ThrowsAsync<TimeoutException>(() => shell.UntilAsync("nginx", command, TimeSpan.Zero));
     }
 
     [Fact]

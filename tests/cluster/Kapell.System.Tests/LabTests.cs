@@ -69,7 +69,7 @@ public sealed class LabTests : IAsyncLifetime
 
         string keeper = File.ReadAllText(Path.Combine(FolderOf("lab"), "keeper.pid")).Split(' ')[0];
         await _user.RunAsync($"kill -KILL {keeper}");
-        await _user.UntilAsync("was killed", $"{Lab} status");
+        await _user.UntilRefusesAsync("was killed", $"{Lab} status");
         await _user.SaysAsync("what was left of it is removed", $"{Lab} up --members 1");
         await _user.RunAsync($"{Lab} down");
         await IsGoneAsync("lab");
@@ -96,7 +96,7 @@ public sealed class LabTests : IAsyncLifetime
         Assert.Matches("node1 +running +Ready", await lab.UpAsync(nodes: 1, "--memory", "1G"));
         Shell node = lab.On("node1");
         Assert.Equal("node1\n", await node.RunAsync("hostname"));
-        await node.SaysAsync("^1073741824$", "cat /sys/fs/cgroup/memory/memory.limit_in_bytes /sys/fs/cgroup/memory.max");
+        await node.SaysAsync("^1073741824$", "cat /sys/fs/cgroup/memory/memory.limit_in_bytes || cat /sys/fs/cgroup/memory.max");
         await node.RefusesAsync("Read-only", "touch /usr/written");
         await node.RefusesAsync(Unreachable, "curl -sS --max-time 2 http://192.0.2.1/");
 

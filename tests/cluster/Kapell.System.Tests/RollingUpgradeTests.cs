@@ -109,7 +109,7 @@ public sealed class RollingUpgradeTests
     {
         string digest = (await TestProcess.RunAsync("sha256sum", program)).Split(' ')[0];
         await lab.InstallAsync(program, "server", "/var/next");
-        await lab.On("server").UntilAsync("node1.*node2.*server.* vote$", "kapell status");
+        await lab.On("server").UntilAsync("node1.*node2.*server.* vote$", ThreeServers.StatusWellOrNot);
         await lab.RunAsync("kapell upgrade /var/next");
         foreach (string server in Servers)
         {

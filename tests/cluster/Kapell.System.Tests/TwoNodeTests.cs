@@ -115,7 +115,7 @@ public sealed class TwoNodeTests
         string call = $"curl -sS --max-time 2 http://{balancer}:8088/";
         await server.UntilAsync("Welcome", call);
         await server.RunAsync("""kubectl patch service near -p '{"spec":{"loadBalancerSourceRanges":["192.0.2.0/24"]}}'""");
-        await server.UntilAsync(@"^curl: \((7|28)\)", call);
+        await server.UntilRefusesAsync(@"^curl: \((7|28)\)", call);
         await server.RunAsync("kubectl delete service near");
     }
 
@@ -167,7 +167,7 @@ public sealed class TwoNodeTests
             metadata: {name: closed}
             spec: {podSelector: {matchLabels: {app: web}}, ingress: [{from: [{podSelector: {matchLabels: {app: friend}}}]}]}
             """);
-        await server.UntilAsync("command terminated with exit code", one.Fetch(two.Address));
+        await server.UntilRefusesAsync("command terminated with exit code", one.Fetch(two.Address));
         await server.RunAsync("kubectl delete networkpolicy closed");
     }
 

@@ -53,8 +53,8 @@ internal sealed class MachineLab : IAsyncDisposable
     /// <param name="arguments">The values of <c>$1</c>, <c>$2</c> and so on.</param>
     public Task<string> RunAsync(string command, params string[] arguments) => On("server").RunAsync(command, arguments);
 
-    /// <summary>Repeats a shell command on the server until its output or its error message contains the text.</summary>
-    public Task UntilAsync(string text, string command) => On("server").UntilAsync(Regex.Escape(text), $"{command} || sleep 1");
+    /// <summary>Repeats a shell command on the server until it succeeds, and prints the text.</summary>
+    public Task UntilAsync(string text, string command) => On("server").UntilAsync(Regex.Escape(text), command);
 
     /// <summary>Gives the lab the CPU weight of several processes. With that of one, its servers starve beside other tests.</summary>
     public void SetWeight(int processes)

@@ -16,25 +16,32 @@ internal sealed class Shell(params string[] launcher)
 
     public TestProcess Start(string command) => TestProcess.Start(launcher[0], Words(command));
 
+    /// <summary>Returns a shell whose commands pass through a further launcher, such as nsenter.</summary>
+    public Shell Through(params string[] inner) => new([.. launcher, .. inner]);
+
     public Task ApplyAsync(string manifests) => RunAsync("printf '%s' \"$1\" | kubectl apply -f -", "---\n" + manifests);
 
-    /// <summary>Asserts that a command prints the pattern, whatever its exit code.</summary>
+    /// <summary>Asserts that a command succeeds, and prints the pattern.</summary>
     public async Task SaysAsync(string pattern, string command)
     {
         TestProcess.Outcome outcome = await TryAsync(command);
-        Assert.True(Matches(outcome, pattern), $"{command} did not print {pattern}: {outcome}");
+        Assert.True(Says(outcome, pattern), $"{command} did not succeed with {pattern}: {outcome}");
     }
 
     /// <summary>Asserts that a command fails, and prints the pattern.</summary>
     public async Task RefusesAsync(string pattern, string command)
     {
         TestProcess.Outcome outcome = await TryAsync(command);
-        Assert.True(outcome.ExitCode != 0 && Matches(outcome, pattern), $"{command} did not fail with {pattern}: {outcome}");
+        Assert.True(Refuses(outcome, pattern), $"{command} did not fail with {pattern}: {outcome}");
     }
 
-    /// <summary>Repeats a command until it prints the pattern.</summary>
+    /// <summary>Repeats a command until it succeeds, and prints the pattern.</summary>
     public Task UntilAsync(string pattern, string command, TimeSpan? within = null) => Wait.ForAsync(
-        () => TryAsync(command), outcome => Matches(outcome, pattern), within: within ?? CommandMax, what: $"{pattern} from {command}");
+        () => TryAsync(command), outcome => Says(outcome, pattern), within: within ?? CommandMax, what: $"{pattern} from {command}");
+
+    /// <summary>Repeats a command until it fails, and prints the pattern.</summary>
+    public Task UntilRefusesAsync(string pattern, string command) => Wait.ForAsync(
+        () => TryAsync(command), outcome => Refuses(outcome, pattern), within: CommandMax, what: $"a failure with {pattern} of {command}");
 
     /// <summary>Repeats a command until it succeeds.</summary>
     public Task UntilAsync(string command) =>
@@ -43,6 +50,10 @@ internal sealed class Shell(params string[] launcher)
     /// <summary>Runs a command that may fail.</summary>
     public Task<TestProcess.Outcome> TryAsync(string command) =>
         TestProcess.CaptureAsync(launcher[0], Words(command), RunLimit.Shorten(CommandMax));
+
+    private static bool Says(TestProcess.Outcome outcome, string pattern) => outcome.ExitCode == 0 && Matches(outcome, pattern);
+
+    private static bool Refuses(TestProcess.Outcome outcome, string pattern) => outcome.ExitCode != 0 && Matches(outcome, pattern);
 
     private static bool Matches(TestProcess.Outcome outcome, string pattern) =>
         Regex.IsMatch($"{outcome.Output}\n{outcome.Errors}", pattern, RegexOptions.Multiline);

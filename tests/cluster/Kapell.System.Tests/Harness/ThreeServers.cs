@@ -7,6 +7,9 @@ namespace Kapell.SystemTests.Harness;
 /// <summary>Grows a cluster from one server to three while its pods run. <c>node3</c> stays outside, as a client.</summary>
 internal static class ThreeServers
 {
+    /// <summary>The command for a check of the voters alone. Its exit code 1 means that any part of the cluster is not well yet.</summary>
+    public const string StatusWellOrNot = "kapell status || test $? = 1";
+
     private const string Flags = MachineLab.StartFlags;
     private const string Kubectl = "kubectl --kubeconfig /var/lib/kapell/kubeconfig";
     private const string Wipe = MachineLab.Wipe;
@@ -45,7 +48,7 @@ internal static class ThreeServers
         await lab.On("node1").RunAsync(await InviteAsync(server));
         string invitation = await InviteAsync(server);
         await lab.On("node2").RunAsync(invitation);
-        await server.UntilAsync("node1.*node2.*server.* vote$", "kapell status");
+        await server.UntilAsync("node1.*node2.*server.* vote$", StatusWellOrNot);
         Assert.InRange(growing.Elapsed.TotalSeconds, 0, 60);
         await lab.On("node3").RefusesAsync(@"10\.9\.0\.3", invitation); // the error names who used the invitation
         Assert.Equal(containers, await lab.On("node2").RunAsync(Containers));
@@ -82,7 +85,7 @@ internal static class ThreeServers
         await lab.LabAsync("kill", "node3");
         await server.RunAsync("ip address flush dev eth0 && ip address add 10.9.0.150/24 dev eth0");
         await server.RunAsync(await InviteAsync(lab.On("node1")));
-        await lab.On("node1").UntilAsync("servers +node1[^,]*, node2[^,]*, server[^,]* vote$", "kapell status");
+        await lab.On("node1").UntilAsync("servers +node1[^,]*, node2[^,]*, server[^,]* vote$", StatusWellOrNot);
     }
 
     public static async Task<string> InviteAsync(Shell server) =>

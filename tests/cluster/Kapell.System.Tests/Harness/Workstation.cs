@@ -69,8 +69,8 @@ internal sealed class Workstation : IAsyncDisposable
         return shell.Output.Trim();
     }
 
-    /// <summary>Repeats a script until it prints this text.</summary>
-    public Task UntilAsync(string script, string output) => Wait.ForAsync(() => RunAsync($"sleep 0.5; {script} || true"),
+    /// <summary>Repeats a script until it succeeds, and prints this text.</summary>
+    public Task UntilAsync(string script, string output) => Wait.ForAsync(() => RunAsync($"{script} || echo exit code $?"),
         said => said == output, within: TimeSpan.FromMinutes(5), what: $"{script} prints {output}");
 
     /// <summary>Lists everything that a cluster could leave behind.</summary>
