@@ -11,9 +11,10 @@ public static class Wait
 
     /// <summary>
     /// The default deadline. Only a failing test waits this long, so it leaves room for a very busy machine. A test of how long something
-    /// takes uses a fake clock instead.
+    /// takes uses a fake clock instead. <c>TEST_WAIT_SECONDS</c> shortens it, for a run in which tests are meant to fail.
     /// </summary>
-    public static TimeSpan Deadline { get; } = TimeSpan.FromMinutes(2);
+    public static TimeSpan Deadline { get; } =
+        TimeSpan.FromSeconds(int.TryParse(Environment.GetEnvironmentVariable("TEST_WAIT_SECONDS"), out int seconds) ? seconds : 120);
 
     /// <summary>Returns the first state that <paramref name="holds"/> accepts.</summary>
     /// <param name="describe">Formats the last state for the failure's message. The default is <c>ToString</c>.</param>
@@ -66,8 +67,12 @@ public static class Wait
     }
 
     /// <summary>Pauses longer after a slow read. Reads that start a process compete for CPU with the system under test.</summary>
-    private static Task BackOffAsync(long elapsedMilliseconds, long readMilliseconds) => Task.Delay((int)Math.Max(
-        Math.Clamp(elapsedMilliseconds / 20, 5, PauseMaxMilliseconds), Math.Min(3 * readMilliseconds, SlowReadPauseMaxMilliseconds)));
+    private static Task BackOffAsync(long elapsedMilliseconds, long readMilliseconds)
+    {
+        long forAnyRead = Math.Clamp(elapsedMilliseconds / 20, 5, PauseMaxMilliseconds);
+        long forSlowRead = Math.Clamp(elapsedMilliseconds / 4, 3 * readMilliseconds, 20 * readMilliseconds);
+        return Task.Delay((int)Math.Max(forAnyRead, Math.Min(forSlowRead, SlowReadPauseMaxMilliseconds)));
+    }
 
     private static async Task<T> PollAsync<T>(
         Func<Task<T>> read, Func<T, bool> holds, Func<T, string?>? describe, TimeSpan deadline, string what, Func<long, long, Task> pause)

@@ -1,10 +1,10 @@
 # The one wait of the shell tests, and the conditions on a command's output and exit code.
 
 # within SECONDS COMMAND...: repeats the command, in this shell, until it succeeds. After the deadline it prints the command's last output,
-# leaves that in `last_output`, and fails. The pause is three times what the attempt took, from 0.3 to 2 s, because attempts compete for CPU
-# with the system under test.
+# leaves that in `last_output`, and fails. The pause is three times what the attempt took or a quarter of the wait so far, from 0.3 to 2 s,
+# because attempts compete for CPU with the system under test.
 within() {
-  local wait_deadline=$((SECONDS + $1)) wait_log wait_began wait_tenths; shift
+  local wait_start=$SECONDS wait_deadline=$((SECONDS + $1)) wait_log wait_began wait_tenths wait_quarter; shift
   wait_log=$(mktemp)
   until wait_began=${EPOCHREALTIME/[.,]/}; "$@" >"$wait_log" 2>&1; do
     if [ $SECONDS -ge $wait_deadline ]; then
@@ -13,6 +13,8 @@ within() {
       return 1
     fi
     wait_tenths=$((3 * (${EPOCHREALTIME/[.,]/} - wait_began) / 100000))
+    wait_quarter=$((10 * (SECONDS - wait_start) / 4))
+    wait_tenths=$((wait_tenths < wait_quarter ? wait_quarter : wait_tenths))
     wait_tenths=$((wait_tenths < 3 ? 3 : wait_tenths > 20 ? 20 : wait_tenths))
     sleep $((wait_tenths / 10)).$((wait_tenths % 10))
   done
