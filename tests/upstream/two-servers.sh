@@ -10,8 +10,8 @@ trap finish EXIT
 
 two_servers() {
   [ -z "${OURS:-}" ] || return 0
-  for tool in etcd openssl curl; do command -v $tool >/dev/null || { echo "skip: needs $tool"; exit 0; }; done
-  [ -x "$apiserver" ] || { echo "skip: needs KUBE_APISERVER=PATH, a kube-apiserver of upstream's"; exit 0; }
+  for tool in etcd openssl curl; do command -v $tool >/dev/null || { echo "skip needs $tool"; exit 0; }; done
+  [ -x "$apiserver" ] || { echo "skip needs KUBE_APISERVER=PATH, a kube-apiserver of upstream's"; exit 0; }
   find_program || exit 1
   cd "$dir" || exit 1
   TOKEN=secret-token OURS=https://127.0.0.1:$((port + 1)) UPSTREAM=https://127.0.0.1:$((port + 2))
