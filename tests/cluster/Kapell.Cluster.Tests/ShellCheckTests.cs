@@ -34,7 +34,7 @@ public sealed class ShellCheckTests
         // With -30 seconds, the deadline of `soon` has passed after the first attempt.
         string script = $$"""
             set -uo pipefail
-            . "$1/first-light.d/lib"; . "$1/pod-specs.d/lib"
+            . "$1/checks.sh"; . "$1/pod-specs.d/lib"
             once=-30 stub_output=$2
             kubectl() { echo "$stub_output"; return {{exitCode}}; }
             {{check}}

@@ -15,6 +15,12 @@ public static class Lanes
     /// <summary>A second lane of that kind, so that neither takes much longer than the others.</summary>
     public const string MoreClusters = "more clusters";
 
+    // The lanes of first light, which are about equally long. With one for each class, other tests would wait for a thread.
+    public const string FirstLightUsers = "first light: users";
+    public const string FirstLightFaults = "first light: faults";
+    public const string FirstLightNetwork = "first light: network";
+    public const string FirstLightOwnClusters = "first light: own clusters";
+
     /// <summary>Tests that measure how long clients wait. This lane runs after all others.</summary>
     public const string Alone = "alone";
 

@@ -1,7 +1,7 @@
-#!/usr/bin/env bash
-# Check functions that print one line each, sourced by the system tests. Run it directly to test parts against a running cluster:
-#   CLUSTER=DATA_DIR tests/system/first-light.d/lib PART...
-. "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/../wait.sh"
+# Check functions that print one line each, sourced by the system tests.
+# shellcheck disable=SC2001,SC2015,SC2154 # sed indents each line; `|| { ...; }` is for either failure; the caller sets $kapell.
+# shellcheck source=tests/system/wait.sh
+. "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/wait.sh"
 checks=0
 ok() { checks=$((checks + 1)); echo "ok $checks $*"; }
 bad() { checks=$((checks + 1)); echo "not ok $checks $*"; }
@@ -50,14 +50,3 @@ apply() { kubectl apply -f - >/dev/null || bad "apply"; }
 field() { kubectl get "$1" "$2" -o jsonpath="{$3}"; }
 # not_found KIND NAME: the API server says that the object does not exist.
 not_found() { output_matches "NotFound.*\"$2\" not found" exits 1 kubectl get "$@"; }
-# terminal SCRIPT COMMAND...: runs the command in a pseudo-terminal of 30 rows and 100 columns and types SCRIPT, in pieces separated by |.
-# The piece RESIZE resizes the terminal to 40 by 120, AWAIT TEXT waits for that output, and KILL ends the command.
-terminal() { SCRIPT=$1 MAX=${MAX:-120} python3 "$parts/terminal.py" "${@:2}"; }
-parts=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
-if [ "${BASH_SOURCE[0]}" = "$0" ]; then
-  export KUBECONFIG=$CLUSTER/kubeconfig dir=$CLUSTER
-  root=$(cd "$parts/../../.." && pwd)
-  . "$root/eng/build.sh"; find_program || exit 1
-  kapell=$program
-  for part in "$@"; do echo "== $part"; . "$parts/$part.sh"; done
-fi
