@@ -1,4 +1,5 @@
 using Kapell.SystemTests.Harness;
+using Kapell.SystemTests.Hosting;
 using Kapell.TestKit;
 
 namespace Kapell.SystemTests;

@@ -47,9 +47,6 @@ public sealed class SoakTests
     public Task Three_servers_share_an_IPv6_address() => ThreeServers.GrowAsync(isIPv6: true);
 
     [Fact(Explicit = true)]
-    public Task Every_drill_on_every_server() => RunAsync(Script.Named("bad-days", "--long"));
-
-    [Fact(Explicit = true)]
     public Task A_hundred_rounds_of_real_faults() => RunAsync(Script.RealFaults("--rounds", "100"));
 
     [Fact(Explicit = true)]

@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using Kapell.Client;
 using Kapell.TestKit;
 
 namespace Kapell.SystemTests.Harness;
@@ -13,6 +14,7 @@ internal sealed class MachineLab : IAsyncDisposable
     public const string Wipe = "kapell down --now; find /var/lib/kapell -mindepth 1 -delete; test ! -e /var/lib/kapell/conf";
 
     private static readonly TimeSpan CommandMax = 3 * Wait.Deadline;
+    private static readonly bool IsUnified = File.Exists("/sys/fs/cgroup/cgroup.controllers");
     private readonly HashSet<string> _used = [];
 
     public MachineLab()
@@ -22,6 +24,9 @@ internal sealed class MachineLab : IAsyncDisposable
     }
 
     public string Name { get; } = $"test-{Guid.NewGuid().ToString()[..8]}";
+
+    private string WeightFile =>
+        IsUnified ? $"/sys/fs/cgroup/kapell-lab-{Name}/cpu.weight" : $"/sys/fs/cgroup/cpu/kapell-lab-{Name}/cpu.shares";
 
     public Shell On(string machine)
     {
@@ -33,6 +38,10 @@ internal sealed class MachineLab : IAsyncDisposable
         return new Shell(Programs.Kapell, "lab", "exec", "--name", Name, machine);
     }
 
+    /// <summary>A shell on a machine whose kubectl uses another kubeconfig there.</summary>
+    public Shell WithKubeconfig(string machine, string file) =>
+        new(Programs.Kapell, "lab", "exec", "--name", Name, machine, "env", $"KUBECONFIG={file}");
+
     /// <summary>Runs a command of <c>kapell lab</c>, which must succeed.</summary>
     public Task<string> LabAsync(string verb, params string[] arguments) =>
         TestProcess.RunAsync(RunLimit.Shorten(CommandMax), Programs.Kapell, ["lab", verb, "--name", Name, .. arguments]);
@@ -41,10 +50,10 @@ internal sealed class MachineLab : IAsyncDisposable
     public Task<string> UpAsync(int nodes, params string[] flags) =>
         LabAsync("up", [$"--nodes={nodes}", "--images", Programs.ImagesFolder, .. flags]);
 
-    /// <summary>Starts one machine, and restarts its cluster with further flags of <c>kapell up</c>.</summary>
-    public async Task StartAsync(string images, string flags)
+    /// <summary>Starts a lab, and restarts its server with further flags of <c>kapell up</c>.</summary>
+    public async Task StartAsync(string images, string flags, int nodes = 0)
     {
-        await LabAsync("up", "--nodes=0", "--images", images);
+        await LabAsync("up", $"--nodes={nodes}", "--images", images);
         await RunAsync("kapell down --keep-containers");
         await RunAsync($"kapell up {StartFlags} {flags}");
     }
@@ -56,18 +65,35 @@ internal sealed class MachineLab : IAsyncDisposable
     /// <summary>Repeats a shell command on the server until its output or its error message contains the text.</summary>
     public Task UntilAsync(string text, string command) => On("server").UntilAsync(Regex.Escape(text), $"{command} || sleep 1");
 
+    /// <summary>Returns the administrator's current credentials, for a client in this process.</summary>
+    public async Task<RestConfig> CredentialsAsync() =>
+        Kubeconfig.LoadRestConfig(Regex.Match(await LabAsync("env"), "KUBECONFIG='(.*)'").Groups[1].Value);
+
     /// <summary>Gives the lab the CPU weight of several processes. With that of one, its servers starve beside other tests.</summary>
-    public void SetWeight(int processes)
+    public void SetWeight(int processes) => File.WriteAllText(WeightFile, $"{processes * (IsUnified ? 100 : 1024)}");
+
+    /// <summary>Awaits the lab's start, and sets the weight as soon as its control group exists.</summary>
+    public async Task WithWeightAsync(int processes, Task starting)
     {
-        bool isUnified = File.Exists("/sys/fs/cgroup/cgroup.controllers");
-        string file = isUnified ? $"/sys/fs/cgroup/kapell-lab-{Name}/cpu.weight" : $"/sys/fs/cgroup/cpu/kapell-lab-{Name}/cpu.shares";
-        File.WriteAllText(file, $"{processes * (isUnified ? 100 : 1024)}");
+        await Wait.UntilAsync(() => starting.IsCompleted || File.Exists(WeightFile), within: CommandMax);
+        if (!starting.IsFaulted)
+        {
+            SetWeight(processes);
+        }
+
+        await starting;
     }
 
-    /// <summary>Copies a program onto a machine, which does not see this machine's /tmp.</summary>
+    /// <summary>Copies a program or another file onto a machine, which does not see this machine's /tmp.</summary>
     public Task InstallAsync(string program, string machine, string path) => new Shell("env").RunAsync(
         """cat "$5" | "$1" lab exec --name "$2" "$3" sh -c 'cat >$0.new && chmod 755 $0.new && mv $0.new $0' "$4" """,
         Programs.Kapell, Name, machine, path, program);
+
+    /// <summary>Packs files of a machine's data folder into a tar archive on this machine. They may change meanwhile.</summary>
+    /// <param name="files">Arguments for tar, whose exit code for a changed file is 1.</param>
+    public Task ArchiveAsync(string machine, string files, string archive) => new Shell("env").RunAsync(
+        """ "$1" lab exec --name "$2" "$3" sh -c "$4" >"$5" """,
+        Programs.Kapell, Name, machine, $"tar c --sparse -C /var/lib/kapell {files} || [ $? = 1 ]", archive);
 
     /// <summary>Signals the kapell process of a machine, and waits for its end. Its containers keep running.</summary>
     public async Task SignalAsync(string machine, string signal)

@@ -23,12 +23,18 @@ internal sealed class MachineNetwork : IDisposable
     /// <param name="client">The last byte of the visitor's address in 127.0.0.0/24.</param>
     public async Task<NetworkStream> ConnectAsync(int port, byte client, CancellationToken cancellation)
     {
-        TaskCompletionSource<Socket> created = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        _wanted.Add(created, cancellation);
-        Socket socket = await created.Task;
+        Socket socket = await CreateSocketAsync(cancellation);
         socket.Bind(new IPEndPoint(new IPAddress([127, 0, 0, client]), 0));
         await socket.ConnectAsync(IPAddress.Loopback, port, cancellation);
         return new NetworkStream(socket, ownsSocket: true);
+    }
+
+    /// <summary>Creates a TCP socket that reaches what the machine reaches, such as Services.</summary>
+    public Task<Socket> CreateSocketAsync(CancellationToken cancellation)
+    {
+        TaskCompletionSource<Socket> created = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        _wanted.Add(created, cancellation);
+        return created.Task;
     }
 
     public void Dispose() => _wanted.CompleteAdding();

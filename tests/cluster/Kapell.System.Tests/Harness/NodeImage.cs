@@ -20,14 +20,9 @@ internal static class NodeImage
     /// <summary>Returns another such folder, which also has the shop's image <c>shop/db:1</c>.</summary>
     public static async Task<string> FolderWithPostgresAsync()
     {
-        const string Fill = """
-            mkdir -p "$1-postgres" && ln -f "$1"/*.tar "$1-postgres" && {
-              cp "$2/docker.io_shop_db_1.tar" "$1-postgres" ||
-                "$3" images build shop/db:1 --package postgresql-15 --user postgres --dir "$1-postgres"
-            }
-            """;
+        const string Fill = """mkdir -p "$1-postgres" && ln -f "$1"/*.tar "$2/docker.io_shop_db_1.tar" "$1-postgres" """;
         string folder = await FolderAsync();
-        await new Shell("env").RunAsync(Fill, folder, Programs.ImagesFolder, Programs.Kapell);
+        await new Shell("env").RunAsync(Fill, folder, await ShopImages.FolderAsync());
         return folder + "-postgres";
     }
 

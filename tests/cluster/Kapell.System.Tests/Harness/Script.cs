@@ -14,7 +14,7 @@ internal sealed record Script(string Ending, string Program, params string[] Arg
     /// <summary>The time after which the script gets SIGTERM. It then has 30 s to clean up.</summary>
     public TimeSpan Limit { get; init; } = DefaultLimit;
 
-    /// <summary>A script of <c>tests/system</c>. The one named <c>bad-days</c> ends with "bad days done".</summary>
+    /// <summary>A script of <c>tests/system</c>. The one named <c>pod-specs</c> ends with "pod specs done".</summary>
     public static Script Named(string name, params string[] arguments) =>
         new($"{name.Replace('-', ' ')} done", $"tests/system/{name}", arguments);
 

@@ -1,0 +1,54 @@
+using Kapell.SystemTests.Harness;
+
+namespace Kapell.SystemTests.Drills;
+
+/// <summary>Drills that <see cref="DrillTests"/> leaves out. They mostly wait, so their one lab starts beside the builds.</summary>
+[Trait(Suite.Name, Suite.Slow)]
+[Trait(Suite.Stage, Suite.Background)]
+[TestMethodOrderer(typeof(SourceOrder))]
+public sealed class ShortDrillTests(SharedLab lab) : IClassFixture<SharedLab>
+{
+    [Fact(Explicit = true)]
+    public Task A_killed_process_returns() => RunAsync(static cluster => cluster.KillProcessAsync("server1"));
+
+    [Fact(Explicit = true)]
+    public Task A_crashed_server_returns() => RunAsync(static cluster => cluster.CrashAsync("server2"));
+
+    [Fact(Explicit = true)]
+    public Task A_server_gets_another_address() => RunAsync(static cluster => cluster.ReaddressAsync("server3"));
+
+    [Fact(Explicit = true)]
+    public Task A_partitioned_server_catches_up() => RunAsync(static cluster => cluster.PartitionAsync("server1", seconds: 10));
+
+    [Fact(Explicit = true)]
+    public Task All_servers_crash_and_return() => RunAsync(static cluster => cluster.CrashAllAsync());
+
+    [Fact(Explicit = true)]
+    public Task All_servers_find_each_other_at_new_addresses() => RunAsync(static cluster => cluster.ReaddressAllAsync());
+
+    [Fact(Explicit = true)]
+    public Task A_removal_revokes_keys_and_invitations() => RunAsync(static cluster => cluster.RemoveAndReplaceAsync("server2"));
+
+    [Fact(Explicit = true)]
+    public Task A_copy_of_a_running_server_is_refused() => RunAsync(static cluster => cluster.CloneDiskAsync("server3"));
+
+    [Fact(Explicit = true)]
+    public Task A_deleted_namespace_is_restored() => RunAsync(static cluster => cluster.UndeleteNamespaceAsync("server1"));
+
+    [Fact(Explicit = true)]
+    public Task A_server_with_a_full_disk_writes_through_the_others() => RunAsync(static cluster => cluster.FillDiskAsync("server2"));
+
+    [Fact(Explicit = true)]
+    public Task One_server_goes_on_after_the_loss_of_two() => RunAsync(static cluster => cluster.LoseTwoServersAsync());
+
+    [Fact(Explicit = true)]
+    public Task A_living_majority_joins_a_recovered_server() => RunAsync(static cluster => cluster.RecoverBesideMajorityAsync());
+
+    [Fact(Explicit = true)]
+    public Task Two_recovered_halves_are_reported_and_reunited() => RunAsync(static cluster => cluster.RecoverBothHalvesAsync());
+
+    [Fact(Explicit = true)]
+    public Task A_backup_replaces_all_servers() => RunAsync(static cluster => cluster.RestoreAllServersAsync());
+
+    private Task RunAsync(Func<DrillCluster, Task> drill) => lab.RunAsync(static () => new DrillCluster(Pace.BusyMachine), drill);
+}
