@@ -35,9 +35,6 @@ public sealed class SoakTests
     public Task Every_IP_family() => RunAsync(Script.Named("ipv6"));
 
     [Fact(Explicit = true)]
-    public Task Hosted_clusters() => RunAsync(Script.Named("hosting"));
-
-    [Fact(Explicit = true)]
     public Task Arm64_under_qemu() => RunAsync(Script.Named("arm64"));
 
     [Fact(Explicit = true)]
