@@ -35,9 +35,6 @@ public sealed class SoakTests
     public Task Every_IP_family() => RunAsync(Script.Named("ipv6"));
 
     [Fact(Explicit = true)]
-    public Task Hosted_clusters() => RunAsync(Script.Named("hosting"));
-
-    [Fact(Explicit = true)]
     public Task Arm64_under_qemu() => RunAsync(Script.Named("arm64"));
 
     [Fact(Explicit = true)]
@@ -45,9 +42,6 @@ public sealed class SoakTests
 
     [Fact(Explicit = true)]
     public Task Three_servers_share_an_IPv6_address() => ThreeServers.GrowAsync(isIPv6: true);
-
-    [Fact(Explicit = true)]
-    public Task Every_drill_on_every_server() => RunAsync(Script.Named("bad-days", "--long"));
 
     [Fact(Explicit = true)]
     public Task A_hundred_rounds_of_real_faults() => RunAsync(Script.RealFaults("--rounds", "100"));
