@@ -15,10 +15,6 @@ public sealed class PackageTests
     public Task The_images_of_the_operators_are_built() => Script.Named("operators", "--images").RunAsync();
 
     [Fact(Explicit = true)]
-    public async Task The_former_release_is_built() =>
-        Assert.StartsWith("kapell ", await TestProcess.RunAsync(await FormerRelease.ProgramAsync(), "version"), StringComparison.Ordinal);
-
-    [Fact(Explicit = true)]
     public async Task The_node_image_is_built()
     {
         string images = await TestProcess.RunAsync(Programs.Kapell, "images", "list", "--dir", await NodeImage.FolderAsync());

@@ -80,7 +80,7 @@ public sealed class HostedLifeSoakTests(SharedLab shared) : IClassFixture<Shared
         Assert.DoesNotContain(invitation, await copy.Inside.NamesAsync("secrets -n kube-system"));
         await copy.Inside.RunAsync("kubectl drain simulated-0 --timeout 5m");
         KubeObject node = await live.Inside.ObjectAsync("node simulated-0");
-        Assert.Equal("True", node.ReadyCondition().Text("status"));
+        Assert.Equal("True", node.Condition("Ready").Text("status"));
         Assert.False(node.Spec.Bool("unschedulable"));
         await Task.WhenAll(copy.PurgeAsync(), live.PurgeAsync());
     });
@@ -144,7 +144,7 @@ public sealed class HostedLifeSoakTests(SharedLab shared) : IClassFixture<Shared
         await lab.AddVersionAsync("next");
         int distantHour = TimeProvider.System.GetUtcNow().AddHours(12).Hour;
         await old.PatchAsync($"version: next, maintenanceWindow: {{schedule: '0 {distantHour} * * *'}}");
-        await lab.Server.UntilObjectsAsync("cluster old", static found => found[0].ReadyCondition().Long("observedGeneration") == 2);
+        await lab.Server.UntilObjectsAsync("cluster old", static found => found[0].Condition("Ready").Long("observedGeneration") == 2);
         Assert.Equal("test", (await old.RowAsync()).Version);
 
         await old.PatchAsync("maintenanceWindow: {schedule: '* * * * *'}");
@@ -231,7 +231,7 @@ public sealed class HostedLifeSoakTests(SharedLab shared) : IClassFixture<Shared
         HostedCluster twin = await lab.Cluster("real").ForkAsync("twin");
         KubeObject[] nodes = await twin.Inside.ObjectsAsync("nodes");
         Assert.Equal(await lab.Cluster("real").Inside.NamesAsync("nodes"), nodes.Select(static node => node.Name));
-        Assert.All(nodes, static node => Assert.Equal("True", node.ReadyCondition().Text("status")));
+        Assert.All(nodes, static node => Assert.Equal("True", node.Condition("Ready").Text("status")));
         await twin.Inside.RefusesAsync("no tunnel", "kubectl logs deployment/web");
 
         string[] copied = await twin.Inside.NamesAsync("pods");

@@ -37,9 +37,6 @@ internal static class KubectlObjects
     public static Task UntilReplicasAsync(this Shell shell, string workload, int ready, TimeSpan? within = null) =>
         shell.UntilObjectsAsync(workload, found => found[0].Status.Long("readyReplicas") == ready, within);
 
-    public static JsonElement ReadyCondition(this KubeObject of) =>
-        of.Status.Items("conditions").FirstOrDefault(static condition => condition.Text("type") == "Ready");
-
     private static KubeObject[] Parse(string json)
     {
         JsonElement root = JsonElement.Parse(json);

@@ -1,7 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json.Nodes;
-using System.Text.RegularExpressions;
 using Kapell.Client;
 using Kapell.Machinery;
 using Kapell.Machinery.Yaml;
@@ -18,11 +17,8 @@ internal sealed class ClusterApi(KubeClient client, string ns)
     private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
 
     /// <summary>Connects to a lab's API server as its administrator.</summary>
-    public static async Task<KubeClient> ConnectAsync(MachineLab lab)
-    {
-        string kubeconfig = Regex.Match(await lab.LabAsync("env"), "KUBECONFIG='?([^'\n]+)").Groups[1].Value;
-        return new KubeClient(Kubeconfig.LoadRestConfig(kubeconfig) with { Timeout = WaitMax }, TimeProvider.System);
-    }
+    public static async Task<KubeClient> ConnectAsync(MachineLab lab) =>
+        new((await lab.CredentialsAsync()) with { Timeout = WaitMax }, TimeProvider.System);
 
     /// <summary>Creates the namespace, and waits for the service account that its pods need.</summary>
     public async Task CreateNamespaceAsync()
