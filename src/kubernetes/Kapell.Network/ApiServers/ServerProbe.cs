@@ -16,6 +16,7 @@ internal interface IServerProbe
 internal sealed class ServerProbe(string authorityFile, TimeSpan patience, TimeProvider time) : IServerProbe, IDisposable
 {
     private readonly Dictionary<IPEndPoint, HttpClient> _clients = [];
+    private TrustAnchors? _anchors; // guarded by _clients
 
     /// <summary>The TLS server name; empty uses the address.</summary>
     public string ServerName { get; init; } = "";
@@ -65,8 +66,17 @@ internal sealed class ServerProbe(string authorityFile, TimeSpan patience, TimeP
 
     private HttpClient Connect(IPEndPoint server)
     {
+        try
+        {
+            _anchors = TrustAnchors.FromPemFile(authorityFile);
+        }
+        catch (IOException) when (_anchors is not null)
+        {
+            // The file is being replaced. The last bundle serves until the next connection.
+        }
+
         SocketsHttpHandler handler = new() { UseProxy = false };
-        TrustAnchors.FromPemFile(authorityFile).Configure(handler.SslOptions);
+        _anchors.Configure(handler.SslOptions);
         return new HttpClient(handler)
         {
             BaseAddress = new Uri($"https://{server}"), Timeout = Timeout.InfiniteTimeSpan,
