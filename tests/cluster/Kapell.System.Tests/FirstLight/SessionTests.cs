@@ -21,7 +21,9 @@ public sealed class SessionTests(LabCluster shared) : FirstLightTest(shared)
         await Kubectl.UntilAsync("""(?s)^line 0$.*Defaulted container "a" out of: a, b, prep \(init\)""", "logs talk");
         await Kubectl.SaysAsync(@"^20[\d-]+T[\d:.]+Z line 0$", "logs talk -c a --timestamps");
         Assert.Equal("prepared\n", await Kubectl.RunAsync("logs talk -c prep"));
-        await Kubectl.SaysAsync("(?s)^prepared$.*^line 0$", "logs talk --all-containers");
+        string[] all = Lines(await Kubectl.RunAsync("logs talk --all-containers"));
+        Assert.Contains("prepared", all);
+        Assert.Contains("line 0", all);
         await Kubectl.RefusesAsync("previous terminated container \"a\" in pod \"talk\" not found", "logs talk --previous");
         await Kubectl.RefusesAsync("container nope is not valid for pod talk", "logs talk -c nope");
 

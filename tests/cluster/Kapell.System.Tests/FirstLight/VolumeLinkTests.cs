@@ -24,7 +24,7 @@ public sealed class VolumeLinkTests(LabCluster shared) : FirstLightTest(shared)
             containers:
             - name: a
               image: busybox
-              resources: {limits: {memory: 64Mi, cpu: 300m} }
+              resources: {limits: {memory: 64Mi, cpu: 200m}, requests: {cpu: 1m} } # a larger request would starve the BestEffort pods
               volumeMounts: [{name: v, mountPath: /v}]
               command:
               - sh
