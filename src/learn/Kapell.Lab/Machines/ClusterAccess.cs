@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using System.Runtime.Versioning;
+using System.Text;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using Kapell.Client;
@@ -76,9 +77,10 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
             : new IPEndPoint(IPAddress.Loopback, ApiPort);
         if (servers.Count > 1)
         {
-            UnsyncedFile.Copy(Path.Combine(server.Disk.Path, "data", "pki", "ca.crt"), PathOf("ca.crt"));
-            UnsyncedFile.WriteText(PathOf("servers"),
-                string.Concat(servers.Select(static s => $"{new IPEndPoint(IPAddress.Parse(s.Address), ApiPort)}\n")));
+            // The balancer may read both files at any time.
+            string addresses = string.Concat(servers.Select(static s => $"{new IPEndPoint(IPAddress.Parse(s.Address), ApiPort)}\n"));
+            UnsyncedFile.Replace(PathOf("ca.crt"), File.ReadAllBytes(Path.Combine(server.Disk.Path, "data", "pki", "ca.crt")));
+            UnsyncedFile.Replace(PathOf("servers"), Encoding.UTF8.GetBytes(addresses));
             _balancer ??= new LabProcess(folder, "apiserver-balancer", new ProcessStartInfo("nsenter",
                 [$"--net={clients.File}", executable, "apiserver-balancer", $"--listen={api}", $"--servers-file={PathOf("servers")}",
                     $"--certificate-authority={PathOf("ca.crt")}"]));
