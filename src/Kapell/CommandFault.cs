@@ -18,7 +18,7 @@ internal static class CommandFault
     {
         UpException or CommandFailedException or LabException => e.Message,
         DirectoryNotFoundException => $"{e.Message}\n  next: create the folder, or mount its disk; no part of its path may be a file",
-        InvalidDataException => $"{e.Message}\n  next: use another copy of the file",
+        InvalidDataException => $"{e.Message}\n  next: if the file is damaged, use another copy",
         IOException => $"{e.Message}\n  next: is the disk full, or does the folder belong to another user?",
         UnauthorizedAccessException => $"{e.Message}\n  next: run it as the user who started the cluster, or with sudo",
         KubeconfigException => $"{e.Message}\n  next: name another file with --kubeconfig or KUBECONFIG",

@@ -5,7 +5,7 @@ namespace Kapell.Machinery;
 
 /// <summary>
 /// Compiles regular expressions in Go's RE2 syntax, so that a pattern matches the same text here as upstream. A search takes at most
-/// the length of the text times the size of the pattern.
+/// the length of the text times the size of the pattern, and throws <see cref="RegexMatchTimeoutException"/> if that is too much.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public static class GoRegex
@@ -37,7 +37,7 @@ public static class GoRegex
     }
 
     /// <summary>Finds the first match from a position on.</summary>
-    /// <param name="charge">Is told the search's steps, of about ten nanoseconds each, and may end it by throwing.</param>
+    /// <param name="charge">A callback that counts the steps, of about ten nanoseconds each. It may end the search by throwing.</param>
     internal static (int Start, int End)? Find(Regex pattern, string text, int start, Action<long> charge)
     {
         if (pattern is RuneRegex ours)

@@ -13,6 +13,7 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     /// <summary>The name of the folder in which a volume is built, beside the volumes.</summary>
     public const string Staging = ".restoring";
 
+    private const int BadSector = 5; // EIO
     private const string Replaced = ".replaced-";
     private readonly HashSet<string> _unpacked = [];
     private bool _mayHideVolumes;
@@ -144,7 +145,7 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
         }
         catch (Exception e) when (TreeArchive.IsFault(e))
         {
-            HasLocalFault |= e is not (InvalidDataException or FormatException or EndOfStreamException);
+            HasLocalFault |= e is not (InvalidDataException or FormatException or EndOfStreamException or { HResult: BadSector });
             Fail(volume, e.Message);
         }
     }

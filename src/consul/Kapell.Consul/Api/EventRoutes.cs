@@ -61,8 +61,19 @@ internal static class EventRoutes
 
     private static IEnumerable<UserEvent> Visible(Call call, View view)
     {
-        static bool Matches(string pattern, string text) =>
-            pattern.Length == 0 || Patterns.GetValue(pattern, static p => Filter.Pattern(p, "Invalid filter")).IsMatch(text);
+        static bool Matches(string pattern, string text)
+        {
+            try
+            {
+                return pattern.Length == 0
+                    || Patterns.GetValue(pattern, static p => Filter.Pattern(p, "Invalid filter")).IsMatch(text.AsSpan());
+            }
+            catch (RegexMatchTimeoutException)
+            {
+                return false; // One event's costly filter must not fail the list of all events.
+            }
+        }
+
         return view.Store.Range(Keys.Events).Select(static row => row.As<UserEvent>()).Where(e =>
             (call["name"] is not { Length: > 0 } name || e.Name == name) && view.Rights.CanRead(Resource.Event, e.Name)
             && Matches(e.NodeFilter, call.Node) && (e.ServiceFilter.Length == 0 || view.Store.Range(Keys.Service(call.Node))

@@ -56,13 +56,27 @@ internal static class Patterns
         return Compile(a.Text(1), a.Budget, isNew: false);
     }
 
-    private static bool Matches(Arguments a) => GoRegex.Find(PatternOf(a), a.Text(0), 0, a.Budget.Work) is not null;
+    private static bool Matches(Arguments a) => Find(PatternOf(a), a.Text(0), 0, a.Budget) is not null;
+
+    private static (int Start, int End)? Find(Regex pattern, string text, int from, Budget budget)
+    {
+        try
+        {
+            return GoRegex.Find(pattern, text, from, budget.Work);
+        }
+        catch (RegexMatchTimeoutException)
+        {
+            // A pattern in the former syntax counts no steps. Its timeout uses up the budget, which throws.
+            budget.Work(int.MaxValue);
+            throw;
+        }
+    }
 
     private static IEnumerable<object?> FindAll(Arguments a)
     {
         (Regex pattern, string text) = (PatternOf(a), a.Text(0));
         int from = 0, lastEnd = -1;
-        while (from <= text.Length && GoRegex.Find(pattern, text, from, a.Budget.Work) is (int start, int end))
+        while (from <= text.Length && Find(pattern, text, from, a.Budget) is (int start, int end))
         {
             // Go finds no empty match directly after another match, or inside a code point.
             a.Budget.Work(8 * Budget.PerItem);

@@ -19,7 +19,7 @@ internal static class FormerSyntax
     {
         try
         {
-            return new Regex(Translate(pattern), RegexOptions.NonBacktracking | RegexOptions.CultureInvariant);
+            return new Regex(Translate(pattern), RegexOptions.NonBacktracking | RegexOptions.CultureInvariant, TimeSpan.FromSeconds(5));
         }
         catch (Exception e) when (e is ArgumentException or NotSupportedException)
         {

@@ -34,7 +34,7 @@ internal sealed class RuneRegex : Regex
         protected override void Scan(ReadOnlySpan<char> text)
         {
             // The methods for spans show no groups, which are the costly part of a match.
-            if (new PatternSearch(code, runtext is null ? 1 : groups, null).Find(text, runtextpos) is not { } slots)
+            if (new PatternSearch(code, runtext is null ? 1 : groups, new StepLimit().Charge).Find(text, runtextpos) is not { } slots)
             {
                 return;
             }

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
+using Kapell.Machinery.Patterns;
 
 namespace Kapell.Machinery.Structural;
 
@@ -29,7 +30,7 @@ public static class ValueValidation
         List<FieldError> errors = [];
         if (value.TryGetPropertyValue("status", out JsonNode? status) && schema.Property("status") is { } declared)
         {
-            Check(status, declared, FieldPath.New("status"), errors, new PriorValue(old, schema).OfField("status"));
+            errors = Faults(status, declared, FieldPath.New("status"), new PriorValue(old, schema).OfField("status"));
         }
 
         return [.. errors, .. ListUniqueness.Validate(value, schema, FieldPath.Root, old)];
@@ -37,12 +38,25 @@ public static class ValueValidation
 
     private static List<FieldError> Faults(JsonNode? value, StructuralSchema schema, FieldPath path, PriorValue? old)
     {
-        List<FieldError> errors = [];
+        try
+        {
+            return Faults(value, schema, path, old, new StepLimit());
+        }
+        catch (RegexMatchTimeoutException e)
+        {
+            // Only here: below, `not` and `oneOf` would take an error for a mismatch.
+            return [FieldError.Invalid(path, "", $"the schema's patterns cannot be checked: {e.Message}")];
+        }
+    }
+
+    private static Findings Faults(JsonNode? value, StructuralSchema schema, FieldPath path, PriorValue? old, StepLimit steps)
+    {
+        Findings errors = new(steps);
         Check(value, schema, path, errors, old);
         return errors;
     }
 
-    private static void Check(JsonNode? value, StructuralSchema schema, FieldPath path, List<FieldError> errors, PriorValue? old)
+    private static void Check(JsonNode? value, StructuralSchema schema, FieldPath path, Findings errors, PriorValue? old)
     {
         if (old?.Matches(value) == true)
         {
@@ -88,7 +102,7 @@ public static class ValueValidation
         CheckCombined(value, schema, path, errors, old);
     }
 
-    private static void CheckMap(JsonObject map, StructuralSchema schema, FieldPath path, List<FieldError> errors, PriorValue? old)
+    private static void CheckMap(JsonObject map, StructuralSchema schema, FieldPath path, Findings errors, PriorValue? old)
     {
         foreach (string name in schema.Required.Where(r => !map.ContainsKey(r)))
         {
@@ -114,7 +128,7 @@ public static class ValueValidation
         }
     }
 
-    private static void CheckList(JsonArray list, StructuralSchema schema, FieldPath path, List<FieldError> errors, PriorValue? old)
+    private static void CheckList(JsonArray list, StructuralSchema schema, FieldPath path, Findings errors, PriorValue? old)
     {
         if (Limit(schema, "maxItems") is { } max && list.Count > max)
         {
@@ -132,7 +146,7 @@ public static class ValueValidation
         }
     }
 
-    private static void CheckText(string text, StructuralSchema schema, FieldPath path, List<FieldError> errors)
+    private static void CheckText(string text, StructuralSchema schema, FieldPath path, Findings errors)
     {
         int length = new StringInfo(text).LengthInTextElements == text.Length ? text.Length : text.EnumerateRunes().Count();
         if (Limit(schema, "maxLength") is { } max && length > max)
@@ -145,9 +159,9 @@ public static class ValueValidation
             errors.Add(FieldError.Invalid(path, text, $"{path} in body should be at least {min} chars long"));
         }
 
-        if (schema.Pattern is { } pattern && PatternFault(pattern, text) is { } fault)
+        if (schema.Pattern is { } pattern && GoRegex.Find(pattern, text, 0, errors.Steps.Charge) is null)
         {
-            errors.Add(FieldError.Invalid(path, text, $"{path} in body {fault} '{schema.Json.Text("pattern")}'"));
+            errors.Add(FieldError.Invalid(path, text, $"{path} in body should match '{schema.Json.Text("pattern")}'"));
         }
 
         if (schema.Json.Text("format") is { Length: > 0 } format && !TextFormats.Fits(format, text))
@@ -156,7 +170,7 @@ public static class ValueValidation
         }
     }
 
-    private static void CheckNumber(double number, JsonNode value, StructuralSchema schema, FieldPath path, List<FieldError> errors)
+    private static void CheckNumber(double number, JsonNode value, StructuralSchema schema, FieldPath path, Findings errors)
     {
         string Text(double limit) => limit.ToString(CultureInfo.InvariantCulture);
         string format = schema.Json.Text("format");
@@ -197,20 +211,20 @@ public static class ValueValidation
         }
     }
 
-    private static void CheckCombined(JsonNode? value, StructuralSchema schema, FieldPath path, List<FieldError> errors, PriorValue? old)
+    private static void CheckCombined(JsonNode? value, StructuralSchema schema, FieldPath path, Findings errors, PriorValue? old)
     {
         foreach (StructuralSchema one in schema.AllOf)
         {
             Check(value, one, path, errors, old);
         }
 
-        if (schema.AnyOf.Count > 0 && !schema.AnyOf.Any(s => Fits(value, s, path, old)))
+        if (schema.AnyOf.Count > 0 && !schema.AnyOf.Any(s => Fits(value, s, path, old, errors.Steps)))
         {
             errors.Add(FieldError.Invalid(path, "", $"\"{Name(path)}\" must validate at least one schema (anyOf)"));
             AddClosest(value, schema.AnyOf, path, errors);
         }
 
-        if (schema.OneOf.Count > 0 && schema.OneOf.Count(s => Fits(value, s, path, old)) is int fits and not 1)
+        if (schema.OneOf.Count > 0 && schema.OneOf.Count(s => Fits(value, s, path, old, errors.Steps)) is int fits and not 1)
         {
             errors.Add(FieldError.Invalid(path, "",
                 $"\"{Name(path)}\" must validate one and only one schema (oneOf). "
@@ -221,7 +235,7 @@ public static class ValueValidation
             }
         }
 
-        if (schema.Not is { } not && Fits(value, not, path, old))
+        if (schema.Not is { } not && Fits(value, not, path, old, errors.Steps))
         {
             errors.Add(FieldError.Invalid(path, "", $"\"{Name(path)}\" must not validate the schema (not)"));
         }
@@ -229,12 +243,12 @@ public static class ValueValidation
 
     private static string Name(FieldPath path) => path == FieldPath.Root ? "" : path.ToString();
 
-    private static bool Fits(JsonNode? value, StructuralSchema schema, FieldPath path, PriorValue? old) =>
-        Faults(value, schema, path, old).Count == 0;
+    private static bool Fits(JsonNode? value, StructuralSchema schema, FieldPath path, PriorValue? old, StepLimit steps) =>
+        Faults(value, schema, path, old, steps).Count == 0;
 
     // Report the errors of the alternative with the fewest errors, which the user most likely meant.
-    private static void AddClosest(JsonNode? value, IReadOnlyList<StructuralSchema> schemas, FieldPath path, List<FieldError> errors) =>
-        errors.AddRange(schemas.Select(s => Validate(value, s, path)).MinBy(e => e.Count) ?? []);
+    private static void AddClosest(JsonNode? value, IReadOnlyList<StructuralSchema> schemas, FieldPath path, Findings errors) =>
+        errors.AddRange(schemas.Select(s => Faults(value, s, path, null, errors.Steps)).MinBy(e => e.Count)!);
 
     private static bool HasType(JsonNode? value, StructuralSchema schema)
     {
@@ -272,26 +286,9 @@ public static class ValueValidation
 
     private static long? Limit(StructuralSchema schema, string name) => schema.Json[name].AsLong();
 
-    private static string? PatternFault(Regex pattern, string text)
+    /// <summary>The errors of a value, or of one alternative for it. All patterns of an object share the step limit.</summary>
+    private sealed class Findings(StepLimit steps) : List<FieldError>
     {
-        const long StepsMax = 100_000_000;
-        long steps = 0;
-        void Charge(long more)
-        {
-            steps += more;
-            if (steps > StepsMax)
-            {
-                throw new RegexMatchTimeoutException();
-            }
-        }
-
-        try
-        {
-            return GoRegex.Find(pattern, text, 0, Charge) is null ? "should match" : null;
-        }
-        catch (RegexMatchTimeoutException)
-        {
-            return "is too long for the costly pattern";
-        }
+        public StepLimit Steps => steps;
     }
 }

@@ -76,6 +76,9 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Contains("is not replaced", await RunAsync(1, "backup", "save", file, "--backup-volumes"));
         Assert.Equal(complete, await File.ReadAllBytesAsync(file, None));
         Assert.Matches("shop/saved.* could not be saved", await RunAsync(1, "backup", "verify", file + ".incomplete"));
+
+        await RunAsync(0, "backup", "save", file, "--backup-volumes=false");
+        Assert.False(File.Exists(file + ".incomplete"));
     }
 
     [Fact]

@@ -29,11 +29,13 @@ public sealed class GoRegexTests
     }
 
     [Fact]
-    public void A_value_that_would_take_too_many_steps_is_refused()
+    public void Values_that_take_too_many_steps_together_are_refused_also_under_not()
     {
-        StructuralSchema schema = StructuralSchema.Read(new JsonObject { ["type"] = "string", ["pattern"] = "(a?){1000}$" });
-        FieldError error = Assert.Single(ValueValidation.Validate(new string('a', 1 << 20), schema, FieldPath.Root));
-        Assert.EndsWith("is too long for the costly pattern '(a?){1000}$'", error.Body, StringComparison.Ordinal);
+        const string Schema = """{"type": "array", "items": {"type": "string", "not": {"pattern": "(a?){1000}b"}}}""";
+        JsonArray values = [.. Enumerable.Range(0, 100).Select(static _ => JsonValue.Create(new string('a', 1000)))];
+        StructuralSchema schema = StructuralSchema.Read(JsonNode.Parse(Schema)!.AsObject());
+        List<FieldError> errors = ValueValidation.Validate(values, schema, FieldPath.Root);
+        Assert.Contains("matching takes too long", Assert.Single(errors).Body, StringComparison.Ordinal);
     }
 
     [Fact]
