@@ -159,6 +159,7 @@ public static class EtcdCommand
         ILogger logger = logs.CreateLogger("etcd");
         IDisk bare = options.UnsafeNoFsync ? new UnsyncedDisk(new FileDisk()) : new FileDisk();
         bare.CreateDirectory(options.DataDirectory);
+        using DirectoryLock directoryLock = DirectoryLock.Acquire(options.DataDirectory);
         DiskReserve? reserve = options.UnsafeNoFsync ? null
             : new DiskReserve(bare, options.DataDirectory, time, logger)
             {
@@ -166,7 +167,6 @@ public static class EtcdCommand
                 LookEvery = TimeSpan.FromMilliseconds(Math.Clamp(options.ElectionMilliseconds, 1000, 5000)),
             };
         IDisk disk = reserve is null ? bare : new ReservingDisk(bare, reserve.GiveUp);
-        using DirectoryLock directoryLock = DirectoryLock.Acquire(options.DataDirectory);
         Announce(options, logger);
         options = WithOwnCertificates(options, time);
         ReplicaSettings settings = new()
