@@ -111,6 +111,11 @@ internal sealed class SimulatedContainer(string id, SimulatedSandbox sandbox, Co
             ExitCode = ended ? _exitCode : 0, LogPath = _logPath,
             Reason = !ended ? "" : _exitCode == 0 ? "Completed" : _exitCode == Killed && _isOverLimit ? "OOMKilled" : "Error",
         };
+        if (ended && _startedAt is null)
+        {
+            (status.Reason, status.Message) = ("StartError", Behavior.StartError); // as containerd
+        }
+
         Copy(_labels, status.Labels);
         Copy(_annotations, status.Annotations);
         return status;
