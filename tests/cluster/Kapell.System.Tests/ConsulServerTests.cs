@@ -37,6 +37,7 @@ public sealed class ConsulServerTests : IAsyncDisposable
 
     [Fact(Explicit = true)]
     [Trait(Suite.Name, Suite.Slow)]
+    [Trait(Suite.Stage, Suite.Last)]
     public async Task Three_servers_are_upgraded_and_downgraded_one_at_a_time()
     {
         const string Settings = "server = true\nbootstrap_expect = 3\nencrypt = \"AAAAAAAAAAAAAAAAAAAAAA==\"";

@@ -9,7 +9,7 @@ namespace Kapell.SystemTests;
 /// change with them; its pods have this release's image throughout.
 /// </summary>
 [Trait(Suite.Name, Suite.Slow)]
-[Collection(Lanes.Clusters)]
+[Trait(Suite.Stage, Suite.Last)]
 public sealed class RollingUpgradeTests
 {
     private const string Kubectl = "kubectl --kubeconfig /var/lib/kapell/kubeconfig", InTeam = "kubectl --kubeconfig /tmp/team.yaml";

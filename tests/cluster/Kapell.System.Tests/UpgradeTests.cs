@@ -5,7 +5,7 @@ using Kapell.TestKit;
 namespace Kapell.SystemTests;
 
 [Trait(Suite.Name, Suite.Slow)]
-[Collection(Lanes.Clusters)]
+[Trait(Suite.Stage, Suite.Last)]
 public sealed class UpgradeTests
 {
     [Fact(Explicit = true)]

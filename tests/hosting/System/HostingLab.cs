@@ -64,7 +64,7 @@ internal sealed class HostingLab(bool withPostgres = false, int nodes = 0) : Sha
     public async Task StartAsync()
     {
         string images = await (withPostgres ? NodeImage.FolderWithPostgresAsync() : NodeImage.FolderAsync());
-        await Machines.WithWeightAsync(processes: 2 + nodes, Machines.StartAsync(images, Flags, nodes));
+        await Machines.WithWeightAsync(processes: 1 + nodes, Machines.StartAsync(images, Flags, nodes));
         await Task.WhenAll(Names.Select(machine => PullImageAsync(Machines, "server", machine)));
     }
 

@@ -19,6 +19,9 @@ internal static class Suite
     /// <summary>The stage that runs beside the builds, because it mostly waits.</summary>
     public const string Background = "background";
 
-    /// <summary>The stage after all others, for tests that measure pauses.</summary>
+    /// <summary>
+    /// The stage after all others. First come the tests with the former release, whose JIT compiler would starve beside many labs. Then,
+    /// in <see cref="Lanes.Alone"/>, come those that measure pauses.
+    /// </summary>
     public const string Last = "last";
 }
