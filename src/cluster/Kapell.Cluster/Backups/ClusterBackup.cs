@@ -156,11 +156,6 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         }
 
         draft.Commit();
-        if (File.Exists(file + Incomplete) && SealedFile.IdOf(SealedFile.HeadOf(file + Incomplete)) is not null)
-        {
-            File.Delete(file + Incomplete);
-        }
-
         BackupLog.DeleteOf(file); // the log of an earlier backup with this name
         return facts;
     }

@@ -78,7 +78,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Matches("shop/saved.* could not be saved", await RunAsync(1, "backup", "verify", file + ".incomplete"));
 
         await RunAsync(0, "backup", "save", file, "--backup-volumes=false");
-        Assert.False(File.Exists(file + ".incomplete"));
+        Assert.True(File.Exists(file + ".incomplete"));
     }
 
     [Fact]
