@@ -3,7 +3,7 @@ using Kapell.TestKit;
 
 namespace Kapell.SystemTests;
 
-/// <summary>Builds the program for the upgrade tests, beside <see cref="PackageTests"/>, which often use only one processor.</summary>
+/// <summary>The program for the upgrade tests. <c>./test</c> has built it by now; in any other run this test does.</summary>
 [Trait(Suite.Name, Suite.Slow)]
 [Trait(Suite.Stage, Suite.Builds)]
 public sealed class FormerReleaseTests

@@ -5,7 +5,6 @@ namespace Kapell.SystemTests.Hosting;
 
 /// <summary>Hosted clusters in real containers. The tests share the cluster <c>shop</c>; each names the steps that it needs.</summary>
 [Trait(Suite.Name, Suite.Slow)]
-[Collection(Lanes.MoreClusters)]
 [TestMethodOrderer(typeof(SourceOrder))]
 public sealed class HostingTests(SharedLab shared) : IClassFixture<SharedLab>
 {

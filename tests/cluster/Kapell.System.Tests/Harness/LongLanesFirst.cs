@@ -1,0 +1,24 @@
+using Kapell.SystemTests.Drills;
+using Kapell.SystemTests.Hosting;
+using Xunit.Sdk;
+using Xunit.v3;
+
+namespace Kapell.SystemTests.Harness;
+
+/// <summary>Starts the longest lanes first. One that first waited for a thread would end alone, on an idle machine.</summary>
+public sealed class LongLanesFirst : ITestCollectionOrderer
+{
+    private static readonly string[] Longest =
+    [
+        Lanes.Clusters, Lanes.MoreClusters, nameof(ShortDrillTests), nameof(HostingTests), nameof(ApplicationTests), nameof(NewcomerTests),
+        nameof(FirewallTests), nameof(FaultTests), nameof(ManualTests),
+    ];
+
+    public IReadOnlyCollection<TTestCollection> OrderTestCollections<TTestCollection>(IReadOnlyCollection<TTestCollection> testCollections)
+        where TTestCollection : ITestCollection =>
+        [.. testCollections.OrderByDescending(static lane => IsLong(lane.TestCollectionDisplayName))];
+
+    // xUnit names the lane of a single class "Test collection for NAMESPACE.CLASS".
+    private static bool IsLong(string lane) =>
+        Longest.Contains(lane) || Longest.Any(name => lane.Contains('.' + name, StringComparison.Ordinal));
+}
