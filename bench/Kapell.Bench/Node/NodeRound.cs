@@ -8,7 +8,7 @@ namespace Kapell.Bench.Node;
 /// Gives each side a new machine in Linux namespaces, with the containerd and the kubelet's settings of the differential tests, and runs
 /// <see cref="InsideNode"/> there.
 /// </summary>
-internal sealed class NodeRound(Contenders programs, string images, CancellationToken cancellation)
+internal sealed class NodeRound(Contenders programs, string images, string runtime, CancellationToken cancellation)
 {
     private const string Script = "tests/kubernetes/Kapell.Differential/Data/kubelet/node.sh";
 
@@ -25,7 +25,8 @@ internal sealed class NodeRound(Contenders programs, string images, Cancellation
         {
             string folder = Directory.CreateTempSubdirectory("kapell-node-").FullName, log = Path.Combine(folder, "node.log");
             string[] inside = [Environment.ProcessPath!, InsideNode.Verb, rows, $"{side}", Path.GetFullPath(programs.Kapell), upstream];
-            string[] boot = ["-C", folder, "bash", Path.GetFullPath(Script), "supervise", Path.GetFullPath(images), .. inside];
+            string variable = "OCI_RUNTIME=" + (side == 0 ? runtime : "runc");
+            string[] boot = ["-C", folder, variable, "bash", Path.GetFullPath(Script), "supervise", Path.GetFullPath(images), .. inside];
 
             // Not disposed: a killed script would leave its machine behind, and it ends by itself with this process.
             await Child.Start("env", boot, log).WaitAsync(cancellation);

@@ -26,6 +26,7 @@ internal static class KubernetesCommand
         FlagValue<IReadOnlyList<string>> clients = flags.List("clients", ["10", "1", "100"], "clients at once; the first is for all rows");
         FlagValue<bool> shared = flags.Bool("one-connection", false, "let all clients share a connection");
         FlagValue<string> images = flags.String("images", "/var/lib/kapell/images", "the folder of kapell images build, for the node");
+        FlagValue<string> runtime = flags.String("runtime", "runc", "the OCI runtime of Kapell's node, such as crun; upstream's has runc");
         FlagValue<string> write = ResultsPage.AddFlag(flags);
         FlagValue<string> chart = flags.String("chart", "", "an SVG file for the chart of the operations");
         flags.Parse(args);
@@ -78,7 +79,7 @@ internal static class KubernetesCommand
                     "idle" => RoundOf(round).IdleAsync(table),
                     "storm" => RoundOf(round).StormAsync(table),
                     "spread" => RoundOf(round).SpreadAsync(table, count.Value),
-                    _ => new NodeRound(programs, images.Value, cancellation).RunAsync(table, name, round),
+                    _ => new NodeRound(programs, images.Value, runtime.Value, cancellation).RunAsync(table, name, round),
                 });
             }
 

@@ -101,9 +101,9 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         _mirror = new MirrorServer(images, standIns, options.MirrorPort, _mirrorLogs) { Pushed = pushed };
         await _mirror.StartAsync(stopping);
         PreparingImages = ImagesAsync();
-        if (MemoryController.Fault() is { } memory)
+        foreach (string warning in new[] { MemoryController.Fault(), Crun.Fault(runtime) }.OfType<string>())
         {
-            output.WriteLine("  " + memory);
+            output.WriteLine("  " + warning);
         }
 
         foreach (string fault in await Firewall.OpenAsync(_layout, podRange, mend: true, stopping))

@@ -67,4 +67,17 @@ public sealed class DistributionTests : IDisposable
         File.WriteAllText(file, text);
         return file;
     }
+
+    [Theory]
+    [InlineData("/usr/bin/crun", "hugetlb\n", true)]
+    [InlineData("/usr/bin/crun", "\n", false)]
+    [InlineData("/usr/bin/youki", "hugetlb\n", false)]
+    public void Crun_gets_a_warning_where_both_versions_of_cgroups_have_controllers(string program, string controllers, bool warns)
+    {
+        RuntimeSettings settings = new() { Runtimes = [("fast", "io.containerd.runc.v2", program)] };
+        Assert.Null(Crun.Fault(settings, _folder));
+        Directory.CreateDirectory(Path.Combine(_folder, "unified"));
+        Write("unified/cgroup.controllers", controllers);
+        Assert.Equal(warns, Crun.Fault(settings, _folder) is not null);
+    }
 }

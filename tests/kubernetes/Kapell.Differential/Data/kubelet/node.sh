@@ -1,6 +1,7 @@
 #!/bin/bash
 # node.sh supervise IMAGES KUBELET...: runs containerd and a kubelet in namespaces of their own, with the working directory as their disk.
 # The network has no route out. Everything ends on SIGTERM, or with the parent process. Needs cgroup v1.
+# OCI_RUNTIME names a program that takes the place of runc.
 set -eu
 stage=$1 images=$2
 shift 2
@@ -65,7 +66,9 @@ boot() {
   ip link add eth0 up type bridge
   ip address add 192.0.2.1/24 dev eth0
   touch booted
-  containerd --config containerd.toml &
+  mkdir /run/oci
+  ln -s "$(command -v "${OCI_RUNTIME:-runc}")" /run/oci/runc
+  PATH=/run/oci:$PATH containerd --config containerd.toml &
   until ctr version >/dev/null; do sleep 0.2; done
   for image in pause busybox; do ctr -n k8s.io images import $image.tar; done
   # The shell stays PID 1, to reap containerd's shims.
