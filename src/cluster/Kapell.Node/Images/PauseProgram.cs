@@ -9,8 +9,8 @@ namespace Kapell.Node.Images;
 /// </summary>
 internal static class PauseProgram
 {
-    // rt_sigprocmask(SIG_SETMASK, all); loop: rt_sigtimedwait(all) -> 17: wait4(-1, WNOHANG) until none; 15, 2: exit(0).
-    private const string CodeHex =
+    // Assembled from pause.s, so that a build needs no assembler.
+    internal const string CodeHex =
         "b80e000000bf02000000488d355a00000031d241ba080000000f05b880000000488d3d4400000031f631d241ba080000000f" +
         "0583f811740c83f80f742583f8027420ebd7b83d00000048c7c7ffffffff31f6ba010000004531d20f0585c07fe4ebb9b83c" +
         "00000031ff0f05ffffffffffffffff";

@@ -5,6 +5,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
+using ZstdSharp;
 
 namespace Kapell.Node.Images;
 
@@ -43,10 +44,14 @@ internal sealed class SavedImages : IDisposable
             await using FileStream packed = file;
             try
             {
-                file = packer == "gzip" ? await CopyAsync(new GZipStream(packed, CompressionMode.Decompress), work, stopping)
-                    : await UnpackAsync(packer, packed.Name, work, stopping);
+                file = await (packer switch
+                {
+                    "gzip" => CopyAsync(new GZipStream(packed, CompressionMode.Decompress), work, stopping),
+                    "zstd" => CopyAsync(new DecompressionStream(packed), work, stopping),
+                    _ => UnpackAsync(packer, packed.Name, work, stopping),
+                });
             }
-            catch (InvalidDataException e)
+            catch (Exception e) when (e is InvalidDataException or ZstdException or EndOfStreamException)
             {
                 throw new InvalidDataException($"{path} is damaged or cut off: {e.Message}", e);
             }
@@ -158,7 +163,7 @@ internal sealed class SavedImages : IDisposable
         return file;
     }
 
-    /// <summary>.NET has none of these formats, so the machine's program reads them.</summary>
+    /// <summary>.NET has neither xz nor bzip2, so the machine's program reads them.</summary>
     private static async Task<FileStream> UnpackAsync(string packer, string packed, string work, CancellationToken stopping)
     {
         string plain = Path.Combine(work, "plain.tar"), program = HostProcess.Find(packer)

@@ -31,8 +31,7 @@ internal sealed class JwtTokens
         string method = options.GetValueOrDefault("sign-method", "");
         if (method == "EdDSA")
         {
-            throw new FlagException(
-                "auth: sign-method EdDSA is not supported by this version of Kapell: the platform has no Ed25519; choose ES256 or RS256");
+            throw new FlagException("auth: sign-method EdDSA is not supported by this version of Kapell; choose ES256 or RS256");
         }
 
         bool known = method.Length == 5 && method[..2] is "RS" or "PS" or "ES" or "HS" && method[2..] is "256" or "384" or "512";

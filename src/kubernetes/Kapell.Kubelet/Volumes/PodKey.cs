@@ -2,6 +2,7 @@ using System.Formats.Asn1;
 using System.Runtime.Versioning;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Org.BouncyCastle.Math.EC.Rfc8032;
 
 namespace Kapell.Kubelet.Volumes;
 
@@ -44,7 +45,9 @@ internal sealed record PodKey(string Pem, byte[] Request)
     // The structures are those of RFC 2986 (request) and RFC 8410 (key).
     private static PodKey OfEd25519()
     {
-        byte[] seed = RandomNumberGenerator.GetBytes(Ed25519.KeyBytes);
+        byte[] seed = RandomNumberGenerator.GetBytes(Ed25519.SecretKeySize);
+        byte[] publicKey = new byte[Ed25519.PublicKeySize];
+        Ed25519.GeneratePublicKey(seed, 0, publicKey, 0);
         byte[] algorithm = Sequence(static w => w.WriteObjectIdentifier(Ed25519Oid));
         byte[] content = Sequence(w =>
         {
@@ -53,16 +56,18 @@ internal sealed record PodKey(string Pem, byte[] Request)
             using (w.PushSequence())
             {
                 w.WriteEncodedValue(algorithm);
-                w.WriteBitString(Ed25519.PublicKey(seed));
+                w.WriteBitString(publicKey);
             }
 
             w.PushSetOf(new Asn1Tag(TagClass.ContextSpecific, 0)).Dispose(); // no attributes
         });
+        byte[] signature = new byte[Ed25519.SignatureSize];
+        Ed25519.Sign(seed, 0, content, 0, content.Length, signature, 0);
         byte[] request = Sequence(w =>
         {
             w.WriteEncodedValue(content);
             w.WriteEncodedValue(algorithm);
-            w.WriteBitString(Ed25519.Sign(seed, content));
+            w.WriteBitString(signature);
         });
         byte[] key = Sequence(w =>
         {

@@ -29,6 +29,20 @@ public static class JsonPatch
     /// </exception>
     public static JsonObject Apply(JsonObject target, ReadOnlyMemory<byte> patch)
     {
+        try
+        {
+            return ApplyTested(target, patch);
+        }
+        catch (TestFailedException e)
+        {
+            throw Refused(e.Message);
+        }
+    }
+
+    /// <summary>Like <see cref="Apply"/>, for a caller to which a failed <c>test</c> operation is no error.</summary>
+    /// <exception cref="TestFailedException">A <c>test</c> operation does not hold.</exception>
+    internal static JsonObject ApplyTested(JsonObject target, ReadOnlyMemory<byte> patch)
+    {
         if (PatchBody.Parse(patch, "invalid JSON patch") is not JsonArray operations)
         {
             throw PatchBody.Bad("json: cannot unmarshal object into Go value of type jsonpatch.Patch");
@@ -162,12 +176,12 @@ public static class JsonPatch
     {
         if (!TryFind(document, path, out JsonNode? found))
         {
-            throw Refused($"test operation does not apply: is missing path: {path}: {Missing}");
+            throw new TestFailedException($"test operation does not apply: is missing path: {path}: {Missing}");
         }
 
         if (!JsonNode.DeepEquals(found, op["value"]))
         {
-            throw Refused($"testing value {path} failed: test failed");
+            throw new TestFailedException($"testing value {path} failed: test failed");
         }
     }
 
@@ -238,4 +252,6 @@ public static class JsonPatch
         part.Replace("~1", "/", StringComparison.Ordinal).Replace("~0", "~", StringComparison.Ordinal);
 
     private static StatusException Refused(string message) => new(new Status { Code = 422, Reason = "Invalid", Message = message });
+
+    internal sealed class TestFailedException(string message) : Exception(message);
 }

@@ -5,6 +5,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Kapell.Kubelet.Volumes;
 using Kapell.Machinery;
+using Org.BouncyCastle.Crypto.Parameters;
 
 namespace Kapell.Control.Tests.Kubelet;
 
@@ -33,7 +34,8 @@ public sealed class PodCertificateTests
         using X509Certificate2 leaf = keyType == "ED25519" ? X509Certificate2.CreateFromPem(chain)
             : X509Certificate2.CreateFromPem(chain, key);
         Assert.True(leaf.HasPrivateKey || leaf.GetPublicKey().SequenceEqual(
-            Ed25519.PublicKey(Convert.FromBase64String(key[PemEncoding.Find(key).Base64Data])[^Ed25519.KeyBytes..])));
+            new Ed25519PrivateKeyParameters(Convert.FromBase64String(key[PemEncoding.Find(key).Base64Data])[^32..])
+                .GeneratePublicKey().GetEncoded()));
     }
 
     [Theory]

@@ -42,9 +42,9 @@ internal static class PolicyMutation
         JsonArray operations = JsonValues.ToJson(value) as JsonArray ?? throw new CelException("a JSONPatch must be a list of operations");
         try
         {
-            return Filled(request, Read(request, JsonPatch.Apply(request.Object!.DeepClone().AsObject(), JsonBytes.Of(operations))));
+            return Filled(request, Read(request, JsonPatch.ApplyTested(request.Object!.DeepClone().AsObject(), JsonBytes.Of(operations))));
         }
-        catch (StatusException e) when (e.Message.StartsWith("test", StringComparison.Ordinal))
+        catch (JsonPatch.TestFailedException)
         {
             return request.Object!;
         }

@@ -2,6 +2,7 @@ using System.Formats.Asn1;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Kapell.Machinery;
+using EdDsa = Org.BouncyCastle.Math.EC.Rfc8032.Ed25519;
 
 namespace Kapell.Kinds.Resources.Certificates;
 
@@ -80,7 +81,8 @@ internal sealed class StubRequest
     {
         if (_keyAlgorithm == Ed25519)
         {
-            return _signatureAlgorithm == Ed25519 && Ed25519Signature.Verify(_key, _signedPart.Span, _signature);
+            return _signatureAlgorithm == Ed25519 && _key.Length == EdDsa.PublicKeySize && _signature.Length == EdDsa.SignatureSize
+                && EdDsa.Verify(_signature, 0, _key, 0, _signedPart.ToArray(), 0, _signedPart.Length);
         }
 
         try
