@@ -68,6 +68,18 @@ public sealed class SavedImagesTests : IDisposable
         Assert.Equal(["docker.io/library/app:latest"], await ImportAsync(file, "app"));
     }
 
+    [Fact]
+    public async Task What_zstd_has_packed_is_imported_unless_it_is_cut_off()
+    {
+        TestKit.Programs.Require("zstd");
+        string plain = Saved(isPacked: false, """[{"Config":"c.json","RepoTags":["my/app:1"],"Layers":["a/layer.tar"]}]""");
+        await TestKit.TestProcess.RunAsync("zstd", "-q", plain);
+        Assert.Equal(["docker.io/my/app:1"], await ImportAsync(plain + ".zst", ""));
+        File.WriteAllBytes(plain, File.ReadAllBytes(plain + ".zst")[..^9]);
+        InvalidDataException refused = await Assert.ThrowsAsync<InvalidDataException>(() => ImportAsync(plain, ""));
+        Assert.Contains("damaged or cut off", refused.Message, StringComparison.Ordinal);
+    }
+
     [Theory]
     [InlineData(new byte[] { 0x1f, 0x8b, 8, 0 }, "+gzip")]
     [InlineData(new byte[] { 0x28, 0xb5, 0x2f, 0xfd, 0 }, "+zstd")]
