@@ -22,6 +22,7 @@ internal static class HelpText
           config              show its settings, and where each came from; --from-k3s translates those of k3s
           check [FILE...]     list what in manifests, or in another cluster, would behave differently here
           logs [PART]         show the logs of its components
+          report [FILE]       collect logs, settings and status for a bug report, without secrets
           invite              print the command that another machine joins with, as a node or as one more server
           kubeconfig          print the file that lets kubectl on another machine use the cluster
           certificates        list their expiry dates; rotate the CAs and keys
@@ -83,7 +84,7 @@ internal static class HelpText
           etcdutl             restore or look at a snapshot that etcdctl saved; restore a backup to a point in time; verify files
 
         The program:
-          version             its version
+          version             its version and commit
           completion SHELL    a script that completes commands and flags in bash, zsh or fish
           help COMMAND        the same as COMMAND --help
 

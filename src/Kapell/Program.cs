@@ -161,6 +161,8 @@ internal static class Program
                 return await StatusCommand.RunAsync(args, MachineClock.Current, output);
             case "config":
                 return await ConfigCommand.RunAsync(args, MachineClock.Current, output);
+            case "report":
+                return await ReportCommand.RunAsync(args, MachineClock.Current, output);
             case "logs":
                 return await RunUntilInterruptedAsync(stopping => LogsCommand.RunAsync(args, MachineClock.Current, output, stopping));
             case "invite":
@@ -202,7 +204,7 @@ internal static class Program
             case "member":
                 return await RunMemberAsync(args, output, errors);
             case "version" or "--version":
-                return ShowVersion(args, output);
+                return VersionCommand.Run(args, output);
             case "completion":
                 return Completion.Run(args, output);
             case Completion.AskVerb:
@@ -225,16 +227,6 @@ internal static class Program
         return Components.Find(command) is { } component
             ? await RunComponentAsync(component, args, output)
             : await RefuseAsync(command, errors);
-    }
-
-    private static int ShowVersion(string[] args, TextWriter output)
-    {
-        FlagSet flags = new("kapell version", "Prints the version of this program.");
-        ReportFormat format = new(flags);
-        flags.Parse(args);
-        output.WriteLine(flags.HelpWanted ? flags.Help()
-            : format.IsJson ? new JsonObject { ["version"] = BuildFacts.Version }.ToJsonString() : "kapell " + BuildFacts.Version);
-        return 0;
     }
 
     private static async Task<int> RunUntilInterruptedAsync(Func<CancellationToken, Task<int>> command)

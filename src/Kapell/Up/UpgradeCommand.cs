@@ -77,7 +77,7 @@ internal static class UpgradeCommand
                     "take the program of a release, or what ./native has made of the sources");
             }
 
-            output.WriteLine($"{said.Output.Trim()} takes the place of kapell {BuildFacts.Version}");
+            output.WriteLine($"{said.Output.Trim()} takes the place of {VersionCommand.Line}");
             ProcessResult check = await HostProcess.RunAsync(alone, [UpgradeCheckCommand.Name, layout.DataDir], stopping);
             UpgradeCheckCommand.Judge(check, acceptsBreakage, output);
         }

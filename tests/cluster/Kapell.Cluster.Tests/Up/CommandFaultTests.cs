@@ -23,6 +23,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
     private static readonly string[] AskNobody =
     [
         "list", "delete", "reset", "save", // save reaches the store only through the code of backup save, which is tested here
+        "report", // it records what status says, and succeeds also then
         "version", "completion", "help", "consul",
         "up", "down", "images", "envtest-assets", "etcdutl", "etcd", "apiserver", "controller-manager", "scheduler", "kubelet", "proxy",
         "routes", "dns", "cluster-autoscaler", "lab", "logs", "apiserver-balancer", "story", "restore", "console", "virtual-ip", "tour",

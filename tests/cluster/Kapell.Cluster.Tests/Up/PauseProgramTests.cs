@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using Kapell.Node.Images;
 using Kapell.TestKit;
+using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
 
