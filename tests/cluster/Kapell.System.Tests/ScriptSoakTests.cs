@@ -29,6 +29,15 @@ public sealed class ScriptSoakTests
     }
 
     [Fact(Explicit = true)]
+    public async Task The_manual_becomes_a_site_whose_search_knows_pages_and_types()
+    {
+        await TestProcess.RunAsync(RunLimit.Shorten(Limit), Checkout.PathOf("eng/site"));
+        string index = File.ReadAllText(Checkout.PathOf("artifacts/site/index.json"));
+        Assert.Contains("docs/cluster/backups.html", index, StringComparison.Ordinal);
+        Assert.Contains("api/Kapell.Testing.TestCluster.html", index, StringComparison.Ordinal);
+    }
+
+    [Fact(Explicit = true)]
     public Task Upstreams_API_server_on_our_store() => RunAsync(@"\d+ passed|skip ", "env", ApiServerVariable, "tests/upstream/apiserver");
 
     [Fact(Explicit = true)]
