@@ -7,7 +7,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 60
     steps:
     - uses: actions/checkout@v4
       with: {fetch-depth: 0, persist-credentials: false} # MinVer needs the tags
@@ -21,14 +21,24 @@ jobs:
         chmod o+x "$HOME"
         echo "needs upstream's | this runner has no micromamba" >>tests/skips.txt
         sudo env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" TEST_SKIPS=listed ./test
+    - name: The first steps, with real containers
+      run: |
+        sudo env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" ./kapell images build --dir /var/lib/kapell/images
+        sudo env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" TEST_SKIPS=listed ./test Kapell.System.Tests FirstStepsTests UpTests
   packages:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 90
     steps:
     - uses: actions/checkout@v4
       with: {fetch-depth: 0, persist-credentials: false}
     - uses: actions/setup-dotnet@v4
       with: {dotnet-version: 10.0.401}
-    - run: ./package
+    - if: github.ref_type != 'tag'
+      run: ./package
+    - name: Build the release
+      if: github.ref_type == 'tag'
+      run: |
+        sudo apt-get update && sudo apt-get install -y gcc-aarch64-linux-gnu libc6-dev-arm64-cross
+        sudo env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" ./package release
     - uses: actions/upload-artifact@v4
       with: {name: packages, path: artifacts/packages, if-no-files-found: error}
