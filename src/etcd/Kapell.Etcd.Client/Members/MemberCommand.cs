@@ -45,9 +45,9 @@ public static class MemberCommand
             "Refuse unless there are at least this many voting members, before and after. 0 means as many as there are.");
         FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromMinutes(10),
             "How long to wait for the new member to start and catch up.");
-        FlagValue<string> ca = flags.String("cacert", "", "Verify certificates of TLS-enabled servers using this CA bundle.");
-        FlagValue<string> cert = flags.String("cert", "", "Identify to servers using this TLS certificate file.");
-        FlagValue<string> key = flags.String("key", "", "Identify to servers using this TLS key file.");
+        FlagValue<string> ca = flags.String("cacert", "", "PEM file of the CAs that the members' certificates must chain to.");
+        FlagValue<string> cert = flags.String("cert", "", "Client certificate (PEM) to present to the members.");
+        FlagValue<string> key = flags.String("key", "", "Private key (PEM) of --cert.");
         FlagValue<string> user = flags.String("user", "", "username:password, when users are enabled.");
         flags.Parse(args);
         if (flags.HelpWanted)

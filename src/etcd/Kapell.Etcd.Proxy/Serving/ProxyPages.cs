@@ -97,8 +97,8 @@ internal sealed class ProxyPages(Upstreams upstreams, CallCounter calls, SharedW
     private void WriteOwn(MetricsText text)
     {
         (long spared, long responses) = watches.Spared;
-        text.Gauge("etcd_grpc_proxy_watchers_coalescing_total", "Total number of current watchers coalescing", spared);
-        text.Counter("etcd_grpc_proxy_events_coalescing_total", "Total number of events coalescing", responses);
+        text.Gauge("etcd_grpc_proxy_watchers_coalescing_total", "Watchers that share another's watch on the cluster.", spared);
+        text.Counter("etcd_grpc_proxy_events_coalescing_total", "Watch responses that sharing has spared the cluster.", responses);
         CallMetrics.WriteMethods(text, calls);
     }
 

@@ -9,17 +9,17 @@ internal static class CallMetrics
 {
     public static void Write(MetricsText text, CallCounter calls)
     {
-        text.Counter("etcd_network_client_grpc_received_bytes_total", "The total number of bytes received from grpc clients.",
+        text.Counter("etcd_network_client_grpc_received_bytes_total", "Incoming gRPC traffic of clients, in bytes.",
             calls.BytesReceived);
-        text.Counter("etcd_network_client_grpc_sent_bytes_total", "The total number of bytes sent to grpc clients.", calls.BytesSent);
-        text.Counters("etcd_server_client_requests_total", "The total number of client requests per client version.",
+        text.Counter("etcd_network_client_grpc_sent_bytes_total", "Outgoing gRPC traffic to clients, in bytes.", calls.BytesSent);
+        text.Counters("etcd_server_client_requests_total", "Unary calls and streams, by the API version that the client states.",
             calls.Clients.SelectMany(static c => new[]
         {
             ($"type=\"unary\",client_api_version=\"{MetricsText.Escape(c.Version)}\"", c.Unary),
             ($"type=\"stream\",client_api_version=\"{MetricsText.Escape(c.Version)}\"", c.Streams),
         }).Where(static c => c.Item2 > 0));
         text.Histograms(
-            "etcd_server_request_duration_seconds", "Response latency distribution in seconds for each type.",
+            "etcd_server_request_duration_seconds", "Seconds from a request to its answer, by type and outcome.",
             calls.Requests.SelectMany(static r => r.Times.Show($"type=\"{r.Type}\",")));
         WriteMethods(text, calls);
     }
@@ -27,20 +27,20 @@ internal static class CallMetrics
     /// <summary>Writes the per-method grpc_server_* metrics, which the proxy exports too.</summary>
     public static void WriteMethods(MetricsText text, CallCounter calls)
     {
-        text.Counters("grpc_server_started_total", "Total number of RPCs started on the server.",
+        text.Counters("grpc_server_started_total", "Calls that have begun, by method.",
             calls.Started.Select(static s => (Labels(s.Method, s.Kind), s.Calls)));
         text.Counters(
-            "grpc_server_handled_total", "Total number of RPCs completed on the server, regardless of success or failure.",
+            "grpc_server_handled_total", "Calls that have ended, by method and status code.",
             calls.Handled.Select(static h => ($"grpc_code=\"{NameOf(h.Code)}\"," + Labels(h.Method, h.Kind), h.Calls)));
         text.Counters(
-            "grpc_server_msg_received_total", "Total number of RPC stream messages received on the server.",
+            "grpc_server_msg_received_total", "Request messages, by method.",
             calls.MessagesReceived.Select(static m => (Labels(m.Method, m.Kind), m.Messages)));
         text.Counters(
-            "grpc_server_msg_sent_total", "Total number of gRPC stream messages sent by the server.",
+            "grpc_server_msg_sent_total", "Response messages, by method.",
             calls.MessagesSent.Select(static m => (Labels(m.Method, m.Kind), m.Messages)));
         text.Histograms(
             "grpc_server_handling_seconds",
-            "Histogram of response latency (seconds) of gRPC that had been application-level handled by the server.",
+            "Seconds from a call's start to its end, by method.",
             calls.Times.Select(static t => (Labels(t.Method, t.Kind), t.Times)));
     }
 

@@ -125,8 +125,8 @@ public sealed class EtcdutlCommand
     private async Task<int> DefragAsync(IReadOnlyList<string> args)
     {
         FlagSet flags = new("etcdutl defrag",
-            "Defragments the storage of the given data directory: a no-op, because space is reclaimed automatically.");
-        FlagValue<string> data = flags.String("data-dir", "", "Required. Path to the data directory of a member that is not running.");
+            "Does nothing, because the store reclaims space as it runs.");
+        FlagValue<string> data = flags.String("data-dir", "", "A stopped member's data directory. Required.");
         flags.Parse(args);
         if (flags.HelpWanted)
         {
@@ -153,18 +153,18 @@ public sealed class EtcdutlCommand
     {
         FlagSet flags = new("etcdutl snapshot restore FILE",
             "Restores a saved snapshot, of etcd or of Kapell, to a data directory of Kapell.");
-        FlagValue<string> data = flags.String("data-dir", "", "Path to the output data directory (default ${name}.etcd).");
-        FlagValue<string> wal = flags.String("wal-dir", "", "Path to the WAL directory (use --data-dir if none given).");
-        FlagValue<string> name = flags.String("name", "default", "Human-readable name for this member.");
+        FlagValue<string> data = flags.String("data-dir", "", "The data directory to create (default ${name}.etcd).");
+        FlagValue<string> wal = flags.String("wal-dir", "", "Keep the write-ahead log here instead of below --data-dir.");
+        FlagValue<string> name = flags.String("name", "default", "The member's name, as in --initial-cluster.");
         FlagValue<string> cluster = flags.String("initial-cluster", "default=http://localhost:2380",
-            "Initial cluster configuration for restore bootstrap.");
+            "All members of the restored cluster, as name=peer-url,...");
         FlagValue<string> token = flags.String("initial-cluster-token", "etcd-cluster",
-            "Initial cluster token for the etcd cluster during restore bootstrap.");
+            "Goes into the new cluster and member IDs; give each member the same.");
         FlagValue<IReadOnlyList<string>> urls = flags.List(
             "initial-advertise-peer-urls", ["http://localhost:2380"],
-            "List of this member's peer URLs to advertise to the rest of the cluster.");
+            "Where the other members reach this one.");
         FlagValue<bool> skip = flags.Bool("skip-hash-check", false,
-            "Ignore snapshot integrity hash value (required if copied from data directory).");
+            "Accept a missing or wrong checksum. A db file from etcd's data directory has none.");
         FlagValue<long> bump = BumpFlag(flags, out FlagValue<bool> compacted);
         flags.Long("initial-memory-map-size", 0, "Accepted for compatibility: Kapell uses no memory map.");
         if (Parse(flags, args) is not { } file)
@@ -196,8 +196,9 @@ public sealed class EtcdutlCommand
     /// <summary>Defines --bump-revision and --mark-compacted for the restore commands.</summary>
     internal static FlagValue<long> BumpFlag(FlagSet flags, out FlagValue<bool> compacted)
     {
-        compacted = flags.Bool("mark-compacted", false, "Mark the latest revision as compacted (required if --bump-revision > 0).");
-        return flags.Long("bump-revision", 0, "How much to increase the latest revision after restore.");
+        compacted = flags.Bool("mark-compacted", false,
+            "Compact at the raised revision, so that watchers list again. Goes with --bump-revision.");
+        return flags.Long("bump-revision", 0, "Add this to the snapshot's revision, so that clients never see it fall.");
     }
 
     /// <exception cref="FlagException">Only one of the two flags is set, or the bump is out of range.</exception>
@@ -229,7 +230,7 @@ public sealed class EtcdutlCommand
     {
         FlagSet flags = new("etcdutl hashkv FILE", "Prints the hash over the history in a database.");
         FlagValue<string> format = Format(flags);
-        FlagValue<long> revision = flags.Long("rev", 0, "Maximum revision to hash (default: latest revision).");
+        FlagValue<long> revision = flags.Long("rev", 0, "Hash the history up to this revision; 0 for all of it.");
         if (Parse(flags, args) is not { } path)
         {
             return 0;
@@ -260,7 +261,7 @@ public sealed class EtcdutlCommand
 
     private static FlagValue<string> Format(FlagSet flags)
     {
-        FlagValue<string> format = flags.String("write-out", "simple", "Set the output format (fields, json, simple, table).");
+        FlagValue<string> format = flags.String("write-out", "simple", "Print as simple, table, json or fields.");
         flags.Alias("w", "write-out");
         return format;
     }

@@ -18,17 +18,19 @@ internal static class GatewayCommand
     public static async Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, Prng prng, (TextWriter Out, TextWriter Error) console, CancellationToken stopping)
     {
-        FlagSet flags = new("etcd gateway start", "start the gateway");
-        FlagValue<string> listen = flags.String("listen-addr", "127.0.0.1:23790", "listen address");
-        FlagValue<IReadOnlyList<string>> endpoints = flags.List("endpoints", ["127.0.0.1:2379"], "comma separated etcd cluster endpoints");
-        FlagValue<string> domain = flags.String("discovery-srv", "", "DNS domain used to bootstrap initial cluster");
-        FlagValue<string> service = flags.String("discovery-srv-name", "", "service name to query when using DNS discovery");
-        FlagValue<bool> insecure = flags.Bool("insecure-discovery", false, "accept insecure SRV records");
+        FlagSet flags = new("etcd gateway start", "Relays each TCP connection to a reachable member.");
+        FlagValue<string> listen = flags.String("listen-addr", "127.0.0.1:23790", "Where to accept clients, as host:port.");
+        FlagValue<IReadOnlyList<string>> endpoints = flags.List("endpoints", ["127.0.0.1:2379"],
+            "The members to forward to, as host:port,...");
+        FlagValue<string> domain = flags.String("discovery-srv", "",
+            "Find the members in this domain's SRV records instead of --endpoints.");
+        FlagValue<string> service = flags.String("discovery-srv-name", "",
+            "With NAME, look up _etcd-client-ssl-NAME and _etcd-client-NAME.");
+        FlagValue<bool> insecure = flags.Bool("insecure-discovery", false, "Use discovered members without checking their TLS.");
         FlagValue<string> authority = flags.String(
-            "trusted-ca-file", "", "path to the client server TLS CA file for verifying the discovered endpoints when discovery-srv is "
-                + "provided.");
+            "trusted-ca-file", "", "PEM file of the CAs that discovered members' certificates must chain to.");
         FlagValue<TimeSpan> delay = flags.Duration("retry-delay", TimeSpan.FromMinutes(1),
-            "duration of delay before retrying failed endpoints");
+            "How long an unreachable member is left out.");
         flags.Parse(args);
         if (flags.HelpWanted || flags.Arguments is not ["start"])
         {

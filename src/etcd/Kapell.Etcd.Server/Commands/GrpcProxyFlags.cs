@@ -10,7 +10,7 @@ namespace Kapell.Etcd.Server.Commands;
 internal sealed class GrpcProxyFlags
 {
     private const string NoKeepAlive = "Accepted without effect: clients may ping as often as they like.";
-    private readonly FlagSet _flags = new("etcd grpc-proxy start", "start the grpc proxy");
+    private readonly FlagSet _flags = new("etcd grpc-proxy start", "Serves etcd's API in front of a cluster, and merges equal watches.");
     private readonly FlagValue<string> _listen;
     private readonly FlagValue<string> _metrics;
     private readonly FlagValue<IReadOnlyList<string>> _endpoints;
@@ -49,52 +49,54 @@ internal sealed class GrpcProxyFlags
 
     public GrpcProxyFlags()
     {
-        _listen = _flags.String("listen-addr", "127.0.0.1:23790", "listen address");
-        _domain = _flags.String("discovery-srv", "", "domain name to query for SRV records describing cluster endpoints");
-        _service = _flags.String("discovery-srv-name", "", "service name to query when using DNS discovery");
-        _metrics = _flags.String("metrics-addr", "", "listen for endpoint /metrics requests on an additional interface");
-        _insecureDiscovery = _flags.Bool("insecure-discovery", false, "accept insecure SRV records");
-        _endpoints = _flags.List("endpoints", ["127.0.0.1:2379"], "comma separated etcd cluster endpoints");
-        _sync = _flags.Duration("endpoints-auto-sync-interval", TimeSpan.Zero, "etcd endpoints auto sync interval (disabled by default)");
+        _listen = _flags.String("listen-addr", "127.0.0.1:23790", "Where to accept clients, as host:port.");
+        _domain = _flags.String("discovery-srv", "", "Find the members in this domain's SRV records instead of --endpoints.");
+        _service = _flags.String("discovery-srv-name", "", "With NAME, look up _etcd-client-ssl-NAME and _etcd-client-NAME.");
+        _metrics = _flags.String("metrics-addr", "", "A further URL for the metrics and health pages.");
+        _insecureDiscovery = _flags.Bool("insecure-discovery", false, "Use discovered members without checking their TLS.");
+        _endpoints = _flags.List("endpoints", ["127.0.0.1:2379"], "The members to forward to, as host:port,...");
+        _sync = _flags.Duration("endpoints-auto-sync-interval", TimeSpan.Zero,
+            "How often to refresh --endpoints from the member list; 0 for never.");
         _keepAliveTime = _flags.Duration("dial-keepalive-time", TimeSpan.Zero,
-            "keepalive time for client(grpc-proxy) connections (default 0, disable).");
+            "Ping a member after this much silence; 0 for never.");
         _keepAliveTimeout = _flags.Duration("dial-keepalive-timeout", TimeSpan.FromSeconds(20),
-            "keepalive timeout for client(grpc-proxy) connections (default 20s).");
+            "Drop the connection to a member that leaves a ping unanswered this long.");
         _idlePings = _flags.Bool("permit-without-stream", false,
-            "Enable client(grpc-proxy) to send keepalive pings even with no active RPCs.");
+            "Also ping members while no call is open.");
         _advertise = _flags.String("advertise-client-url", "127.0.0.1:23790",
-            "advertise address to register (must be reachable by client)");
+            "The address for clients that the proxy publishes below --resolver-prefix.");
         _resolverPrefix = _flags.String("resolver-prefix", "",
-            "prefix to use for registering proxy (must be shared with other grpc-proxy members)");
-        _resolverTtl = _flags.Int("resolver-ttl", 0, "specify TTL, in seconds, when registering proxy endpoints");
-        _namespace = _flags.String("namespace", "", "string to prefix to all keys for namespacing requests");
+            "Key prefix below which the proxies of one group publish their addresses.");
+        _resolverTtl = _flags.Int("resolver-ttl", 0, "Seconds that the published address outlives the proxy.");
+        _namespace = _flags.String("namespace", "", "Confine clients to the keys with this prefix, which they do not see.");
         _flags.Bool("enable-pprof", false, "Accepted without effect: there is no Go runtime to profile.");
-        _dataDir = _flags.String("data-dir", "default.proxy", "Data directory for persistent data");
-        _sendMax = _flags.Int("max-send-bytes", 1536 * 1024, "message send limits in bytes (default value is 1.5 MiB)");
-        _receiveMax = _flags.Int("max-recv-bytes", int.MaxValue, "message receive limits in bytes (default value is math.MaxInt32)");
+        _dataDir = _flags.String("data-dir", "default.proxy", "Where --auto-tls keeps its certificate and key.");
+        _sendMax = _flags.Int("max-send-bytes", 1536 * 1024, "The largest request to forward to a member.");
+        _receiveMax = _flags.Int("max-recv-bytes", int.MaxValue, "The largest response to take from a member.");
         _flags.Duration("grpc-keepalive-min-time", TimeSpan.FromSeconds(5), NoKeepAlive);
         _keepAlive = new KeepAliveFlags(_flags);
-        _cert = _flags.String("cert", "", "identify secure connections with etcd servers using this TLS certificate file");
-        _key = _flags.String("key", "", "identify secure connections with etcd servers using this TLS key file");
-        _ca = _flags.String("cacert", "", "verify certificates of TLS-enabled secure etcd servers using this CA bundle");
+        _cert = _flags.String("cert", "", "Client certificate (PEM) to present to the members.");
+        _key = _flags.String("key", "", "Private key (PEM) of --cert.");
+        _ca = _flags.String("cacert", "", "PEM file of the CAs that the members' certificates must chain to.");
         _skipVerify = _flags.Bool("insecure-skip-tls-verify", false,
-            "skip authentication of etcd server TLS certificates (CAUTION: this option should be enabled only for testing purposes)");
-        _ownCert = _flags.String("cert-file", "", "identify secure connections to the proxy using this TLS certificate file");
-        _ownKey = _flags.String("key-file", "", "identify secure connections to the proxy using this TLS key file");
-        _ownCa = _flags.String("trusted-ca-file", "", "verify certificates of TLS-enabled secure proxy using this CA bundle");
-        _ciphers = _flags.List("listen-cipher-suites", [], "Comma-separated list of supported TLS cipher suites between client/proxy.");
-        _autoTls = _flags.Bool("auto-tls", false, "proxy TLS using generated certificates");
-        _crl = _flags.String("client-crl-file", "", "proxy client certificate revocation list file.");
-        _years = _flags.Int("self-signed-cert-validity", 1, "The validity period of the proxy certificates, unit is year");
+            "Trust any certificate of a member. Anybody on the network path can then pose as one.");
+        _ownCert = _flags.String("cert-file", "", "Serving certificate (PEM) for clients.");
+        _ownKey = _flags.String("key-file", "", "Private key (PEM) of --cert-file.");
+        _ownCa = _flags.String("trusted-ca-file", "", "Demand of each client a certificate from a CA in this PEM file.");
+        _ciphers = _flags.List("listen-cipher-suites", [], "Limit clients' TLS 1.2 to these cipher suites.");
+        _autoTls = _flags.Bool("auto-tls", false, "Without --cert-file, serve clients with a self-signed certificate.");
+        _crl = _flags.String("client-crl-file", "", "Refuse clients whose certificate this CRL revokes.");
+        _years = _flags.Int("self-signed-cert-validity", 1, "Years until the certificate of --auto-tls expires.");
         _tlsMin = _flags.String("tls-min-version", "TLS1.2",
-            "Minimum TLS version supported by grpc proxy. Possible values: TLS1.2, TLS1.3.");
-        _tlsMax = _flags.String("tls-max-version", "", "Maximum TLS version supported by grpc proxy. Possible values: TLS1.2, TLS1.3.");
+            "The oldest protocol to accept: TLS1.2 or TLS1.3.");
+        _tlsMax = _flags.String("tls-max-version", "", "The newest protocol to accept: TLS1.2 or TLS1.3; empty for no limit.");
         _ordering = _flags.Bool("experimental-serializable-ordering", false,
-            "Ensure serializable reads have monotonically increasing store revisions across endpoints.");
-        _leasing = _flags.String("experimental-leasing-prefix", "", "leasing metadata prefix for disconnected linearized reads.");
+            "Never answer a serializable read from an older revision than an earlier read.");
+        _leasing = _flags.String("experimental-leasing-prefix", "",
+            "Cache keys in the proxy for linearizable reads, and record their ownership below this prefix.");
         _flags.Bool("experimental-enable-grpc-logging", false, "Accepted without effect: calls are counted, see /proxy/metrics.");
-        _debug = _flags.Bool("debug", false, "Enable debug-level logging for grpc-proxy.");
-        _streams = _flags.Long("max-concurrent-streams", uint.MaxValue, "Maximum concurrent streams that each client can open at a time.");
+        _debug = _flags.Bool("debug", false, "Also log debug messages.");
+        _streams = _flags.Long("max-concurrent-streams", uint.MaxValue, "Limit of open calls on one HTTP/2 connection.");
     }
 
     public bool HelpWanted => _flags.HelpWanted;

@@ -13,9 +13,9 @@ internal sealed class CompactionFlags
     public CompactionFlags(FlagSet flags)
     {
         _compactionMode = flags.String("auto-compaction-mode", "periodic",
-            "Interpret 'auto-compaction-retention' one of: periodic|revision.");
+            "Whether --auto-compaction-retention is a time (periodic) or a count (revision).");
         _compactionRetention = flags.String("auto-compaction-retention", "0",
-            "Auto compaction retention length. 0 means disable auto compaction.");
+            "How much history to keep: a duration, hours or revisions. 0 keeps all.");
     }
 
     /// <summary>

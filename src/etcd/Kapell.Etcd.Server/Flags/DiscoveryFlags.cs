@@ -22,22 +22,23 @@ internal sealed class DiscoveryFlags
 
     public DiscoveryFlags(FlagSet flags)
     {
-        _domain = flags.String("discovery-srv", "", "DNS srv domain used to bootstrap the cluster.");
-        _service = flags.String("discovery-srv-name", "", "Suffix to the dns srv name queried when bootstrapping.");
-        _endpoints = flags.List("discovery-endpoints", [], "V3 discovery: List of gRPC endpoints of the discovery service.");
-        _token = flags.String("discovery-token", "", "V3 discovery: discovery token for the etcd cluster to be bootstrapped.");
+        _domain = flags.String("discovery-srv", "", "Find the founding members in this domain's SRV records.");
+        _service = flags.String("discovery-srv-name", "", "With NAME, look up _etcd-server-ssl-NAME and _etcd-server-NAME.");
+        _endpoints = flags.List("discovery-endpoints", [], "Another store, through which the founding members find each other.");
+        _token = flags.String("discovery-token", "", "The new cluster's name in the discovery store.");
         _timeout = flags.Duration("discovery-request-timeout", TimeSpan.FromSeconds(5),
-            "V3 discovery: timeout for discovery requests (excluding dial timeout).");
-        _plain = flags.Bool("discovery-insecure-transport", true, "V3 discovery: disable transport security for client connections.");
+            "Deadline of each call to the discovery store.");
+        _plain = flags.Bool("discovery-insecure-transport", true,
+            "Call the discovery store without TLS, unless a certificate or CA is given.");
         _skipVerify = flags.Bool("discovery-insecure-skip-tls-verify", false,
-            "V3 discovery: skip server certificate verification (CAUTION: this option should be enabled only for testing purposes).");
-        _cert = flags.String("discovery-cert", "", "V3 discovery: identify secure client using this TLS certificate file.");
-        _key = flags.String("discovery-key", "", "V3 discovery: identify secure client using this TLS key file.");
-        _ca = flags.String("discovery-cacert", "", "V3 discovery: verify certificates of TLS-enabled secure servers using this CA bundle.");
+            "Trust any certificate of the discovery store. Anybody on the network path can then pose as it.");
+        _cert = flags.String("discovery-cert", "", "Client certificate (PEM) to present to the discovery store.");
+        _key = flags.String("discovery-key", "", "Private key (PEM) of --discovery-cert.");
+        _ca = flags.String("discovery-cacert", "", "PEM file of the CAs that the discovery store's certificate must chain to.");
         _user = flags.String("discovery-user", "",
-            "V3 discovery: username[:password] for authentication (prompt if password is not supplied).");
+            "Log in to the discovery store as NAME or NAME:PASSWORD.");
         _password = flags.String("discovery-password", "",
-            "V3 discovery: password for authentication (if this option is used, --user option shouldn't include password).");
+            "The password, if --discovery-user has none.");
     }
 
     public string Domain => _domain.Value;

@@ -96,32 +96,32 @@ internal sealed class EtcdFlags
     {
         _unused = new EtcdUnusedFlags(_flags);
         _configFile = _flags.String("config-file", "",
-            "Path to the server configuration file; other flags and variables are then ignored.");
+            "Read the settings from this YAML file, and ignore other flags and variables.");
         _flags.Group("Member");
-        _name = _flags.String("name", "default", "Human-readable name for this member.");
-        _dataDir = _flags.String("data-dir", "", "Path to the data directory (default ${name}.etcd).");
-        _walDir = _flags.String("wal-dir", "", "Path to the dedicated wal directory.");
+        _name = _flags.String("name", "default", "The member's name, as in --initial-cluster.");
+        _dataDir = _flags.String("data-dir", "", "Where the member keeps its log and checkpoints (default ${name}.etcd).");
+        _walDir = _flags.String("wal-dir", "", "Keep the write-ahead log here instead of below --data-dir.");
         _segment = _flags.Int("wal-segment-mib", 32, "The size of a preallocated log file; the disk reserve is four. Not a flag of etcd.");
         _snapshotCount = _flags.Unsigned(
             "snapshot-count", SnapshotCountDefault,
-            "Number of committed transactions to trigger a checkpoint to disk, once 64 MiB or a sixteenth of the store (of a small one "
+            "Write a checkpoint after this many log entries, once 64 MiB or a sixteenth of the store (of a small one "
                 + "half, at most 128 MiB) have come too. 0 means the default.");
         _catchUp = _flags.Unsigned(
             "snapshot-catchup-entries", 0,
             "Number of applied entries that stay in memory for a member that lags; one that lags by more is sent a checkpoint. "
             + "0: 5000, or while a member lacks them 64 MiB or a quarter of the store; 256 while there is no other member.");
         _flags.Alias("experimental-snapshot-catchup-entries", "snapshot-catchup-entries");
-        _heartbeat = _flags.Unsigned("heartbeat-interval", HeartbeatDefault, "Time (in milliseconds) of a heartbeat interval.");
-        _election = _flags.Unsigned("election-timeout", ElectionDefault, "Time (in milliseconds) for an election to timeout.");
-        _listenPeer = _flags.List("listen-peer-urls", FoundingFlags.DefaultPeer, "List of URLs to listen on for peer traffic.",
+        _heartbeat = _flags.Unsigned("heartbeat-interval", HeartbeatDefault, "Milliseconds between the leader's heartbeats.");
+        _election = _flags.Unsigned("election-timeout", ElectionDefault, "Milliseconds without a leader before a follower may campaign.");
+        _listenPeer = _flags.List("listen-peer-urls", FoundingFlags.DefaultPeer, "Where to accept other members' connections.",
             ListenAddress.WrongWith);
-        _listenClient = _flags.List("listen-client-urls", DefaultClient, "List of URLs to listen on for client grpc traffic and http.",
+        _listenClient = _flags.List("listen-client-urls", DefaultClient, "Where to serve clients, by gRPC and HTTP.",
             ListenAddress.WrongWith);
         _listenClientHttp = _flags.List("listen-client-http-urls", [],
-            "List of URLs to listen on for http only client traffic. --listen-client-urls are then for gRPC alone.",
+            "Serve the HTTP pages and the JSON gateway here, and only gRPC on --listen-client-urls.",
             ListenAddress.WrongWith);
         _quota = _flags.Long("quota-backend-bytes", 0,
-            "Raise alarms when the content exceeds the given quota. 0 means 2 GiB, less than 0 none.");
+            "The size at which the store is full. 0 means 2 GiB, less than 0 no limit.");
         _quotaPolicy = _flags.Choice("quota-policy", "alarm", ["alarm", "compact"],
             "With compact, history is compacted before it fills the quota, and a full store refuses only growth. Not a flag of etcd.");
         _quotaFollowsMemory = _flags.Bool("quota-follows-memory", true,
@@ -130,29 +130,29 @@ internal sealed class EtcdFlags
             + "0 means an eighth of the memory, at most 256 MiB; less than 0 never. Not a flag of etcd.");
         _reservedPrefixes = _flags.List("quota-reserved-prefixes", [],
             "With --quota-policy=compact: prefixes of the keys that a full store still accepts. Not a flag of etcd.");
-        _maxTxnOps = _flags.Unsigned("max-txn-ops", 128, "Maximum number of operations permitted in a transaction.");
+        _maxTxnOps = _flags.Unsigned("max-txn-ops", 128, "Refuse a transaction with more comparisons, or more operations in a branch.");
         _maxRequestBytes = _flags.Unsigned("max-request-bytes", 1536 * 1024,
-            "Maximum client request size in bytes the server will accept.");
+            "Refuse a write request that is larger than this.");
         _watchProgress = _flags.Duration(
-            "watch-progress-notify-interval", ProgressDefault, "Duration of periodical watch progress notification.");
+            "watch-progress-notify-interval", ProgressDefault, "How often an idle watch with progress_notify gets the revision.");
         _streams = _flags.Unsigned32("max-concurrent-streams", uint.MaxValue,
-            "Maximum concurrent streams that each client can open at a time.");
+            "Limit of open calls on one HTTP/2 connection.");
         _keepAlive = new KeepAliveFlags(_flags);
         _reusePort = _flags.Bool("socket-reuse-port", false,
-            "Enable to set socket option SO_REUSEPORT on listeners allowing rebinding of a port already in use.");
+            "Share the listening ports with other processes (SO_REUSEPORT).");
         _gates = _flags.String("feature-gates", "",
             "name=true|false pairs. All are accepted: " + string.Join(", ", FeatureGates.Names)
                 + ". Only InitialCorruptCheck, LeaseCheckpoint and SetMemberLocalAddr change anything here.");
         _unused.Member();
-        _gateway = _flags.Bool("enable-grpc-gateway", true, "Enable GRPC gateway.");
+        _gateway = _flags.Bool("enable-grpc-gateway", true, "Also serve the API as JSON over HTTP, below /v3.");
         _flags.Group("Backups (not flags of etcd)");
         _backups = new BackupFlags(_flags);
         _flags.Group("Clustering");
         _founding = new FoundingFlags(_flags);
         _preVote = _flags.Bool("pre-vote", true,
-            "Enable the raft Pre-Vote algorithm to prevent disruption when a node that has been partitioned away rejoins the cluster.");
-        _strictReconfig = _flags.Bool("strict-reconfig-check", true, "Reject reconfiguration requests that would cause quorum loss.");
-        _advertiseClient = _flags.List("advertise-client-urls", DefaultClient, "List of this member's client URLs to advertise.",
+            "Poll the voters before raising the term, so that a returning member does not depose a healthy leader.");
+        _strictReconfig = _flags.Bool("strict-reconfig-check", true, "Add or remove a member only if a majority still runs afterwards.");
+        _advertiseClient = _flags.List("advertise-client-urls", DefaultClient, "Where clients reach this member, as the member list shows.",
             ListenAddress.WrongWith);
         _compaction = new CompactionFlags(_flags);
         _discovery = new DiscoveryFlags(_flags);
@@ -162,15 +162,15 @@ internal sealed class EtcdFlags
         _tls = new TlsFlags(_flags);
         _unused.Security();
         _cors = _flags.List("cors", ["*"],
-            "Comma-separated whitelist of origins for CORS, or cross-origin resource sharing, (empty or * means allow all).",
+            "Origins whose web pages may call the HTTP API; * or empty for any.",
             static o => o == "*" ? null : ListenAddress.WrongWith(o));
         _hostWhitelist = _flags.List("host-whitelist", ["*"],
-            "Acceptable hostnames from HTTP client requests, if server is not secure (empty or * means allow all).");
+            "Without TLS, answer only HTTP requests with one of these Host headers; * or empty for any.");
         _flags.Group("Auth");
-        _authToken = _flags.String("auth-token", "simple", "Specify a v3 authentication token type and its options ('simple' or 'jwt').");
+        _authToken = _flags.String("auth-token", "simple", "What a login returns: simple, or jwt followed by ,option=value pairs.");
         _bcryptCost = _flags.Unsigned("bcrypt-cost", AuthSettings.BcryptCostDefault,
-            "Specify the cost of the bcrypt algorithm for hashing auth passwords, between 4 and 31.");
-        _authTokenTtl = _flags.Unsigned("auth-token-ttl", 300, "Time (in seconds) of the auth-token-ttl.");
+            "Work factor of new password hashes, from 4 to 31. Each step doubles a login's time.");
+        _authTokenTtl = _flags.Unsigned("auth-token-ttl", 300, "Seconds until an unused simple token expires.");
         _flags.Group("Logging and profiling");
         _logs = new LogFlags(_flags);
         _metrics = _flags.String("metrics", "basic",
@@ -186,7 +186,7 @@ internal sealed class EtcdFlags
             "Serve the latest Raft events, with the keys of puts, at /debug/raft to whoever reaches the client port. For kapell lab.");
         _tracing = new TracingFlags(_flags);
         _unused.Logging();
-        _listenMetrics = _flags.List("listen-metrics-urls", [], "List of URLs to listen on for the /metrics and /health endpoints.",
+        _listenMetrics = _flags.List("listen-metrics-urls", [], "Further URLs that serve only the metrics and health pages.",
             ListenAddress.WrongWith);
         _flags.Group("Features");
         _localAddress = _flags.Bool("experimental-set-member-localaddr", false,
@@ -197,7 +197,7 @@ internal sealed class EtcdFlags
             "The leader compares its content with the other members' all the time, at a hundredth of one core at most, and raises the "
                 + "alarm CORRUPT for one that differs. Not a flag of etcd.");
         _corruptCheck = _flags.Duration("corrupt-check-time", TimeSpan.Zero,
-            "Duration of time between cluster corruption check passes. 0 means 30s here; --compare-members=false switches them off.");
+            "How often the leader compares the members' content. 0 means 30s here; --compare-members=false switches it off.");
         _oldCorruptCheck = _flags.Duration("experimental-corrupt-check-time", TimeSpan.Zero,
             "The name of --corrupt-check-time before 3.6.");
         _leaseCheckpoint = _flags.Bool("enable-lease-checkpoint", false,
@@ -214,7 +214,7 @@ internal sealed class EtcdFlags
             "The name of --watch-progress-notify-interval before 3.6.");
         _flags.Group("Unsafe");
         _noFsync = _flags.Bool("unsafe-no-fsync", false,
-            "Disables fsync, unsafe, will cause data loss when the machine goes down: for tests.");
+            "For tests: never flush to disk. A crash of the machine can lose acknowledged writes.");
         _forceNewCluster = _flags.Bool(
             "force-new-cluster", false,
             "Become the only member of the cluster, with the data that is here. For when the majority is lost for good: the other members "

@@ -15,14 +15,14 @@ internal sealed class FoundingFlags
 
     public FoundingFlags(FlagSet flags)
     {
-        _advertisePeer = flags.List("initial-advertise-peer-urls", DefaultPeer, "List of this member's peer URLs to advertise.",
+        _advertisePeer = flags.List("initial-advertise-peer-urls", DefaultPeer, "Where the other members reach this one.",
             ListenAddress.WrongWith);
         _initialCluster = flags.String("initial-cluster", "",
-            "Initial cluster configuration for bootstrapping: name=peer-url, comma-separated.");
+            "All members at the first start, as name=peer-url,...");
         _clusterState = flags.Choice("initial-cluster-state", "new", ["new", "existing"],
-            "Initial cluster state ('new' when bootstrapping a cluster, 'existing' when joining one).");
+            "At the first start, found a cluster (new) or join a running one (existing).");
         _token = flags.String("initial-cluster-token", FoundingToken.Default,
-            "Initial cluster token for the etcd cluster during bootstrap.");
+            "Goes into the cluster and member IDs; give each founding member the same.");
     }
 
     public FlagValue<IReadOnlyList<string>> AdvertisedPeerUrls => _advertisePeer;

@@ -16,14 +16,15 @@ internal sealed class LogFlags
     public LogFlags(FlagSet flags)
     {
         _logger = flags.String("logger", "zap", "'zap', or 'capnslog' for columns as versions before 3.5 wrote.");
-        _logLevel = flags.String("log-level", "info", "Configures log level. Only supports debug, info, warn, error, panic, or fatal.");
+        _logLevel = flags.String("log-level", "info",
+            "The least severity to log, from debug through info, warn, error and panic to fatal.");
         _logOutputs = flags.List("log-outputs", ["default"],
-            "Specify 'stdout' or 'stderr' to skip journald logging, or list of comma separated output targets.");
-        _logFormat = flags.String("log-format", "json", "Configures log format. Only supports json, console.");
-        _logRotates = flags.Bool("enable-log-rotation", false, "Enable log rotation of a single log-outputs file target.");
+            "Where the log goes: any of stderr, stdout and files. 'default' is stderr.");
+        _logFormat = flags.String("log-format", "json", "json for an object per line, console for columns.");
+        _logRotates = flags.Bool("enable-log-rotation", false, "Rotate the file in --log-outputs, as --log-rotation-config-json says.");
         _logRotation = flags.String(
             "log-rotation-config-json", "{\"maxsize\": 100, \"maxage\": 0, \"maxbackups\": 0, \"localtime\": false, \"compress\": false}",
-            "Configures log rotation: MaxSize in megabytes, MaxAge in days, MaxBackups, LocalTime, Compress.");
+            "When to rotate and what to keep; maxsize is in megabytes, maxage in days.");
     }
 
     /// <exception cref="FlagException">A logging flag is invalid.</exception>

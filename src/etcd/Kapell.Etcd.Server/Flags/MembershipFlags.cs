@@ -31,7 +31,7 @@ internal sealed class MembershipFlags
         _votersMin = flags.Int("min-voters", 0,
             "Refuse to remove a voting member when fewer than this many would be left. 0 means no such bound. Not a flag of etcd.");
         _learnersMax = flags.Int("max-learners", 1,
-            "Sets the maximum number of learners that can be available in the cluster membership. The same at every member.");
+            "Refuse to add a learner beyond this many. Give each member the same value.");
         flags.Alias("experimental-max-learners", "max-learners");
         _addresses = flags.String("peer-addresses-file", "",
             "A file with further peer URLs, one in each line, which is read again for each attempt to connect. A member that does not "

@@ -32,35 +32,35 @@ internal sealed class TlsFlags
 
     public TlsFlags(FlagSet flags)
     {
-        _certFile = flags.String("cert-file", "", "Path to the client server TLS cert file.");
-        _keyFile = flags.String("key-file", "", "Path to the client server TLS key file.");
-        _clientCertAuth = flags.Bool("client-cert-auth", false, "Enable client cert authentication.");
-        _trustedCa = flags.String("trusted-ca-file", "", "Path to the client server TLS trusted CA cert file.");
-        _peerCertFile = flags.String("peer-cert-file", "", "Path to the peer server TLS cert file.");
-        _peerKeyFile = flags.String("peer-key-file", "", "Path to the peer server TLS key file.");
-        _peerClientCertAuth = flags.Bool("peer-client-cert-auth", false, "Enable peer client cert authentication.");
-        _peerTrustedCa = flags.String("peer-trusted-ca-file", "", "Path to the peer server TLS trusted CA file.");
-        _autoTls = flags.Bool("auto-tls", false, "Client TLS using generated certificates.");
+        _certFile = flags.String("cert-file", "", "Serving certificate (PEM) for clients.");
+        _keyFile = flags.String("key-file", "", "Private key (PEM) of --cert-file.");
+        _clientCertAuth = flags.Bool("client-cert-auth", false, "Demand a certificate of each client. Needs --trusted-ca-file.");
+        _trustedCa = flags.String("trusted-ca-file", "", "Demand of each client a certificate from a CA in this PEM file.");
+        _peerCertFile = flags.String("peer-cert-file", "", "Certificate (PEM) to present to other members.");
+        _peerKeyFile = flags.String("peer-key-file", "", "Private key (PEM) of --peer-cert-file.");
+        _peerClientCertAuth = flags.Bool("peer-client-cert-auth", false, "Demand a certificate of each calling member.");
+        _peerTrustedCa = flags.String("peer-trusted-ca-file", "", "PEM file of the CAs that other members' certificates must chain to.");
+        _autoTls = flags.Bool("auto-tls", false, "Without --cert-file, serve clients with a self-signed certificate.");
         _peerAutoTls = flags.Bool("peer-auto-tls", false,
-            "Peer TLS using self-generated certificates if --peer-key-file and --peer-cert-file are not provided.");
+            "Without --peer-cert-file, encrypt the traffic between members with a self-signed certificate.");
         _selfSignedYears = flags.Unsigned("self-signed-cert-validity", 1,
-            "The validity period in years of certificates that are generated.");
-        _clientCrl = flags.String("client-crl-file", "", "Path to the client certificate revocation list file.");
-        _peerCrl = flags.String("peer-crl-file", "", "Path to the peer certificate revocation list file.");
-        _ciphers = flags.List("cipher-suites", [], "Comma-separated list of supported TLS cipher suites between client/server and peers.");
-        _tlsMin = flags.String("tls-min-version", "TLS1.2", "Minimum TLS version supported by etcd. Possible values: TLS1.2, TLS1.3.");
-        _tlsMax = flags.String("tls-max-version", "", "Maximum TLS version supported by etcd. Possible values: TLS1.2, TLS1.3.");
+            "Years until the certificates of --auto-tls and --peer-auto-tls expire.");
+        _clientCrl = flags.String("client-crl-file", "", "Refuse clients whose certificate this CRL revokes.");
+        _peerCrl = flags.String("peer-crl-file", "", "Refuse members whose certificate this CRL revokes.");
+        _ciphers = flags.List("cipher-suites", [], "Limit TLS 1.2 to these cipher suites, for clients and members.");
+        _tlsMin = flags.String("tls-min-version", "TLS1.2", "The oldest protocol to accept: TLS1.2 or TLS1.3.");
+        _tlsMax = flags.String("tls-max-version", "", "The newest protocol to accept: TLS1.2 or TLS1.3; empty for no limit.");
         _peerClientCert = flags.String("peer-client-cert-file", "",
-            "Path to an explicit peer client TLS cert file otherwise peer cert file will be used.");
+            "Certificate (PEM) for calling other members, instead of --peer-cert-file.");
         _peerClientKey = flags.String("peer-client-key-file", "",
-            "Path to an explicit peer client TLS key file otherwise peer key file will be used.");
+            "Private key (PEM) of --peer-client-cert-file.");
         _allowedNames = flags.List("client-cert-allowed-cn", [],
-            "Required CN for client certs connecting to the client endpoint (etcd: in the configuration file alone).");
-        _allowedHost = flags.List("client-cert-allowed-hostname", [], "Allowed SAN hostname for client cert authentication.");
-        _peerAllowedNames = flags.List("peer-cert-allowed-cn", [], "Required CN for client certs connecting to the peer endpoint.");
-        _peerAllowedHost = flags.List("peer-cert-allowed-hostname", [], "Allowed TLS hostname for inter peer authentication.");
+            "Admit only clients whose certificate has one of these common names (etcd: in the configuration file alone).");
+        _allowedHost = flags.List("client-cert-allowed-hostname", [], "Admit only clients with a certificate for one of these hosts.");
+        _peerAllowedNames = flags.List("peer-cert-allowed-cn", [], "Admit only members whose certificate has one of these common names.");
+        _peerAllowedHost = flags.List("peer-cert-allowed-hostname", [], "Admit only members with a certificate for one of these hosts.");
         _skipAddresses = flags.Bool("peer-skip-client-san-verification", false,
-            "Skip verification of SAN field in client certificate for peer connections: of the address that a peer calls from.");
+            "Admit a member that calls from an address which its certificate does not name.");
         flags.Alias("experimental-peer-skip-client-san-verification", "peer-skip-client-san-verification");
     }
 

@@ -59,16 +59,8 @@ internal sealed class AccessControl(IReadOnlyList<string> origins, IReadOnlyList
     }
 
     private static string UnknownHost(string host) => $"""
-
-        etcd received your request, but the Host header was unrecognized.
-
-        To fix this, choose one of the following options:
-        - Enable TLS, then any HTTPS request will be allowed.
-        - Add the hostname you want to use to the whitelist in settings.
-          - e.g. etcd --host-whitelist "{JsonEncodedText.Encode(host)}"
-
-        This requirement has been added to help prevent "DNS Rebinding" attacks (CVE-2018-5702).
-
+        Refused: without TLS, this member answers only the host names that it was given, as a guard against DNS rebinding.
+        Use HTTPS, or start the member with --host-whitelist "{JsonEncodedText.Encode(host)}".
 
         """;
 }

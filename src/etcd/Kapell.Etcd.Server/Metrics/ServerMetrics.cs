@@ -41,7 +41,7 @@ internal sealed class ServerMetrics(
     {
         WriteServer(text);
         WriteStore(text);
-        text.Gauge("etcd_disk_wal_write_bytes_total", "Total number of bytes written in WAL.", host.WalBytes);
+        text.Gauge("etcd_disk_wal_write_bytes_total", "Bytes appended to the write-ahead log.", host.WalBytes);
         text.Counter("kapell_etcd_wal_flushes_total", "Flushes of the write-ahead log: one serves all writes that waited.", host.WalSyncs);
         WriteDisk(text, host.Times);
         WriteComparison(text);
@@ -54,110 +54,110 @@ internal sealed class ServerMetrics(
     private void WriteServer(MetricsText text)
     {
         Raft.RaftNode raft = host.Shared.Replica.Raft;
-        text.Gauge("etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not.", raft.Leader.IsNone ? 0 : 1);
-        text.Gauge("etcd_server_is_leader", "Whether or not this member is a leader. 1 if is, 0 otherwise.",
+        text.Gauge("etcd_server_has_leader", "1 while this member knows a leader.", raft.Leader.IsNone ? 0 : 1);
+        text.Gauge("etcd_server_is_leader", "1 while this member leads.",
             raft.Leader == raft.Id ? 1 : 0);
-        text.Gauge("etcd_server_is_learner", "Whether or not this member is a learner. 1 if is, 0 otherwise.",
+        text.Gauge("etcd_server_is_learner", "1 while this member replicates without a vote.",
             raft.ConfState.Learners.Contains(raft.Id) ? 1 : 0);
-        text.Counter("etcd_server_leader_changes_seen_total", "The number of leader changes seen.", host.LeaderChanges);
-        text.Gauge("etcd_server_proposals_committed_total", "The total number of consensus proposals committed.", raft.Committed.Value);
-        text.Gauge("etcd_server_proposals_applied_total", "The total number of consensus proposals applied.",
+        text.Counter("etcd_server_leader_changes_seen_total", "New leaders since this process started.", host.LeaderChanges);
+        text.Gauge("etcd_server_proposals_committed_total", "Raft's commit index.", raft.Committed.Value);
+        text.Gauge("etcd_server_proposals_applied_total", "Raft's applied index.",
             host.Shared.Replica.AppliedPosition.Index.Value);
-        text.Gauge("etcd_server_proposals_pending", "The current number of pending proposals to commit.", host.PendingProposals);
-        text.Counter("etcd_server_proposals_failed_total", "The total number of failed proposals seen.", host.FailedProposals);
-        text.Counter("etcd_server_slow_apply_total", "The total number of slow apply requests (likely overloaded from slow disk).",
+        text.Gauge("etcd_server_proposals_pending", "Proposals accepted here and not applied yet.", host.PendingProposals);
+        text.Counter("etcd_server_proposals_failed_total", "Proposals that timed out.", host.FailedProposals);
+        text.Counter("etcd_server_slow_apply_total", "Batches of entries that exceeded --warning-apply-duration.",
             host.SlowApplies);
         text.Counter("etcd_server_slow_read_indexes_total",
-            "The total number of pending read indexes not in sync with leader's or timed out read index requests.", host.SlowReads);
-        text.Counter("etcd_server_read_indexes_failed_total", "The total number of failed read indexes seen.", host.FailedReads);
+            "ReadIndex requests that had to be retried.", host.SlowReads);
+        text.Counter("etcd_server_read_indexes_failed_total", "Linearizable reads that timed out.", host.FailedReads);
         text.Counter("etcd_server_heartbeat_send_failures_total",
-            "The total number of leader heartbeat send failures (likely overloaded from slow disk).", host.LateHeartbeats);
+            "Heartbeats that this leader sent more than a tick late.", host.LateHeartbeats);
         text.Counter("etcd_server_learner_promote_successes",
-            "The total number of successful learner promotions while this member is leader.", host.Promotions + leader.Promotions);
+            "Learners that this leader made voters.", host.Promotions + leader.Promotions);
         text.Counters("etcd_server_learner_promote_failures",
-            "The total number of failed learner promotions (likely learner not ready) while this member is leader.",
+            "Promotions that this leader refused, by reason.",
             leader.FailedPromotions.Select(static f =>
             ($"Reason=\"{MetricsText.Escape(f.Reason)}\"", f.Times)));
-        text.Counter("etcd_debugging_server_lease_expired_total", "The total number of expired leases.", host.Shared.Replica.ExpiredLeases);
-        text.Histograms("etcd_server_apply_duration_seconds", "The latency distributions of v2 apply called by backend.",
+        text.Counter("etcd_debugging_server_lease_expired_total", "Leases whose TTL ran out.", host.Shared.Replica.ExpiredLeases);
+        text.Histograms("etcd_server_apply_duration_seconds", "Seconds to apply an entry, by operation and outcome.",
             host.Times.Applies.Show());
-        text.Histograms("etcd_server_range_duration_seconds", "The latency distributions of txn.Range", host.Times.Ranges.Show());
-        text.Gauges("etcd_server_feature_enabled", "Whether or not a feature is enabled. 1 is enabled, 0 is not.",
+        text.Histograms("etcd_server_range_duration_seconds", "Seconds to read a key range, by outcome.", host.Times.Ranges.Show());
+        text.Gauges("etcd_server_feature_enabled", "1 for each feature gate that is on, else 0.",
             options.Features.Select(static f =>
             ($"name=\"{f.Name}\",stage=\"{f.Stage}\"", f.IsOn ? 1L : 0L)));
-        text.Gauge("etcd_server_quota_backend_bytes", "Current backend storage quota size in bytes.", options.Limits.QuotaBytes);
-        text.Counter("etcd_server_health_success", "The total number of successful health checks", Interlocked.Read(ref _healthSuccesses));
-        text.Counter("etcd_server_health_failures", "The total number of failed health checks", Interlocked.Read(ref _healthFailures));
-        text.Gauges("etcd_server_version", "Which version is running. 1 for 'server_version' label with current version.",
+        text.Gauge("etcd_server_quota_backend_bytes", "The store's quota.", options.Limits.QuotaBytes);
+        text.Counter("etcd_server_health_success", "Health probes that passed.", Interlocked.Read(ref _healthSuccesses));
+        text.Counter("etcd_server_health_failures", "Health probes that did not pass.", Interlocked.Read(ref _healthFailures));
+        text.Gauges("etcd_server_version", "Always 1; the label has the etcd version that this member reports.",
             [($"server_version=\"{EtcdVersion.Server}\"", 1)]);
-        text.Gauges("etcd_cluster_version", "Which version is running. 1 for 'cluster_version' label with current cluster version",
+        text.Gauges("etcd_cluster_version", "Always 1; the label has the etcd version that the cluster reports.",
             [($"cluster_version=\"{EtcdVersion.ClusterShort}\"", 1)]);
-        text.Gauges("etcd_server_id", "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.",
+        text.Gauges("etcd_server_id", "Always 1; the label has this member's ID.",
             [($"server_id=\"{raft.Id.Value:x}\"", 1)]);
     }
 
     private void WriteStore(MetricsText text) => host.Shared.Reading(() =>
     {
         Mvcc.MvccStore store = host.Shared.Store;
-        text.Gauge("etcd_mvcc_db_total_size_in_bytes", "Total size of the underlying database physically allocated in bytes.",
+        text.Gauge("etcd_mvcc_db_total_size_in_bytes", "Size of records and index, with dead and free space.",
             store.AllocatedBytes);
-        text.Gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Total size of the underlying database logically in use in bytes.",
+        text.Gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Size of live records and index, which counts towards the quota.",
             store.LiveBytes);
         text.Gauge("kapell_mvcc_value_files_bytes", "Size of the value files in use; 0 while all values are in memory.",
             store.Values?.FileBytes ?? 0);
         text.Gauge("kapell_mvcc_damaged_value_files", "Value files with a value that could not be read.",
             store.Values?.Damages.Count() ?? 0);
-        text.Counter("etcd_mvcc_range_total", "Total number of ranges seen by this member.", store.Counts.Ranges);
-        text.Counter("etcd_mvcc_put_total", "Total number of puts seen by this member.", store.Counts.Puts);
-        text.Counter("etcd_mvcc_delete_total", "Total number of deletes seen by this member.", store.Counts.Deletes);
-        text.Counter("etcd_mvcc_txn_total", "Total number of txns seen by this member.", store.Counts.Transactions);
-        text.Gauge("etcd_mvcc_db_open_read_transactions", "The number of currently open read transactions", store.Readers);
-        text.Gauge("etcd_debugging_mvcc_total_put_size_in_bytes", "The total size of put kv pairs seen by this member.",
+        text.Counter("etcd_mvcc_range_total", "Range reads in this member's store.", store.Counts.Ranges);
+        text.Counter("etcd_mvcc_put_total", "Puts into this member's store.", store.Counts.Puts);
+        text.Counter("etcd_mvcc_delete_total", "Deletions from this member's store.", store.Counts.Deletes);
+        text.Counter("etcd_mvcc_txn_total", "Transactions in this member's store.", store.Counts.Transactions);
+        text.Gauge("etcd_mvcc_db_open_read_transactions", "Checkpoints, snapshots and hashes that pin the store now.", store.Readers);
+        text.Gauge("etcd_debugging_mvcc_total_put_size_in_bytes", "Bytes of all keys and values that were put.",
             store.Counts.PutBytes);
-        text.Counter("etcd_debugging_mvcc_db_compaction_keys_total", "Total number of db keys compacted.", store.CompactedRecords);
-        text.Gauge("etcd_debugging_mvcc_current_revision", "The current revision of store.", store.Revision);
-        text.Gauge("etcd_debugging_mvcc_compact_revision", "The revision of the last compaction in store.", store.CompactRevision);
-        text.Gauge("etcd_debugging_auth_revision", "The current revision of auth store.", host.Shared.Replica.Applier.Auth.Revision);
-        text.Gauge("etcd_debugging_mvcc_keys_total", "Total number of keys.", store.LiveKeyCount);
-        text.Gauge("etcd_debugging_mvcc_watcher_total", "Total number of watchers.", store.Watchers.Count);
-        text.Gauge("etcd_debugging_mvcc_watch_stream_total", "Total number of watch streams.", watches.Streams);
-        text.Gauge("etcd_debugging_mvcc_slow_watcher_total", "Total number of unsynced slow watchers.", watches.Slow);
-        text.Counter("etcd_debugging_mvcc_events_total", "Total number of events sent by this member.", watches.Events);
+        text.Counter("etcd_debugging_mvcc_db_compaction_keys_total", "Records that compactions have freed.", store.CompactedRecords);
+        text.Gauge("etcd_debugging_mvcc_current_revision", "The newest revision.", store.Revision);
+        text.Gauge("etcd_debugging_mvcc_compact_revision", "History before this revision is gone.", store.CompactRevision);
+        text.Gauge("etcd_debugging_auth_revision", "Rises with each change of users or roles.", host.Shared.Replica.Applier.Auth.Revision);
+        text.Gauge("etcd_debugging_mvcc_keys_total", "Keys that exist now.", store.LiveKeyCount);
+        text.Gauge("etcd_debugging_mvcc_watcher_total", "Watchers that are open now.", store.Watchers.Count);
+        text.Gauge("etcd_debugging_mvcc_watch_stream_total", "Watch streams that are open now.", watches.Streams);
+        text.Gauge("etcd_debugging_mvcc_slow_watcher_total", "Watchers that are catching up from history.", watches.Slow);
+        text.Counter("etcd_debugging_mvcc_events_total", "Events delivered to watchers.", watches.Events);
         text.Gauge("kapell_etcd_leases", "Leases that are granted now.", store.Leases.Count);
-        text.Counter("etcd_debugging_lease_granted_total", "The total number of granted leases.", store.Leases.Granted);
-        text.Counter("etcd_debugging_lease_revoked_total", "The total number of revoked leases.", store.Leases.Revoked);
-        text.Counter("etcd_debugging_lease_renewed_total", "The number of renewed leases seen by the leader.", store.Leases.Renewed);
-        text.Histogram("etcd_debugging_lease_ttl_total", "Bucketed histogram of lease TTLs.", store.Leases.Ttls);
+        text.Counter("etcd_debugging_lease_granted_total", "Lease grants.", store.Leases.Granted);
+        text.Counter("etcd_debugging_lease_revoked_total", "Lease revocations.", store.Leases.Revoked);
+        text.Counter("etcd_debugging_lease_renewed_total", "Lease renewals.", store.Leases.Renewed);
+        text.Histogram("etcd_debugging_lease_ttl_total", "TTLs of granted leases, in seconds.", store.Leases.Ttls);
         return true;
     });
 
     // etcd's backend and snap metrics measure its database; in Kapell the same names measure checkpoints.
     private static void WriteDisk(MetricsText text, MemberTimes times)
     {
-        text.Histogram("etcd_disk_wal_fsync_duration_seconds", "The latency distributions of fsync called by WAL.", times.LogFlushes);
-        text.Histogram("etcd_disk_wal_write_duration_seconds", "The latency distributions of write called by WAL.", times.LogWrites);
-        text.Histogram("etcd_disk_backend_commit_duration_seconds", "The latency distributions of commit called by backend.",
+        text.Histogram("etcd_disk_wal_fsync_duration_seconds", "Seconds per flush of the write-ahead log.", times.LogFlushes);
+        text.Histogram("etcd_disk_wal_write_duration_seconds", "Seconds per append to the write-ahead log.", times.LogWrites);
+        text.Histogram("etcd_disk_backend_commit_duration_seconds", "Seconds to write one piece of a checkpoint.",
             times.CheckpointPieces);
-        text.Histogram("etcd_disk_backend_snapshot_duration_seconds", "The latency distribution of backend snapshots.", times.Snapshots);
-        text.Histogram("etcd_disk_backend_defrag_duration_seconds", "The latency distribution of backend defragmentation.",
+        text.Histogram("etcd_disk_backend_snapshot_duration_seconds", "Seconds to stream a snapshot to a client.", times.Snapshots);
+        text.Histogram("etcd_disk_backend_defrag_duration_seconds", "Seconds to answer Defragment, which is a no-op.",
             times.Defragmentations);
 
         // Always 0, because Kapell never needs to defragment.
-        text.Gauge("etcd_disk_defrag_inflight", "Whether or not defrag is active on the member. 1 means active, 0 means not.", 0);
-        text.Histogram("etcd_snap_fsync_duration_seconds", "The latency distributions of fsync called by snap.", times.CheckpointFlushes);
-        text.Histogram("etcd_debugging_snap_save_total_duration_seconds", "The total latency distributions of save called by snapshot.",
+        text.Gauge("etcd_disk_defrag_inflight", "Always 0: this store needs no defragmentation.", 0);
+        text.Histogram("etcd_snap_fsync_duration_seconds", "Seconds for a checkpoint's final flush and rename.", times.CheckpointFlushes);
+        text.Histogram("etcd_debugging_snap_save_total_duration_seconds", "Seconds to write a whole checkpoint.",
             times.Checkpoints);
-        text.Histogram("etcd_snap_db_fsync_duration_seconds", "The latency distributions of fsyncing .snap.db file", times.ReceivedFlushes);
-        text.Histogram("etcd_snap_db_save_total_duration_seconds", "The total latency distributions of v3 snapshot save",
+        text.Histogram("etcd_snap_db_fsync_duration_seconds", "Seconds to flush a leader's checkpoint.", times.ReceivedFlushes);
+        text.Histogram("etcd_snap_db_save_total_duration_seconds", "Seconds to receive and store a leader's checkpoint.",
             times.ReceivedCheckpoints);
-        text.Histogram("etcd_mvcc_hash_duration_seconds", "The latency distribution of storage hash operation.", times.Hashes);
-        text.Histogram("etcd_mvcc_hash_rev_duration_seconds", "The latency distribution of storage hash by revision operation.",
+        text.Histogram("etcd_mvcc_hash_duration_seconds", "Seconds to compute the answer to Hash.", times.Hashes);
+        text.Histogram("etcd_mvcc_hash_rev_duration_seconds", "Seconds to compute the answer to HashKV.",
             times.RevisionHashes);
         text.Histogram("etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
-            "Bucketed histogram of db compaction pause duration.", times.Compactions.Pauses);
+            "Milliseconds for which one step of a compaction held the store.", times.Compactions.Pauses);
         text.Histogram("etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
-            "Bucketed histogram of db compaction total duration.", times.Compactions.Totals);
-        text.Gauge("etcd_debugging_mvcc_db_compaction_last", "The unix time of the last db compaction. Resets to 0 on start.",
+            "Milliseconds from a compaction's start to its end.", times.Compactions.Totals);
+        text.Gauge("etcd_debugging_mvcc_db_compaction_last", "When this process last compacted, in Unix seconds; 0 for never.",
             times.Compactions.LastSeconds);
     }
 
@@ -190,12 +190,12 @@ internal sealed class ServerMetrics(
     private static void WriteProcess(MetricsText text, TimeProvider time)
     {
         using Process self = Process.GetCurrentProcess();
-        text.Gauge("process_resident_memory_bytes", "Resident memory size in bytes.", self.WorkingSet64);
-        text.Gauge("process_virtual_memory_bytes", "Virtual memory size in bytes.", self.VirtualMemorySize64);
-        text.Counter("process_cpu_seconds_total", "Total user and system CPU time spent in seconds.",
+        text.Gauge("process_resident_memory_bytes", "Bytes that this process has in RAM.", self.WorkingSet64);
+        text.Gauge("process_virtual_memory_bytes", "Bytes of this process's address space.", self.VirtualMemorySize64);
+        text.Counter("process_cpu_seconds_total", "CPU seconds of this process, also those in the kernel.",
             (decimal)self.TotalProcessorTime.TotalSeconds);
         TimeSpan age = time.GetUtcNow() - self.StartTime.ToUniversalTime();
-        text.Gauge("process_start_time_seconds", "Start time of the process since unix epoch in seconds.",
+        text.Gauge("process_start_time_seconds", "When this process started, in Unix seconds.",
             (decimal)(time.GetUtcNow() - age - DateTimeOffset.UnixEpoch).TotalSeconds);
         GCMemoryInfo collected = GC.GetGCMemoryInfo(GCKind.Any);
         text.Gauge("dotnet_gc_heap_size_bytes", "Size of the GC heap after the last collection, including fragmentation.",
@@ -218,10 +218,10 @@ internal sealed class ServerMetrics(
 
         int used = Directory.EnumerateFileSystemEntries("/proc/self/fd").Count();
         decimal limit = OpenFilesMax();
-        text.Gauge("process_open_fds", "Number of open file descriptors.", used);
-        text.Gauge("process_max_fds", "Maximum number of open file descriptors.", limit);
-        text.Gauge("os_fd_used", "The number of used file descriptors.", used);
-        text.Gauge("os_fd_limit", "The file descriptor limit.", limit);
+        text.Gauge("process_open_fds", "File descriptors that this process holds.", used);
+        text.Gauge("process_max_fds", "This process's soft limit of file descriptors.", limit);
+        text.Gauge("os_fd_used", "File descriptors that this process holds.", used);
+        text.Gauge("os_fd_limit", "This process's soft limit of file descriptors.", limit);
     }
 
     // A background garbage collection pauses the process twice.

@@ -16,19 +16,19 @@ public static class ProcessMetrics
     {
         using Process self = Process.GetCurrentProcess();
         WriteBuildInfo(text);
-        text.Add("process_cpu_seconds_total", "counter", "Total user and system CPU time spent in seconds.",
+        text.Add("process_cpu_seconds_total", "counter", "CPU seconds of this process, also those in the kernel.",
             self.TotalProcessorTime.TotalSeconds);
         if (Platform.IsLinux)
         {
-            text.Add("process_max_fds", "gauge", "Maximum number of open file descriptors.", OpenFilesMax());
-            text.Add("process_open_fds", "gauge", "Number of open file descriptors.",
+            text.Add("process_max_fds", "gauge", "This process's soft limit of file descriptors.", OpenFilesMax());
+            text.Add("process_open_fds", "gauge", "File descriptors that this process holds.",
                 Directory.EnumerateFileSystemEntries("/proc/self/fd").Count());
         }
 
-        text.Add("process_resident_memory_bytes", "gauge", "Resident memory size in bytes.", self.WorkingSet64);
-        text.Add("process_start_time_seconds", "gauge", "Start time of the process since unix epoch in seconds.",
+        text.Add("process_resident_memory_bytes", "gauge", "Bytes that this process has in RAM.", self.WorkingSet64);
+        text.Add("process_start_time_seconds", "gauge", "When this process started, in Unix seconds.",
             (self.StartTime.ToUniversalTime() - DateTime.UnixEpoch).TotalSeconds);
-        text.Add("process_virtual_memory_bytes", "gauge", "Virtual memory size in bytes.", self.VirtualMemorySize64);
+        text.Add("process_virtual_memory_bytes", "gauge", "Bytes of this process's address space.", self.VirtualMemorySize64);
     }
 
     private static void WriteBuildInfo(MetricsText text)

@@ -50,8 +50,8 @@ internal sealed class KubeletFlags
 
         _flags.Group("Node");
         _hostname = table.String("hostname-override", "", "", "The node's name instead of the host's.");
-        _nodeIp = table.String("node-ip", "", "", "IP address (or comma-separated dual-stack pair) of the node; :: prefers IPv6.");
-        _register = table.Bool("register-node", "registerNode", true, "Register the node with the API server.");
+        _nodeIp = table.String("node-ip", "", "", "The node's address, or an IPv4 and an IPv6 one with a comma between; :: prefers IPv6.");
+        _register = table.Bool("register-node", "registerNode", true, "Create the Node object if it is missing.");
         _labels = table.List("node-labels", "", [], "Labels to add when registering: key=value,...");
         _taints = table.List("register-with-taints", "registerWithTaints", [], "Taints to register with: key=value:effect,...",
             FieldForm.Taints);

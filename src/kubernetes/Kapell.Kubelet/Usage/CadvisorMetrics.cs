@@ -10,8 +10,7 @@ internal sealed class CadvisorMetrics(MachineInfo machine, CgroupUsageReader cgr
     public void Write(MetricsText text, IReadOnlyList<ContainerUsage> containers, IReadOnlyList<SandboxUsage> sandboxes, DateTimeOffset now)
     {
         text.Add("cadvisor_version_info", "gauge",
-            "A metric with a constant '1' value labeled by kernel version, OS version, docker version, cadvisor version & cadvisor "
-                + "revision.", [(
+            "Always 1; the labels name the kernel and the operating system.", [(
             MetricsText.Labels(("cadvisorRevision", ""), ("cadvisorVersion", ""), ("dockerVersion", ""),
                 ("kernelVersion", machine.KernelVersion), ("osVersion", machine.OsImage)), 1)]);
         List<Entry> entries = [.. containers.Select(Of),
@@ -28,32 +27,32 @@ internal sealed class CadvisorMetrics(MachineInfo machine, CgroupUsageReader cgr
         text.Gauges("container_fs_usage_bytes", "Bytes that the container's writable layer takes.",
             containers.Where(c => c.Stats.WritableLayer is not null).Select(c => (Labels(c), c.Layer.Bytes)));
         Network(text, sandboxes);
-        text.Add("container_last_seen", "gauge", "Last time a container was seen by the exporter",
+        text.Add("container_last_seen", "gauge", "When the container was sampled, in Unix seconds.",
             entries.Select(e => (e.Labels, (double)now.ToUnixTimeSeconds())));
         text.Add(
-            "container_start_time_seconds", "gauge", "Start time of the container since unix epoch in seconds.",
+            "container_start_time_seconds", "gauge", "When the container started, in Unix seconds.",
             containers.Select(c => (Labels(c), (double)c.StartedAt.ToUnixTimeSeconds())));
-        text.Add("container_scrape_error", "gauge", "1 if there was an error while getting container metrics, 0 otherwise", 0);
-        text.Add("machine_cpu_cores", "gauge", "Number of logical CPU cores.", (double)machine.Cpus);
-        text.Add("machine_memory_bytes", "gauge", "Amount of memory installed on the machine.", (double)machine.MemoryBytes);
+        text.Add("container_scrape_error", "gauge", "0 if the containers' usage was read.", 0);
+        text.Add("machine_cpu_cores", "gauge", "The machine's hardware threads.", (double)machine.Cpus);
+        text.Add("machine_memory_bytes", "gauge", "The machine's RAM.", (double)machine.MemoryBytes);
     }
 
     private static void Cpu(MetricsText text, List<Entry> entries)
     {
-        text.Add("container_cpu_usage_seconds_total", "counter", "Cumulative cpu time consumed in seconds.",
+        text.Add("container_cpu_usage_seconds_total", "counter", "CPU seconds of the cgroup.",
             entries.Select(e => (e.Labels + ",cpu=\"total\"", e.Usage.CpuSeconds)));
-        text.Add("container_cpu_user_seconds_total", "counter", "Cumulative user cpu time consumed in seconds.",
+        text.Add("container_cpu_user_seconds_total", "counter", "CPU seconds in user mode.",
             entries.Select(e => (e.Labels, e.Usage.UserSeconds)));
-        text.Add("container_cpu_system_seconds_total", "counter", "Cumulative system cpu time consumed in seconds.",
+        text.Add("container_cpu_system_seconds_total", "counter", "CPU seconds in the kernel.",
             entries.Select(e => (e.Labels, e.Usage.SystemSeconds)));
         Entry[] limited = [.. entries.Where(e => e.Usage.Periods > 0)];
-        text.Add("container_cpu_cfs_periods_total", "counter", "Number of elapsed enforcement period intervals.",
+        text.Add("container_cpu_cfs_periods_total", "counter", "CFS periods in which the cgroup was runnable.",
             limited.Select(e => (e.Labels, (double)e.Usage.Periods)));
-        text.Add("container_cpu_cfs_throttled_periods_total", "counter", "Number of throttled period intervals.",
+        text.Add("container_cpu_cfs_throttled_periods_total", "counter", "CFS periods in which it hit its CPU limit.",
             limited.Select(e => (e.Labels, (double)e.Usage.ThrottledPeriods)));
-        text.Add("container_cpu_cfs_throttled_seconds_total", "counter", "Total time duration the container has been throttled.",
+        text.Add("container_cpu_cfs_throttled_seconds_total", "counter", "Seconds of waiting because of the CPU limit.",
             limited.Select(e => (e.Labels, e.Usage.ThrottledSeconds)));
-        text.Add("container_processes", "gauge", "Number of processes running inside the container.",
+        text.Add("container_processes", "gauge", "Processes in the cgroup.",
             entries.Select(e => (e.Labels, (double)e.Usage.Processes)));
     }
 
@@ -61,18 +60,18 @@ internal sealed class CadvisorMetrics(MachineInfo machine, CgroupUsageReader cgr
     {
         void Gauge(string name, string help, Func<CgroupUsage, long> value) =>
             text.Add(name, "gauge", help, entries.Select(e => (e.Labels, (double)value(e.Usage))));
-        Gauge("container_memory_usage_bytes", "Current memory usage in bytes, including all memory regardless of when it was accessed",
+        Gauge("container_memory_usage_bytes", "All memory charged to the cgroup, with its page cache.",
             u => u.MemoryBytes);
-        Gauge("container_memory_working_set_bytes", "Current working set in bytes.", u => u.WorkingSetBytes);
+        Gauge("container_memory_working_set_bytes", "Memory without inactive file pages.", u => u.WorkingSetBytes);
         Gauge("container_spec_memory_limit_bytes", "The memory limit of the container; 0 without one.", u => u.MemoryLimit);
-        Gauge("container_memory_rss", "Size of RSS in bytes.", u => u.RssBytes);
-        Gauge("container_memory_cache", "Number of bytes of page cache memory.", u => u.CacheBytes);
-        Gauge("container_memory_mapped_file", "Size of memory mapped files in bytes.", u => u.MappedBytes);
-        Gauge("container_memory_swap", "Container swap usage in bytes.", u => u.SwapBytes);
-        Gauge("container_memory_max_usage_bytes", "Maximum memory usage recorded in bytes", u => u.MemoryBytesMost);
-        text.Add("container_memory_failcnt", "counter", "Number of memory usage hits limits",
+        Gauge("container_memory_rss", "Anonymous memory, in bytes.", u => u.RssBytes);
+        Gauge("container_memory_cache", "Cached file pages, in bytes.", u => u.CacheBytes);
+        Gauge("container_memory_mapped_file", "Mapped file pages, in bytes.", u => u.MappedBytes);
+        Gauge("container_memory_swap", "Swapped-out pages, in bytes.", u => u.SwapBytes);
+        Gauge("container_memory_max_usage_bytes", "The peak of the cgroup's memory.", u => u.MemoryBytesMost);
+        text.Add("container_memory_failcnt", "counter", "How often the cgroup reached its memory limit.",
             entries.Select(e => (e.Labels, (double)e.Usage.MemoryFailures)));
-        text.Add("container_oom_events_total", "counter", "Count of out of memory events observed for the container",
+        text.Add("container_oom_events_total", "counter", "OOM kills in the cgroup.",
             entries.Select(e => (e.Labels, (double)e.Usage.OomKills)));
     }
 
@@ -80,10 +79,10 @@ internal sealed class CadvisorMetrics(MachineInfo machine, CgroupUsageReader cgr
     {
         void Counter(string name, string help, Func<DiskUsage, long> value) => text.Add(name, "counter", help, entries.SelectMany(
             e => e.Usage.Disks.Select(d => ($"{e.Labels},{MetricsText.Labels(("device", d.Device))}", (double)value(d)))));
-        Counter("container_fs_reads_bytes_total", "Cumulative count of bytes read", d => d.ReadBytes);
-        Counter("container_fs_reads_total", "Cumulative count of reads completed", d => d.Reads);
-        Counter("container_fs_writes_bytes_total", "Cumulative count of bytes written", d => d.WrittenBytes);
-        Counter("container_fs_writes_total", "Cumulative count of writes completed", d => d.Writes);
+        Counter("container_fs_reads_bytes_total", "Bytes read from block devices.", d => d.ReadBytes);
+        Counter("container_fs_reads_total", "Reads from block devices.", d => d.Reads);
+        Counter("container_fs_writes_bytes_total", "Bytes written to block devices.", d => d.WrittenBytes);
+        Counter("container_fs_writes_total", "Writes to block devices.", d => d.Writes);
     }
 
     private static void Stalls(MetricsText text, List<Entry> entries)
@@ -106,15 +105,15 @@ internal sealed class CadvisorMetrics(MachineInfo machine, CgroupUsageReader cgr
     {
         void Counter(string name, string help, Func<NetworkUsage, long> value) => text.Add(name, "counter", help, sandboxes.SelectMany(
             s => s.Network.Select(n => ($"{Labels(s)},{MetricsText.Labels(("interface", n.Interface))}", (double)value(n)))));
-        Counter("container_network_receive_bytes_total", "Cumulative count of bytes received", n => n.ReceivedBytes);
-        Counter("container_network_receive_packets_total", "Cumulative count of packets received", n => n.ReceivedPackets);
-        Counter("container_network_receive_errors_total", "Cumulative count of errors encountered while receiving", n => n.ReceiveErrors);
-        Counter("container_network_receive_packets_dropped_total", "Cumulative count of packets dropped while receiving",
+        Counter("container_network_receive_bytes_total", "Incoming bytes.", n => n.ReceivedBytes);
+        Counter("container_network_receive_packets_total", "Incoming packets.", n => n.ReceivedPackets);
+        Counter("container_network_receive_errors_total", "Errors on incoming packets.", n => n.ReceiveErrors);
+        Counter("container_network_receive_packets_dropped_total", "Incoming packets that were dropped.",
             n => n.ReceiveDrops);
-        Counter("container_network_transmit_bytes_total", "Cumulative count of bytes transmitted", n => n.SentBytes);
-        Counter("container_network_transmit_packets_total", "Cumulative count of packets transmitted", n => n.SentPackets);
-        Counter("container_network_transmit_errors_total", "Cumulative count of errors encountered while transmitting", n => n.SendErrors);
-        Counter("container_network_transmit_packets_dropped_total", "Cumulative count of packets dropped while transmitting",
+        Counter("container_network_transmit_bytes_total", "Outgoing bytes.", n => n.SentBytes);
+        Counter("container_network_transmit_packets_total", "Outgoing packets.", n => n.SentPackets);
+        Counter("container_network_transmit_errors_total", "Errors on outgoing packets.", n => n.SendErrors);
+        Counter("container_network_transmit_packets_dropped_total", "Outgoing packets that were dropped.",
             n => n.SendDrops);
     }
 
