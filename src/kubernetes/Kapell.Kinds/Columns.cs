@@ -12,10 +12,10 @@ internal static class Columns
 {
     public const string None = "<none>";
 
-    private const string ContainersText = "Names of each container in the template.";
-    private const string ImagesText = "Images referenced by each container in the template.";
+    private const string ContainersText = "The template's containers.";
+    private const string ImagesText = "The template's images.";
 
-    public static PrinterColumn Name { get; } = new("Name", "string", "Name must be unique within a namespace.", 0, "name");
+    public static PrinterColumn Name { get; } = new("Name", "string", "What the object is called.", 0, "name");
 
     public static PrinterColumn Age { get; } = new("Age", "string", "Time since the server created the object.");
 
@@ -23,7 +23,7 @@ internal static class Columns
 
     public static PrinterColumn Images { get; } = new("Images", "string", ImagesText, 1);
 
-    public static PrinterColumn Selector { get; } = new("Selector", "string", "A label query over pods.", 1);
+    public static PrinterColumn Selector { get; } = new("Selector", "string", "The labels of the pods that it selects.", 1);
 
     /// <summary>The last columns of every workload with a pod template.</summary>
     public static IReadOnlyList<PrinterColumn> OfTemplate { get; } = [Age, Containers, Images, Selector];

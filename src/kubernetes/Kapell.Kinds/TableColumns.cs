@@ -12,16 +12,8 @@ internal static class TableColumns
 {
     private static readonly PrinterColumn[] Default =
     [
-        new("Name", "string", "Name must be unique within a namespace. Is required when creating resources, although some resources may "
-            + "allow a client" +
-            " to request the generation of an appropriate name automatically. Name is primarily intended for creation idempotence and "
-                + "configuration" +
-            " definition. Cannot be updated. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names#names", 0,
-            "name"),
-        new("Age", "string", "CreationTimestamp is a timestamp representing the server time when this object was created. It is not "
-            + "guaranteed to be" +
-            " set in happens-before order across separate operations. Clients may not set this value. It is represented in RFC3339 form "
-                + "and is in UTC."),
+        new("Name", "string", "The object's metadata.name.", 0, "name"),
+        new("Age", "string", "Time since metadata.creationTimestamp."),
     ];
 
     public static JsonArray Definitions(ResourceDefinition definition)

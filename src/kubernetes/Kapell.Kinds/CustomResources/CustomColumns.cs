@@ -57,5 +57,5 @@ internal static class CustomColumns
     private static string Printed(JsonNode? value) => Encoding.UTF8.GetString(JsonBytes.Of(JsonOrder.Sorted(value)!))
         .Replace("&", @"\u0026").Replace("<", @"\u003c").Replace(">", @"\u003e");
 
-    private static string Describe(string path) => $"Custom resource definition column (in JSONPath format): {path}";
+    private static string Describe(string path) => $"The value at {path}";
 }

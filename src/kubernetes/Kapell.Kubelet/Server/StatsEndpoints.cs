@@ -76,11 +76,11 @@ internal sealed class StatsEndpoints(UsageReader usage, NodeReadings readings, P
         IReadOnlyList<ClaimUsage> claims = await readings.ClaimsAsync(context.RequestAborted);
         await SendAsync(context, text =>
         {
-            text.Add("kubelet_node_name", "gauge", "The node's name. The count is always 1.",
+            text.Add("kubelet_node_name", "gauge", "Always 1; the label names the node.",
                 [(MetricsText.Labels(("node", services.Options.NodeName)), 1)]);
-            text.Add("kubelet_running_containers", "gauge", "Number of containers currently running",
+            text.Add("kubelet_running_containers", "gauge", "Containers that run now.",
                 [(MetricsText.Labels(("container_state", "running")), all.Count)]);
-            text.Add("kubelet_running_pods", "gauge", "Number of pods that have a running pod sandbox",
+            text.Add("kubelet_running_pods", "gauge", "Pods with a running container.",
                 all.Select(c => c.PodUid).Distinct().Count());
             KubeletMetrics.WriteVolumes(text, claims, readings.Workers);
             KubeletMetrics.WriteEvictions(text, services.Meters);

@@ -55,8 +55,8 @@ internal static class DaemonSetResource
         Columns =
         [
             Columns.Name,
-            Columns.Number("Desired", "Number of nodes that should run the daemon pod."),
-            Columns.Number("Current", "Number of nodes that run the daemon pod and are supposed to."),
+            Columns.Number("Desired", "Nodes that are eligible for the pod."),
+            Columns.Number("Current", "Eligible nodes that have the pod."),
             Columns.Number("Ready", "Number of nodes with a ready daemon pod."),
             Columns.Number("Up-to-date", "Number of nodes with a pod of the newest template."),
             Columns.Number("Available", "Number of nodes with an available daemon pod."),

@@ -33,7 +33,7 @@ internal static class DeploymentResource
         Columns =
         [
             Columns.Name,
-            Columns.Text("Ready", "Number of the pod with ready state"),
+            Columns.Text("Ready", "Ready pods out of the desired ones."),
             Columns.Number("Up-to-date", "Number of pods of the newest template."),
             Columns.Number("Available", "Number of available pods."),
             .. Columns.OfTemplate,

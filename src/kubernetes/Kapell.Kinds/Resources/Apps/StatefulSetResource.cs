@@ -45,7 +45,7 @@ internal static class StatefulSetResource
         Columns =
         [
             Columns.Name,
-            Columns.Text("Ready", "Number of the pod with ready state"),
+            Columns.Text("Ready", "Ready pods out of the desired ones."),
             Columns.Age,
             Columns.Containers,
             Columns.Images,

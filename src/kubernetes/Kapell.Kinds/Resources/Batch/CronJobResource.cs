@@ -31,7 +31,7 @@ internal static class CronJobResource
         Columns =
         [
             Columns.Name,
-            Columns.Text("Schedule", "The schedule in cron format."),
+            Columns.Text("Schedule", "When Jobs start, as a cron expression."),
             Columns.Text("Timezone", "The time zone of the schedule."),
             new("Suspend", "boolean", "Whether later runs are suspended."),
             Columns.Number("Active", "Number of jobs that run now."),

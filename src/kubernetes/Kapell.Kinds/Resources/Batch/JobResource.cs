@@ -51,7 +51,7 @@ internal static class JobResource
             Columns.Name,
             Columns.Text("Status", "Status of the job."),
             Columns.Text("Completions", "How many of the wanted pods have succeeded."),
-            Columns.Text("Duration", "Time required to complete the job."),
+            Columns.Text("Duration", "How long the Job has run."),
             .. Columns.OfTemplate,
         ],
         Row = Row,

@@ -19,7 +19,7 @@ internal static class ConfigMapResource
         StorageKey = "configmaps",
         Validate = DataValidation.ConfigMap,
         ValidateUpdate = DataValidation.ConfigMapUpdate,
-        Columns = [Columns.Name, Columns.Text("Data", "Data contains the configuration data."), Columns.Age],
+        Columns = [Columns.Name, Columns.Text("Data", "How many keys the ConfigMap has."), Columns.Age],
         RawRow = ViewRow.Of<ConfigMapView>(static (map, now) =>
             [map.Metadata.Name, (long)(map.Data.Count() + map.BinaryData.Count()), Columns.AgeOf(map.Metadata, now)]),
     };

@@ -34,7 +34,7 @@ internal static class EventResource
     public static IReadOnlyList<PrinterColumn> EventColumns =>
     [
         Columns.Text("Last Seen", "When the event was last seen."),
-        Columns.Text("Type", "Type of this event (Normal, Warning)."),
+        Columns.Text("Type", "Normal or Warning."),
         Columns.Text("Reason", "Why the action was taken."),
         Columns.Text("Object", "The object the event is about."),
         Columns.Text("Subobject", "The part of the object the event is about.", 1),

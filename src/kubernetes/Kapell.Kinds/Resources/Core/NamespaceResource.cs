@@ -50,7 +50,7 @@ internal static class NamespaceResource
         {
             ["status.phase"] = static o => o.Get("status").Text("phase"),
         },
-        Columns = [Columns.Name, Columns.Text("Status", "The status of the namespace"), Columns.Age],
+        Columns = [Columns.Name, Columns.Text("Status", "Active or Terminating."), Columns.Age],
         Row = static (o, now) => [Columns.NameOf(o), o.Get("status").Text("phase"), HumanDuration.Age(o, now)],
     };
 

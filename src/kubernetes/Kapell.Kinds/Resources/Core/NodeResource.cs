@@ -50,14 +50,14 @@ internal static class NodeResource
         Columns =
         [
             Columns.Name,
-            Columns.Text("Status", "The status of the node"),
+            Columns.Text("Status", "Readiness, and whether the node is cordoned."),
             Columns.Text("Roles", "The roles of the node"),
             Columns.Age,
-            Columns.Text("Version", "Kubelet version reported by the node."),
+            Columns.Text("Version", "The kubelet's release."),
             Columns.Text("Internal-IP", "Address of the node inside the cluster.", 1),
             Columns.Text("External-IP", "Address of the node from outside.", 1),
-            Columns.Text("OS-Image", "Operating system reported by the node.", 1),
-            Columns.Text("Kernel-Version", "Kernel version reported by the node.", 1),
+            Columns.Text("OS-Image", "The machine's distribution.", 1),
+            Columns.Text("Kernel-Version", "The kernel's release.", 1),
             Columns.Text("Container-Runtime", "Container runtime and version reported by the node.", 1),
         ],
         RawRow = ViewRow.Of<NodeView>(Row),

@@ -38,8 +38,8 @@ internal static class SecretResource
         Columns =
         [
             Columns.Name,
-            Columns.Text("Type", "Used to facilitate programmatic handling of secret data."),
-            Columns.Text("Data", "Data contains the secret data."),
+            Columns.Text("Type", "What the Secret holds, such as kubernetes.io/tls."),
+            Columns.Text("Data", "How many keys the Secret has."),
             Columns.Age,
         ],
         RawRow = ViewRow.Of<SecretView>(static (secret, now) =>

@@ -39,9 +39,9 @@ internal static class TemplateResources
         Columns =
         [
             Columns.Name,
-            Columns.Text("Containers", "Names of each container in the template."),
-            Columns.Text("Images", "Images referenced by each container in the template."),
-            Columns.Text("Pod Labels", "The labels for the pod template."),
+            Columns.Text("Containers", "The template's containers."),
+            Columns.Text("Images", "The template's images."),
+            Columns.Text("Pod Labels", "Labels that its pods get."),
         ],
         Row = static (o, _) =>
         [

@@ -51,7 +51,7 @@ internal static class EndpointSliceResource
         Columns =
         [
             Columns.Name,
-            Columns.Text("AddressType", "The type of address carried by this EndpointSlice."),
+            Columns.Text("AddressType", "IPv4, IPv6 or FQDN."),
             Columns.Text("Ports", "The ports of the endpoints."),
             Columns.Text("Endpoints", "The addresses of the endpoints."),
             Columns.Age,

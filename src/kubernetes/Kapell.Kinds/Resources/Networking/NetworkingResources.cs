@@ -35,10 +35,10 @@ internal static class NetworkingResources
         Columns =
         [
             Columns.Name,
-            Columns.Text("Class", "The name of the IngressClass resource that should be used for additional configuration"),
-            Columns.Text("Hosts", "Hosts that incoming requests are matched against before the ingress rule"),
-            Columns.Text("Address", "Address is a list containing ingress points for the load-balancer"),
-            Columns.Text("Ports", "Ports of TLS configurations that open"),
+            Columns.Text("Class", "The Ingress's class."),
+            Columns.Text("Hosts", "The hosts that its rules name."),
+            Columns.Text("Address", "Where the Ingress is served."),
+            Columns.Text("Ports", "80, and with TLS also 443."),
             Columns.Age,
         ],
         Row = static (o, now) =>
@@ -66,8 +66,8 @@ internal static class NetworkingResources
         Columns =
         [
             Columns.Name,
-            Columns.Text("Controller", "Controller that is responsible for handling this class"),
-            Columns.Text("Parameters", "A reference to a resource with additional parameters"),
+            Columns.Text("Controller", "The controller that serves this class."),
+            Columns.Text("Parameters", "The object that configures this class."),
             Columns.Age,
         ],
         Row = static (o, now) => [Columns.NameOf(o), o.Get("spec").Text("controller"), Parameters(o.Get("spec", "parameters")),

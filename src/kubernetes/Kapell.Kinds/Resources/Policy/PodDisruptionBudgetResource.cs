@@ -37,9 +37,9 @@ internal static class PodDisruptionBudgetResource
         Columns =
         [
             Columns.Name,
-            Columns.Text("Min Available", "The minimum number of pods that must be available."),
-            Columns.Text("Max Unavailable", "The maximum number of pods that may be unavailable."),
-            Columns.Number("Allowed Disruptions", "Calculated number of pods that may be disrupted at this time."),
+            Columns.Text("Min Available", "How many healthy pods an eviction must leave."),
+            Columns.Text("Max Unavailable", "How many pods may be down after an eviction."),
+            Columns.Number("Allowed Disruptions", "How many evictions the budget allows now."),
             Columns.Age,
         ],
         Row = static (o, now) =>
