@@ -60,7 +60,9 @@ public sealed partial class ReferenceTests
             # The kind Cluster
 
             {schema.Text("description")} See [hosted clusters](../hosting/clusters.md).
-            Its API version is `{definition.Spec.Text("group")}/{version.Text("name")}`, and {string.Join("; ", Rules(schema))}.
+            Its API version is `{definition.Spec.Text("group")}/{version.Text("name")}`. These rules apply to the whole object:
+
+            {string.Join('\n', Rules(schema).Select(static rule => "- " + rule))}
 
             | Field | Type | Default | Meaning | Rules |
             | --- | --- | --- | --- | --- |
