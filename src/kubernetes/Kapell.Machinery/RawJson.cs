@@ -16,6 +16,7 @@ internal ref struct RawJson
     private readonly ReadOnlySpan<byte> _json;
     private readonly bool _isObject;
     private int _nameEnd;
+    private bool _isNameEscaped;
     private int _end; // of the current value; -1 until a caller needs it
 
     /// <param name="json">Begins with the value. Bytes after the value are ignored.</param>
@@ -38,8 +39,11 @@ internal ref struct RawJson
     public ReadOnlySpan<byte> Value => _json[ValueStart..End];
 
     /// <summary>The current member's name, unescaped; empty for an item.</summary>
-    public readonly ReadOnlySpan<byte> Name => !_isObject ? default
-        : _json[Start.._nameEnd] is var quoted && quoted.Contains((byte)'\\') ? Encoding.UTF8.GetBytes(Text(quoted)) : quoted[1..^1];
+    public readonly ReadOnlySpan<byte> Name
+    {
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
+        get => _isNameEscaped ? Unescaped(_json[Start.._nameEnd]) : _isObject ? _json[(Start + 1)..(_nameEnd - 1)] : default;
+    }
 
     /// <exception cref="JsonException">The bytes are not exactly one JSON value.</exception>
     public static void Validate(ReadOnlySpan<byte> json)
@@ -60,8 +64,9 @@ internal ref struct RawJson
     /// <summary>Returns the string with which the bytes begin; empty if they begin with anything else.</summary>
     public static string Text(ReadOnlySpan<byte> json)
     {
-        ReadOnlySpan<byte> text = json is [(byte)'"', ..] ? json[1..(EndOfText(json, 1) - 1)] : default;
-        if (!text.Contains((byte)'\\'))
+        bool isEscaped = false;
+        ReadOnlySpan<byte> text = json is [(byte)'"', ..] ? json[1..(EndOfText(json, 1, out isEscaped) - 1)] : default;
+        if (!isEscaped)
         {
             return Encoding.UTF8.GetString(text);
         }
@@ -102,7 +107,7 @@ internal ref struct RawJson
             return false;
         }
 
-        _nameEnd = _isObject ? EndOfText(_json, Start + 1) : Start;
+        _nameEnd = _isObject ? EndOfText(_json, Start + 1, out _isNameEscaped) : Start;
         (ValueStart, _end) = (SkipSeparators(_nameEnd), -1);
         return true;
     }
@@ -123,21 +128,54 @@ internal ref struct RawJson
         return false;
     }
 
-    private static int EndOfText(ReadOnlySpan<byte> json, int at)
+    private static byte[] Unescaped(ReadOnlySpan<byte> quoted) => Encoding.UTF8.GetBytes(Text(quoted));
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static int EndOfText(ReadOnlySpan<byte> json, int at, out bool isEscaped)
     {
-        while (json[at += json[at..].IndexOfAny((byte)'"', (byte)'\\')] == '\\')
+        isEscaped = false;
+        while (json[at += QuoteOrBackslash(json[at..])] == '\\')
         {
+            isEscaped = true;
             at += 2;
         }
 
         return at + 1;
     }
 
+    /// <summary>Finds the first quote or backslash. Most strings end within one vector, and need no call.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static int QuoteOrBackslash(ReadOnlySpan<byte> json)
+    {
+        if (json.Length >= Vector128<byte>.Count)
+        {
+            Vector128<byte> head = Vector128.Create(json);
+            Vector128<byte> quotes = Vector128.Equals(head, Vector128.Create((byte)'"'));
+            uint found = (quotes | Vector128.Equals(head, Vector128.Create((byte)'\\'))).ExtractMostSignificantBits();
+            if (found != 0)
+            {
+                return BitOperations.TrailingZeroCount(found);
+            }
+        }
+
+        return json.IndexOfAny((byte)'"', (byte)'\\');
+    }
+
+    private static int EndOfLiteral(ReadOnlySpan<byte> json, int at)
+    {
+        while (json[at] is not (<= (byte)' ' or (byte)',' or (byte)'}' or (byte)']'))
+        {
+            at++;
+        }
+
+        return at;
+    }
+
     private static int EndOf(ReadOnlySpan<byte> json, int at) => json[at] switch
     {
-        (byte)'"' => EndOfText(json, at + 1),
+        (byte)'"' => EndOfText(json, at + 1, out _),
         (byte)'{' or (byte)'[' => EndOfBrackets(json, at + 1),
-        _ => at + json.Slice(at, json[at..].IndexOfAny(",}]"u8)).TrimEnd(" \t\r\n"u8).Length,
+        _ => EndOfLiteral(json, at),
     };
 
     private static int EndOfBrackets(ReadOnlySpan<byte> json, int at)
@@ -187,8 +225,15 @@ internal ref struct RawJson
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static ulong Escaped(ulong backslashes, ref ulong first)
     {
-        ulong escaped = first;
-        first = 0;
+        // Unless a backslash follows another, each one escapes the next byte.
+        ulong escaped = (backslashes << 1) | first;
+        if ((escaped & backslashes) == 0)
+        {
+            first = backslashes >> (Block - 1);
+            return escaped;
+        }
+
+        (escaped, first) = (first, 0);
         while ((backslashes &= ~escaped) != 0)
         {
             ulong lowest = backslashes & ~(backslashes - 1);
@@ -214,6 +259,7 @@ internal ref struct RawJson
             | (Quarter(block[32..], all, set) << 32) | (Quarter(block[48..], all, set) << 48);
     }
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private readonly int SkipSeparators(int at)
     {
         while (at < _json.Length && _json[at] is <= (byte)' ' or (byte)',' or (byte)':')

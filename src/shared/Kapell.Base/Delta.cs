@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Numerics;
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
 namespace Kapell.Base;
@@ -95,8 +96,10 @@ internal static class Delta
         return length;
     }
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static ulong Word(ReadOnlySpan<byte> bytes) => MemoryMarshal.Read<ulong>(bytes);
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static int Hash(ReadOnlySpan<byte> window) =>
         (int)(unchecked(((Word(window) * 0x9E3779B97F4A7C15) ^ Word(window[8..])) * 0xC2B2AE3D27D4EB4F) >> 40);
 

@@ -55,8 +55,8 @@ public sealed class TypeSchema
     /// <summary>The schema of a value that is an object of this type.</summary>
     public ValueSchema OpenValue { get; }
 
-    /// <summary>The UTF-8 names and indexes of the fields, by the name's length, which few of them share.</summary>
-    private (byte[] Name, int Index)[][] ByLength => field ??= GroupByLength(_fields);
+    /// <summary>The UTF-8 names, first bytes and indexes of the fields, by the name's length, which few of them share.</summary>
+    private (byte[] Name, byte First, int Index)[][] ByLength => field ??= GroupByLength(_fields);
 
     /// <summary>Returns the field with the given case-sensitive name, or null.</summary>
     public FieldSchema? Field(string name) => _byName.TryGetValue(name, out int index) ? _fields[index] : null;
@@ -68,9 +68,11 @@ public sealed class TypeSchema
     /// <returns>The index in <see cref="Fields"/> of the field with this UTF-8 name; -1 if the type lacks it.</returns>
     internal int IndexOf(ReadOnlySpan<byte> name)
     {
-        foreach ((byte[] known, int index) in name.Length < ByLength.Length ? ByLength[name.Length] : [])
+        (byte[], byte, int)[][] byLength = ByLength;
+        byte wanted = name.IsEmpty ? default : name[0];
+        foreach ((byte[] known, byte first, int index) in name.Length < byLength.Length ? byLength[name.Length] : [])
         {
-            if (name.SequenceEqual(known))
+            if (first == wanted && name.SequenceEqual(known))
             {
                 return index;
             }
@@ -82,10 +84,10 @@ public sealed class TypeSchema
     /// <inheritdoc/>
     public override string ToString() => Name;
 
-    private static (byte[] Name, int Index)[][] GroupByLength(FieldSchema[] fields)
+    private static (byte[], byte, int)[][] GroupByLength(FieldSchema[] fields)
     {
-        ILookup<int, (byte[], int)> groups = fields.Select(static (f, i) => (Name: Encoding.UTF8.GetBytes(f.Name), i))
-            .ToLookup(static f => f.Name.Length);
+        ILookup<int, (byte[], byte, int)> groups = fields.Select(static f => Encoding.UTF8.GetBytes(f.Name))
+            .Select(static (name, i) => (name, name.FirstOrDefault(), i)).ToLookup(static f => f.name.Length);
         return [.. Enumerable.Range(0, groups.Select(static g => g.Key + 1).DefaultIfEmpty().Max()).Select(n => groups[n].ToArray())];
     }
 }
