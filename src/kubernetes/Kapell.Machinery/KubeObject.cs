@@ -154,7 +154,11 @@ public sealed class KubeObject
         _wasRead = false;
     }
 
-    private string MetadataText(ReadOnlySpan<byte> name) => _content is not Parsed ? RawJson.Text(Utf8, "metadata"u8, name)
+    /// <summary>Reads a string two levels down, such as <c>spec.nodeName</c>, without parsing or copying the object.</summary>
+    internal string RawText(ReadOnlySpan<byte> outer, ReadOnlySpan<byte> inner) =>
+        _content is PackedJson packed ? packed.Text(outer, inner) : RawJson.Text(Utf8, outer, inner);
+
+    private string MetadataText(ReadOnlySpan<byte> name) => _content is not Parsed ? RawText("metadata"u8, name)
         : Metadata.ValueKind == JsonValueKind.Object && Metadata.TryGetProperty(name, out JsonElement text)
             && text.ValueKind == JsonValueKind.String ? text.GetString()! : "";
 

@@ -74,6 +74,26 @@ internal readonly struct PackedJson
         return json;
     }
 
+    /// <summary>Lends the JSON for a short read, without an allocation.</summary>
+    public Loan Borrow()
+    {
+        if (_delta is null)
+        {
+            return new Loan(_model, null);
+        }
+
+        byte[] rented = ArrayPool<byte>.Shared.Rent(Length);
+        Delta.Apply(_model, _delta, rented);
+        return new Loan(rented.AsMemory(0, Length), rented);
+    }
+
+    /// <inheritdoc cref="RawJson.Text(ReadOnlySpan{byte}, ReadOnlySpan{byte}, ReadOnlySpan{byte})"/>
+    public string Text(ReadOnlySpan<byte> outer, ReadOnlySpan<byte> inner)
+    {
+        using Loan loan = Borrow();
+        return RawJson.Text(loan.Json.Span, outer, inner);
+    }
+
     /// <returns>The first <see cref="Length"/> bytes of <paramref name="room"/>, which now hold the JSON.</returns>
     public Span<byte> CopyTo(Span<byte> room)
     {
@@ -101,5 +121,19 @@ internal readonly struct PackedJson
         }
 
         return Models[hash % Models.Length] ??= new WeakReference<byte[]>(null!);
+    }
+
+    /// <summary>Unpacked JSON that is valid until the loan is disposed, which must happen at most once.</summary>
+    public readonly ref struct Loan(ReadOnlyMemory<byte> json, byte[]? rented)
+    {
+        public ReadOnlyMemory<byte> Json => json;
+
+        public void Dispose()
+        {
+            if (rented is not null)
+            {
+                ArrayPool<byte>.Shared.Return(rented);
+            }
+        }
     }
 }

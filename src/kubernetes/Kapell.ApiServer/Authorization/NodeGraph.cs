@@ -64,7 +64,7 @@ internal sealed class NodeGraph
     {
         private PodReference[]? _references;
 
-        public string Node { get; } = RawJson.Text(pod.Utf8, "spec"u8, "nodeName"u8);
+        public string Node { get; } = pod.RawText("spec"u8, "nodeName"u8);
 
         public bool Refers(string space, PodReference wanted) =>
             pod.Namespace == space && (_references ??= ReferencesOf(new KubeObject(pod.Utf8))).Contains(wanted);

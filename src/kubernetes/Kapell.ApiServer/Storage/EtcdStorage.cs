@@ -260,23 +260,40 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
             : PrepareAsync(result.Reads.SelectMany(static r => r.Entries), isPatient: false, cancellation);
 
     /// <summary>Decrypts and decodes an etcd entry, in Kapell's format or upstream's.</summary>
+    /// <param name="previous">The shape of the last value of the same resource, if many are opened in a row. It has no zeros.</param>
     /// <exception cref="JsonException">The value is not a Kubernetes object.</exception>
     /// <exception cref="CryptographicException">No configured key decrypts the value.</exception>
-    public StoredObject Open(string storageKey, string key, EtcdEntry entry)
+    public StoredObject Open(string storageKey, string key, EtcdEntry entry, JsonShape? previous = null)
     {
         bool isStale = false;
         ReadOnlyMemory<byte> value = seals?.Open(storageKey, entry.Key.Span, entry.Value, out isStale) ?? entry.Value;
         byte[]? renewed = UpstreamForm.Renewed(storageKey, value);
-        ReadOnlySpan<byte> json = renewed ?? value.Span;
-        bool isOwn = _ownWrites.Remove(key, json);
-        if (!isOwn)
-        {
-            RawJson.Validate(json);
-        }
-
-        StoredObject read = WithoutZeros(key, json, isOwn ? null : StoredZeros.Dropped(storageKey, json), entry.ModRevision);
+        ReadOnlyMemory<byte> json = renewed ?? value;
+        bool isChecked = _ownWrites.Remove(key, json.Span) || previous?.Matches(json.Span) == true;
+        StoredObject read = WithoutZeros(key, json.Span, isChecked ? null : Validate(storageKey, json, previous), entry.ModRevision);
         read.IsStale = isStale || renewed is not null;
         return read;
+    }
+
+    /// <returns>The value without its zeros; null if it has none.</returns>
+    private static byte[]? Validate(string storageKey, ReadOnlyMemory<byte> json, JsonShape? shape)
+    {
+        if (shape is null)
+        {
+            RawJson.Validate(json.Span);
+        }
+        else
+        {
+            shape.Learn(json);
+        }
+
+        byte[]? dropped = StoredZeros.Dropped(storageKey, json.Span);
+        if (dropped is not null)
+        {
+            shape?.Forget();
+        }
+
+        return dropped;
     }
 
     /// <returns>The value without its zeros; null if it has none.</returns>

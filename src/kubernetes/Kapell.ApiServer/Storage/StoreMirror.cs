@@ -6,6 +6,7 @@ using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.Client;
 using Kapell.Etcd.Client;
+using Kapell.Machinery;
 using Kapell.Storage.Memory;
 using Microsoft.Extensions.Logging;
 
@@ -110,7 +111,7 @@ internal sealed class StoreMirror
         WaitForAsync(revision, isConsistent: false, atMost, cancellation);
 
     /// <summary>Waits until the caches have all that the store has now; false on timeout.</summary>
-    /// <exception cref="Machinery.StatusException">The store did not answer.</exception>
+    /// <exception cref="StatusException">The store did not answer.</exception>
     public async Task<bool> CatchUpAsync(TimeSpan atMost, CancellationToken cancellation)
     {
         (long cached, long current) = (Revision, await _storage.CurrentRevisionAsync(cancellation));
@@ -125,7 +126,7 @@ internal sealed class StoreMirror
     }
 
     /// <summary>True if the filled caches lack a revision that the store has. A working watch then advances soon.</summary>
-    /// <exception cref="Machinery.StatusException">The store did not answer.</exception>
+    /// <exception cref="StatusException">The store did not answer.</exception>
     public async Task<bool> IsBehindAsync(CancellationToken cancellation)
     {
         if (!IsReady || await _storage.CurrentRevisionAsync(cancellation) <= Revision)
@@ -321,9 +322,18 @@ internal sealed class StoreMirror
     private List<(ResourceCache Cache, StoredObject Item)> Decode(IReadOnlyList<EtcdEntry> entries)
     {
         List<(ResourceCache, StoredObject)> items = new(entries.Count);
+        JsonShape shape = new();
+        ResourceCache? previous = null;
         foreach (EtcdEntry entry in entries)
         {
-            if (Locate(entry, out string storageKey, out string key) is { } cache && ReadOrSkip(cache, storageKey, key, entry) is { } item)
+            ResourceCache? cache = Locate(entry, out string storageKey, out string key);
+            if (cache != previous)
+            {
+                shape.Forget(); // zeros depend on the resource's schema
+                previous = cache;
+            }
+
+            if (cache is not null && ReadOrSkip(cache, storageKey, key, entry, shape) is { } item)
             {
                 items.Add((cache, item));
             }
@@ -466,11 +476,11 @@ internal sealed class StoreMirror
     private void Uncount(string storageKey, StoredObject? replaced) =>
         _evictableBytes -= replaced is not null && ColdBody.IsFor(storageKey) ? replaced.Outline.OwnBytes : 0;
 
-    private StoredObject? ReadOrSkip(ResourceCache cache, string storageKey, string key, EtcdEntry entry)
+    private StoredObject? ReadOrSkip(ResourceCache cache, string storageKey, string key, EtcdEntry entry, JsonShape? shape = null)
     {
         try
         {
-            StoredObject read = _storage.Open(storageKey, key, entry);
+            StoredObject read = _storage.Open(storageKey, key, entry, shape);
 
             // A relist keeps the unchanged objects, instead of holding all twice. A restored store may reuse a revision for other content.
             read = !_isFollowing && cache.Get(key) is { } known && known.IsSameAs(read) ? known : EvictIfFull(storageKey, read).Pack();

@@ -41,10 +41,10 @@ internal sealed class StoredObject
     public string Name => field ??= Key[(Key.LastIndexOf('/') + 1)..];
 
     /// <summary>The <c>spec.nodeName</c>, by which kubelets watch.</summary>
-    public string NodeName => field ??= RawJson.Text(Outline.Unpack(), "spec"u8, "nodeName"u8);
+    public string NodeName => field ??= Outline.Text("spec"u8, "nodeName"u8);
 
     /// <summary>A pod's <c>status.phase</c>, by which the scheduler watches.</summary>
-    private string Phase => field ??= RawJson.Text(Json, "status"u8, "phase"u8);
+    private string Phase => field ??= Packed.Text("status"u8, "phase"u8);
 
     public long Revision { get; }
 
@@ -61,7 +61,7 @@ internal sealed class StoredObject
     /// <summary><see cref="Packed"/> as an array, which for a cached object is usually a new one.</summary>
     public byte[] Json => Packed.Unpack();
 
-    public IReadOnlyDictionary<string, string> Labels => field ??= ReadLabels(Outline.Unpack());
+    public IReadOnlyDictionary<string, string> Labels => field ??= SharedLabels.Of(Outline);
 
     /// <summary>True if the stored encoding or encryption key is outdated, so that even a no-op update rewrites the object.</summary>
     public bool IsStale { get; set; }
@@ -132,7 +132,8 @@ internal sealed class StoredObject
     public StoredObject At(long revision)
     {
         byte[] digits = Encoding.ASCII.GetBytes(revision.ToString(CultureInfo.InvariantCulture));
-        ReadOnlySpan<byte> old = Outline.Unpack();
+        using PackedJson.Loan loan = Outline.Borrow();
+        ReadOnlySpan<byte> old = loan.Json.Span;
         byte[] json = [.. old[.._versionAt], .. digits, .. old[(_versionAt + _versionLength)..]];
         StoredObject same = new(Key, revision, new PackedJson(json), _versionAt, digits.Length) { Cold = Cold };
         same._shownAs = _shownAs;
@@ -266,20 +267,6 @@ internal sealed class StoredObject
     public KubeObject ToKubeObject() => KubeObject.Sharing(Packed, Namespace, Name);
 
     public bool IsIn(string ns) => Key.LastIndexOf('/') == ns.Length && Key.StartsWith(ns, StringComparison.Ordinal);
-
-    private static Dictionary<string, string> ReadLabels(ReadOnlySpan<byte> json)
-    {
-        Dictionary<string, string> labels = new(StringComparer.Ordinal);
-        for (RawJson label = new(RawJson.From(RawJson.From(json, "metadata"u8), "labels"u8)); label.MoveNext();)
-        {
-            if (label.Value[0] == '"')
-            {
-                labels[Encoding.UTF8.GetString(label.Name)] = RawJson.Text(label.Value);
-            }
-        }
-
-        return labels;
-    }
 
     /// <summary>An immutable list node. It is a reference type, so that other threads read it atomically.</summary>
     private sealed record Converted(ResourceDefinition Definition, StoredObject Object, Converted? Next);

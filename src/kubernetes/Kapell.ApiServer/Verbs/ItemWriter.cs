@@ -71,7 +71,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
                 to.Write("]}"u8);
                 break;
             case Transform.PartialMetadata:
-                Partial(to, stored.Outline.Unpack());
+                Partial(to, stored.Outline);
                 break;
             default:
                 stored.Packed.WriteTo(to);
@@ -107,7 +107,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
                 TableRow(to, item);
                 break;
             case Transform.PartialMetadataList:
-                Partial(to, item.Outline.Unpack());
+                Partial(to, item.Outline);
                 break;
             case Transform.None when definition.Custom is null:
                 WithoutKind(to, item.Packed);
@@ -173,7 +173,8 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
         }
 
         // kind and apiVersion are usually the first properties, so the JSON after them is copied without being parsed.
-        ReadOnlySpan<byte> json = packed.Unpack();
+        using PackedJson.Loan loan = packed.Borrow();
+        ReadOnlySpan<byte> json = loan.Json.Span;
         RawJson member = new(json);
         ReadOnlySpan<byte> separator = "{"u8;
         for (int left = 2; member.MoveNext();)
@@ -229,11 +230,10 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
     private void TableRow(IBufferWriter<byte> to, StoredObject stored)
     {
         PackedJson packed = includeObject == "Object" ? stored.Packed : stored.Outline;
-        using PooledBuffer unpacked = new(packed.Length);
-        packed.WriteTo(unpacked);
-        ReadOnlySpan<byte> json = unpacked.Written.Span;
+        using PackedJson.Loan loan = packed.Borrow();
+        ReadOnlySpan<byte> json = loan.Json.Span;
         to.Write("{\"cells\":"u8);
-        to.Write(TableColumns.Cells(definition, unpacked.Written, now()));
+        to.Write(TableColumns.Cells(definition, loan.Json, now()));
         if (includeObject == "Object")
         {
             to.Write(",\"object\":"u8);
@@ -246,6 +246,12 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
         }
 
         to.Write("}"u8);
+    }
+
+    private void Partial(IBufferWriter<byte> to, PackedJson packed)
+    {
+        using PackedJson.Loan loan = packed.Borrow();
+        Partial(to, loan.Json.Span);
     }
 
     private void Partial(IBufferWriter<byte> to, ReadOnlySpan<byte> json)
