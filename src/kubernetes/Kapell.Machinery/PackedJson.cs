@@ -36,7 +36,8 @@ internal readonly struct PackedJson
 
     /// <summary>Packs JSON that never changes, or wraps it if no similar document is known.</summary>
     /// <param name="name">The object's name or key. Its stem finds the siblings: <c>web-5d8f7-x2k4p</c> is like <c>web-5d8f7-*</c>.</param>
-    public static PackedJson Of(byte[] json, ReadOnlySpan<char> name)
+    /// <param name="former">The object's previous version, if known, whose model serves an object that is unlike its siblings.</param>
+    public static PackedJson Of(byte[] json, ReadOnlySpan<char> name, PackedJson? former = null)
     {
         if (json.Length < BytesMin)
         {
@@ -48,6 +49,13 @@ internal readonly struct PackedJson
         if (ofFamily.TryGetTarget(out byte[]? sibling) && Delta.Of(sibling, json, json.Length / DeltaShare) is { } delta)
         {
             return new PackedJson(sibling, delta, json.Length);
+        }
+
+        // A version that has grown much, as a pod does when it starts, is better off as the model of its siblings.
+        if (former?._model is { } own && own != sibling && own.Length / LengthStep == json.Length / LengthStep
+            && Delta.Of(own, json, json.Length / DeltaShare) is { } change)
+        {
+            return new PackedJson(own, change, json.Length);
         }
 
         if (ofAll.TryGetTarget(out byte[]? other) && other != sibling && Delta.Of(other, json, json.Length / DeltaShare) is { } second)

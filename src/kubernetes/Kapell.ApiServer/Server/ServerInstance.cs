@@ -25,7 +25,8 @@ internal sealed class ServerInstance(
     /// <returns>The number of dropped events.</returns>
     public long ForgetOldChanges()
     {
-        RecentEncodings.Forget();
+        RecentEncodings.OfLists.Forget();
+        RecentEncodings.OfChanges.Forget();
         return mirror.Trim();
     }
 

@@ -249,7 +249,7 @@ internal sealed class ResourceCache(TimeProvider time, long since)
             if (previous is not null)
             {
                 previous.Cold?.Replaced(revision);
-                Append(new CacheEvent(ObjectEventType.Deleted, previous.At(revision).Pack(), previous, revision));
+                Append(new CacheEvent(ObjectEventType.Deleted, previous.At(revision).Pack(previous), previous, revision));
             }
 
             return previous;

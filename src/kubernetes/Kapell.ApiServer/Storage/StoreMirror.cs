@@ -483,7 +483,8 @@ internal sealed class StoreMirror
             StoredObject read = _storage.Open(storageKey, key, entry, shape);
 
             // A relist keeps the unchanged objects, instead of holding all twice. A restored store may reuse a revision for other content.
-            read = !_isFollowing && cache.Get(key) is { } known && known.IsSameAs(read) ? known : EvictIfFull(storageKey, read).Pack();
+            StoredObject? known = cache.Get(key);
+            read = !_isFollowing && known?.IsSameAs(read) == true ? known : EvictIfFull(storageKey, read).Pack(known);
             Interlocked.Add(ref _evictableBytes, ColdBody.IsFor(storageKey) ? read.Outline.OwnBytes : 0);
             return read;
         }

@@ -108,9 +108,10 @@ internal sealed class StoredObject
     public static StoredObject Unstored(string key, byte[] json) => new(key, 0, new PackedJson(json), 0, 0);
 
     /// <summary>Packs the JSON of an object that is about to be cached. No other thread may know the object yet.</summary>
-    public StoredObject Pack()
+    /// <param name="former">The version that this one replaces.</param>
+    public StoredObject Pack(StoredObject? former = null)
     {
-        Outline = PackedJson.Of(Outline.Unpack(), Key);
+        Outline = PackedJson.Of(Outline.Unpack(), Key, former?.Outline);
         return this;
     }
 

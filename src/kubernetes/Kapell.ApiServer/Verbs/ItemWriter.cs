@@ -124,7 +124,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
     {
         if (format.Transform == Transform.None)
         {
-            return RecentEncodings.Of(stored.ViewFor(definition), null, encoder, keeps);
+            return RecentEncodings.OfLists.Of(stored.ViewFor(definition), null, encoder, keeps);
         }
 
         scratch.Clear();

@@ -59,7 +59,8 @@ internal static class ListAnswer
         StreamedAnswer answer, ItemWriter writer, IReadOnlyList<StoredObject> items, JsonObject head, CancellationToken cancellation)
     {
         ProtobufEncoder encoder = Responses.NewEncoder();
-        bool keeps = items.Sum(static item => item.Cold is null ? item.Packed.Length : (long)int.MaxValue) <= RecentEncodings.ListBytesMax;
+        long jsonBytes = items.Sum(static item => item.Cold is null ? item.Packed.Length : (long)int.MaxValue);
+        bool keeps = jsonBytes <= RecentEncodings.OfLists.ListBytesMax;
         using PooledBuffer json = new(4096);
         ReadOnlyMemory<byte> Encode(StoredObject stored) => writer.ListItem(encoder, json, stored, keeps);
         long itemBytes = 0;

@@ -19,6 +19,9 @@ internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool i
 
     public IWatchOutput Output => output;
 
+    /// <summary>The cache through which the next protobuf events are shared with other watchers.</summary>
+    public RecentEncodings Encodings { get; set; } = RecentEncodings.OfLists;
+
     /// <summary>The number of objects sent.</summary>
     public long Count { get; private set; }
 
@@ -30,7 +33,7 @@ internal sealed class WatchEvents(IWatchOutput output, ItemWriter writer, bool i
         Count++;
         if (_protobuf is not null)
         {
-            SendMessage(writer.Format.Transform == Transform.None ? RecentEncodings.Of(item, type, _protobuf)
+            SendMessage(writer.Format.Transform == Transform.None ? Encodings.Of(item, type, _protobuf)
                 : _protobuf.WatchEvent(type, writer.One(item)));
             return;
         }

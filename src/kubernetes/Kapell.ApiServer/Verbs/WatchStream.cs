@@ -92,6 +92,7 @@ internal sealed class WatchStream(
         // Release the initial objects, which the watch would otherwise keep in memory for up to an hour.
         opened.Initial.Clear();
         opened.Initial.TrimExcess();
+        events.Encodings = RecentEncodings.OfChanges;
         if (opened.AnnounceEnd && options.AllowWatchBookmarks)
         {
             events.SendBookmark(opened.Revision, initialEventsEnd: true);
