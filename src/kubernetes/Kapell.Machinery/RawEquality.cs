@@ -95,6 +95,11 @@ internal static class RawEquality
             return number == written;
         }
 
+        if (EncodedNode.BytesOf(value) is { } encoded)
+        {
+            return json.SequenceEqual(encoded) || AreEqual(json, value.DeepClone());
+        }
+
         return JsonNode.DeepEquals(JsonNode.Parse(json, documentOptions: new() { MaxDepth = JsonDepth.Inner }), value);
     }
 }

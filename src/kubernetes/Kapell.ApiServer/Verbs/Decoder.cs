@@ -4,6 +4,7 @@ using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Registry.CustomResources;
 using Kapell.Machinery;
+using Kapell.Machinery.Apply;
 using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Schemas;
 
@@ -25,7 +26,7 @@ internal sealed class Decoder(SchemaSet schemas)
     {
         if (definition.Custom is not { } custom)
         {
-            return Object(json, definition.GroupVersionKind, schemas.Find(definition.SchemaName), request);
+            return Object(json, definition.GroupVersionKind, schemas.Find(definition.SchemaName), request, FieldsText.EncodedIfCanonical);
         }
 
         CheckKind(json, definition.GroupVersionKind);
@@ -58,15 +59,32 @@ internal sealed class Decoder(SchemaSet schemas)
 
     /// <summary>Decodes a whole object.</summary>
     /// <exception cref="StatusException">400 in upstream's words.</exception>
-    public JsonObject Object(byte[] json, GroupVersionKind expected, TypeSchema? schema, VerbRequest request)
+    public JsonObject Object(byte[] json, GroupVersionKind expected, TypeSchema? schema, VerbRequest request, FieldsReader? fields = null)
     {
-        CheckKind(json, expected);
         if (schema is null)
         {
+            CheckKind(json, expected);
             return RequestBodies.ParseObject(json);
         }
 
-        ObjectDecoder.Decode(json, schema, out JsonObject obj, out List<string> strict);
+        // A wrong kind is reported before any other fault. A faultless body has its kind in the result, and needs no second pass.
+        JsonObject obj;
+        List<string> strict;
+        try
+        {
+            ObjectDecoder.Decode(json, schema, keepsZeros: false, out obj, out strict, fields);
+        }
+        catch (StatusException)
+        {
+            CheckKind(json, expected);
+            throw;
+        }
+
+        if (strict.Count > 0 || Mismatch(obj.Text("apiVersion"), obj.Text("kind"), expected) is not null)
+        {
+            CheckKind(json, expected);
+        }
+
         Judge(strict, request, () => ObjectDecoder.StrictFailure(obj, schema, strict));
         return obj;
     }

@@ -34,7 +34,7 @@ internal sealed class FieldOwnership(SchemaSet schemas)
 
         ManagedFields.OnUpdate(
             old?.Tree, next, request.FieldManager, request.Definition.GroupVersionKind.ApiVersion, request.SubresourceName, request.Now,
-            schema, FilterOf(request, schema), old is null ? null : request.Versions, old?.View ?? default);
+            schema, FilterOf(request, schema), old is null ? null : request.Versions, old?.View ?? default, encodes: !schema.IsCustom);
     }
 
     public static ScaleOwners ScaleOwnersOf(VerbRequest request, JsonObject parent, TypeSchema schema) =>

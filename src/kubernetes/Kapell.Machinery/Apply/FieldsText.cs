@@ -8,7 +8,7 @@ namespace Kapell.Machinery.Apply;
 /// </summary>
 internal sealed class FieldsText
 {
-    private const int RecentMax = 128, SharedBytesMax = 4096;
+    private const int RecentMax = 256, SharedBytesMax = 4096;
     private static readonly FieldsText?[] Recent = new FieldsText?[RecentMax]; // by hash; a collision replaces the entry
     private readonly byte[] _json;
 
@@ -36,5 +36,11 @@ internal sealed class FieldsText
         return slot is { } known && known._json.AsSpan().SequenceEqual(json) ? known : slot = new FieldsText(json);
     }
 
-    public JsonObject ToNode() => JsonObject.Create(Elements.Root)!;
+    /// <summary>Returns an <see cref="EncodedNode"/> if a valid JSON object is a text as the server writes it; otherwise null.</summary>
+    public static JsonNode? EncodedIfCanonical(ReadOnlySpan<byte> json) =>
+        json.Length <= SharedBytesMax && Of(json) is { Set: not null } text && json.SequenceEqual(text.Canonical._json)
+            ? text.ToNode(isEncoded: true) : null;
+
+    /// <param name="isEncoded">True for an <see cref="EncodedNode"/>.</param>
+    public JsonNode ToNode(bool isEncoded) => isEncoded ? EncodedNode.Of(_json) : JsonObject.Create(Elements.Root)!;
 }

@@ -25,8 +25,10 @@ public static class ManagedFields
         OnUpdate(old, @new, manager, apiVersion, subresource, now, schema, UsualFilter(subresource, schema));
 
     /// <param name="stored">The bytes of <paramref name="old"/>, if known, which only save work.</param>
+    /// <param name="encodes">True to leave each fieldsV1 as an <see cref="EncodedNode"/>; see <see cref="Expand"/>.</param>
     internal static void OnUpdate(JsonObject? old, JsonObject @new, string manager, string apiVersion, string subresource,
-        DateTimeOffset now, TypeSchema schema, FieldFilter filter, IOtherVersions? versions = null, JsonView stored = default)
+        DateTimeOffset now, TypeSchema schema, FieldFilter filter, IOtherVersions? versions = null, JsonView stored = default,
+        bool encodes = false)
     {
         ManagerId self = ManagerId.Of(manager, false, apiVersion, subresource);
         JsonObject? metadata = @new.Object("metadata");
@@ -34,7 +36,8 @@ public static class ManagedFields
         {
             if (CreatedFields.Of(@new, schema, filter) is { } fields)
             {
-                metadata["managedFields"] = new JsonArray(ManagerEntries.Item(self, apiVersion, KubeTime.Format(now), fields));
+                JsonObject entry = ManagerEntries.Item(self, apiVersion, KubeTime.Format(now), fields.ToNode(encodes));
+                metadata["managedFields"] = new JsonArray(entry);
             }
 
             return;
@@ -53,7 +56,19 @@ public static class ManagedFields
         WholeValueOwners.Expand(entries, old, root);
         Update(entries, old ?? [], @new, self, apiVersion, now, schema, filter, stored);
         WholeValueOwners.Exempt(entries, @new, root);
-        entries.WriteTo(@new);
+        entries.WriteTo(@new, encodes);
+    }
+
+    /// <summary>Turns each encoded fieldsV1 into a tree, for code that may read any part of the object.</summary>
+    internal static void Expand(JsonObject? obj)
+    {
+        foreach (JsonObject entry in obj.Object("metadata").Items("managedFields"))
+        {
+            if (EncodedNode.BytesOf(entry["fieldsV1"]) is { } json)
+            {
+                entry["fieldsV1"] = FieldsText.Of(json).ToNode(isEncoded: false);
+            }
+        }
     }
 
     internal static void Update(ManagerEntries entries, JsonObject old, JsonObject @new, ManagerId self, string apiVersion,

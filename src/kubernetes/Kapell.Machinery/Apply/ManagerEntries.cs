@@ -78,7 +78,8 @@ internal sealed class ManagerEntries
             item = item.NextItem;
             string operation = node.Text("operation");
             string apiVersion = node.Text("apiVersion");
-            ReadOnlySpan<byte> json = fields.IsObject ? fields.Bytes : JsonBytes.Of(node.Object("fieldsV1") ?? []);
+            ReadOnlySpan<byte> json = fields.IsObject ? fields.Bytes
+                : EncodedNode.BytesOf((node as JsonObject)?["fieldsV1"]) ?? JsonBytes.Of(node.Object("fieldsV1") ?? []);
             FieldsText? shared = schema.IsCustom ? null : FieldsText.Of(json); // WholeValueOwners changes the sets of custom resources
             if (operation is not ("Apply" or "Update") || apiVersion.Length == 0 || node.Text("fieldsType") != "FieldsV1"
                 || (shared is null ? FieldSet.FromJson(json) : shared.Set) is not { } set)
@@ -95,7 +96,8 @@ internal sealed class ManagerEntries
     }
 
     /// <summary>Writes managedFields into the object in upstream's order, or removes the field when no entry is left.</summary>
-    public void WriteTo(JsonObject obj)
+    /// <param name="encodes">True to write each fieldsV1 as an <see cref="EncodedNode"/>.</param>
+    public void WriteTo(JsonObject obj, bool encodes = false)
     {
         JsonArray list = [];
         KeyValuePair<ManagerId, ManagerEntry>[] sorted = [.. All];
@@ -103,7 +105,7 @@ internal sealed class ManagerEntries
         foreach ((ManagerId id, ManagerEntry entry) in sorted)
         {
             FieldsText fields = entry.Read is { } read && read.Set == entry.Set ? read.Canonical : FieldsText.Of(entry.Set.ToJson());
-            list.Add((JsonNode)Item(id, entry.ApiVersion, entry.Time, fields));
+            list.Add((JsonNode)Item(id, entry.ApiVersion, entry.Time, fields.ToNode(encodes)));
         }
 
         if (list.Count > 0)
@@ -117,7 +119,7 @@ internal sealed class ManagerEntries
     }
 
     /// <summary>Returns one item of managedFields.</summary>
-    public static JsonObject Item(ManagerId id, string apiVersion, string? time, FieldsText fields)
+    public static JsonObject Item(ManagerId id, string apiVersion, string? time, JsonNode fields)
     {
         JsonObject item = new()
         {
@@ -131,7 +133,7 @@ internal sealed class ManagerEntries
         }
 
         item["fieldsType"] = "FieldsV1";
-        item["fieldsV1"] = fields.ToNode();
+        item["fieldsV1"] = fields;
         if (id.Subresource.Length > 0)
         {
             item["subresource"] = id.Subresource;

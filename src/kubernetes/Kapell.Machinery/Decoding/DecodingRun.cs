@@ -13,7 +13,9 @@ namespace Kapell.Machinery.Decoding;
 /// indices) and all strict errors in Kubernetes' form (path with indices). The JSON reader bounds the depth.
 /// </summary>
 /// <param name="keepsZeros">True to keep the zeros that Go's omitempty leaves out.</param>
-internal sealed class DecodingRun(bool keepsZeros)
+/// <param name="body">The bytes that the reader reads.</param>
+/// <param name="readFields">Reads the object's own fieldsV1; null to decode them like any raw value.</param>
+internal sealed class DecodingRun(bool keepsZeros, ReadOnlyMemory<byte> body, FieldsReader? readFields)
 {
     private readonly List<string> _names = [];
     private readonly List<(string? Name, int Index)> _strictPath = [];
@@ -30,7 +32,8 @@ internal sealed class DecodingRun(bool keepsZeros)
     {
         if (schema.Kind == ValueKind.Raw)
         {
-            return schema.Type is { } type && reader.TokenType == JsonTokenType.StartObject ? Lenient(ref reader, type) : Raw(ref reader);
+            return schema.Type is { } type && reader.TokenType == JsonTokenType.StartObject ? Lenient(ref reader, type)
+                : OwnedFields(ref reader) ?? Raw(ref reader);
         }
 
         if (reader.TokenType == JsonTokenType.Null)
@@ -74,7 +77,7 @@ internal sealed class DecodingRun(bool keepsZeros)
         while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
         {
             int index = type.IndexOf(reader.ValueIsEscaped ? Encoding.UTF8.GetBytes(reader.GetString()!) : reader.ValueSpan);
-            FieldSchema? field = index < 0 ? null : type.Fields[index];
+            FieldSchema? field = index < 0 ? null : type.FieldSpan[index];
             string name = field?.Name ?? reader.GetString()!;
             reader.Read();
             if (field is null)
@@ -97,7 +100,8 @@ internal sealed class DecodingRun(bool keepsZeros)
             _strictPath.Add((name, 0));
             bool isOmitted = !keepsZeros && ZeroFields.IsAt(ref reader, field);
             _respellings += isOmitted && field.Value.Kind == ValueKind.Bytes ? 1 : 0; // in Go, an empty list
-            JsonNode? value = Value(ref reader, field.Value, field.Required || EmptyCounts(type.GoName, name));
+            bool isCollection = field.Value.Kind is ValueKind.List or ValueKind.Map;
+            JsonNode? value = Value(ref reader, field.Value, field.Required || (isCollection && EmptyCounts(type.GoName, name)));
             _strictPath.RemoveAt(_strictPath.Count - 1);
             _names.RemoveAt(_names.Count - 1);
             _struct = outer;
@@ -196,6 +200,25 @@ internal sealed class DecodingRun(bool keepsZeros)
         ValueKind.List => new JsonArray(),
         _ => null,
     };
+
+    /// <returns>Null if the value is left to <see cref="Raw"/>. The reader has not moved then.</returns>
+    private JsonNode? OwnedFields(ref Utf8JsonReader reader)
+    {
+        if (readFields is null || reader.TokenType != JsonTokenType.StartObject || _names is not ["metadata", "managedFields", "fieldsV1"])
+        {
+            return null;
+        }
+
+        Utf8JsonReader after = reader;
+        after.Skip();
+        JsonNode? fields = readFields(body.Span[(int)reader.TokenStartIndex..(int)after.BytesConsumed]);
+        if (fields is not null)
+        {
+            reader = after;
+        }
+
+        return fields;
+    }
 
     private JsonNode? Raw(ref Utf8JsonReader reader)
     {

@@ -38,7 +38,8 @@ public static class ObjectDecoder
         Decode(utf8, schema, keepsZeros: false, out obj, out strictErrors);
 
     internal static void Decode(
-        ReadOnlyMemory<byte> utf8, TypeSchema schema, bool keepsZeros, out JsonObject obj, out List<string> strictErrors)
+        ReadOnlyMemory<byte> utf8, TypeSchema schema, bool keepsZeros, out JsonObject obj, out List<string> strictErrors,
+        FieldsReader? readFields = null)
     {
         if (utf8.Length > BytesMax)
         {
@@ -46,7 +47,7 @@ public static class ObjectDecoder
         }
 
         string kind = schema.Kind?.Kind ?? schema.GoName;
-        DecodingRun run = new(keepsZeros);
+        DecodingRun run = new(keepsZeros, utf8, readFields);
         JsonNode? node;
         try
         {

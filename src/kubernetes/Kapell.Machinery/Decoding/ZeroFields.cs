@@ -11,11 +11,11 @@ namespace Kapell.Machinery.Decoding;
 internal static class ZeroFields
 {
     /// <summary>True if the reader is at a zero that the field omits.</summary>
-    public static bool IsAt(ref Utf8JsonReader reader, FieldSchema field) => Omits(field) && reader.TokenType switch
+    public static bool IsAt(ref Utf8JsonReader reader, FieldSchema field) => reader.TokenType switch
     {
-        JsonTokenType.False => true,
-        JsonTokenType.String => reader.ValueSpan.IsEmpty,
-        JsonTokenType.Number => reader.ValueSpan is [(byte)'0'],
+        JsonTokenType.False => Omits(field),
+        JsonTokenType.String => reader.ValueSpan.IsEmpty && Omits(field),
+        JsonTokenType.Number => reader.ValueSpan is [(byte)'0'] && Omits(field),
         _ => false,
     };
 

@@ -47,8 +47,8 @@ public sealed class CreatedFieldsTests
     {
         TypeSchema pod = RandomObjects.Kind("Pod");
         JsonObject created = JsonBytes.ParseObject("""{"metadata":{"name":"a"},"status":{"phase":"Running"}}"""u8);
-        Assert.True(CreatedFields.Of(created, pod, FieldFilter.All)?.ToNode().Has("f:status"));
-        Assert.False((CreatedFields.Of(created, pod, FieldFilter.ExceptStatus)?.ToNode()).Has("f:status"));
+        Assert.True(CreatedFields.Of(created, pod, FieldFilter.All)?.ToNode(isEncoded: false).Has("f:status"));
+        Assert.False((CreatedFields.Of(created, pod, FieldFilter.ExceptStatus)?.ToNode(isEncoded: false)).Has("f:status"));
     }
 
     private static string? ManagersOf(JsonObject created, TypeSchema kind)

@@ -3,6 +3,7 @@ using Kapell.ApiServer.Http;
 using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
+using Kapell.Machinery.Apply;
 using Kapell.Machinery.Decoding;
 
 namespace Kapell.ApiServer.Admission.Extensions;
@@ -20,6 +21,7 @@ internal sealed class RequestVersions(Func<ResourceSet> served, VersionConverter
         ResourceDefinition version, AdmissionRequest request, IDictionary<ResourceDefinition, AdmissionRequest>? known,
         CancellationToken cancellation)
     {
+        ManagedFields.Expand(request.Object); // every webhook and policy gets its request here
         if (ViewOf(request) is { View: { } view })
         {
             return request.In(version, request.Object is { } now ? view(now) : null, request.OldObject is { } old ? view(old) : null);
