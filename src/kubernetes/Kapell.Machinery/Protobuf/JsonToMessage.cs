@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Buffers.Text;
 using System.Globalization;
 using System.Text;
@@ -13,7 +14,7 @@ internal sealed class JsonToMessage(WireWriter wire)
 {
     public void Fields(ReadOnlySpan<byte> json, TypeSchema type)
     {
-        Span<Range> values = stackalloc Range[type.Fields.Count];
+        Span<Range> values = stackalloc Range[type.FieldSpan.Length];
         for (RawJson member = new(Checked(json, '{', "an object")); member.MoveNext();)
         {
             if (type.IndexOf(member.Name) is >= 0 and int index)
@@ -31,7 +32,7 @@ internal sealed class JsonToMessage(WireWriter wire)
     private static InvalidOperationException Misfit(string wanted) => new($"the JSON has another value where its schema has {wanted}");
 
     private static ReadOnlySpan<byte> Checked(ReadOnlySpan<byte> value, char first, string wanted) =>
-        value.TrimStart(" \t\r\n"u8)[0] == first ? value : throw Misfit(wanted);
+        value[0] == first || value.TrimStart(" \t\r\n"u8)[0] == first ? value : throw Misfit(wanted);
 
     /// <summary>The UTF-8 of a JSON string; empty for null.</summary>
     private static ReadOnlySpan<byte> Text(ReadOnlySpan<byte> value) => value[0] switch
@@ -44,17 +45,17 @@ internal sealed class JsonToMessage(WireWriter wire)
     /// <param name="values">The place of each field's value in the JSON, by the field's index; empty for an absent field.</param>
     private void Fields(ReadOnlySpan<byte> json, scoped ReadOnlySpan<Range> values, WireNode node)
     {
-        foreach ((int number, WireNode inner) in node.InOrder)
+        foreach ((int number, int index, WireNode inner) in node.InOrder)
         {
-            if (inner.Field is not { } field)
+            if (index < 0)
             {
                 int group = wire.Begin(number);
                 Fields(json, values, inner);
                 wire.End(group);
             }
-            else if (json[values[inner.FieldIndex]] is [not (byte)'n', ..] value)
+            else if (values[index].End.Value > 0 && json[values[index]] is [not (byte)'n', ..] value)
             {
-                Field(number, value, field.Value);
+                Field(number, value, inner.Field!.Value);
             }
         }
     }
@@ -93,7 +94,7 @@ internal sealed class JsonToMessage(WireWriter wire)
             case ValueKind.Boolean when value[0] is not ((byte)'t' or (byte)'f' or (byte)'n'): throw Misfit("a boolean");
             case ValueKind.Boolean: wire.Bool(number, value[0] == 't'); break;
             case ValueKind.Double: wire.Double(number, isNull ? 0 : double.Parse(value, CultureInfo.InvariantCulture)); break;
-            case ValueKind.Bytes: wire.Bytes(number, Convert.FromBase64String(Encoding.UTF8.GetString(Text(value)))); break;
+            case ValueKind.Bytes: Decoded(number, Text(value)); break;
             default:
                 int start = wire.Begin(number);
                 if (!isNull)
@@ -104,6 +105,14 @@ internal sealed class JsonToMessage(WireWriter wire)
                 wire.End(start);
                 break;
         }
+    }
+
+    private void Decoded(int number, ReadOnlySpan<byte> base64)
+    {
+        byte[] bytes = ArrayPool<byte>.Shared.Rent(base64.Length);
+        bool isCanonical = Base64.DecodeFromUtf8(base64, bytes, out _, out int length) == OperationStatus.Done;
+        wire.Bytes(number, isCanonical ? bytes.AsSpan(0, length) : Convert.FromBase64String(Encoding.UTF8.GetString(base64)));
+        ArrayPool<byte>.Shared.Return(bytes);
     }
 
     private void Message(ReadOnlySpan<byte> value, ValueSchema schema)

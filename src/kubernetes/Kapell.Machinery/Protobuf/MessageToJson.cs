@@ -17,17 +17,16 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
     public void Fields(ReadOnlyMemory<byte> message, TypeSchema schema, int depth)
     {
         CheckDepth(depth);
-        List<Occurrence>?[] found = new List<Occurrence>?[schema.Fields.Count];
+        List<Occurrence>?[] found = new List<Occurrence>?[schema.FieldSpan.Length];
         Collect(message, schema.Wire, found, depth);
         for (int index = 0; index < found.Length; index++)
         {
-            FieldSchema field = schema.Fields[index];
+            FieldSchema field = schema.FieldSpan[index];
             if (found[index] is { } values && !IsNone(field, values))
             {
                 Field(field, values, depth);
             }
-            else if (field.Wire?.ZeroShown == true
-                && field.Value.Kind is ValueKind.List or ValueKind.Map or ValueKind.Time or ValueKind.MicroTime)
+            else if (schema.NullIfAbsent[index])
             {
                 json.WriteNull(field.Name);
             }
@@ -36,7 +35,7 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
 
     // Go encodes a zero time as an empty message.
     private static bool IsNone(FieldSchema field, List<Occurrence> values) =>
-        field.Value.Kind is ValueKind.Time or ValueKind.MicroTime && values.All(static v => v.Bytes.Length == 0);
+        field.Value.Kind is ValueKind.Time or ValueKind.MicroTime && values.TrueForAll(static v => v.Bytes.Length == 0);
 
     // Fields may come in any order and more than once. Fields of inlined structs are collected with the message's own.
     private static void Collect(ReadOnlyMemory<byte> message, WireNode node, List<Occurrence>?[] found, int depth)
@@ -67,7 +66,12 @@ internal sealed class MessageToJson(Utf8JsonWriter json)
                 continue;
             }
 
-            (found[at.FieldIndex] ??= new List<Occurrence>(1)).Add(value);
+            // Go sends the zero of every scalar, and most would be dropped again.
+            bool isZero = value.Number == 0 && value.Bytes.IsEmpty && type == TypeOf(at.Field.Value.Kind);
+            if (!isZero || found[at.FieldIndex] is not null || !ZeroFields.Omits(at.Field))
+            {
+                (found[at.FieldIndex] ??= new List<Occurrence>(1)).Add(value);
+            }
         }
     }
 

@@ -23,14 +23,14 @@ public sealed class ProtobufEncoder(SchemaSet schemas)
     /// <returns>Empty when the kind that the object names has no protobuf form.</returns>
     public ReadOnlyMemory<byte> Enveloped(ReadOnlyMemory<byte> json)
     {
-        _wire.Clear();
+        _wire.Clear(json.Length);
         return WriteEnveloped(Valid(json)) ? _wire.Written : default;
     }
 
     /// <summary>Encodes a WatchEvent. The event has no envelope; the object inside it has one.</summary>
     public ReadOnlyMemory<byte> WatchEvent(string type, ReadOnlyMemory<byte> json)
     {
-        _wire.Clear();
+        _wire.Clear(json.Length);
         _wire.Text(1, type);
         int extension = _wire.Begin(2), raw = _wire.Begin(1);
         Base.Check.That(WriteEnveloped(Valid(json)), "a watch in protobuf was negotiated for a kind that has this form");
@@ -42,7 +42,7 @@ public sealed class ProtobufEncoder(SchemaSet schemas)
     /// <summary>Encodes an object as one entry of a list's <c>items</c> field.</summary>
     public ReadOnlyMemory<byte> ListItem(ReadOnlyMemory<byte> json)
     {
-        _wire.Clear();
+        _wire.Clear(json.Length);
         int start = _wire.Begin(ListItems);
         Base.Check.That(WriteMessage(Valid(json)), "a list in protobuf was negotiated for a kind that has this form");
         _wire.End(start);

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
 using System.Text;
 
 namespace Kapell.Machinery.Protobuf;
@@ -7,7 +8,7 @@ namespace Kapell.Machinery.Protobuf;
 internal sealed class WireWriter
 {
     private const int VarintMax = 10;
-    private byte[] _bytes = new byte[1024];
+    private byte[] _bytes = [];
 
     public int Length { get; private set; }
 
@@ -15,7 +16,12 @@ internal sealed class WireWriter
 
     public static int SizeOf(ulong varint) => (System.Numerics.BitOperations.Log2(varint | 1) / 7) + 1;
 
-    public void Clear() => Length = 0;
+    /// <param name="expectedBytes">An estimate of the next message's length, for which room is made at once.</param>
+    public void Clear(int expectedBytes = 0)
+    {
+        Length = 0;
+        Room(expectedBytes);
+    }
 
     public void Number(int field, long value)
     {
@@ -106,6 +112,7 @@ internal sealed class WireWriter
         _bytes[Length++] = (byte)value;
     }
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private Span<byte> Room(int length)
     {
         if (_bytes.Length - Length < length)

@@ -49,6 +49,10 @@ public sealed class TypeSchema
 
     internal FieldSchema[] AlwaysWritten => field ??= Array.FindAll(_fields, static f => f.IsAlwaysWritten);
 
+    /// <summary>For each field, true if Go writes null to JSON when a protobuf message lacks it.</summary>
+    internal bool[] NullIfAbsent => field ??= Array.ConvertAll(_fields, static f =>
+        f is { Wire.ZeroShown: true, Value.Kind: ValueKind.List or ValueKind.Map or ValueKind.Time or ValueKind.MicroTime });
+
     /// <summary>The fields by their protobuf numbers; empty when the type has no protobuf form.</summary>
     internal WireNode Wire => field ??= WireNode.Of(Fields);
 

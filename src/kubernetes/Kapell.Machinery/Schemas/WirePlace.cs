@@ -31,7 +31,9 @@ internal sealed class WireNode
     /// <summary>The child nodes by field number, in ascending order, which is the order that Go writes.</summary>
     public IReadOnlyDictionary<int, WireNode> Inner => _inner;
 
-    public KeyValuePair<int, WireNode>[] InOrder => field ??= [.. _inner];
+    /// <summary>The child nodes with their field indexes, so that an absent field's node is not read; -1 for an inlined struct.</summary>
+    public (int Number, int FieldIndex, WireNode Node)[] InOrder =>
+        field ??= [.. _inner.Select(static p => (p.Key, p.Value.Field is null ? -1 : p.Value.FieldIndex, p.Value))];
 
     public bool IsEmpty => _inner.Count == 0;
 
