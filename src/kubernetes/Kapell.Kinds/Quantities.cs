@@ -17,9 +17,9 @@ internal static class Quantities
     /// </summary>
     public static void Canonicalize(JsonObject? list)
     {
-        foreach (string name in list?.Select(p => p.Key).ToArray() ?? [])
+        for (int i = 0; i < list?.Count; i++)
         {
-            CanonicalizeField(list, name);
+            CanonicalizeField(list, list.GetAt(i).Key);
         }
     }
 

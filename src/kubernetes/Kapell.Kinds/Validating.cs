@@ -49,7 +49,7 @@ internal static class Validating
     }
 
     public static void Messages(List<FieldError> errors, FieldPath path, string value, IReadOnlyList<string> messages) =>
-        errors.AddRange(messages.Select(m => FieldError.Invalid(path, value, m)));
+        ObjectMetaValidation.AddInvalid(errors, path, value, messages);
 
     /// <summary>Validates a required name with the given format rule.</summary>
     public static void RequiredName(List<FieldError> errors, FieldPath path, string value, Func<string, IReadOnlyList<string>> rule)
@@ -308,10 +308,19 @@ internal static class Validating
             return !value.Contains('%') && !value.Contains('[') && System.Net.IPAddress.TryParse(value, out _);
         }
 
-        string[] parts = value.Split('.');
-        return parts.Length == 4
-            && parts.All(static p => p.Length is >= 1 and <= 9 && p.All(char.IsAsciiDigit)
-                && int.Parse(p, CultureInfo.InvariantCulture) <= 255);
+        int parts = 0;
+        foreach (Range range in value.AsSpan().Split('.'))
+        {
+            ReadOnlySpan<char> part = value.AsSpan(range);
+            if (part.Length is < 1 or > 9 || part.ContainsAnyExceptInRange('0', '9') || int.Parse(part, CultureInfo.InvariantCulture) > 255)
+            {
+                return false;
+            }
+
+            parts++;
+        }
+
+        return parts == 4;
     }
 
     private static bool HasLeadingZeros(string value) =>

@@ -113,6 +113,13 @@ public static class Names
     /// <summary>Validates a label or annotation key: <c>[subdomain/]name</c>.</summary>
     public static IReadOnlyList<string> IsQualifiedName(string value)
     {
+        int slash = value.IndexOf('/', StringComparison.Ordinal);
+        bool hasValidPrefix = slash < 0 || (slash <= Dns1123SubdomainMax && IsSubdomain(value.AsSpan(0, slash)));
+        if (hasValidPrefix && value[(slash + 1)..] is { Length: <= 63 } last && IsKeyText(last))
+        {
+            return [];
+        }
+
         List<string> errors = [];
         string[] parts = value.Split('/', 3);
         if (parts.Length == 3)

@@ -51,15 +51,18 @@ public static class ObjectMetaValidation
         string name = metadata.Text("name");
         if (generateName.Length > 0)
         {
-            errors.AddRange(nameCheck(generateName, true).Select(m => FieldError.Invalid(path.Child("generateName"), generateName, m)));
+            AddInvalid(errors, path.Child("generateName"), generateName, nameCheck(generateName, true));
         }
 
         if (name.Length == 0)
         {
             errors.Add(FieldError.Required(path.Child("name"), "name or generateName is required"));
         }
+        else
+        {
+            AddInvalid(errors, path.Child("name"), name, nameCheck(name, false));
+        }
 
-        errors.AddRange(name.Length == 0 ? [] : nameCheck(name, false).Select(m => FieldError.Invalid(path.Child("name"), name, m)));
         ValidateNamespace(metadata, namespaced, path.Child("namespace"), errors);
         ValidateGeneration(metadata, path, errors);
         errors.AddRange(ValidateLabels(metadata["labels"] as JsonObject, path.Child("labels")));
@@ -122,11 +125,12 @@ public static class ObjectMetaValidation
     public static List<FieldError> ValidateLabels(JsonObject? labels, FieldPath path)
     {
         List<FieldError> errors = [];
-        foreach ((string key, JsonNode? node) in labels ?? [])
+        for (int i = 0; i < labels?.Count; i++)
         {
-            errors.AddRange(Names.IsQualifiedName(key).Select(m => FieldError.Invalid(path, key, m)));
+            (string key, JsonNode? node) = labels.GetAt(i);
+            AddInvalid(errors, path, key, Names.IsQualifiedName(key));
             string value = (node.AsText() ?? "");
-            errors.AddRange(Names.IsLabelValue(value).Select(m => FieldError.Invalid(path, value, m)));
+            AddInvalid(errors, path, value, Names.IsLabelValue(value));
         }
 
         return errors;
@@ -137,9 +141,10 @@ public static class ObjectMetaValidation
     {
         List<FieldError> errors = [];
         long bytes = 0;
-        foreach ((string key, JsonNode? node) in annotations ?? [])
+        for (int i = 0; i < annotations?.Count; i++)
         {
-            errors.AddRange(Names.IsQualifiedName(key.ToLowerInvariant()).Select(m => FieldError.Invalid(path, key, m)));
+            (string key, JsonNode? node) = annotations.GetAt(i);
+            AddInvalid(errors, path, key, Names.IsQualifiedName(key.ToLowerInvariant()));
             bytes += System.Text.Encoding.UTF8.GetByteCount(key) + System.Text.Encoding.UTF8.GetByteCount((node.AsText() ?? ""));
         }
 
@@ -181,15 +186,24 @@ public static class ObjectMetaValidation
             }
 
             string key = expression.Text("key");
-            errors.AddRange(Names.IsQualifiedName(key).Select(m => FieldError.Invalid(at.Child("key"), key, m)));
+            AddInvalid(errors, at.Child("key"), key, Names.IsQualifiedName(key));
             for (int v = 0; v < values.Length; v++)
             {
                 FieldPath valuePath = at.Child("values").Index(v);
-                errors.AddRange(Names.IsLabelValue(values[v]).Select(m => FieldError.Invalid(valuePath, values[v], m)));
+                AddInvalid(errors, valuePath, values[v], Names.IsLabelValue(values[v]));
             }
         }
 
         return errors;
+    }
+
+    /// <summary>Adds an error for each message of a check of <see cref="Names"/>.</summary>
+    internal static void AddInvalid(List<FieldError> errors, FieldPath path, string value, IReadOnlyList<string> messages)
+    {
+        for (int i = 0; i < messages.Count; i++)
+        {
+            errors.Add(FieldError.Invalid(path, value, messages[i]));
+        }
     }
 
     private static void ValidateNamespace(JsonObject metadata, bool namespaced, FieldPath path, List<FieldError> errors)
@@ -205,7 +219,7 @@ public static class ObjectMetaValidation
         }
         else if (namespaced)
         {
-            errors.AddRange(Names.IsDns1123Label(value).Select(m => FieldError.Invalid(path, value, m)));
+            AddInvalid(errors, path, value, Names.IsDns1123Label(value));
         }
     }
 
@@ -234,7 +248,7 @@ public static class ObjectMetaValidation
             {
                 errors.Add(FieldError.Required(at.Child("apiVersion"), "must not be empty"));
             }
-            else if (apiVersion.Count(c => c == '/') > 1 || apiVersion.EndsWith('/'))
+            else if (apiVersion.AsSpan().Count('/') > 1 || apiVersion.EndsWith('/'))
             {
                 errors.Add(FieldError.Invalid(at.Child("apiVersion"), apiVersion, "must be <group>/<version> or <version>"));
             }
@@ -270,10 +284,15 @@ public static class ObjectMetaValidation
 
     private static void ValidateFinalizers(JsonArray? finalizers, FieldPath path, List<FieldError> errors)
     {
+        if (finalizers is null)
+        {
+            return;
+        }
+
         string[] names = [.. Texts(finalizers)];
         foreach (string name in names)
         {
-            errors.AddRange(Names.IsQualifiedName(name).Select(m => FieldError.Invalid(path, name, m)));
+            AddInvalid(errors, path, name, Names.IsQualifiedName(name));
         }
 
         if (names.Contains("orphan") && names.Contains("foregroundDeletion"))

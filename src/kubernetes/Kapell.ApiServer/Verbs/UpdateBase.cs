@@ -50,8 +50,17 @@ internal sealed class UpdateBase : IDisposable
     private static bool HasSameValue(JsonNode? next, JsonNode? old, JsonView stored) =>
         stored.Bytes.IsEmpty ? JsonNode.DeepEquals(next, old) : stored.DeepEquals(next);
 
-    private static bool HasSameFields(JsonObject next, JsonObject old, JsonView stored, string except) =>
-        next.Count == old.Count && next.All(f => f.Key == except || HasSameValue(f.Value, old[f.Key], stored.Field(f.Key)));
+    private static bool HasSameFields(JsonObject next, JsonObject old, JsonView stored, string except)
+    {
+        bool areSame = next.Count == old.Count;
+        for (int i = 0; areSame && i < next.Count; i++)
+        {
+            (string name, JsonNode? value) = next.GetAt(i);
+            areSame = name == except || HasSameValue(value, old[name], stored.Field(name));
+        }
+
+        return areSame;
+    }
 
     private static JsonObject Timeless(JsonObject o)
     {

@@ -44,9 +44,10 @@ public static class StrategicMergePatch
 
         ApplyRetainKeys(original, patch);
         ApplyElementOrders(original, patch, schema);
-        foreach ((string name, JsonNode? _) in patch.ToArray())
+        KeyValuePair<string, JsonNode?>[] changes = [.. patch];
+        patch.Clear(); // detaches the values
+        foreach ((string name, JsonNode? value) in changes)
         {
-            JsonNode? value = Take(patch, name);
             if (name.StartsWith(DeletePrefix, StringComparison.Ordinal))
             {
                 DeleteFromList(original, name[DeletePrefix.Length..], value);
@@ -334,9 +335,9 @@ public static class StrategicMergePatch
                 return false;
             }
 
-            foreach (string name in o.Select(p => p.Key).ToArray())
+            for (int i = o.Count - 1; i >= 0; i--)
             {
-                JsonNode? inner = o[name];
+                (string name, JsonNode? inner) = o.GetAt(i);
                 bool directive = name == RetainKeys || name.StartsWith(DeletePrefix, StringComparison.Ordinal)
                     || name.StartsWith(OrderPrefix, StringComparison.Ordinal);
                 if (inner is null || directive || !Clean(inner, out JsonNode? kept))
