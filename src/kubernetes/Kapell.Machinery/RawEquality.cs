@@ -95,7 +95,7 @@ internal static class RawEquality
             return number == written;
         }
 
-        if (EncodedNode.BytesOf(value) is { } encoded)
+        if (EncodedNode.BytesOf(value).Span is { IsEmpty: false } encoded)
         {
             return json.SequenceEqual(encoded) || AreEqual(json, value.DeepClone());
         }

@@ -66,4 +66,10 @@ public interface IObjectStore
     /// reader too slow; the caller must then relist.
     /// </summary>
     IAsyncEnumerable<ObjectEvent> WatchAsync(ResourceDefinition resource, string ns, string resourceVersion, CancellationToken cancel);
+
+    /// <summary>Updates an object as <see cref="UpdateAsync"/> does, without a tree of it.</summary>
+    /// <param name="edit">Returns the object's JSON, opened by <see cref="EncodedNode"/> and changed; or null to store nothing.</param>
+    internal Task<KubeObject> EditAsync(ResourceDefinition resource, ObjectKey key, Preconditions? preconditions,
+        Func<byte[], JsonObject?> edit, CancellationToken cancel) =>
+        UpdateAsync(resource, key, preconditions, current => edit(JsonBytes.Of(current))?.DeepClone().AsObject(), cancel);
 }

@@ -68,9 +68,18 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
         return (await storage.CreateAsync(resource, ns, metadata.Text("name"), obj, cancellation)).ViewFor(resource).ToKubeObject();
     }
 
-    public async Task<KubeObject> UpdateAsync(
+    public Task<KubeObject> UpdateAsync(
         ResourceDefinition resource, ObjectKey key, Preconditions? preconditions, Func<JsonObject, JsonObject?> change,
-        CancellationToken cancellation)
+        CancellationToken cancellation) =>
+        ReplaceAsync(resource, key, current => Changed(resource, current, preconditions, change), cancellation);
+
+    Task<KubeObject> IObjectStore.EditAsync(ResourceDefinition resource, ObjectKey key, Preconditions? preconditions,
+        Func<byte[], JsonObject?> edit, CancellationToken cancellation) =>
+        ReplaceAsync(resource, key, current => Edited(resource, current, preconditions, edit), cancellation);
+
+    /// <param name="change">Returns the object to store; null if nothing changes.</param>
+    private async Task<KubeObject> ReplaceAsync(
+        ResourceDefinition resource, ObjectKey key, Func<StoredObject, JsonObject?> change, CancellationToken cancellation)
     {
         // The cached object may be stale. Only a write proves it current; a refusal or a no-op is decided again on the stored one.
         StoredObject? cached = resource.Custom is null ? mirror.Checked(resource)?.Get(EtcdStorage.KeyOf(key.Namespace, key.Name)) : null;
@@ -85,7 +94,7 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
             JsonObject? changed = null;
             try
             {
-                changed = Changed(resource, current, preconditions, change);
+                changed = change(current);
             }
             catch (Exception) when (current == cached)
             {
@@ -203,6 +212,20 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
         // Most changes are in the status, and the metadata are the most expensive part to compare.
         return changed is null || (JsonNode.DeepEquals(changed["status"], old["status"]) && JsonNode.DeepEquals(changed, old)) ? null
             : changed;
+    }
+
+    private static JsonObject? Edited(ResourceDefinition resource, StoredObject current, Preconditions? preconditions,
+        Func<byte[], JsonObject?> edit)
+    {
+        StoredObject view = current.ViewFor(resource);
+        Check(resource, view, preconditions);
+        JsonObject? edited = edit(view.Json);
+        if (edited is not null)
+        {
+            EncodedNode.Open(edited, "metadata"); // the storage removes the resourceVersion
+        }
+
+        return edited;
     }
 
     private static StatusException Conflict(ResourceDefinition resource, StoredObject current, string why) =>

@@ -2,7 +2,9 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Verbs;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Subresources;
@@ -56,53 +58,54 @@ internal sealed class BindingEndpoint(IObjectStore store, ResourceDefinition pod
         Validate(name, request.Object.ObjectOrNew("target"));
         await admission.ValidateAsync(request, cancellation);
         context.AddWarnings(request.Warnings);
-        await store.UpdateAsync(pods, new ObjectKey(info.Namespace, name), preconditions, pod =>
+        await store.EditAsync(pods, new ObjectKey(info.Namespace, name), preconditions, json =>
         {
-            Assign(pod, name, request.Object.ObjectOrNew("target").Text("name"), request.Object.ObjectOrNew("metadata"));
+            JsonObject pod = Assign(json, name, request.Object.ObjectOrNew("target").Text("name"), request.Object.ObjectOrNew("metadata"));
             return dryRun ? null : pod;
         }, cancellation);
         await EndpointJson.WriteSuccessAsync(context, cancellation);
     }
 
-    internal void Assign(JsonObject pod, string name, string node, JsonObject bindingMetadata)
+    private JsonObject Assign(byte[] json, string name, string node, JsonObject bindingMetadata)
     {
         GroupResource resource = new("", "pods/binding");
-        JsonObject spec = pod.ObjectOrNew("spec");
-        if (pod.Object("metadata").Text("deletionTimestamp").Length > 0)
+        using JsonIndex index = new(json, PodView.Schema);
+        PodView pod = PodView.Of(index);
+        if (pod.Metadata.DeletionTimestamp is { Length: > 0 })
         {
             throw new StatusException(Status.Conflict(resource, name, $"pod {name} is being deleted, cannot be assigned to a host"));
         }
 
-        if (spec.Text("nodeName") is { Length: > 0 } before)
+        if (pod.Spec.NodeName is { Length: > 0 } before)
         {
             throw new StatusException(Status.Conflict(resource, name, $"pod {name} is already assigned to node \"{before}\""));
         }
 
-        if (spec.Array("schedulingGates") is { Count: > 0 })
+        if (pod.Spec.SchedulingGates.Count() > 0)
         {
             throw new StatusException(Status.Conflict(resource, name, $"pod {name} has non-empty .spec.schedulingGates"));
         }
 
-        spec["nodeName"] = node;
+        JsonObject bound = EncodedNode.Open(json);
+        EncodedNode.Open(bound, "spec")["nodeName"] = node;
         foreach (string map in (string[])["annotations", "labels"])
         {
             foreach ((string key, JsonNode? value) in bindingMetadata.Object(map) ?? [])
             {
-                pod.ObjectOrNew("metadata").ObjectOrNew(map)[key] = value?.DeepClone();
+                EncodedNode.Open(EncodedNode.Open(bound, "metadata"), map)[key] = value?.DeepClone();
             }
         }
 
-        pod.Object("status")?.Remove("nominatedNodeName");
-        MarkScheduled(pod.ObjectOrNew("status"));
+        JsonObject status = EncodedNode.Open(bound, "status");
+        status.Remove("nominatedNodeName");
+        MarkScheduled(status);
+        return bound;
     }
 
     private void MarkScheduled(JsonObject status)
     {
-        if (status.Array("conditions") is not { } conditions)
-        {
-            status["conditions"] = conditions = [];
-        }
-
+        JsonArray conditions = status["conditions"]?.DeepClone() as JsonArray ?? [];
+        status["conditions"] = conditions;
         JsonObject? there = conditions.OfType<JsonObject>().FirstOrDefault(c => c.Text("type") == "PodScheduled");
         string since = there is not null && there.Text("status") == "True" ? there.Text("lastTransitionTime")
             : KubeTime.Format(time.GetUtcNow());

@@ -64,7 +64,7 @@ public static class ManagedFields
     {
         foreach (JsonObject entry in obj.Object("metadata").Items("managedFields"))
         {
-            if (EncodedNode.BytesOf(entry["fieldsV1"]) is { } json)
+            if (EncodedNode.BytesOf(entry["fieldsV1"]).Span is { IsEmpty: false } json)
             {
                 entry["fieldsV1"] = FieldsText.Of(json).ToNode(isEncoded: false);
             }

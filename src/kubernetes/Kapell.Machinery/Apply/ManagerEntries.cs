@@ -78,8 +78,8 @@ internal sealed class ManagerEntries
             item = item.NextItem;
             string operation = node.Text("operation");
             string apiVersion = node.Text("apiVersion");
-            ReadOnlySpan<byte> json = fields.IsObject ? fields.Bytes
-                : EncodedNode.BytesOf((node as JsonObject)?["fieldsV1"]) ?? JsonBytes.Of(node.Object("fieldsV1") ?? []);
+            ReadOnlySpan<byte> json = fields.IsObject ? fields.Bytes : EncodedNode.BytesOf((node as JsonObject)?["fieldsV1"]).Span;
+            json = json.IsEmpty ? JsonBytes.Of(node.Object("fieldsV1") ?? []) : json;
             FieldsText? shared = schema.IsCustom ? null : FieldsText.Of(json); // WholeValueOwners changes the sets of custom resources
             if (operation is not ("Apply" or "Update") || apiVersion.Length == 0 || node.Text("fieldsType") != "FieldsV1"
                 || (shared is null ? FieldSet.FromJson(json) : shared.Set) is not { } set)
