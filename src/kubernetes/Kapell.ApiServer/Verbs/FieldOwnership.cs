@@ -34,7 +34,8 @@ internal sealed class FieldOwnership(SchemaSet schemas)
 
         ManagedFields.OnUpdate(
             old?.Tree, next, request.FieldManager, request.Definition.GroupVersionKind.ApiVersion, request.SubresourceName, request.Now,
-            schema, FilterOf(request, schema), old is null ? null : request.Versions, old?.View ?? default, encodes: !schema.IsCustom);
+            schema, FilterOf(request, schema), old is null ? null : request.Versions, old?.View ?? default,
+            encodes: request.Definition.Custom is null);
     }
 
     public static ScaleOwners ScaleOwnersOf(VerbRequest request, JsonObject parent, TypeSchema schema) =>

@@ -74,9 +74,9 @@ internal static class PathElements
         {
             return null;
         }
-        catch (ArgumentException)
+        catch (Exception e) when (e is ArgumentException or InvalidOperationException)
         {
-            // The JSON has a duplicate property name.
+            // The JSON has a duplicate property name, or half a surrogate pair.
             return null;
         }
     }
