@@ -43,6 +43,17 @@ public sealed class PackedJsonTests
     }
 
     [Fact]
+    public void A_version_of_an_object_that_is_unlike_its_siblings_is_packed_against_its_former_one()
+    {
+        PackedJson former = PackedJson.Of(Pod(100, 1), "unlike/a");
+        PackedJson sibling = PackedJson.Of(Pod(101, 1), "unlike/b");
+        PackedJson next = PackedJson.Of(Pod(100, 2), "unlike/a", former);
+        Assert.InRange(next.OwnBytes, 1, sibling.OwnBytes / 10);
+        using PackedJson.Loan loan = next.Borrow();
+        Assert.Equal(Pod(100, 2), loan.Json.ToArray());
+    }
+
+    [Fact]
     public void An_object_that_its_informer_has_packed_reads_as_before()
     {
         KubeObject[] pods = [.. Enumerable.Range(0, 3).Select(static i => new KubeObject(Pod(0, i)))];

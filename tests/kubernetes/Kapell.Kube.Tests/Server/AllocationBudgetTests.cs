@@ -15,7 +15,7 @@ namespace Kapell.Kube.Tests.Server;
 
 /// <summary>
 /// Guards the bytes that the API server allocates for its commonest requests, with the test's own request and store. Each budget is about
-/// a fifth above the need. The store answers at once, so a request stays on the test's thread.
+/// a sixth above the need. The store answers at once, so a request stays on the test's thread.
 /// </summary>
 public sealed class AllocationBudgetTests
 {
@@ -24,17 +24,17 @@ public sealed class AllocationBudgetTests
     private const string Json = "application/json", Strategic = "application/strategic-merge-patch+json";
 
     [Theory]
-    [InlineData(Pods, "POST", "", Json, null, 78)]
+    [InlineData(Pods, "POST", "", Json, null, 66)]
     [InlineData(Pods, "GET", "/NAME", Json, "", 25)]
-    [InlineData(Pods, "PATCH", "/NAME/status", Strategic, """{"status":{"phase":"Running"}}""", 72)]
-    [InlineData(Pods, "PATCH", "/NAME", Strategic, """{"metadata":{"labels":{"app":"db"}}}""", 92)]
-    [InlineData(Pods, "POST", "/NAME/binding", Json, """{"metadata":{"name":"NAME"},"target":{"name":"n"}}""", 38)]
+    [InlineData(Pods, "PATCH", "/NAME/status", Strategic, """{"status":{"phase":"Running"}}""", 70)]
+    [InlineData(Pods, "PATCH", "/NAME", Strategic, """{"metadata":{"labels":{"app":"db"}}}""", 86)]
+    [InlineData(Pods, "POST", "/NAME/binding", Json, """{"metadata":{"name":"NAME"},"target":{"name":"n"}}""", 33)]
     [InlineData(Pods, "DELETE", "/NAME", Json, "", 41)]
-    [InlineData(Maps, "POST", "", Json, null, 22)]
-    [InlineData(Maps, "PUT", "/NAME", Json, """{"metadata":{"name":"NAME"},"data":{"a":"c"}}""", 31)]
+    [InlineData(Maps, "POST", "", Json, null, 20)]
+    [InlineData(Maps, "PUT", "/NAME", Json, """{"metadata":{"name":"NAME"},"data":{"a":"c"}}""", 29)]
     [InlineData(Maps, "PATCH", "/NAME?fieldManager=m", "application/apply-patch+yaml",
         """{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"NAME"},"data":{"b":"c"}}""", 48)]
-    [InlineData(Leases, "PATCH", "/NAME", Strategic, """{"spec":{"renewTime":"2026-01-01T00:00:10.000000Z"}}""", 40)]
+    [InlineData(Leases, "PATCH", "/NAME", Strategic, """{"spec":{"renewTime":"2026-01-01T00:00:10.000000Z"}}""", 38)]
     public async Task A_request_stays_within_its_budget(string objects, string method, string path, string type, string? body,
         int kilobytes)
     {
@@ -97,7 +97,7 @@ public sealed class AllocationBudgetTests
         byte[] json = Encoding.UTF8.GetBytes("""{"apiVersion":"v1","kind":"Pod",""" + Pod("p")[1..]);
         ReadOnlyMemory<byte> message = Responses.NewEncoder().Enveloped(json);
         TypeSchema schema = BuiltinSchemas.Set.Get("io.k8s.api.core.v1.Pod");
-        Assert.InRange(BytesOf(() => ProtobufDecoder.ToJson(message, (_, _) => schema)), 1, 4800);
+        Assert.InRange(BytesOf(() => ProtobufDecoder.ToJson(message, (_, _) => schema)), 1, 4500);
     }
 
     /// <summary>The least that a call allocates, so without the caches that the first one fills.</summary>

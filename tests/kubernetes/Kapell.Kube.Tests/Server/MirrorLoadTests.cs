@@ -3,6 +3,7 @@ using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
 using Kapell.Etcd.Client;
+using Kapell.Machinery;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
@@ -34,5 +35,21 @@ public sealed class MirrorLoadTests
         Assert.Equal(names, (await listing).Items.Select(static pod => pod.Name));
         await ending.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
+    }
+
+    [Fact]
+    public async Task Zeros_are_dropped_from_each_of_several_similar_values()
+    {
+        using ServerMeter meter = new();
+        await using MemoryEtcd etcd = new();
+        FakeTimeProvider time = new();
+        EtcdStorage storage = new(etcd, "/registry", new LeaseManager(etcd, time, 60), null, new StorageMetrics(meter, time), time);
+        JsonShape shape = new();
+        foreach (string node in (string[])["a", "", "", "b", "c"])
+        {
+            byte[] value = Encoding.UTF8.GetBytes($$"""{"metadata":{},"spec":{"nodeName":"{{node}}"} }""");
+            StoredObject read = storage.Open("pods", "a/p", default(EtcdEntry) with { Value = value }, shape);
+            Assert.Equal(node.Length > 0, read.ToNode()["spec"].Has("nodeName"));
+        }
     }
 }

@@ -141,6 +141,19 @@ public sealed class MutatingPolicyTests
                 (int?)made.Json["spec"]!["targetCPUUtilizationPercentage"]));
     }
 
+    [Fact]
+    public async Task A_policy_reads_the_fields_of_a_manager()
+    {
+        await using TestServer server = await StartAsync();
+        await AddAsync(server, "owned", "configmaps", """
+            "mutations":[{"patchType":"ApplyConfiguration","applyConfiguration":{"expression":
+             "Object{data: {'owned': string('f:a' in object.metadata.managedFields[0].fieldsV1['f:data'])}}"}}]
+            """);
+        TestAnswer made = await server.Until(() => server.Post(Maps, """{"metadata":{"generateName":"m-"},"data":{"a":"b"}}"""),
+            static a => Task.FromResult(a.Is(201).Json["data"]!["owned"] is not null));
+        Assert.Equal("true", (string?)made.Json["data"]!["owned"]);
+    }
+
     private static Task<TestServer> StartAsync() =>
         TestServer.StartAsync(o => o with { RuntimeConfig = new(["admissionregistration.k8s.io/v1beta1=true"]) });
 
