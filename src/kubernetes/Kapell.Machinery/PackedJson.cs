@@ -36,7 +36,8 @@ internal readonly struct PackedJson
 
     /// <summary>Packs JSON that never changes, or wraps it if no similar document is known.</summary>
     /// <param name="name">The object's name or key. Its stem finds the siblings: <c>web-5d8f7-x2k4p</c> is like <c>web-5d8f7-*</c>.</param>
-    public static PackedJson Of(byte[] json, ReadOnlySpan<char> name)
+    /// <param name="former">The object's previous version, if known, whose model serves an object that is unlike its siblings.</param>
+    public static PackedJson Of(byte[] json, ReadOnlySpan<char> name, PackedJson? former = null)
     {
         if (json.Length < BytesMin)
         {
@@ -48,6 +49,13 @@ internal readonly struct PackedJson
         if (ofFamily.TryGetTarget(out byte[]? sibling) && Delta.Of(sibling, json, json.Length / DeltaShare) is { } delta)
         {
             return new PackedJson(sibling, delta, json.Length);
+        }
+
+        // A version that has grown much, as a pod does when it starts, is better off as the model of its siblings.
+        if (former?._model is { } own && own != sibling && own.Length / LengthStep == json.Length / LengthStep
+            && Delta.Of(own, json, json.Length / DeltaShare) is { } change)
+        {
+            return new PackedJson(own, change, json.Length);
         }
 
         if (ofAll.TryGetTarget(out byte[]? other) && other != sibling && Delta.Of(other, json, json.Length / DeltaShare) is { } second)
@@ -72,6 +80,26 @@ internal readonly struct PackedJson
         byte[] json = GC.AllocateUninitializedArray<byte>(Length);
         Delta.Apply(_model, _delta, json);
         return json;
+    }
+
+    /// <summary>Lends the JSON for a short read, without an allocation.</summary>
+    public Loan Borrow()
+    {
+        if (_delta is null)
+        {
+            return new Loan(_model, null);
+        }
+
+        byte[] rented = ArrayPool<byte>.Shared.Rent(Length);
+        Delta.Apply(_model, _delta, rented);
+        return new Loan(rented.AsMemory(0, Length), rented);
+    }
+
+    /// <inheritdoc cref="RawJson.Text(ReadOnlySpan{byte}, ReadOnlySpan{byte}, ReadOnlySpan{byte})"/>
+    public string Text(ReadOnlySpan<byte> outer, ReadOnlySpan<byte> inner)
+    {
+        using Loan loan = Borrow();
+        return RawJson.Text(loan.Json.Span, outer, inner);
     }
 
     /// <returns>The first <see cref="Length"/> bytes of <paramref name="room"/>, which now hold the JSON.</returns>
@@ -101,5 +129,19 @@ internal readonly struct PackedJson
         }
 
         return Models[hash % Models.Length] ??= new WeakReference<byte[]>(null!);
+    }
+
+    /// <summary>Unpacked JSON that is valid until the loan is disposed, which must happen at most once.</summary>
+    public readonly ref struct Loan(ReadOnlyMemory<byte> json, byte[]? rented)
+    {
+        public ReadOnlyMemory<byte> Json => json;
+
+        public void Dispose()
+        {
+            if (rented is not null)
+            {
+                ArrayPool<byte>.Shared.Return(rented);
+            }
+        }
     }
 }
