@@ -70,6 +70,8 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
         parts.Start("dns", Components.Dns, () => plan().Dns("dns"), startsAgain: true);
         if (options.Consul)
         {
+            string[] forLogins = ["create authentication.k8s.io tokenreviews", "get core serviceaccounts"];
+            await server.UntilAsync(c => ComponentRights.EnsureAsync(c, ClusterUsers.Dns, forLogins, stopping), stopping);
             Directory.CreateDirectory(plan().ConsulFiles.Folder);
             PrivateFile.Write(plan().ConsulFiles.Defaults, "bind_addr = \"127.0.0.1\"\nbootstrap = true\n"u8.ToArray());
             parts.Start("consul", Components.Consul, () => plan().Consul(), startsAgain: true);

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using Kapell.Base;
 using Kapell.Consul.Text;
 
@@ -25,6 +26,7 @@ internal enum Resource
 internal sealed class Rights
 {
     private readonly Dictionary<Scope, Level> _rules = [];
+    private readonly List<(string Path, bool Denies)> _unknown = [];
     private readonly bool _isStrict;
 
     /// <param name="policies">The rules of each policy, in HCL or JSON, which have passed <see cref="Validate"/>.</param>
@@ -44,7 +46,7 @@ internal sealed class Rights
         {
             foreach (string policy in policies)
             {
-                AddPolicy(new Fields([Hcl.Parse(policy)], isConfiguration: true));
+                AddPolicy(new Fields([Hcl.Parse(policy, isLenient: true)], isConfiguration: true));
             }
         }
         catch (FormatException e)
@@ -82,7 +84,18 @@ internal sealed class Rights
     public bool AllowsByDefault { get; }
 
     /// <exception cref="ConsulException">The rules are invalid.</exception>
-    public static void Validate(string rules) => _ = new Rights([rules], allowsByDefault: false, isStrict: true);
+    /// <param name="ignoresDenials">True also takes an unknown rule that denies, although it guards nothing.</param>
+    /// <returns>The unknown rules, which are ignored as in Consul.</returns>
+    public static string[] Validate(string rules, bool ignoresDenials = false)
+    {
+        List<(string Path, bool Denies)> unknown = new Rights([rules], allowsByDefault: false, isStrict: true)._unknown;
+        if (!ignoresDenials && unknown.Find(static rule => rule.Denies).Path is { } misspelt)
+        {
+            throw new ConsulException($"Failed to parse ACL rules: {misspelt} is unknown, and would deny nothing; correct or remove it");
+        }
+
+        return [.. unknown.Select(static rule => rule.Path).Distinct()];
+    }
 
     public bool CanRead(Resource resource, string name = "") => Find(resource, name, isExact: true) != Level.Deny;
 
@@ -110,6 +123,8 @@ internal sealed class Rights
     private static string Fold(Resource resource, string name) =>
         resource is Resource.Key or Resource.Agent or Resource.Event ? name : name.ToLowerInvariant();
 
+    private static bool Denies(JsonElement rule) => rule.GetRawText().Contains("\"deny\"", StringComparison.OrdinalIgnoreCase);
+
     private static string KeywordOf(Resource resource) => resource.ToString().ToLowerInvariant();
 
     private void AddPolicy(Fields policy)
@@ -131,7 +146,7 @@ internal sealed class Rights
         if (_isStrict)
         {
             policy.Skip("peering"); // Kapell has no route that this rule guards.
-            policy.RefuseUnread();
+            _unknown.AddRange(policy.Unread().Select(static rule => (rule.Path, Denies(rule.Value))));
         }
     }
 
@@ -150,7 +165,11 @@ internal sealed class Rights
 
         foreach (bool isPrefix in (bool[])[false, true])
         {
-            foreach ((string name, Fields rule) in policy.Labelled(isPrefix ? keyword + "_prefix" : keyword))
+            // Consul takes a rule without a name, which does not mean all names. A stored one for queries keeps denying.
+            string block = isPrefix ? keyword + "_prefix" : keyword;
+            _unknown.AddRange(policy.Entries(block).Where(static field => field.Value.ValueKind == JsonValueKind.String)
+                .Select(field => (block + " without a name", Denies(field.Value))));
+            foreach ((string name, Fields rule) in policy.Labelled(block, skipsTexts: resource != Resource.Query))
             {
                 rule.Skip("policy", "intentions");
                 string level = rule.Text(resource == Resource.Intention ? "intentions" : "policy");
@@ -164,7 +183,7 @@ internal sealed class Rights
 
     private void Add(Scope scope, string word)
     {
-        Level level = word switch
+        Level level = word.ToLowerInvariant() switch
         {
             "read" => Level.Read,
             "list" when scope.Resource == Resource.Key => Level.List,

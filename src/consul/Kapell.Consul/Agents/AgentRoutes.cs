@@ -16,7 +16,7 @@ namespace Kapell.Consul.Agents;
 /// <param name="api">Null on a client.</param>
 internal sealed class AgentRoutes(
     AgentSettings settings, IdentityFile identity, Greeter greeter, ServerPool servers, AgentRights tokens, Presence presence,
-    LocalState local, AgentTls tls, AgentMetrics metrics, ServerApi? api, Pilot? pilot)
+    LocalState local, AgentTls tls, AgentMetrics metrics, ServerApi? api, Pilot? pilot, TimeProvider time)
 {
     public void AddTo(Router routes, Func<Call, Reply> monitor, Action reload, Func<Task<Reply>> leave)
     {
@@ -38,6 +38,11 @@ internal sealed class AgentRoutes(
             return presence.SettleAsync();
         });
         Add("PUT agent/leave", (_, _) => leave());
+        routes.Add("GET agent/host", async (call, _, _) =>
+        {
+            (await tokens.OfAsync(call)).DemandRead(Resource.Operator);
+            return Reply.Of(HostReport.Collect(time.GetUtcNow()));
+        });
         routes.Add("GET agent/members", (call, _, _) => MembersAsync(call));
         routes.Add("PUT agent/force-leave/", (call, name, _) => ForceLeaveAsync(call, name));
     }

@@ -9,43 +9,78 @@ internal sealed class CheckRunner(LocalState local, Probes probes, AgentSettings
 {
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(250);
 
-    public async Task RunAsync(CancellationToken stopping)
+    // Checks that begin together are spread over their interval, so that no server gets thousands of connections at once.
+    private static readonly TimeSpan Stagger = TimeSpan.FromMilliseconds(2);
+
+    // Checks run at multiples of this time: waking a thread for each costs more than its request.
+    private static readonly TimeSpan Grid = TimeSpan.FromMilliseconds(100);
+
+    private readonly Dictionary<CheckDefinition, (CancellationTokenSource Stop, Task Done)> _running =
+        new(ReferenceEqualityComparer.Instance);
+
+    private readonly TaskCompletionSource _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    // A check whose loop has died would keep its last result, so its error ends the agent.
+    public Task RunAsync(CancellationToken stopping) => Base.Supervisor.RunAsync([FollowAsync, _failed.Task.WaitAsync], stopping);
+
+    private async Task FollowAsync(CancellationToken stopping)
     {
-        Dictionary<CheckDefinition, (CancellationTokenSource Stop, Task Done)> running = new(ReferenceEqualityComparer.Instance);
         try
         {
             while (true)
             {
                 Task changed = local.Changed;
                 LocalCheck[] checks = local.Checks;
-                HashSet<CheckDefinition> wanted = new(checks.Select(static c => c.Definition), ReferenceEqualityComparer.Instance);
-                foreach (CheckDefinition gone in running.Keys.Where(d => !wanted.Contains(d)).ToArray())
-                {
-                    running.Remove(gone, out (CancellationTokenSource Stop, Task Done) run);
-                    await run.Stop.CancelAsync();
-                    run.Stop.Dispose();
-                }
+                await ReconcileAsync(checks, stopping);
+                bool hasDeadlines = checks.Any(
+                    static c => c is { Definition.Type: "ttl" } or { CriticalSince: not null, Definition.DeregisterAfter.Ticks: > 0 });
 
-                foreach (LocalCheck check in checks.Where(
-                    c => c.Definition.Type is not ("ttl" or "maintenance") && !running.ContainsKey(c.Definition)))
-                {
-                    CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-                    running.Add(check.Definition, (stop, RepeatAsync(check, stop.Token)));
-                }
-
-                // A check whose loop has died would keep its last result, so its error ends the agent.
-                await Task.WhenAll(running.Values.Select(static run => run.Done).Where(static done => done.IsFaulted));
-                local.ExpireTtls();
-                Array.ForEach(local.Overdue(), Deregister);
-
-                // A round visits all checks, so a registration starts none while there are any.
-                await (checks.Length > 0 ? Task.Delay(Tick, time, stopping) : changed.WaitAsync(stopping));
+                // A round visits all checks, so changes start at most one in a tick.
+                await Task.Delay(checks.Length > 0 ? Tick : TimeSpan.Zero, time, stopping);
+                await (hasDeadlines ? ExpireUntilAsync(changed, stopping) : changed.WaitAsync(stopping));
             }
         }
         finally
         {
-            await Task.WhenAll(running.Values.Select(static run => run.Stop.CancelAsync()));
-            await Task.WhenAll(running.Values.Select(static run => run.Done));
+            await Task.WhenAll(_running.Values.Select(static run => run.Stop.CancelAsync()));
+            await Task.WhenAll(_running.Values.Select(static run => run.Done));
+        }
+    }
+
+    private async Task ExpireUntilAsync(Task changed, CancellationToken stopping)
+    {
+        while (true)
+        {
+            local.ExpireTtls();
+            Array.ForEach(local.Overdue(), Deregister);
+            if (changed.IsCompleted)
+            {
+                return;
+            }
+
+            await Task.Delay(Tick, time, stopping);
+        }
+    }
+
+    private async Task ReconcileAsync(LocalCheck[] checks, CancellationToken stopping)
+    {
+        HashSet<CheckDefinition> wanted = new(checks.Select(static c => c.Definition), ReferenceEqualityComparer.Instance);
+        foreach (CheckDefinition gone in _running.Keys.Where(d => !wanted.Contains(d)).ToArray())
+        {
+            _running.Remove(gone, out (CancellationTokenSource Stop, Task Done) run);
+            await run.Stop.CancelAsync();
+            run.Stop.Dispose();
+        }
+
+        int started = 0;
+        foreach (LocalCheck check in checks)
+        {
+            if (check.Definition.Type is not ("ttl" or "maintenance") && !_running.ContainsKey(check.Definition))
+            {
+                CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+                TimeSpan delay = TimeSpan.FromTicks(Stagger.Ticks * started++ % check.Definition.Interval.Ticks);
+                _running.Add(check.Definition, (stop, RepeatAsync(check, delay, stop.Token)));
+            }
         }
     }
 
@@ -62,40 +97,36 @@ internal sealed class CheckRunner(LocalState local, Probes probes, AgentSettings
         }
     }
 
-    private async Task RepeatAsync(LocalCheck check, CancellationToken stopping)
+    private async Task RepeatAsync(LocalCheck check, TimeSpan delay, CancellationToken stopping)
     {
         CheckDefinition definition = check.Definition;
-        if (definition.Type == "script" && !(check.IsConfigured ? settings.RunsLocalScripts : settings.RunsRemoteScripts))
+        if (definition.RunsProgram() && !(check.IsConfigured ? settings.RunsLocalScripts : settings.RunsRemoteScripts))
         {
             local.Report(definition, Check.Critical, "Scripts are disabled on this agent"); // It was registered while they were on.
             return;
         }
 
-        await Task.Yield();
-        for (int successes = 0, failures = 0; !stopping.IsCancellationRequested;)
-        {
-            (string status, string output) = await ProbeAsync(definition, check.Token.Length > 0 ? check.Token : defaultToken(), stopping);
-            (successes, failures) = status == Check.Critical ? (0, failures + 1) : (successes + 1, 0);
-            if (!stopping.IsCancellationRequested
-                && (status == Check.Critical ? failures >= definition.FailuresNeeded : successes >= definition.SuccessesNeeded))
-            {
-                local.Report(definition, status, output);
-            }
-
-            await Task.Delay(definition.Interval, time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
-
-    // A probe that breaks must not leave its check with the last good result.
-    private async Task<(string, string)> ProbeAsync(CheckDefinition definition, string token, CancellationToken stopping)
-    {
         try
         {
-            return await probes.RunAsync(definition, token, stopping);
+            const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding;
+            CheckThresholds thresholds = new(definition);
+            await Task.Delay(delay, time, stopping).ConfigureAwait(Quietly);
+            while (!stopping.IsCancellationRequested)
+            {
+                string token = check.Token.Length > 0 ? check.Token : defaultToken();
+                (string result, string output) = await probes.RunAsync(definition, token, stopping);
+                if (!stopping.IsCancellationRequested && thresholds.Add(result) is { } status)
+                {
+                    local.Report(definition, status, output);
+                }
+
+                TimeSpan pastGrid = TimeSpan.FromTicks((time.GetElapsedTime(0) + definition.Interval).Ticks % Grid.Ticks);
+                await Task.Delay(definition.Interval - pastGrid, time, stopping).ConfigureAwait(Quietly);
+            }
         }
         catch (Exception e)
         {
-            return (Check.Critical, e.Message);
+            _failed.TrySetException(e);
         }
     }
 }

@@ -19,7 +19,8 @@ internal sealed record LocalCheck(
 /// </summary>
 internal sealed class LocalState
 {
-    private const int OutputMax = 4096, EntriesMax = 20_000;
+    private const int EntriesMax = 20_000;
+    private const int TitleMax = 1024; // for the words that a probe puts before its output
     private static readonly TimeSpan DeregisterAfterMin = TimeSpan.FromMinutes(1);
     private readonly Lock _lock = new(); // guards all fields that change
     private readonly string _node;
@@ -36,7 +37,9 @@ internal sealed class LocalState
     public LocalState(string folder, string node, TimeProvider time)
     {
         (_file, _node, _time) = (new RegistrationFile(folder), node, time);
-        _file.Read().ForEach(Apply);
+        List<RegistrationChange> saved = _file.Read();
+        saved.ForEach(Apply);
+        IsNew = saved.Count == 0;
 
         // Only a TTL check's last result still holds, until its time is over.
         foreach (LocalCheck check in Checks)
@@ -47,6 +50,11 @@ internal sealed class LocalState
 
         ExpireTtls();
     }
+
+    /// <summary>True at the first start on this data folder.</summary>
+    public bool IsNew { get; }
+
+    public CheckSettings Settings { get; init; } = CheckSettings.Default;
 
     /// <summary>Completes at the next change that the catalog must get at once.</summary>
     public Task Changed => Locked(() => _changed.Task);
@@ -108,20 +116,31 @@ internal sealed class LocalState
     /// <param name="definition">The definition that was run. A result is dropped if the check has been replaced since.</param>
     public void Report(CheckDefinition definition, string status, string output)
     {
+        int most = Settings.OutputMaxOf(definition) + (definition.Type is "ttl" or "script" ? 0 : TitleMax);
+        output = Settings.DiscardsOutput ? "" : output;
+        if (output.Length > most)
+        {
+            output = output[..(char.IsHighSurrogate(output[most - 1]) ? most - 1 : most)];
+        }
+
         lock (_lock)
         {
             if (_checks.GetValueOrDefault(definition.ID) is { } old && ReferenceEquals(old.Definition, definition))
             {
+                if (definition.Type != "ttl" && status == old.Status && output == old.Output)
+                {
+                    return;
+                }
+
                 DateTimeOffset now = _time.GetUtcNow();
                 _checks[definition.ID] = old with
                 {
                     Status = status,
-                    Output = output.Length <= OutputMax ? output
-                        : output[..(char.IsHighSurrogate(output[OutputMax - 1]) ? OutputMax - 1 : OutputMax)],
+                    Output = output,
                     Since = now,
                     CriticalSince = status == Tables.Check.Critical ? old.CriticalSince ?? now : null,
                 };
-                if (status != old.Status)
+                if (status != old.Status || (Settings.SyncsOutput && output != old.Output))
                 {
                     Touch(isService: false, definition.ID, old.Token);
                 }

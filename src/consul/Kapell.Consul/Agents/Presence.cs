@@ -144,8 +144,8 @@ internal sealed class Presence(
             }
 
             bool isWhole = edition != _syncedEdition || _syncedAt == 0 || time.GetElapsedTime(_syncedAt) > WholeInterval;
-            Sync sync = local.TakeChanges(MemberTable.NodeOf(identity.Self, settings.Datacenter, settings.Meta), rights.Own.Agent,
-                rights.Own.Default, rights.Own.Registration, isWhole);
+            Node node = MemberTable.NodeOf(identity.Self, settings.Datacenter, settings.Meta, settings.TaggedAddresses);
+            Sync sync = local.TakeChanges(node, rights.Own.Agent, rights.Own.Default, rights.Own.Registration, isWhole);
             if (!isWhole && sync.Services.Length + sync.Checks.Length + sync.Removals.Length == 0)
             {
                 return;

@@ -1,7 +1,9 @@
-using System.ComponentModel;
 using System.Diagnostics;
+using System.Net.Security;
+using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json.Nodes;
+using Kapell.Consul.Cluster;
 using Kapell.Consul.Http;
 using Kapell.Consul.Settings;
 using Kapell.Storage;
@@ -10,76 +12,49 @@ using Kapell.Transport.Probing;
 namespace Kapell.Consul.Agents;
 
 /// <summary>Runs a check once.</summary>
-internal sealed class Probes(string node, Func<Call, CancellationToken, ValueTask<Reply>> servers, TimeProvider time) : IDisposable
+internal sealed class Probes(
+    AgentSettings settings, AgentTls tls, DockerExec docker, Func<Call, CancellationToken, ValueTask<Reply>> servers, TimeProvider time)
 {
-    private const int OutputMax = 4096;
     private static readonly TimeSpan NetworkTimeout = TimeSpan.FromSeconds(10), ScriptTimeout = TimeSpan.FromSeconds(30);
-    private readonly HttpMessageInvoker _verifying = new(Handler(skipsVerify: false)), _trusting = new(Handler(skipsVerify: true));
+    private readonly ConditionalWeakTable<CheckDefinition, HttpCheck> _http = [];
 
+    /// <summary>Any failure is a critical result: a probe that breaks must not leave its check with the last good one.</summary>
     public async Task<(string Status, string Output)> RunAsync(CheckDefinition check, string token, CancellationToken stopping)
     {
-        TimeSpan usual = check.Type == "script" ? ScriptTimeout : NetworkTimeout;
+        TimeSpan usual = check.RunsProgram() ? ScriptTimeout : NetworkTimeout;
         TimeSpan timeout = check.Timeout > TimeSpan.Zero ? check.Timeout : usual;
+        int outputMax = settings.Checks.OutputMaxOf(check);
+        SslClientAuthenticationOptions TlsFor(string host) => tls.ForCheck(check, host);
         using CancellationTokenSource late = new(timeout, time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(stopping, late.Token);
         try
         {
             return check.Type switch
             {
-                "http" => await HttpAsync(check, either.Token),
-                "script" => await ScriptAsync(check, either.Token),
+                "http" => await _http.GetValue(check, static c => new HttpCheck(c)).RunAsync(TlsFor, outputMax, either.Token),
+                "script" => ResultOf(await RunProgramAsync(check.Args!, [], [], outputMax, either.Token)),
+                "docker" => ResultOf(await docker.RunAsync(check.Container!, check.Args!, outputMax, either.Token)),
                 "alias" => await AliasAsync(check, token, either.Token),
-                _ => await PortAsync(check, either.Token),
+                _ => await PortChecks.RunAsync(check, TlsFor, either.Token),
             };
         }
-        catch (Exception e) when (e is HttpRequestException or IOException or FormatException or Win32Exception or ConsulException
-            or NotSupportedException
-            or ArgumentException or InvalidOperationException)
+        catch (Exception e)
         {
-            return (Check.Critical, e.GetBaseException().Message);
+            bool isLate = late.IsCancellationRequested;
+            return (Check.Critical, isLate ? $"Timed out ({Base.GoDuration.Format(timeout)}) running check" : e.Message);
         }
-        catch (Exception) when (late.IsCancellationRequested && !stopping.IsCancellationRequested)
-        {
-            return (Check.Critical, $"Timed out ({Base.GoDuration.Format(timeout)}) running check");
-        }
-    }
-
-    /// <returns>The status code, and the beginning of the body.</returns>
-    public async Task<(int Code, string Reason, string Body)> SendAsync(string method, string url,
-        IEnumerable<KeyValuePair<string, string[]>> headers,
-        byte[] body, bool skipsVerify, CancellationToken cancellation)
-    {
-        using HttpRequestMessage request = new(HttpMethod.Parse(method), new Uri(url, UriKind.Absolute));
-        request.Content = body.Length > 0 ? new ByteArrayContent(body) : null;
-        foreach ((string name, string[] values) in headers)
-        {
-            if (values.Any(static v => v.Any(char.IsControl)))
-            {
-                throw new FormatException($"the header {name} has a control character");
-            }
-
-            if (!request.Headers.TryAddWithoutValidation(name, values))
-            {
-                request.Content?.Headers.TryAddWithoutValidation(name, values);
-            }
-        }
-
-        request.Headers.TryAddWithoutValidation("User-Agent", request.Headers.Contains("User-Agent") ? [] : ["Consul Health Check"]);
-        using HttpResponseMessage response = await (skipsVerify ? _trusting : _verifying).SendAsync(request, cancellation);
-        return ((int)response.StatusCode, response.ReasonPhrase ?? "",
-            await HeadAsync(await response.Content.ReadAsStreamAsync(cancellation), cancellation));
     }
 
     /// <summary>Runs a program, and keeps the beginning of its output. Cancellation kills it with its children.</summary>
     public static async Task<(int Code, string Output)> RunProgramAsync(string[] args, KeyValuePair<string, string>[] environment,
-        byte[] input,
-        CancellationToken cancellation)
+        byte[] input, int outputMax, CancellationToken cancellation)
     {
-        static async Task<string> DrainAsync(StreamReader pipe, CancellationToken cancellation)
+        async Task<string> DrainAsync(StreamReader pipe, CancellationToken cancellation)
         {
-            string head = await HeadAsync(pipe.BaseStream, cancellation);
+            byte[] head = new byte[outputMax];
+            int length = await pipe.BaseStream.ReadAtLeastAsync(head, head.Length, throwOnEndOfStream: false, cancellation);
             await pipe.BaseStream.CopyToAsync(Stream.Null, cancellation);
-            return head;
+            return Encoding.UTF8.GetString(head, 0, length);
         }
 
         using Process process = ChildProcess.Start(args[0], args[1..], environment);
@@ -100,8 +75,6 @@ internal sealed class Probes(string node, Func<Call, CancellationToken, ValueTas
         return (process.ExitCode, string.Concat(await output));
     }
 
-    public void Dispose() => Array.ForEach([_verifying, _trusting], static http => http.Dispose());
-
     private static void Kill(Process process)
     {
         try
@@ -114,61 +87,16 @@ internal sealed class Probes(string node, Func<Call, CancellationToken, ValueTas
         }
     }
 
-    // Each probe opens its own connection, or a server that accepts no more would look healthy.
-    private static SocketsHttpHandler Handler(bool skipsVerify) => new()
+    private static (string, string) ResultOf((int Code, string Output) exit) => exit.Code switch
     {
-        UseProxy = false,
-        UseCookies = false,
-        ActivityHeadersPropagator = null,
-        MaxAutomaticRedirections = 10,
-        PooledConnectionLifetime = TimeSpan.Zero,
-        SslOptions = { RemoteCertificateValidationCallback = skipsVerify ? static (_, shown, _, _) => shown is not null : null },
+        0 => (Check.Passing, exit.Output),
+        1 => (Check.Warning, exit.Output),
+        _ => (Check.Critical, exit.Output),
     };
-
-    private static async Task<string> HeadAsync(Stream stream, CancellationToken cancellation)
-    {
-        byte[] head = new byte[OutputMax];
-        return Encoding.UTF8.GetString(head, 0, await stream.ReadAtLeastAsync(head, head.Length, throwOnEndOfStream: false, cancellation));
-    }
-
-    private static async Task<(string, string)> ScriptAsync(CheckDefinition check, CancellationToken cancellation)
-    {
-        (int code, string output) = await RunProgramAsync(check.Args!, [], [], cancellation);
-        return code switch
-        {
-            0 => (Check.Passing, output),
-            1 => (Check.Warning, output),
-            _ => (Check.Critical, output),
-        };
-    }
-
-    private static async Task<(string, string)> PortAsync(CheckDefinition check, CancellationToken cancellation)
-    {
-        string[] parts = check.Target.Split('/', 2);
-        Uri server = new($"{(check.UsesTls ? "https" : "http")}://{(parts[0].StartsWith(':') ? "localhost" : "")}{parts[0]}");
-        HandlerResult result = check.Type == "tcp" ? await PortProbes.TcpAsync(server.IdnHost, server.Port, cancellation)
-            : await PortProbes.GrpcAsync(server, parts.ElementAtOrDefault(1) ?? "", Handler(check.SkipsVerify), cancellation);
-        string success = check.Type == "tcp" ? $"TCP connect {check.Target}: Success" : $"gRPC check {check.Target}: success";
-        return result.Success ? (Check.Passing, success) : (Check.Critical, result.Output);
-    }
-
-    private async Task<(string, string)> HttpAsync(CheckDefinition check, CancellationToken cancellation)
-    {
-        string method = check.Method.Length > 0 ? check.Method : "GET";
-        (int code, string reason, string body) =
-            await SendAsync(method, check.Target, check.Header ?? [], Encoding.UTF8.GetBytes(check.Body), check.SkipsVerify, cancellation);
-        string status = code switch
-        {
-            >= 200 and < 300 => Check.Passing,
-            429 => Check.Warning,
-            _ => Check.Critical,
-        };
-        return (status, $"HTTP {method} {check.Target}: {code} {reason} Output: {body}");
-    }
 
     private async Task<(string, string)> AliasAsync(CheckDefinition check, string token, CancellationToken cancellation)
     {
-        string aliased = check.AliasNode.Length > 0 ? check.AliasNode : node;
+        string aliased = check.AliasNode.Length > 0 ? check.AliasNode : settings.Node;
         async Task<JsonNode?> ReadAsync(string route) => JsonNode.Parse(
             (await servers(new Call("GET", $"{route}/{Uri.EscapeDataString(aliased)}?stale") { Token = token },
                 cancellation)).Checked().Body);
@@ -180,7 +108,8 @@ internal sealed class Probes(string node, Func<Call, CancellationToken, ValueTas
         JsonNode? worst = (await ReadAsync("health/node"))!.AsArray()
             .Where(c => ((string)c!["ServiceID"]!) is var id && (id.Length == 0 || id == check.Target)
                 && (string)c["Status"]! != Check.Passing
-                && (aliased != node || (string)c["CheckID"]! != check.ID)).MinBy(static c => (string)c!["Status"]!, StringComparer.Ordinal);
+                && (aliased != settings.Node || (string)c["CheckID"]! != check.ID))
+            .MinBy(static c => (string)c!["Status"]!, StringComparer.Ordinal);
         return worst is null ? (Check.Passing, "All checks passing.")
             : ((string)worst["Status"]!, $"Aliased check \"{worst["Name"]}\" failing: {worst["Output"]}");
     }

@@ -151,7 +151,7 @@ internal sealed class RegistrationRoutes(
         {
             DemandCheck(rights, check);
             DemandCheck(rights, local.Check(check.ID)?.Definition);
-            ConsulException.ThrowIf(check.Type == "script" && !settings.RunsRemoteScripts,
+            ConsulException.ThrowIf(check.RunsProgram() && !settings.RunsRemoteScripts,
                 "Scripts are disabled on this agent from remote calls; to enable, configure 'enable_script_checks' to true");
         }
     }

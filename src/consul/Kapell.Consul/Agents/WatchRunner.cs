@@ -4,14 +4,16 @@ using System.Text.Json.Nodes;
 using Kapell.Consul.Http;
 using Kapell.Consul.Settings;
 using Kapell.Consul.Text;
+using Kapell.Transport.Probing;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Consul.Agents;
 
 /// <summary>Runs a watch of the configuration: it repeats a blocking query, and hands each new answer to the handler.</summary>
-internal sealed class WatchRunner(WatchDefinition watch, Func<Call, CancellationToken, ValueTask<Reply>> agent, Probes probes,
+internal sealed class WatchRunner(WatchDefinition watch, Func<Call, CancellationToken, ValueTask<Reply>> agent,
     TimeProvider time, ILogger log)
 {
+    private const string UserAgent = "Consul Health Check";
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(2);
     private readonly RepeatedFault _fault = new(log, $"the watch of {watch.Target.TrimEnd('?', '&')}");
 
@@ -36,7 +38,7 @@ internal sealed class WatchRunner(WatchDefinition watch, Func<Call, Cancellation
                 (index, last) = (reply.Index < index ? 0 : reply.Index, body);
                 _fault.Report(null);
             }
-            catch (Exception e) when (e is ConsulException or HttpRequestException or IOException or Win32Exception or FormatException
+            catch (Exception e) when (e is ConsulException or IOException or Win32Exception or FormatException
                 || (e is OperationCanceledException && !stopping.IsCancellationRequested))
             {
                 _fault.Report(e.Message);
@@ -58,7 +60,7 @@ internal sealed class WatchRunner(WatchDefinition watch, Func<Call, Cancellation
         {
             // A program that fails has run, so it is not run again for this answer.
             if (await Probes.RunProgramAsync(watch.Args, [new("CONSUL_INDEX", index)], [.. body, (byte)'\n'],
-                stopping) is (not 0 and var code, var output))
+                CheckSettings.Default.OutputMax, stopping) is (not 0 and var code, var output))
             {
                 Log.Failed(log, $"the watch handler {watch.Args[0]}", $"exit status {code}: {output}");
             }
@@ -68,12 +70,15 @@ internal sealed class WatchRunner(WatchDefinition watch, Func<Call, Cancellation
 
         using CancellationTokenSource late = new(watch.Timeout, time);
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(stopping, late.Token);
-        (int status, _, string text) = await probes.SendAsync(watch.Method, watch.Url,
-            [.. watch.Header, new("Content-Type", [Reply.JsonType]), new("X-Consul-Index", [index])], body, watch.SkipsVerify,
-            either.Token);
-        if (status / 100 != 2)
+        ProbeRequest request = new(watch.Method, watch.Url,
+            [.. HttpCheck.Flatten(watch.Header), ("Content-Type", Reply.JsonType), ("X-Consul-Index", index), ("User-Agent", UserAgent)],
+            body);
+        using ProbeResponse response =
+            await HttpProbe.SendAsync(request, Redirects.All, host => ProbeTls.For(host, !watch.SkipsVerify), either.Token);
+        if (response.Code / 100 != 2)
         {
-            Log.Failed(log, "an HTTP watch handler", $"status {status}: {text}");
+            string text = await HttpCheck.OutputOfAsync(response, CheckSettings.Default.OutputMax, either.Token);
+            Log.Failed(log, "an HTTP watch handler", $"status {response.Code}: {text}");
         }
     }
 }

@@ -21,9 +21,24 @@ internal static class AclRoutes
         }
 
         api.Routes.Add("PUT acl/bootstrap", (_, _, _) => api.WriteAsync(draft => Bootstrap(draft, api.BootstrapResetIndex)));
+        api.AddLookup("GET acl/replication", static (_, _, _) => ReplicationStatus());
         TokenRoutes.AddTo(api, time);
         PolicyRoutes.AddTo(api);
     }
+
+    // Each data centre is its own primary, and a primary does not replicate.
+    private static Reply ReplicationStatus() => Reply.Of(new JsonObject
+    {
+        ["Enabled"] = false,
+        ["Running"] = false,
+        ["SourceDatacenter"] = "",
+        ["ReplicationType"] = "",
+        ["ReplicatedIndex"] = 0,
+        ["ReplicatedRoleIndex"] = 0,
+        ["ReplicatedTokenIndex"] = 0,
+        ["LastSuccess"] = DateTimeOffset.MinValue.UtcDateTime,
+        ["LastError"] = DateTimeOffset.MinValue.UtcDateTime,
+    });
 
     private static Reply Bootstrap(Draft draft, Func<ulong?> resetIndex)
     {

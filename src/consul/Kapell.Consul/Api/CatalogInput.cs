@@ -47,7 +47,8 @@ internal static class CatalogInput
         int port = fields.Number("Port");
         ConsulException.ThrowIf(port is < 0 or > ushort.MaxValue, "Invalid service port", 400);
         return new Service(id, name, fields.Texts("Tags"), address, tagged.Count > 0 ? tagged : null,
-            Meta(fields.Map("Meta"), "Invalid Service Meta"), port, weights, fields.Switch("EnableTagOverride"));
+            Meta(fields.Map("Meta"), "Invalid Service Meta"), port, weights, fields.Switch("EnableTagOverride"),
+            SocketPath: fields.OptionalText("SocketPath"), Locality: fields.Map("Locality"));
     }
 
     public static Check CheckOf(Fields fields, string node)

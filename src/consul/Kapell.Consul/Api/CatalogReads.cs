@@ -14,6 +14,15 @@ internal static class CatalogReads
         api.AddRead("GET catalog/nodes", static (call, _) => List(call, Keys.NodesMark, CatalogJson.NodeSelectors,
             (state, rights) => state.Range(Keys.Nodes).Where(node => Shows(call, rights, node)).Select(static n => (n, n.ToJson()))));
         api.AddRead("GET catalog/services", static (call, _) => Query.OfCatalog(Keys.ServicesMark, view => Services(call, view)));
+        api.AddRead("GET internal/services-at/", static (_, ip) => Query.OfCatalog(Keys.ServicesMark, view => ServicesAt(view, ip)));
+
+        // The page waits on the marks of services and of checks, so on all marks.
+        api.AddRead("GET internal/ui/service-health", static (_, _) =>
+            new Query(Keys.Marks, static view => view.IndexOf(Keys.ServicesMark) + view.IndexOf(Keys.ChecksMark), ServiceHealth)
+            {
+                IsPrefix = true,
+                ReadsCatalog = true,
+            });
         api.AddRead("GET catalog/service/", static (call, name) => Catalog(call, name, isMesh: false));
         api.AddRead("GET catalog/connect/", static (call, name) => Catalog(call, name, isMesh: true));
         api.AddRead("GET catalog/node/", static (call, node) => OfNode(call, node, static (json, services) => json is null ? null
@@ -151,6 +160,35 @@ internal static class CatalogReads
             group service by service.Name into same
             select (same.Key, (JsonNode?)Json.Array(same.SelectMany(static s => s.Tags).Distinct()))));
     }
+
+    private static IEnumerable<(Row Node, Row Service)> AllInstances(State state, Rights rights) =>
+        from node in state.Range(Keys.Nodes)
+        where rights.CanRead(Resource.Node, node.As<Node>().Name)
+        from service in state.Range(Keys.Service(node.As<Node>().Name))
+        where rights.CanRead(Resource.Service, service.As<Service>().Name)
+        select (node, service);
+
+    /// <summary>Lists the names of the services with an address, for reverse DNS.</summary>
+    private static Reply ServicesAt(View view, string address) => Reply.Of(Json.Array(
+        from state in view.Catalogs
+        from instance in AllInstances(state, view.Rights)
+        where instance.Service.As<Service>().Address == address
+        select instance.Service.As<Service>().Name));
+
+    /// <summary>Lists each service with its tags, and the number of its instances by their health.</summary>
+    private static Reply ServiceHealth(View view) => Reply.Of(Json.Array(
+        from state in view.Catalogs
+        from instance in WithChecks(state, AllInstances(state, view.Rights))
+        let service = instance.Service.As<Service>()
+        let health = Check.HealthOf(instance.Checks.Select(static check => check.As<Check>().Status))
+        group (service.Tags, Health: health) by service.Name into same
+        orderby same.Key
+        select new JsonObject
+        {
+            ["Name"] = same.Key,
+            ["Tags"] = Json.Array(same.SelectMany(static i => i.Tags).Distinct()),
+            ["Instances"] = Json.Object(same.CountBy(static i => i.Health).Select(static count => (count.Key, (JsonNode?)count.Value))),
+        }));
 
     private static Query OfNode(Call call, string name, Func<JsonObject?, JsonObject[], JsonNode?> shape)
     {

@@ -7,6 +7,7 @@ using Kapell.Consul.Access;
 using Kapell.Consul.Http;
 using Kapell.Consul.Tables;
 using Kapell.Consul.Text;
+using Microsoft.Extensions.Logging;
 
 namespace Kapell.Consul.Api;
 
@@ -17,13 +18,14 @@ internal static class EventRoutes
 {
     private const int EventsKept = 256, EventBytesMax = 512;
     private static readonly ConditionalWeakTable<string, Regex> Patterns = []; // each lives as long as its event
+    private static readonly ConditionalWeakTable<UserEvent, RepeatedFault> Faults = [];
 
-    public static void AddTo(ServerApi api)
+    public static void AddTo(ServerApi api, ILogger log)
     {
         api.AddWrite("PUT event/fire/", Fire);
-        api.AddRead("GET event/list", static (call, _) => new Query(Keys.Events, view => Visible(call, view).LastOrDefault()?.LTime ?? 1,
+        api.AddRead("GET event/list", (call, _) => new Query(Keys.Events, view => Visible(call, view, log).LastOrDefault()?.LTime ?? 1,
             view => Reply.Of(Json.Array(
-                Visible(call, view).Select(static e => JsonSerializer.SerializeToNode(e, RecordJson.Default.UserEvent)))))
+                Visible(call, view, log).Select(static e => JsonSerializer.SerializeToNode(e, RecordJson.Default.UserEvent)))))
         {
             IsPrefix = true,
             Caching = Caching.Never,
@@ -59,25 +61,29 @@ internal static class EventRoutes
         };
     }
 
-    private static IEnumerable<UserEvent> Visible(Call call, View view)
-    {
-        static bool Matches(string pattern, string text)
-        {
-            try
-            {
-                return pattern.Length == 0
-                    || Patterns.GetValue(pattern, static p => Filter.Pattern(p, "Invalid filter")).IsMatch(text.AsSpan());
-            }
-            catch (RegexMatchTimeoutException)
-            {
-                return false; // One event's costly filter must not fail the list of all events.
-            }
-        }
-
-        return view.Store.Range(Keys.Events).Select(static row => row.As<UserEvent>()).Where(e =>
+    private static IEnumerable<UserEvent> Visible(Call call, View view, ILogger log) =>
+        view.Store.Range(Keys.Events).Select(static row => row.As<UserEvent>()).Where(e =>
             (call["name"] is not { Length: > 0 } name || e.Name == name) && view.Rights.CanRead(Resource.Event, e.Name)
-            && Matches(e.NodeFilter, call.Node) && (e.ServiceFilter.Length == 0 || view.Store.Range(Keys.Service(call.Node))
-                .Select(static row => row.As<Service>())
-                .Any(s => Matches(e.ServiceFilter, s.Name) && (e.TagFilter.Length == 0 || s.Tags.Any(tag => Matches(e.TagFilter, tag))))));
+            && Reaches(e, call.Node, view.Store, log));
+
+    private static bool Matches(string pattern, string text) =>
+        pattern.Length == 0 || Patterns.GetValue(pattern, static p => Filter.Pattern(p, "Invalid filter")).IsMatch(text.AsSpan());
+
+    private static bool Reaches(UserEvent fired, string node, State state, ILogger log)
+    {
+        bool IsMeant(Service service) => Matches(fired.ServiceFilter, service.Name)
+            && (fired.TagFilter.Length == 0 || service.Tags.Any(tag => Matches(fired.TagFilter, tag)));
+        try
+        {
+            return Matches(fired.NodeFilter, node)
+                && (fired.ServiceFilter.Length == 0 || state.Range(Keys.Service(node)).Any(row => IsMeant(row.As<Service>())));
+        }
+        catch (RegexMatchTimeoutException)
+        {
+            // One event's costly filter must not fail the list of all events.
+            Faults.GetValue(fired, e => new RepeatedFault(log, $"delivering the event {Base.GoQuote.Of(e.Name)} ({e.ID})"))
+                .Report("its filter is too costly to match, so the event is left out; fire it again with a simpler filter");
+            return false;
+        }
     }
 }

@@ -7,7 +7,7 @@ namespace Kapell.Consul.Api;
 /// <summary>Reads and checks the fields <c>Kind</c>, <c>Proxy</c> and <c>Connect.Native</c> of a service.</summary>
 internal static class MeshInput
 {
-    public const string NoEnvoy = "Kapell's mesh works on layer 4, without Envoy's xDS API and layer-7 rules";
+    public const string NoEnvoy = "Kapell's mesh works on layer 4, without xDS and layer-7 rules, so Envoy sidecars will not work";
 
     private const int NameLengthMax = 256;
 
@@ -81,6 +81,11 @@ internal static class MeshInput
         foreach (string name in (string[])["Expose", "TransparentProxy", "EnvoyExtensions", "AccessLogs"])
         {
             ConsulException.ThrowIf(!fields.Block(name).IsBlank, $"{name} is not supported: {NoEnvoy}", 400);
+        }
+
+        foreach (string name in (string[])["DestinationPeer", "LocalBindSocketPath", "LocalBindSocketMode", "LocalServiceSocketPath"])
+        {
+            ConsulException.ThrowIf(fields.OptionalText(name) is not null, $"{name} is not supported: {NoEnvoy}", 400);
         }
 
         bool usesGateway = fields.Block("MeshGateway").Text("Mode") is not ("" or "none");

@@ -14,7 +14,8 @@ internal static class PolicyRoutes
             Json.Array(view.Store.Range(Keys.Policies).Select(static row => row.ToJson().Without("Rules"))));
         api.AddAclRead("policy/", static (_, id, view) => ShowPolicy(view.Store[Keys.Policies + id]));
         api.AddAclRead("policy/name/", static (_, name, view) => ShowPolicy(view.Store.Named<Policy>(Keys.Policies, name)));
-        api.AddAclWrites("policy", static (call, id) => call.Read(fields => PutPolicy(fields, id)), DeletePolicy);
+        api.AddAclWrites(
+            "policy", static (call, id) => call.Read(fields => PutPolicy(fields, id, call.Has("ignore-unknown"))), DeletePolicy);
 
         api.AddAclRead("roles", static (call, _, view) => Json.Array(view.Store.Range(Keys.Roles)
             .Where(row => call["policy"] is not { Length: > 0 } policy || row.As<Role>().Policies.Contains(policy))
@@ -29,7 +30,7 @@ internal static class PolicyRoutes
 
     private static JsonObject? ShowRole(State state, Row? role) => role is null ? null : AclObjects.WithLinks(state, role);
 
-    private static Func<Draft, JsonNode> PutPolicy(Fields fields, string id)
+    private static Func<Draft, JsonNode> PutPolicy(Fields fields, string id, bool ignoresUnknown)
     {
         fields.SkipBookkeeping();
         fields.Skip("ID");
@@ -42,7 +43,7 @@ internal static class PolicyRoutes
             ConsulException.ThrowIf(id == AclTable.ManagementPolicy && (policy.Rules != old!.Rules || policy.Datacenters is not null),
                 "Changing the Rules for the builtin global-management policy is not permitted");
             Row stored = Store(draft, Keys.Policies, policy);
-            Rights.Validate(policy.Rules);
+            Rights.Validate(policy.Rules, ignoresUnknown);
             return stored.ToJson();
         };
     }

@@ -27,6 +27,9 @@ internal sealed class ServerApi(string datacenter, TokenResolver tokens, Waiters
 
     public TokenResolver Tokens => tokens;
 
+    /// <summary>The longest wait of a blocking query that names no time, and of any.</summary>
+    public (TimeSpan Default, TimeSpan Max) Waits { get; set; } = (TimeSpan.MaxValue, TimeSpan.MaxValue);
+
     /// <summary>Null until this server has a store.</summary>
     public Replica? Replica { get; set; }
 
@@ -85,7 +88,7 @@ internal sealed class ServerApi(string datacenter, TokenResolver tokens, Waiters
     public async ValueTask<Reply> ReadAsync(Call call, Query query, CancellationToken cancellation)
     {
         // Up to a sixteenth is added to the wait, so that clients which started together drift apart.
-        (ulong seen, TimeSpan wait, long began) = (call.MinIndex, call.Wait, time.GetTimestamp());
+        (ulong seen, TimeSpan wait, long began) = (call.MinIndex, WaitOf(call), time.GetTimestamp());
         wait += seen == 0 ? TimeSpan.Zero : wait * (Interlocked.Increment(ref _jitter) % 64 / 1024.0);
         for (bool mustConfirm = true, isOver = seen == 0; !mustConfirm || await IsReadableAsync(call);)
         {
@@ -121,6 +124,12 @@ internal sealed class ServerApi(string datacenter, TokenResolver tokens, Waiters
         }
 
         return Reply.Misdirected;
+    }
+
+    private TimeSpan WaitOf(Call call)
+    {
+        TimeSpan limit = call.Has("wait") || Waits.Max < Waits.Default ? Waits.Max : Waits.Default;
+        return TimeSpan.FromTicks(Math.Min(call.Wait.Ticks, limit.Ticks));
     }
 
     private Reply Render(Call call, Query query, View view, ulong index)

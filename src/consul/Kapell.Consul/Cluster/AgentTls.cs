@@ -6,6 +6,7 @@ using System.Text;
 using Kapell.Base;
 using Kapell.Consul.Http;
 using Kapell.Consul.Settings;
+using Kapell.Transport.Probing;
 
 namespace Kapell.Consul.Cluster;
 
@@ -83,6 +84,23 @@ internal sealed class AgentTls(AgentSettings settings, Keyring keyring, TimeProv
             RemoteCertificateValidationCallback = (_, shown, chain, _) =>
                 shown is X509Certificate2 certificate && (isByKey ? DemandKey(certificate) : DemandAuthority(certificate, chain, callee)),
         };
+    }
+
+    /// <summary>Returns a check's options: with <c>enable_agent_tls_for_checks</c>, the agent's CA, certificate and name.</summary>
+    public SslClientAuthenticationOptions ForCheck(CheckDefinition check, string host)
+    {
+        string? agentName = settings.Checks.AgentServerName;
+        SslClientAuthenticationOptions options = ProbeTls.For(check.ServerName ?? agentName ?? host, !check.SkipsVerify);
+        if (agentName is null)
+        {
+            return options;
+        }
+
+        TlsFiles files = _rpc;
+        options.ClientCertificateContext = files.Own;
+        options.EnabledSslProtocols = files.Rules.Protocols;
+        options.CipherSuitesPolicy = files.Rules.Policy();
+        return check.SkipsVerify || files.Anchors is null ? options : files.Anchors.Configure(options);
     }
 
     public bool Accepts(string proof)

@@ -64,6 +64,7 @@ internal sealed class IdentityFile
     {
         WanAddress = _settings.AdvertiseWan?.ToString(),
         WanPort = _settings.AdvertisedWanPort,
+        ReconnectTimeout = _settings.OwnReconnectTimeout,
     };
 
     public Identity Update(Func<Identity, Identity> change)

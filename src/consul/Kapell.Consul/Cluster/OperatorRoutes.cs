@@ -71,7 +71,12 @@ internal sealed class OperatorRoutes(ServerApi api, Pilot pilot)
         {
             // As in Consul, a field that the body leaves out becomes zero.
             fields.Skip("CreateIndex", "ModifyIndex");
-            return new AutopilotSettings(false, default, 0, 0, default).With(fields);
+            return new AutopilotSettings(false, default, 0, 0, default).With(fields) with
+            {
+                RedundancyZoneTag = fields.Text("RedundancyZoneTag"),
+                DisableUpgradeMigration = fields.Switch("DisableUpgradeMigration"),
+                UpgradeVersionTag = fields.Text("UpgradeVersionTag"),
+            };
         });
         return (draft, rights) =>
         {
@@ -114,9 +119,9 @@ internal sealed class OperatorRoutes(ServerApi api, Pilot pilot)
             ["MaxTrailingLogs"] = settings.MaxTrailingLogs,
             ["MinQuorum"] = settings.MinQuorum,
             ["ServerStabilizationTime"] = GoDuration.Format(settings.ServerStabilizationTime),
-            ["RedundancyZoneTag"] = "",
-            ["DisableUpgradeMigration"] = false,
-            ["UpgradeVersionTag"] = "",
+            ["RedundancyZoneTag"] = settings.RedundancyZoneTag,
+            ["DisableUpgradeMigration"] = settings.DisableUpgradeMigration,
+            ["UpgradeVersionTag"] = settings.UpgradeVersionTag,
             ["CreateIndex"] = 1,
             ["ModifyIndex"] = view.Store[Keys.Autopilot]?.ModifyIndex ?? 1,
         });

@@ -40,7 +40,9 @@ internal static class SyncRoutes
             }
         }
 
-        if (!(before.Get<Node>(Keys.Node(node))!.Meta ?? []).SequenceEqual(sync.Node.Meta ?? []))
+        Node known = before.Get<Node>(Keys.Node(node))!;
+        if (!(known.Meta ?? []).SequenceEqual(sync.Node.Meta ?? [])
+            || !(known.TaggedAddresses ?? []).SequenceEqual(sync.Node.TaggedAddresses ?? []))
         {
             Try("the node's metadata", sync.Token,
                 rights => draft.SetNode(rights.CanWrite(Resource.Node, node) ? sync.Node : throw ConsulException.Denied()));

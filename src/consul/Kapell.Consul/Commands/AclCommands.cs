@@ -33,11 +33,14 @@ internal static class AclCommands
         [
             Name,
             Description,
-            ("Type", new("type", "The type: jwt.")),
+            ("Type", new("type", "The type: jwt or kubernetes.")),
             ("DisplayName", new("display-name", "A name for people.")),
             ("MaxTokenTTL", new("max-token-ttl", "The time until the tokens of logins expire.")),
             ("TokenLocality", new("token-locality", "local or global.")),
             ("Config", new("config", "The configuration as JSON: text, @FILE, or - for standard input.")),
+            ("Config.Host", new("kubernetes-host", "The address of the Kubernetes API server.")),
+            ("Config.CACert", new("kubernetes-ca-cert", "Its CA as PEM: text or @FILE.")),
+            ("Config.ServiceAccountJWT", new("kubernetes-service-account-jwt", "A token that may review tokens: text or @FILE.")),
         ],
         []);
 

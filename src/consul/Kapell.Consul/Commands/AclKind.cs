@@ -126,6 +126,12 @@ internal sealed record AclKind(string Name, string Plural, string Key, (string F
         foreach ((string field, Option flag) in Texts.Where(text => run.Has(text.Flag.Name)))
         {
             string value = run[flag.Name];
+            if (field.Split('.') is [string block, string member])
+            {
+                (body[block] ??= new JsonObject())[member] = Encoding.UTF8.GetString(run.Data(value));
+                continue;
+            }
+
             body[field] = field switch
             {
                 "Rules" => Encoding.UTF8.GetString(run.Data(value)),

@@ -49,7 +49,7 @@ internal static class ExternalNodes
         await agent.WriteAsync("PUT", "catalog/register", registration.Without("Service"));
     }
 
-    private static bool HasAgent(IEnumerable<JsonNode> checks) => checks.Any(static check => check.TextAt("CheckID") == Check.Alive);
+    public static bool HasAgent(IEnumerable<JsonNode> checks) => checks.Any(static check => check.TextAt("CheckID") == Check.Alive);
 
     /// <summary>Returns a copy of a node, service or check without the fields that the catalog fills in.</summary>
     private static JsonObject Portable(JsonNode json)

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Consul.Access;
 using Kapell.Consul.Remote;
 using Kapell.Consul.Tables;
 using Kapell.Consul.Text;
@@ -10,7 +11,7 @@ namespace Kapell.Consul.Commands;
 /// <summary><c>migrate</c>: copies a running Consul's data through its API, and then compares both sides. It deletes nothing.</summary>
 internal static class MigrateCommand
 {
-    private const int WritesAtOnce = 16, DifferencesShown = 20, Differs = 2;
+    private const int WritesAtOnce = 16, ExtrasShown = 20, Differs = 2;
 
     // A new token must live for a minute, and the copy takes time.
     private static readonly TimeSpan TokenLifeMin = TimeSpan.FromMinutes(2);
@@ -40,15 +41,30 @@ internal static class MigrateCommand
         await CheckTargetAsync(run.Agent, source);
 
         List<string[]> rows = [["Kind", "Source", "Copied", "Equal", "Different", "Only here"]];
+        List<string> leftOut = [.. await LeftBehind.SessionsAsync(source)];
         foreach (MigratedKind listed in MigratedKind.All.Where(kind => hasAcls || !kind.IsAcl))
         {
             MigratedKind kind = listed with { Horizon = run.Terminal.Time.GetUtcNow() + TokenLifeMin };
             int copied = run.IsOn("compare") ? 0 : await CopyAsync(run, kind, source);
-            rows.Add(await CompareAsync(run, kind, source, copied));
+            rows.Add(await CompareAsync(run, kind, source, copied, leftOut));
         }
 
+        string[] registrations = await LeftBehind.RegistrationsAsync(source, run.Agent);
         run.PrintTable(rows);
-        run.Print(run.ExitCode == 0 ? "The target has everything that the source has." : "The target differs from the source.");
+        leftOut.AddRange(registrations);
+        leftOut.ForEach(what => run.Print("Not copied: " + what));
+        if (registrations.Length > 0)
+        {
+            run.Print("Each agent brings its own services and checks: before its first start, copy the folders services and checks "
+                + "from Consul's data folder into its own.");
+        }
+
+        run.Print((run.ExitCode, leftOut.Count) switch
+        {
+            (0, 0) => "The target has everything that the source has.",
+            (0, int count) => $"The copy is equal, but the target lacks what is named above ({count}).",
+            _ => "The target differs from the source.",
+        });
     }
 
     // A lesser token would get filtered lists, and the comparison would pass on a part of the data.
@@ -85,26 +101,31 @@ internal static class MigrateCommand
             || (!kind.AreEqual(wanted[identity], old) && (run.IsOn("overwrite") || kind.IsPlaceholder(old)));
 
         string[] writes = [.. wanted.Keys.Where(NeedsWrite)];
-        ConcurrentQueue<string> faults = [];
+        ConcurrentQueue<string> faults = [], remarks = [];
         await Parallel.ForEachAsync(writes, new ParallelOptions { MaxDegreeOfParallelism = WritesAtOnce }, async (identity, _) =>
         {
             try
             {
                 await kind.WriteAsync(run.Agent, wanted[identity], present.GetValueOrDefault(identity));
+                if (kind.Route == "acl/policy"
+                    && Rights.Validate(wanted[identity].Body.TextAt("Rules"), ignoresDenials: true) is [_, ..] unknown)
+                {
+                    remarks.Enqueue($"{GoQuote.Of(identity)} has unknown rules, which have no effect: {string.Join(", ", unknown)}");
+                }
             }
             catch (ConsulException e) when (e.Status != 503)
             {
                 faults.Enqueue($"{GoQuote.Of(wanted[identity].Label)} was refused: {e.Message}");
             }
         });
-        Report(run, kind, faults);
+        Report(run, kind, faults.Concat(remarks));
         return writes.Length - faults.Count;
     }
 
     // Both sides are read again, so that a write to the source during the copy shows.
-    private static async Task<string[]> CompareAsync(Invocation run, MigratedKind kind, AgentClient source, int copied)
+    private static async Task<string[]> CompareAsync(Invocation run, MigratedKind kind, AgentClient source, int copied, List<string> leftOut)
     {
-        Dictionary<string, MigratedItem> wanted = await kind.ReadAsync(source), present = await kind.ReadAsync(run.Agent);
+        Dictionary<string, MigratedItem> wanted = await kind.ReadAsync(source, leftOut), present = await kind.ReadAsync(run.Agent);
         List<string> differences = [];
         foreach ((string identity, MigratedItem item) in wanted)
         {
@@ -124,14 +145,15 @@ internal static class MigrateCommand
         }
 
         Report(run, kind, differences);
-        Report(run, kind, present.Values.Select(static item => $"{GoQuote.Of(item.Label)} is only in the target, and stays"));
+        Report(run, kind,
+            present.Values.Take(ExtrasShown).Select(static item => $"{GoQuote.Of(item.Label)} is only in the target, and stays"));
         int[] counts = [wanted.Count, copied, wanted.Count - differences.Count, differences.Count, present.Count];
         return [kind.Title, .. counts.Select(static count => $"{count}")];
     }
 
     private static void Report(Invocation run, MigratedKind kind, IEnumerable<string> findings)
     {
-        foreach (string finding in findings.Take(DifferencesShown))
+        foreach (string finding in findings)
         {
             run.Warn($"{kind.Title}: {finding}");
         }

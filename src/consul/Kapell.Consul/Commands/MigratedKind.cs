@@ -43,19 +43,36 @@ internal sealed record MigratedKind(string Title, string ListRoute, string Route
 
     private bool IsToken => Key == "AccessorID";
 
+    /// <param name="leftOut">Gets a description of each object that cannot be copied.</param>
     /// <returns>The objects by their identity.</returns>
-    public async Task<Dictionary<string, MigratedItem>> ReadAsync(AgentClient agent)
+    public async Task<Dictionary<string, MigratedItem>> ReadAsync(AgentClient agent, List<string>? leftOut = null)
     {
         Dictionary<string, MigratedItem> items = [];
-        foreach (JsonNode listed in (await ListAsync(agent)).Where(IsCopied))
+        JsonNode[] all = await ListAsync(agent);
+        if (Route == "kv")
         {
+            all = await BinaryKeys.RestoreAsync(agent, all, name => leftOut?.Add($"the exact bytes of the key's name {GoQuote.Of(name)}"));
+        }
+
+        foreach (JsonNode listed in all.Where(one => Route != "acl/policy" || one.TextAt("ID") != AclTable.ManagementPolicy))
+        {
+            if (ReasonToLeave(listed) is { } reason)
+            {
+                leftOut?.Add($"the {Route.Split('/')[^1]} {listed.TextAt(Key)}, {reason}");
+                continue;
+            }
+
             // The lists of ACL objects leave out rules, secrets and configuration.
             string key = listed.TextAt(Key);
             if ((IsAcl ? await agent.GetAsync($"{Route}/{AgentClient.Escape(key)}") : listed) is JsonObject whole)
             {
                 JsonObject body = Portable(whole);
                 string identity = string.Join(' ', Identity.Select(body.TextAt));
-                items[identity] = new MigratedItem(key, IsToken ? key : identity, body);
+                string label = IsToken ? key : identity;
+                if (!items.TryAdd(identity, new MigratedItem(key, label, body)))
+                {
+                    leftOut?.Add($"one of the {Title} that would both be {GoQuote.Of(label)} here");
+                }
             }
         }
 
@@ -81,6 +98,8 @@ internal sealed record MigratedKind(string Title, string ListRoute, string Route
                 + "consul acl policy create -from-token, and consul acl token update -upgrade-legacy");
         }
 
+        // A policy grants here what it has granted in Consul, which ignores unknown rules.
+        string options = Route == "acl/policy" ? "?ignore-unknown" : "";
         if (Route == "kv")
         {
             await WriteKeyAsync(agent, item);
@@ -95,11 +114,11 @@ internal sealed record MigratedKind(string Title, string ListRoute, string Route
         }
         else if (replaced is null)
         {
-            await agent.WriteAsync(IsAcl ? "PUT" : "POST", Route, item.Body);
+            await agent.WriteAsync(IsAcl ? "PUT" : "POST", Route + options, item.Body);
         }
         else
         {
-            await agent.WriteAsync("PUT", $"{Route}/{AgentClient.Escape(replaced.Key)}", item.Body.Without("AccessorID"));
+            await agent.WriteAsync("PUT", $"{Route}/{AgentClient.Escape(replaced.Key)}{options}", item.Body.Without("AccessorID"));
         }
     }
 
@@ -201,12 +220,11 @@ internal sealed record MigratedKind(string Title, string ListRoute, string Route
     }
 
     // The holders of logins and sessions make new ones.
-    private bool IsCopied(JsonNode listed) => Route switch
+    private string? ReasonToLeave(JsonNode listed) => Route switch
     {
-        "acl/policy" => listed.TextAt("ID") != AclTable.ManagementPolicy,
-        "acl/token" when (DateTimeOffset?)listed["ExpirationTime"] < Horizon => false,
-        "acl/token" => listed.TextAt("AuthMethod").Length == 0,
-        "query" => listed.TextAt("Session").Length == 0,
-        _ => true,
+        "acl/token" when (DateTimeOffset?)listed["ExpirationTime"] < Horizon => "which is about to expire",
+        "acl/token" when listed.TextAt("AuthMethod").Length > 0 => "whose holder must log in again",
+        "query" when listed.TextAt("Session").Length > 0 => "which ends with its session",
+        _ => null,
     };
 }

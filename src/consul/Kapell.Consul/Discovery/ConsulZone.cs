@@ -1,7 +1,5 @@
-using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
-using System.Text.Json;
 using Kapell.Base;
 using Kapell.Consul.Http;
 using Kapell.Consul.Settings;
@@ -10,254 +8,265 @@ using Kapell.Transport.Names;
 
 namespace Kapell.Consul.Discovery;
 
-/// <summary>Answers DNS queries for services and nodes from the catalog. While no server answers, it repeats what it last read.</summary>
-/// <param name="read">Reads a route of the API with the agent's default token, without waiting for an election.</param>
+/// <summary>Answers DNS queries for services and nodes from the catalog.</summary>
+/// <param name="read">Reads a route of the API with the agent's token for DNS, without waiting for an election.</param>
 internal sealed class ConsulZone(AgentSettings settings, Func<string, CancellationToken, ValueTask<Reply>> read, IForwarder recursors,
     Prng random, TimeProvider time)
     : IResolver
 {
-    private const int NamesMax = 20_000, AliasesMax = 3, NameServersMax = 3;
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
-    private readonly ConcurrentDictionary<string, (byte[] Body, Instance[] Instances)> _known = [];
-    private readonly string _suffix = "." + settings.Domain;
+    private const int AliasesMax = 3, NameServersMax = 3, HostLookupsMax = 128;
+    private const DnsType ZoneTransfer = (DnsType)252;
+    private readonly ZoneCatalog _catalog = new(settings, read, time);
+
+    // One domain may lie below the other.
+    private readonly string[] _domains =
+        [.. new[] { settings.Domain, settings.AltDomain }.OfType<string>().OrderByDescending(static domain => domain.Length)];
 
     public Task<DnsAnswer> ResolveAsync(string name, DnsType type, CancellationToken cancellation) =>
         ResolveAsync(name, type, AliasesMax, cancellation);
 
-    private static bool Fits(IPAddress address, DnsType type) =>
-        type is DnsType.Any or DnsType.Srv || type == (address.AddressFamily == AddressFamily.InterNetwork ? DnsType.A : DnsType.Aaaa);
+    private static DnsType TypeOf(IPAddress address) => address.AddressFamily == AddressFamily.InterNetwork ? DnsType.A : DnsType.Aaaa;
+
+    private static bool Fits(IPAddress address, DnsType type) => type is DnsType.Any or DnsType.Srv || type == TypeOf(address);
 
     private static DnsRecord AddressRecord(string name, IPAddress address, int seconds) =>
-        new(name, address.AddressFamily == AddressFamily.InterNetwork ? DnsType.A : DnsType.Aaaa, seconds, new AddressData(address));
+        new(name, TypeOf(address), seconds, new AddressData(address));
 
-    private static Instance[] Parse(byte[] body, bool needsPassing)
-    {
-        JsonElement answer = JsonElement.Parse(body);
-        if (answer.ValueKind == JsonValueKind.Null)
-        {
-            return [];
-        }
+    private static IEnumerable<DnsRecord> Metadata(string name, ZoneEntry entry, int seconds) =>
+        entry.Metadata.Select(text => new DnsRecord(name, DnsType.Txt, seconds, text));
 
-        if (answer.ValueKind == JsonValueKind.Array)
-        {
-            bool IsHealthy(string? status) => status == Check.Passing || (status == Check.Warning && !needsPassing);
-            return [.. answer.EnumerateArray().Where(entry => StatusesOf(entry).All(IsHealthy)).Select(InstanceOf)];
-        }
+    private static string NodeName(ZoneEntry entry, string zone) => $"{entry.Node.Name.ToLowerInvariant()}.node.{zone}";
 
-        // A prepared query has chosen its instances, and their order.
-        if (answer.TryGetProperty("Nodes", out JsonElement chosen))
-        {
-            string ttl = answer.GetProperty("DNS").GetProperty("TTL").ToString();
-            QueryResult result = new(answer.GetProperty("Service").ToString(), answer.GetProperty("Datacenter").ToString(),
-                ttl.Length > 0 ? (int)GoDuration.Parse(ttl).TotalSeconds : null);
-            return [.. chosen.EnumerateArray().Select(entry => InstanceOf(entry) with { Query = result })];
-        }
-
-        Node node = answer.GetProperty("Node").Deserialize(RecordJson.Default.Node)!;
-        return [new Instance(node, node.Address, IPAddress.TryParse(node.Address, out IPAddress? own) ? own : null, 0, 0)];
-    }
-
-    private static IEnumerable<string?> StatusesOf(JsonElement entry) =>
-        entry.GetProperty("Checks").EnumerateArray().Select(static check => check.GetProperty("Status").GetString());
-
-    private static Instance InstanceOf(JsonElement entry)
-    {
-        Node node = entry.GetProperty("Node").Deserialize(RecordJson.Default.Node)!;
-        Service service = entry.GetProperty("Service").Deserialize(RecordJson.Default.Service)!;
-        string host = service.Address.Length > 0 ? service.Address : node.Address;
-        int weight = StatusesOf(entry).Contains(Check.Warning) ? service.Weights.Warning : service.Weights.Passing;
-        return new Instance(node, host, IPAddress.TryParse(host, out IPAddress? ip) ? ip : null, (ushort)service.Port, (ushort)weight);
-    }
+    private static bool IsHostName(string name) =>
+        name.Length <= 253 && name.Split('.').All(static label => label.Length is > 0 and <= 63);
 
     private async Task<DnsAnswer> ResolveAsync(string name, DnsType type, int aliasesLeft, CancellationToken cancellation)
     {
-        if (name == settings.Domain && type == DnsType.Ns)
+        bool Contains(string zone) => name.EndsWith(zone, StringComparison.Ordinal) && (name == zone || name[^(zone.Length + 1)] == '.');
+        if (Array.Find(_domains, Contains) is not { } domain)
         {
-            return await NameServersAsync(cancellation);
+            DnsAnswer outside = await ReverseAsync(name, type, cancellation) ?? await recursors.AskAsync(name, type, cancellation);
+            return outside.Code == DnsCode.Refused && settings.Recursors.Length > 0 ? DnsAnswer.Failed(DnsCode.ServerFailure) : outside;
         }
 
-        if (name == settings.Domain)
+        Question question = new(name, type, domain, aliasesLeft, cancellation);
+        return type switch
         {
-            return type == DnsType.Soa ? new DnsAnswer(DnsCode.NoError, Authority()) { Authoritative = true } : Empty(DnsCode.NoError);
-        }
+            DnsType.Ns or DnsType.Soa => await NameServersAsync(question),
+            ZoneTransfer => DnsAnswer.Failed(DnsCode.NotImplemented) with { Authoritative = true },
+            _ when name == domain => Answer(question, []),
+            _ => await LookUpAsync(question) ?? Answer(question, []) with { Code = DnsCode.NoSuchName },
+        };
+    }
 
-        if (!name.EndsWith(_suffix, StringComparison.Ordinal))
+    /// <returns>Null if the name does not exist.</returns>
+    private async ValueTask<DnsAnswer?> LookUpAsync(Question question)
+    {
+        if (ZoneName.Parse(question.Name[..^(question.Domain.Length + 1)], settings.Datacenter) is not { } asked)
         {
-            return await recursors.AskAsync(name, type, cancellation);
-        }
-
-        if (ZoneName.Parse(name[..^_suffix.Length], settings.Datacenter) is not { } asked)
-        {
-            return Empty(DnsCode.NoSuchName);
+            return null;
         }
 
         if (asked.Kind == "addr")
         {
-            return EncodedAddress(name, asked.Subject, type);
+            return EncodedAddress(question, asked.Subject);
         }
 
-        if (await FindAsync(asked.Target(settings.Datacenter), cancellation) is not { } instances)
+        if (asked.Kind == "node" && question.Type is not (DnsType.A or DnsType.Aaaa or DnsType.Txt or DnsType.Any))
+        {
+            return Answer(question, []);
+        }
+
+        if (await _catalog.FindAsync(asked.Target(settings.Datacenter), question.Cancellation) is not { } found)
         {
             return DnsAnswer.Failed(DnsCode.ServerFailure);
         }
 
-        if (instances is not [var first, ..])
+        // A prepared query has chosen its instances, and their order.
+        ZoneEntry[] entries = asked.Kind == "query" ? found : HealthyShuffled(found);
+        if (entries is not [var first, ..])
         {
-            return Empty(DnsCode.NoSuchName);
+            return null;
         }
 
         if (asked.Kind == "node")
         {
-            return type == DnsType.Txt
-                ? Metadata(name, first.Node)
-                : await AddressesAsync(name, type, instances, (int)settings.NodeTtl.TotalSeconds, aliasesLeft, cancellation);
+            return await NodeAsync(question, first);
         }
 
-        Instance[] ordered = first.Query is null ? Shuffled(instances) : instances;
-        int seconds = first.Query?.Seconds ?? TtlOf(first.Query?.Service ?? asked.Subject);
-        return type == DnsType.Srv
-            ? Services(name, ordered, first.Query?.Datacenter ?? asked.Datacenter, seconds)
-            : await AddressesAsync(name, type, ordered, seconds, aliasesLeft, cancellation);
+        int seconds = first.Query?.Seconds ?? settings.Dns.SecondsOf(first.Query?.Service ?? asked.Subject);
+        return question.Type == DnsType.Srv
+            ? await ServicesAsync(question, entries, $"{first.Query?.Datacenter ?? asked.Datacenter}.{question.Domain}", seconds)
+            : Answer(question, await AddressesAsync(question, entries, seconds));
     }
 
-    private async Task<DnsAnswer> NameServersAsync(CancellationToken cancellation)
+    private async Task<DnsAnswer?> ReverseAsync(string name, DnsType type, CancellationToken cancellation)
     {
-        if (await FindAsync($"health/service/{MemberTable.ServerService}?stale", cancellation) is not { } servers)
+        if (type != DnsType.Ptr || ZoneName.Reversed(name) is not { } ip || await _catalog.NameOfAsync(ip, cancellation) is not { } owner)
         {
-            return DnsAnswer.Failed(DnsCode.ServerFailure);
+            return null;
         }
 
-        int seconds = (int)settings.NodeTtl.TotalSeconds;
-        DnsRecord[] glue = [.. Shuffled(servers).Where(static i => i.Address is not null).Take(NameServersMax)
-            .Select(i => AddressRecord($"{i.Node.Name.ToLowerInvariant()}.node.{settings.Datacenter}{_suffix}", i.Address!, seconds))];
-        return Answer([.. glue.Select(address => new DnsRecord(settings.Domain, DnsType.Ns, seconds, new NameData(address.Name)))], glue);
+        NameData target = new($"{owner.ToLowerInvariant()}.{settings.Domain}");
+        return new DnsAnswer(DnsCode.NoError, [new DnsRecord(name, type, 0, target)]) { Authoritative = true };
     }
 
-    private DnsAnswer EncodedAddress(string name, string hex, DnsType type)
+    private async Task<DnsAnswer> NameServersAsync(Question question)
+    {
+        ZoneEntry[]? servers = await _catalog.FindAsync($"health/service/{MemberTable.ServerService}?", question.Cancellation);
+        int seconds = settings.Dns.NodeSeconds;
+        DnsRecord[] glue = [.. (
+            from server in HealthyShuffled(servers ?? [])
+            let address = server.HostFor(question.Name, DnsType.Any).Address
+            where address is not null
+            select AddressRecord(NodeName(server, $"{settings.Datacenter}.{question.Domain}"), address, seconds)).Take(NameServersMax)];
+        List<DnsRecord> names = [.. glue.Select(server => new DnsRecord(question.Domain, DnsType.Ns, seconds, new NameData(server.Name)))];
+        if (question.Type == DnsType.Soa)
+        {
+            return Answer(question, [StartOfAuthority(question.Domain)]) with { Authority = names, Additional = glue };
+        }
+
+        return servers is null ? DnsAnswer.Failed(DnsCode.ServerFailure) : Answer(question, names) with { Additional = glue };
+    }
+
+    private DnsAnswer? EncodedAddress(Question question, string hex)
     {
         if (hex.Length is not (8 or 32) || !hex.All(char.IsAsciiHexDigit))
         {
-            return Empty(DnsCode.NoSuchName);
+            return hex.Length is 8 or 32 || hex.Contains('.', StringComparison.Ordinal) ? null : Answer(question, []);
         }
 
         IPAddress address = new(Convert.FromHexString(hex));
-        return Answer(Fits(address, type) ? [AddressRecord(name, address, (int)settings.NodeTtl.TotalSeconds)] : [], []);
+        return Answer(question, Fits(address, question.Type) ? [AddressRecord(question.Name, address, settings.Dns.NodeSeconds)] : []);
     }
 
-    private DnsAnswer Metadata(string name, Node node)
+    private async Task<DnsAnswer> NodeAsync(Question question, ZoneEntry node)
     {
-        IEnumerable<TextData> pairs = (node.Meta ?? []).Select(static pair => new TextData($"{pair.Key}={pair.Value}"));
-        return Answer([.. pairs.Select(pair => new DnsRecord(name, DnsType.Txt, (int)settings.NodeTtl.TotalSeconds, pair))], []);
-    }
-
-    private async Task<Reply> BrieflyAsync(Task<Reply> slow, CancellationToken cancellation)
-    {
-        await ((Task)slow).WaitAsync(Patience, time, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return slow.IsCompleted ? await slow : Reply.OfText(500, "");
-    }
-
-    /// <returns>Null if the servers do not answer, and never have for this target.</returns>
-    private async ValueTask<Instance[]?> FindAsync(string target, CancellationToken cancellation)
-    {
-        bool isKnown = _known.TryGetValue(target, out (byte[] Body, Instance[] Instances) known);
-        ValueTask<Reply> reading = read(target, cancellation);
-        Reply reply = isKnown && !reading.IsCompleted ? await BrieflyAsync(reading.AsTask(), cancellation) : await reading;
-        if (reply.Status != 200)
+        int seconds = settings.Dns.NodeSeconds;
+        List<DnsRecord> metadata = [.. Metadata(question.Name, node, seconds)];
+        return question.Type switch
         {
-            return reply.Status != 500 || reply.Text == "No path to datacenter" ? [] : known.Instances;
+            DnsType.Txt => Answer(question, metadata),
+            DnsType.Any => Answer(question, [.. await AddressesAsync(question, [node], seconds), .. metadata]),
+            _ => Answer(question, await AddressesAsync(question, [node], seconds)) with
+            {
+                Additional = settings.Dns.AddsMetadata ? metadata : [],
+            },
+        };
+    }
+
+    /// <param name="zone">The data centre and the domain.</param>
+    private async Task<DnsAnswer> ServicesAsync(Question question, ZoneEntry[] instances, string zone, int seconds)
+    {
+        List<DnsRecord> services = [], additional = [];
+        HashSet<string> hostNames = [];
+        foreach (ZoneEntry instance in instances)
+        {
+            ZoneHost host = instance.HostFor(question.Name, DnsType.Srv);
+            string target = host.Name, node = NodeName(instance, zone);
+            if (host.Address is { } address)
+            {
+                bool isByNode = host.IsNodeAddress && IsHostName(node);
+                target = isByNode ? node : $"{Convert.ToHexStringLower(address.GetAddressBytes())}.addr.{zone}";
+                additional.Add(AddressRecord(target, address, seconds));
+            }
+            else if (IsHostName(target))
+            {
+                hostNames.Add(target);
+            }
+            else
+            {
+                continue; // One invalid name would make the whole message unreadable.
+            }
+
+            services.Add(new DnsRecord(question.Name, DnsType.Srv, seconds, new ServiceData(1, instance.Weight, instance.Port, target)));
+            additional.AddRange(settings.Dns.AddsMetadata && IsHostName(node) ? Metadata(node, instance, seconds) : []);
         }
 
-        if (!isKnown || !(ReferenceEquals(known.Body, reply.Body) || known.Body.AsSpan().SequenceEqual(reply.Body)))
+        DnsRecord[][] resolved = await Task.WhenAll(hostNames.Take(HostLookupsMax).Select(host => FollowAsync(question, host, seconds)));
+        additional.AddRange(resolved.SelectMany(static records => records));
+        return Answer(question, [.. services.Distinct()]) with { Additional = [.. additional.Distinct()] };
+    }
+
+    /// <summary>Returns the entries' addresses. If none fits the question, the answer is an alias for one of their host names.</summary>
+    private async ValueTask<List<DnsRecord>> AddressesAsync(Question question, ZoneEntry[] entries, int seconds)
+    {
+        List<DnsRecord> records = [];
+        HashSet<IPAddress> seen = [];
+        string? alias = null;
+        foreach (ZoneEntry entry in entries)
         {
-            known = (reply.Body, Parse(reply.Body, settings.DnsNeedsPassing));
-            _known.TryRemove(target, out _);
-            if (known.Instances.Length > 0 && _known.Count < NamesMax)
+            ZoneHost host = entry.HostFor(question.Name, question.Type);
+            if (host.Address is null)
             {
-                _known[target] = known;
+                alias ??= IsHostName(host.Name) ? host.Name : null;
+            }
+            else if (Fits(host.Address, question.Type) && records.Count < settings.Dns.AddressesMax && seen.Add(host.Address))
+            {
+                records.Add(AddressRecord(question.Name, host.Address, seconds));
             }
         }
 
-        return known.Instances;
-    }
-
-    private DnsAnswer Services(string name, Instance[] instances, string datacenter, int seconds)
-    {
-        string TargetOf(Instance i) => i.Address switch
+        // TXT has no addresses, and a name with addresses is no alias.
+        bool hasAddress = question.Type == DnsType.Txt && entries.Any(e => e.HostFor(question.Name, question.Type).Address is not null);
+        if (records.Count > 0 || alias is null || hasAddress)
         {
-            null => i.Host.TrimEnd('.').ToLowerInvariant(),
-            _ when i.Host == i.Node.Address => $"{i.Node.Name.ToLowerInvariant()}.node.{datacenter}{_suffix}",
-            _ => $"{Convert.ToHexStringLower(i.Address.GetAddressBytes())}.addr.{datacenter}{_suffix}",
-        };
-        return Answer([.. instances.Select(
-            i => new DnsRecord(name, DnsType.Srv, seconds, new ServiceData(1, i.Weight, i.Port, TargetOf(i)))).Distinct()],
-            [.. instances.Where(static i => i.Address is not null).Select(i => AddressRecord(TargetOf(i), i.Address!, seconds))
-                .Distinct()]);
-    }
-
-    /// <summary>Returns the instances' addresses. If all have host names, the answer is an alias for one of them.</summary>
-    private async ValueTask<DnsAnswer> AddressesAsync(string name, DnsType type, Instance[] instances, int seconds, int aliasesLeft,
-        CancellationToken cancellation)
-    {
-        if (Array.Exists(instances, static i => i.Address is not null))
-        {
-            return Answer([.. instances.Select(static i => i.Address).Where(a => a is not null && Fits(a, type)).Distinct()
-                .Select(a => AddressRecord(name, a!, seconds))], []);
+            return records;
         }
 
-        string host = instances[0].Host.TrimEnd('.').ToLowerInvariant();
-        if (Uri.CheckHostName(host) != UriHostNameType.Dns)
-        {
-            return Empty(DnsCode.NoError);
-        }
-
-        DnsRecord alias = new(name, DnsType.Cname, seconds, new NameData(host));
-        if (aliasesLeft == 0 || type is not (DnsType.A or DnsType.Aaaa))
-        {
-            return Answer([alias], []);
-        }
-
-        return Answer([alias, .. (await ResolveAsync(host, type, aliasesLeft - 1, cancellation)).Answers], []);
+        DnsRecord[] followed = await FollowAsync(question, alias, entries[0].IsInstance ? seconds : null);
+        return [new DnsRecord(question.Name, DnsType.Cname, seconds, new NameData(alias)), .. followed];
     }
 
-    private Instance[] Shuffled(Instance[] instances)
+    /// <summary>Resolves a host name, in this zone or by the recursors.</summary>
+    /// <param name="seconds">The TTL for the records; null keeps their own.</param>
+    private async Task<DnsRecord[]> FollowAsync(Question question, string host, int? seconds)
     {
-        Instance[] shuffled = [.. instances];
+        if (question.AliasesLeft == 0)
+        {
+            return [];
+        }
+
+        DnsType type = question.Type == DnsType.Aaaa ? DnsType.Aaaa : DnsType.A;
+        DnsAnswer answer = await ResolveAsync(host, type, question.AliasesLeft - 1, question.Cancellation);
+        if (answer is { Code: DnsCode.NoError, Answers: [] } && question.Type is DnsType.Srv or DnsType.Any)
+        {
+            answer = await ResolveAsync(host, DnsType.Aaaa, question.AliasesLeft - 1, question.Cancellation);
+        }
+
+        return [.. answer.Answers.Select(record => record with { Seconds = seconds ?? record.Seconds })];
+    }
+
+    private ZoneEntry[] HealthyShuffled(ZoneEntry[] entries)
+    {
+        ZoneEntry[] healthy = Array.FindAll(
+            entries, entry => entry.Health == Check.Passing || (entry.Health == Check.Warning && !settings.Dns.NeedsPassing));
         lock (random)
         {
-            for (int i = shuffled.Length - 1; i > 0; i--)
+            for (int i = healthy.Length - 1; i > 0; i--)
             {
                 int other = random.NextInt(0, i + 1);
-                (shuffled[i], shuffled[other]) = (shuffled[other], shuffled[i]);
+                (healthy[i], healthy[other]) = (healthy[other], healthy[i]);
             }
         }
 
-        return shuffled;
+        return healthy;
     }
 
-    private int TtlOf(string service)
+    private DnsAnswer Answer(Question question, List<DnsRecord> records) => new(DnsCode.NoError, records)
     {
-        if (!settings.ServiceTtls.TryGetValue(service, out TimeSpan ttl) && settings.ServiceTtls.Count > 0)
-        {
-            ttl = settings.ServiceTtls.Where(p => p.Key.EndsWith('*') && service.StartsWith(p.Key[..^1], StringComparison.Ordinal))
-                .OrderByDescending(static p => p.Key.Length).FirstOrDefault().Value;
-        }
+        Authority = records.Count == 0 ? [StartOfAuthority(question.Domain)] : [],
+        Authoritative = true,
+        Trimming = settings.Dns.Trimming,
+    };
 
-        return (int)ttl.TotalSeconds;
+    private DnsRecord StartOfAuthority(string domain)
+    {
+        int seconds = settings.Dns.NegativeSeconds;
+        ZoneData zone = new("ns." + domain, "hostmaster." + domain, (uint)time.GetUtcNow().ToUnixTimeSeconds(), (uint)seconds);
+        return new DnsRecord(domain, DnsType.Soa, seconds, zone with { Timers = settings.Dns.ZoneTimers });
     }
 
-    private DnsAnswer Answer(DnsRecord[] records, DnsRecord[] additional) =>
-        records.Length == 0 ? Empty(DnsCode.NoError)
-            : new DnsAnswer(DnsCode.NoError, records) { Additional = additional, Authoritative = true };
-
-    private DnsAnswer Empty(DnsCode code) => new(code, []) { Authority = Authority(), Authoritative = true };
-
-    private DnsRecord[] Authority() =>
-        [new(settings.Domain, DnsType.Soa, 0,
-            new ZoneData("ns" + _suffix, "hostmaster" + _suffix, (uint)time.GetUtcNow().ToUnixTimeSeconds(), 0))];
-
-    /// <param name="Address">Null if the host is a name.</param>
-    private sealed record Instance(Node Node, string Host, IPAddress? Address, ushort Port, ushort Weight, QueryResult? Query = null);
-
-    /// <param name="Seconds">The query's own TTL; null for that of the service.</param>
-    private sealed record QueryResult(string Service, string Datacenter, int? Seconds);
+    /// <param name="Domain">The agent's domain in which the name lies. The answer's names lie in it too.</param>
+    private readonly record struct Question(string Name, DnsType Type, string Domain, int AliasesLeft, CancellationToken Cancellation);
 }

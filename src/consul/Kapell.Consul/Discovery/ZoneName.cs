@@ -1,3 +1,5 @@
+using System.Net;
+
 namespace Kapell.Consul.Discovery;
 
 /// <summary>
@@ -36,18 +38,27 @@ internal sealed record ZoneName(string Kind, string Subject, string Tag, string 
         };
     }
 
-    /// <summary>Returns the read of the API that answers the name.</summary>
+    /// <summary>Returns the address that a name below in-addr.arpa or ip6.arpa stands for; else null.</summary>
+    public static IPAddress? Reversed(string name) => Enumerable.Reverse(name.Split('.')).ToArray() switch
+    {
+        ["arpa", "in-addr", .. { Length: 4 } octets] when IPAddress.TryParse(string.Join('.', octets), out IPAddress? ip) => ip,
+        ["arpa", "ip6", .. { Length: 32 } digits] when digits.All(static digit => digit is [char c] && char.IsAsciiHexDigit(c)) =>
+            new IPAddress(Convert.FromHexString(string.Concat(digits))),
+        _ => null,
+    };
+
+    /// <summary>Returns the read of the API that answers the name, ready for a further parameter.</summary>
     public string Target(string ownDatacenter)
     {
         string subject = Uri.EscapeDataString(Subject);
         string target = Kind switch
         {
-            "node" => $"catalog/node/{subject}?stale",
-            "query" => $"query/{subject}/execute?stale",
-            _ when Tag.Length > 0 => $"health/{Kind}/{subject}?stale&tag={Uri.EscapeDataString(Tag)}",
-            _ => $"health/{Kind}/{subject}?stale",
+            "node" => $"catalog/node/{subject}?",
+            "query" => $"query/{subject}/execute?",
+            _ when Tag.Length > 0 => $"health/{Kind}/{subject}?tag={Uri.EscapeDataString(Tag)}&",
+            _ => $"health/{Kind}/{subject}?",
         };
-        return Datacenter == ownDatacenter ? target : $"{target}&dc={Uri.EscapeDataString(Datacenter)}";
+        return Datacenter == ownDatacenter ? target : $"{target}dc={Uri.EscapeDataString(Datacenter)}&";
     }
 
     private static bool IsKind(string label) => label is "service" or "connect" or "query" or "node" or "addr";

@@ -51,8 +51,9 @@ internal sealed class Agent : IAsyncDisposable
         _server = settings.IsServer ? new Server(settings, identity, _greeter, _link, waiters, world) : null;
         ServerPool servers = new(() => Array.ConvertAll(identity.Current.Servers, static s => s.Endpoint),
             _server is null ? null : _server.HandleAsync, _link, time);
-        _local = new LocalState(world.Folder, settings.Node, time);
+        _local = new LocalState(world.Folder, settings.Node, time) { Settings = settings.Checks };
         Configure(settings.Registrations);
+        ConsulRegistrations.Import(world.Folder, _local, world.Logs.Unfiltered);
         _rights = new AgentRights(settings, identity, tokens, servers, new ServerPool(() => _greeter.Seeds, null, _link, time), time);
         _presence = new Presence(settings, identity, _greeter, _local, servers, _rights, time, world.Log);
         Router routes = new();
@@ -60,14 +61,14 @@ internal sealed class Agent : IAsyncDisposable
         _connect.AddTo(routes);
         new RegistrationRoutes(settings, _local, _rights, _presence, _connect.ProxyDefaultsAsync, time).AddTo(routes);
         AgentMetrics metrics = new(_server?.Api, _server?.Pilot, waiters, time);
-        new AgentRoutes(settings, identity, _greeter, servers, _rights, _presence, _local, _tls, metrics, _server?.Api, _server?.Pilot)
+        new AgentRoutes(settings, identity, _greeter, servers, _rights, _presence, _local, _tls, metrics, _server?.Api, _server?.Pilot, time)
             .AddTo(routes, world.Logs.Monitor, Reload, () =>
             {
                 Leave();
                 return _left.Task;
             });
         _dispatcher = new Dispatcher(settings, routes, servers, _rights);
-        _probes = new Probes(settings.Node, _dispatcher.HandleAsync, time);
+        _probes = new Probes(settings, _tls, new DockerExec(world.DockerHost), _dispatcher.HandleAsync, time);
     }
 
     public bool DemandsKey => _tls.DemandsKey;
@@ -111,7 +112,6 @@ internal sealed class Agent : IAsyncDisposable
     public async Task RunAsync(Action ready, CancellationToken stopping)
     {
         Warn(_settings.Warnings);
-        WarnOfConsulsRegistrations();
         if (_settings.Security.Key is { } key && !HasKey(key))
         {
             Warn([UnusedSettings.Warning("encrypt", "consul keyring has replaced that key, and serf/local.keyring has the current ones")]);
@@ -145,7 +145,6 @@ internal sealed class Agent : IAsyncDisposable
         _left.TrySetResult(Reply.OfText(500, "the agent was stopped before it had left"));
         await Task.WhenAll(_ports.Select(static port => port.DisposeAsync().AsTask()));
         _dns.ForEach(static server => server.Dispose());
-        _probes.Dispose();
         _server?.Dispose();
         _link.Dispose();
     }
@@ -194,18 +193,6 @@ internal sealed class Agent : IAsyncDisposable
         }
     }
 
-    private void WarnOfConsulsRegistrations()
-    {
-        foreach (string kind in (string[])["services", "checks"])
-        {
-            string folder = Path.Combine(_world.Folder, kind);
-            if (Directory.Exists(folder) && Directory.EnumerateFiles(folder).Any())
-            {
-                Warn([$"Consul's {kind} in {folder} are not read: register them again, repeat any consul maint, and remove that folder"]);
-            }
-        }
-    }
-
     private bool HasKey(string? key) => _tls.Keyring.Keys.Any(known => known.Text == key);
 
     private void Warn(IEnumerable<string> warnings)
@@ -229,7 +216,9 @@ internal sealed class Agent : IAsyncDisposable
         bool isForClients = rules == _dispatcher;
         _ports.Add(new ApiPort(rules, _settings.IsDev && isForClients, _world.Time, _world.Log)
         {
-            HasPage = _settings.Ui && isForClients,
+            PageRoot = _settings.Ui && isForClients ? _settings.PageRoot : null,
+            HeaderBytesMax = isForClients ? _settings.Http.HeaderBytesMax : null,
+            Finished = isForClients ? _world.Logs.TraceRequest : null,
             Headers = isForClients ? _settings.Http.Headers : [],
         });
         await _ports[^1].OpenAsync(addresses, tls, perClient > 0 ? new ConnectionLimit(perClient) : null, stopping);
@@ -254,6 +243,12 @@ internal sealed class Agent : IAsyncDisposable
 
     private async Task ServeAsync(Action ready, CancellationToken stopping)
     {
+        List<Func<CancellationToken, Task>> loops = [WatchAsync];
+        if (_settings.ReloadsItself)
+        {
+            loops.Add(new AutoReload(() => _settings.Paths, Reload, _world.Time, _world.Log).RunAsync);
+        }
+
         await _greeter.JoinAsync(_settings.StartJoin, stopping);
 
         // A server that founds a data centre alone opens its ports with a leader and its own services, as scripts expect of -dev.
@@ -266,7 +261,8 @@ internal sealed class Agent : IAsyncDisposable
         ConsulZone zone = new(_settings,
             (target, cancellation) =>
                 _dispatcher.HandleAsync(new Call("GET", target) { Token = _rights.Own.Dns }, TimeSpan.Zero, cancellation),
-            recursors.Length == 0 ? new NoForwarder() : new Forwarder(recursors, _world.Time, _world.Random.Split()),
+            recursors.Length == 0 ? new NoForwarder()
+                : new Forwarder(recursors, _world.Time, _world.Random.Split()) { Timeout = _settings.Dns.RecursorTimeout },
             _world.Random.Split(),
             _world.Time);
         foreach (IPEndPoint address in _settings.DnsListeners)
@@ -275,6 +271,7 @@ internal sealed class Agent : IAsyncDisposable
             {
                 _dns.Add(new DnsServer(address, sharesPort: false, zone, new DnsMetrics(), _world.Time, _world.Log));
                 _dns[^1].Open();
+                loops.Add(_dns[^1].RunAsync);
             }
             catch (SocketException e)
             {
@@ -283,8 +280,7 @@ internal sealed class Agent : IAsyncDisposable
         }
 
         ready();
-        await Supervisor.RunAsync([WatchAsync, .. _dns.Select(static server => (Func<CancellationToken, Task>)server.RunAsync)],
-            stopping);
+        await Supervisor.RunAsync([.. loops], stopping);
     }
 
     private async Task WatchAsync(CancellationToken stopping)
@@ -293,7 +289,7 @@ internal sealed class Agent : IAsyncDisposable
         {
             Task<WatchDefinition[]> next = _reloaded.Reader.ReadAsync(stopping).AsTask();
             await Supervisor.RunAsync([next.WaitAsync, .. watches.Select(watch =>
-                (Func<CancellationToken, Task>)new WatchRunner(watch, _dispatcher.HandleAsync, _probes, _world.Time, _world.Log).RunAsync)],
+                (Func<CancellationToken, Task>)new WatchRunner(watch, _dispatcher.HandleAsync, _world.Time, _world.Log).RunAsync)],
                 stopping);
             watches = await next.WaitAsync(stopping);
         }

@@ -49,9 +49,20 @@ internal sealed class AgentLogs : ILoggerFactory
     /// <summary>Answers <c>/v1/agent/monitor</c> with the entries from now on. Those below <c>log_level</c> do not exist.</summary>
     public Reply Monitor(Call call)
     {
-        LogLevel least = LogSettings.LevelOf(call["loglevel"] ?? "")
+        string name = call["loglevel"]?.ToLowerInvariant() ?? "";
+        LogLevel least = (name is "trace" or "debug" ? LogLevel.Debug : LogSettings.LevelOf(name))
             ?? throw ConsulException.BadRequest($"Bad request: Unknown log level: {call["loglevel"]}");
         return Reply.OfText(200, "") with { Follow = (body, leaving) => FollowAsync(least, call.Has("logjson"), body, leaving) };
+    }
+
+    /// <summary>Shows a request to the monitors at the level debug. Only the path's beginning is shown: the rest may be secret.</summary>
+    public void TraceRequest(Call call, int status)
+    {
+        if (_followers.Count > 0) // Without the lock, a new follower may miss an entry.
+        {
+            string area = call.Path.Split('/')[0];
+            Write(LogLevel.Debug, "http", $"Request finished: method={call.Method} url=/v1/{area} status={status}", isKept: false);
+        }
     }
 
     public void AddProvider(ILoggerProvider provider) => _host.AddProvider(provider);
@@ -91,12 +102,13 @@ internal sealed class AgentLogs : ILoggerFactory
         }
     }
 
-    private void Write(LogLevel level, string module, string message)
+    private void Write(LogLevel level, string module, string message, bool isKept = true)
     {
         string now = _time.GetUtcNow().ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
         string word = level switch
         {
-            < LogLevel.Warning => "info",
+            < LogLevel.Information => "debug",
+            LogLevel.Information => "info",
             LogLevel.Warning => "warn",
             _ => "error",
         };
@@ -108,6 +120,11 @@ internal sealed class AgentLogs : ILoggerFactory
             foreach (Follower follower in _followers.Where(f => level >= f.Least))
             {
                 follower.Lines.TryWrite(follower.IsJson ? jsonLine : textLine);
+            }
+
+            if (!isKept)
+            {
+                return;
             }
 
             _jsonConsole?.WriteLine(jsonLine);

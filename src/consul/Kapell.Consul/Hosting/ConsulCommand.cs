@@ -94,7 +94,10 @@ public static class ConsulCommand
                 : Directory.CreateDirectory(folder, DurableFile.Private | UnixFileMode.UserExecute);
             using DirectoryLock owned = DirectoryLock.Acquire(folder);
             using AgentLogs log = new(console.Logs, isProcess ? console.Out : null, settings, console.Time);
-            Surroundings world = new(folder, console.Time, console.Random, log, console.Instances);
+            Surroundings world = new(folder, console.Time, console.Random, log, console.Instances)
+            {
+                DockerHost = console.Variable("DOCKER_HOST"),
+            };
             ServiceManager? manager = isProcess ? ServiceManager.Take() : null;
             using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
             await using Agent agent = new(settings, flags.Load, world);

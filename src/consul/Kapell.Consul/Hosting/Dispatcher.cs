@@ -1,5 +1,6 @@
 using Kapell.Consul.Agents;
 using Kapell.Consul.Cluster;
+using Kapell.Consul.Discovery;
 using Kapell.Consul.Http;
 using Kapell.Consul.Settings;
 using Kapell.Consul.Tables;
@@ -16,6 +17,7 @@ internal sealed class Dispatcher(AgentSettings settings, Router agent, ServerPoo
 
     // Consul's parameters for features that Kapell lacks. If one were ignored, the answer would be about something else.
     private static readonly string[] Lacking = ["sameness-group", "sg", "segment", "ingress"];
+    private static readonly string[] Consistencies = ["stale", "max_stale", "consistent", "leader"];
 
     public Call Admit(Call call, HttpContext context)
     {
@@ -34,8 +36,17 @@ internal sealed class Dispatcher(AgentSettings settings, Router agent, ServerPoo
 
         if (call.Path.StartsWith("agent/", StringComparison.Ordinal) && FormatOf(call, headers.Accept.ToString()) is { } format)
         {
-            char separator = call.Target.Contains('?', StringComparison.Ordinal) ? '&' : '?';
-            call = new Call(call.Method, $"{call.Target}{separator}format={format}");
+            call = With(call, "format=" + format);
+        }
+
+        if (settings.Http.DiscoveryStaleMax is { } staleMax && IsDiscovery(call) && !Consistencies.Any(call.Has))
+        {
+            call = With(call, "stale&max_stale=" + Base.GoDuration.Format(staleMax));
+        }
+
+        if (settings.TranslatesWan)
+        {
+            context.Response.Headers["X-Consul-Translate-Addresses"] = "true";
         }
 
         DemandDefault(call["ns"], "query parameter: \"ns\" - Namespaces");
@@ -63,11 +74,18 @@ internal sealed class Dispatcher(AgentSettings settings, Router agent, ServerPoo
     }
 
     public ValueTask<Reply> HandleAsync(Call call, CancellationToken cancellation) =>
-        HandleAsync(call, ServerPool.HoldDefault, cancellation);
+        settings.TranslatesWan && IsDiscovery(call) ? TranslateAsync(call, cancellation)
+        : HandleAsync(call, ServerPool.HoldDefault, cancellation);
 
     public ValueTask<Reply> HandleAsync(Call call, TimeSpan hold, CancellationToken cancellation) =>
         call.Path.StartsWith("agent/", StringComparison.Ordinal) ? agent.HandleAsync(Completed(call), cancellation)
         : servers.SendAsync(Completed(call), hold, cancellation);
+
+    private static Call With(Call call, string parameters) =>
+        new(call.Method, $"{call.Target}{(call.Target.Contains('?', StringComparison.Ordinal) ? '&' : '?')}{parameters}");
+
+    private static bool IsDiscovery(Call call) =>
+        call.Method == "GET" && call.Path.Split('/') is ["catalog" or "health", ..] or ["query", .., "execute"];
 
     /// <summary>Refuses a namespace or partition other than the default, because the call would act on the default's data.</summary>
     private static void DemandDefault(string? scope, string what)
@@ -90,6 +108,9 @@ internal sealed class Dispatcher(AgentSettings settings, Router agent, ServerPoo
 
         return accepted.StartsWith("text/plain", StringComparison.Ordinal) ? "text" : null;
     }
+
+    private async ValueTask<Reply> TranslateAsync(Call call, CancellationToken cancellation) =>
+        WanAddresses.Translate(call, await HandleAsync(call, ServerPool.HoldDefault, cancellation), settings.Datacenter);
 
     private void RefuseLacking(Call call)
     {

@@ -43,6 +43,7 @@ internal sealed class Server : IDisposable
         Federation = new Federation(Api, settings, link, world.Time, world.Log);
         Pilot = new Pilot(Api, settings.Autopilot, link.Tls.StoreSchemes[0], world.Time, world.Log);
         Api.BootstrapResetIndex = ReadBootstrapReset;
+        Api.Waits = (settings.Http.WaitDefault, settings.Http.WaitMax);
         _tls = link.Tls;
         _peers = new PeersFile(identity, greeter, world);
         KeyRoutes.AddTo(Api, settings.Security.GuardsKeyLists);
@@ -51,13 +52,12 @@ internal sealed class Server : IDisposable
         CatalogReads.AddTo(Api);
         CoordinateRoutes.AddTo(Api);
         CatalogWrites.AddTo(Api);
-        EventRoutes.AddTo(Api);
+        EventRoutes.AddTo(Api, world.Log);
         AclRoutes.AddTo(Api, world.Time);
         LockListRoute.AddTo(Api);
         IntentionRoutes.AddTo(Api, settings.AllowsUnmatched);
         ConfigRoutes.AddTo(Api);
         DiscoveryChainRoutes.AddTo(Api);
-        new LoginRoutes(Api, world.Time).Add();
         new CaRoutes(Api, settings.Connect, world.Time).Add();
         new QueryRoutes(Api, new QueryExecutor(settings.Datacenter, HandleAsync, world.Random.Split())).Add();
         SnapshotRoutes.AddTo(Api, Prepare);
@@ -74,6 +74,8 @@ internal sealed class Server : IDisposable
             KubernetesCatalog catalog = new(_informers, settings.Datacenter, waiters);
             Api.Kubernetes = () => catalog.Current;
         }
+
+        new LoginRoutes(Api, _kubernetes, world.Time).Add();
     }
 
     public ServerApi Api { get; }
@@ -103,11 +105,15 @@ internal sealed class Server : IDisposable
         if (_settings.Security.HasAcls)
         {
             draft.PrepareAcls(_settings.Security.ManagementToken);
+            if (_kubernetes is not null)
+            {
+                KubernetesMethod.CreateIfMissing(draft);
+            }
         }
 
         if (_settings.Connect)
         {
-            CertificateAuthority.CreateIfMissing(draft, _settings.LeafTtl);
+            CertificateAuthority.CreateIfMissing(draft, _settings.LeafTtl, _settings.ClusterId);
         }
     }
 
@@ -165,6 +171,7 @@ internal sealed class Server : IDisposable
     {
         using Replica replica =
             new(store.Client, await store.Started.WaitAsync(stopping), _waiters, _settings.Datacenter, Prepare, _world.Time, _world.Log);
+        replica.ReconnectTimeout = _settings.ReconnectTimeout;
         Api.Replica = replica;
         try
         {

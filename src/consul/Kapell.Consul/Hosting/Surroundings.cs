@@ -8,5 +8,8 @@ namespace Kapell.Consul.Hosting;
 /// <param name="Folder">The data folder, which the caller has locked.</param>
 internal sealed record Surroundings(string Folder, TimeProvider Time, Prng Random, AgentLogs Logs, InstanceSearch? Instances)
 {
+    /// <summary>The value of DOCKER_HOST.</summary>
+    public string? DockerHost { get; init; }
+
     public ILogger Log { get; } = Logs.CreateLogger("consul");
 }

@@ -27,8 +27,14 @@ internal sealed class ApiPort(IPortRules rules, bool isIndented, TimeProvider ti
     private readonly PolledSockets _sockets = new(time);
     private WebApplication? _application;
 
-    /// <summary>True also serves the <see cref="WebPage"/>.</summary>
-    public bool HasPage { get; init; }
+    /// <summary>The path of the <see cref="WebPage"/>; null serves none.</summary>
+    public string? PageRoot { get; init; }
+
+    /// <summary>The limit of a request's line, and of its headers; null for 32 KiB. At most 1 MiB.</summary>
+    public int? HeaderBytesMax { get; init; }
+
+    /// <summary>Gets each call with the status of its reply.</summary>
+    public Action<Call, int>? Finished { get; init; }
 
     /// <summary>The headers of every response.</summary>
     public (string Name, string Value)[] Headers { get; init; } = [];
@@ -45,7 +51,8 @@ internal sealed class ApiPort(IPortRules rules, bool isIndented, TimeProvider ti
         builder.WebHost.UseSockets(static s => (s.Backlog, s.UnsafePreferInlineScheduling) = (Backlog, true));
         builder.WebHost.UseKestrelCore().UseKestrelHttpsConfiguration().ConfigureKestrel(k =>
         {
-            (k.AddServerHeader, k.Limits.MaxRequestBodySize, k.Limits.MaxRequestLineSize) = (false, null, LineBytesMax);
+            (k.AddServerHeader, k.Limits.MaxRequestBodySize) = (false, null);
+            k.Limits.MaxRequestLineSize = k.Limits.MaxRequestHeadersTotalSize = HeaderBytesMax ?? LineBytesMax;
             foreach (EndPoint address in addresses)
             {
                 k.Listen(address, listener =>
@@ -155,7 +162,7 @@ internal sealed class ApiPort(IPortRules rules, bool isIndented, TimeProvider ti
         string target = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
         Call? call = target.StartsWith(Call.Root, StringComparison.Ordinal) ? new Call(context.Request.Method, target[Call.Root.Length..])
             : null;
-        if (call is null && HasPage && await WebPage.TryServeAsync(context))
+        if (call is null && PageRoot is not null && await WebPage.TryServeAsync(context, PageRoot))
         {
             return;
         }
@@ -178,6 +185,11 @@ internal sealed class ApiPort(IPortRules rules, bool isIndented, TimeProvider ti
         {
             Log.Crashed(log, e, $"{call!.Method} {call.Path.Split('/')[0]}"); // The rest of the path may be a secret.
             reply = Reply.OfText(500, "internal error; the agent's log has the cause");
+        }
+
+        if (call is not null)
+        {
+            Finished?.Invoke(call, reply.Status);
         }
 
         HttpResponse response = context.Response;

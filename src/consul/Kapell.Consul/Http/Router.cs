@@ -11,7 +11,7 @@ internal sealed class Router
     // The beginnings of Consul's routes that we lack. Clients take a 404 for success without a result, so these get 501.
     private static readonly string[] Missing =
     [
-        "acl/", "agent/connect/", "agent/host", "connect/", "operator/", "peering",
+        "acl/", "agent/connect/", "connect/", "operator/", "peering",
     ];
 
     // The beginnings of the routes that only configure Envoy.

@@ -14,7 +14,7 @@ internal static class AuthMethodRoutes
         api.AddAclRead("auth-methods", static (_, _, view) =>
             Json.Array(view.Store.Range(Keys.AuthMethods).Select(static row => row.ToJson().Without("Config"))));
         api.AddAclRead("auth-method/", static (_, name, view) => view.Store[Keys.AuthMethods + name]?.ToJson());
-        api.AddAclWrites("auth-method", static (call, name) => call.Read(fields => PutMethod(fields, name)), DeleteMethod);
+        api.AddAclWrites("auth-method", (call, name) => call.Read(fields => PutMethod(fields, name, api)), DeleteMethod);
 
         api.AddAclRead("binding-rules", static (call, _, view) => Json.Array(view.Store.Range(Keys.BindingRules)
             .Where(row => call["authmethod"] is not { Length: > 0 } name || row.As<BindingRule>().AuthMethod == name)
@@ -27,16 +27,15 @@ internal static class AuthMethodRoutes
     public static BindingRule[] RulesOf(State state, string method) =>
         [.. state.Range(Keys.BindingRules).Select(static row => row.As<BindingRule>()).Where(rule => rule.AuthMethod == method)];
 
-    private static Func<Draft, JsonNode> PutMethod(Fields fields, string name)
+    private static Func<Draft, JsonNode> PutMethod(Fields fields, string name, ServerApi api)
     {
         fields.SkipBookkeeping();
         string type = fields.OptionalText("Type") ?? "jwt";
-        ConsulException.ThrowIf(type != "jwt", $"Invalid Auth Method: Kapell has only the Type jwt, not {GoQuote.Of(type)}");
         TimeSpan life = fields.Duration("MaxTokenTTL");
         AuthMethod method = new(fields.OptionalText("Name") ?? name, type, fields.Text("DisplayName"), fields.Text("Description"),
             life == TimeSpan.Zero ? null : GoDuration.Format(life), fields.Text("TokenLocality"),
-            fields.Opaque("Config") ?? throw new ConsulException("Invalid Auth Method: no Config is set"));
-        JwtMethod config = new(method);
+            fields.Opaque("Config") ?? KubernetesMethod.EmptyConfig);
+        IMethodConfig config = IMethodConfig.Of(method);
         return draft =>
         {
             AclObjects.CheckName("Auth Method", method.Name);
@@ -44,6 +43,10 @@ internal static class AuthMethodRoutes
             ConsulException.ThrowIf(method.TokenLocality is not ("" or "local" or "global"),
                 "Invalid Auth Method: TokenLocality should be one of 'local' or 'global'");
             ConsulException.ThrowIf(life != TimeSpan.Zero && life < TokenRoutes.LifeMin, "MaxTokenTTL cannot be less than 1m0s");
+            ConsulException.ThrowIf(draft.State.Get<AuthMethod>(Keys.AuthMethods + method.Name) is { } old && old.Type != type,
+                "the Type field of an Auth Method is immutable");
+            ConsulException.ThrowIf(config is KubernetesMethod { IsForOwnCluster: true } && api.Kubernetes is null,
+                "Invalid Auth Method: Config.Host is required");
             config.Validate();
             draft.PutRecord(Keys.AuthMethods + method.Name, method);
             return draft.State[Keys.AuthMethods + method.Name]!.ToJson();
@@ -79,13 +82,13 @@ internal static class AuthMethodRoutes
                 "the AuthMethod field of a Binding Rule is immutable");
             AuthMethod method = draft.State.Get<AuthMethod>(Keys.AuthMethods + rule.AuthMethod)
                 ?? throw new ConsulException($"cannot find auth method with name {GoQuote.Of(rule.AuthMethod)}");
-            Validate(rule, new JwtMethod(method));
+            Validate(rule, IMethodConfig.Of(method));
             draft.PutRecord(Keys.BindingRules + rule.ID, rule);
             return draft.State[Keys.BindingRules + rule.ID]!.ToJson();
         };
     }
 
-    private static void Validate(BindingRule rule, JwtMethod method)
+    private static void Validate(BindingRule rule, IMethodConfig method)
     {
         ConsulException.ThrowIf(rule.BindType is not ("service" or "node" or "role" or "policy"),
             $"Invalid Binding Rule: unknown BindType {GoQuote.Of(rule.BindType)}; use service, node, role or policy");

@@ -11,7 +11,7 @@ using Kapell.Transport.Tokens;
 namespace Kapell.Consul.Login;
 
 /// <summary>The <c>Config</c> of an auth method of type jwt: whose tokens it accepts, and which claims its binding rules see.</summary>
-internal sealed class JwtMethod
+internal sealed class JwtMethod : IMethodConfig
 {
     private static readonly TimeSpan LeewayDefault = TimeSpan.FromSeconds(150), SkewDefault = TimeSpan.FromSeconds(60);
 
@@ -46,10 +46,8 @@ internal sealed class JwtMethod
     /// <summary>The CA bundle for the URL, as PEM; null for the system's.</summary>
     public string? CaCertificate { get; }
 
-    /// <summary>The variables that a rule's <c>BindName</c> may use.</summary>
     public string[] Variables => [.. _values.Values.Select(static name => "value." + name)];
 
-    /// <summary>The paths that a rule's <c>Selector</c> may use.</summary>
     public string[] Selectors => [.. Variables, .. _lists.Values.Select(static name => "list." + name)];
 
     public static bool IsHttpUrl(string? text) => Uri.TryCreate(text, UriKind.Absolute, out Uri? url) && url.Scheme is "http" or "https";

@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Client;
 using Kapell.Consul.Api;
 using Kapell.Consul.Http;
 using Kapell.Consul.Tables;
@@ -10,9 +11,12 @@ using Kapell.Transport.Tokens;
 namespace Kapell.Consul.Login;
 
 /// <summary>The routes that exchange a JWT for an ACL token, and that delete such a token.</summary>
-internal sealed class LoginRoutes(ServerApi api, TimeProvider time)
+/// <param name="kubernetes">The client of -kubeconfig; null without that flag.</param>
+internal sealed class LoginRoutes(ServerApi api, KubeClient? kubernetes, TimeProvider time)
 {
+    private const int ReviewsMax = 256; // Anybody may try to log in, and each review holds a connection.
     private readonly IssuerKeys _keys = new(time);
+    private int _reviews;
 
     public void Add()
     {
@@ -65,10 +69,7 @@ internal sealed class LoginRoutes(ServerApi api, TimeProvider time)
 
         Row row = view.Store[Keys.AuthMethods + name] ?? throw ConsulException.UnknownToken();
         AuthMethod method = row.As<AuthMethod>();
-        Jwt? jwt = Parse(bearer);
-        JwtMethod.Demand(jwt is not null, "it is no JWT");
-        JwtMethod.Demand(await _keys.IsSignedAsync(jwt, method), "no key of the auth method has signed it");
-        JsonObject claims = new JwtMethod(method).Accept(jwt, time.GetUtcNow());
+        JsonObject claims = await AcceptAsync(method, bearer);
         string description = "token created via login" + (meta is null ? "" : ": " + Json.Object(meta).ToJsonString());
         return await api.WriteAsync(draft =>
         {
@@ -77,10 +78,32 @@ internal sealed class LoginRoutes(ServerApi api, TimeProvider time)
         });
     }
 
+    private async Task<JsonObject> AcceptAsync(AuthMethod method, string bearer)
+    {
+        Jwt? jwt = Parse(bearer);
+        JwtMethod.Demand(jwt is not null, "it is no JWT");
+        if (IMethodConfig.Of(method) is JwtMethod byKeys)
+        {
+            JwtMethod.Demand(await _keys.IsSignedAsync(jwt, method), "no key of the auth method has signed it");
+            return byKeys.Accept(jwt, time.GetUtcNow());
+        }
+
+        try
+        {
+            ConsulException.ThrowIf(Interlocked.Increment(ref _reviews) > ReviewsMax, "too many logins are under way; try again", 429);
+            return await new KubernetesMethod(method).AcceptAsync(bearer, kubernetes, time);
+        }
+        finally
+        {
+            Interlocked.Decrement(ref _reviews);
+        }
+    }
+
     private Token Bind(Draft draft, AuthMethod method, JsonObject claims, string description)
     {
-        string[] selectors = new JwtMethod(method).Selectors;
-        string ValueOf(string variable) => claims["value"].TextAt(variable["value.".Length..]).ToLowerInvariant();
+        string[] selectors = IMethodConfig.Of(method).Selectors;
+        string ValueOf(string variable) =>
+            variable.Split('.', 2) is [var map, var name] ? claims[map].TextAt(name).ToLowerInvariant() : "";
         ILookup<string, string> names = AuthMethodRoutes.RulesOf(draft.State, method.Name)
             .Where(rule => Filter.Compile(rule.Selector, selectors)(claims))
             .Select(rule => (rule.BindType, Name: Interpolation.Expand(rule.BindName, ValueOf)))

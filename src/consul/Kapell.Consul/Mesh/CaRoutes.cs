@@ -1,3 +1,4 @@
+using System.Numerics;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
@@ -16,6 +17,7 @@ internal sealed class CaRoutes(ServerApi api, bool isEnabled, TimeProvider time)
     private const string Disabled = "Connect must be enabled in order to use this endpoint";
 
     private const int LeafHoursMax = 8760, RootHoursMax = 876_000;
+    private const long SerialMask = (1L << 53) - 1; // A root's serial is shown as a JSON number, which is exact up to here.
 
     public void Add()
     {
@@ -32,10 +34,12 @@ internal sealed class CaRoutes(ServerApi api, bool isEnabled, TimeProvider time)
     private static JsonObject Show(CaRoot root, Authority authority, Row row)
     {
         using X509Certificate2 certificate = X509Certificate2.CreateFromPem(root.Certificate);
+        BigInteger serial = new(certificate.SerialNumberBytes.Span, isUnsigned: true, isBigEndian: true);
         return new JsonObject
         {
             ["ID"] = root.ID,
             ["Name"] = "Consul CA Root Cert",
+            ["SerialNumber"] = (long)(serial & SerialMask),
             ["SigningKeyID"] = CertificateSigner.Hex(CertificateSigner.KeyIdOf(certificate).SubjectKeyIdentifierBytes.Span),
             ["ExternalTrustDomain"] = authority.TrustDomain.Split('.')[0],
             ["NotBefore"] = certificate.NotBefore.ToUniversalTime(),
@@ -52,7 +56,7 @@ internal sealed class CaRoutes(ServerApi api, bool isEnabled, TimeProvider time)
 
     private static CaChange ParseChange(Fields fields)
     {
-        fields.Skip("CreateIndex", "ModifyIndex");
+        fields.Skip("CreateIndex", "ModifyIndex", "State");
         string provider = fields.Text("Provider");
         ConsulException.ThrowIf(provider != "consul", $"the CA provider {GoQuote.Of(provider)} is not supported; use consul", 400);
         Fields config = fields.Block("Config");
@@ -64,7 +68,8 @@ internal sealed class CaRoutes(ServerApi api, bool isEnabled, TimeProvider time)
             config.Number("PrivateKeyBits") is not 0 and var bits ? bits : null,
             LifeOf(config, "LeafCertTTL", LeafHoursMax),
             LifeOf(config, "RootCertTTL", RootHoursMax),
-            !fields.Switch("ForceWithoutCrossSigning"));
+            !fields.Switch("ForceWithoutCrossSigning"),
+            config.Map("test_state"));
         ConsulException.ThrowIf(change is { PrivateKey: null, RootCert: not null }, "RootCert needs its PrivateKey", 400);
         return change;
     }
@@ -127,11 +132,12 @@ internal sealed class CaRoutes(ServerApi api, bool isEnabled, TimeProvider time)
             ["Config"] = new JsonObject
             {
                 ["LeafCertTTL"] = authority.LeafCertTTL,
+                ["PrivateKey"] = "", // Sent back, this keeps the key.
                 ["PrivateKeyBits"] = authority.Roots[^1].KeyBits,
                 ["PrivateKeyType"] = authority.Roots[^1].KeyType,
                 ["RootCertTTL"] = authority.RootCertTTL,
             },
-            ["State"] = null,
+            ["State"] = authority.State is null ? null : Json.Object(authority.State),
             ["CreateIndex"] = row.CreateIndex,
             ["ModifyIndex"] = row.ModifyIndex,
         });

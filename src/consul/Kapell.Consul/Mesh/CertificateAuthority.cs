@@ -9,7 +9,8 @@ namespace Kapell.Consul.Mesh;
 
 /// <summary>The body of <c>PUT connect/ca/configuration</c>. A null keeps the current value.</summary>
 internal sealed record CaChange(
-    string? PrivateKey, string? RootCert, string? KeyType, int? KeyBits, string? LeafCertTTL, string? RootCertTTL, bool CrossSigns)
+    string? PrivateKey, string? RootCert, string? KeyType, int? KeyBits, string? LeafCertTTL, string? RootCertTTL, bool CrossSigns,
+    Dictionary<string, string>? State = null)
     : Confidential;
 
 /// <summary>Creates, configures and rotates the mesh's CA in the state.</summary>
@@ -20,11 +21,11 @@ internal static class CertificateAuthority
 
     public static CertificateSigner SignerOf(State state) => new(Encoding.UTF8.GetString(state[Keys.SigningKey]!.Content.Span));
 
-    public static void CreateIfMissing(Draft draft, TimeSpan leafLife)
+    public static void CreateIfMissing(Draft draft, TimeSpan leafLife, string? clusterId = null)
     {
         if (draft.State[Keys.Authority] is null)
         {
-            Authority empty = new(Uuid.New() + ".consul", GoDuration.Format(leafLife), "87600h", [], draft.Now);
+            Authority empty = new((clusterId ?? Uuid.New()) + ".consul", GoDuration.Format(leafLife), "87600h", [], draft.Now);
             Rotate(draft, empty, CertificateSigner.NewKey("ec", 256), certificate: null, crossSigns: false);
         }
     }
@@ -60,6 +61,7 @@ internal static class CertificateAuthority
         {
             LeafCertTTL = change.LeafCertTTL ?? old.LeafCertTTL,
             RootCertTTL = change.RootCertTTL ?? old.RootCertTTL,
+            State = change.State ?? old.State,
             LeavesExpire = leavesExpire > old.LeavesExpire ? leavesExpire : old.LeavesExpire,
         };
         draft.PutRecord(Keys.Authority, next);

@@ -35,6 +35,9 @@ internal sealed class Replica : IDisposable
         (_waiters, Holder) = (waiters, new MirrorHolder(_store, waiters, time));
     }
 
+    /// <summary>How long a failed agent's node stays in the catalog; null for the default.</summary>
+    public TimeSpan? ReconnectTimeout { get; set; }
+
     public MirrorHolder Holder { get; }
 
     public EmbeddedMember Local { get; }
@@ -146,7 +149,7 @@ internal sealed class Replica : IDisposable
     private async Task LeadAsync(ulong member, CancellationToken stopping)
     {
         using CancellationTokenSource leading = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        Term term = new(_store, Local, Holder, member, _datacenter, _time);
+        Term term = new(_store, Local, Holder, member, _datacenter, ReconnectTimeout, _time);
         Task prepared = term.WriteAsync(_prepare), writing = term.RunAsync(leading.Token);
         _term = term;
         Log.Notice(_log, "this server is the leader");

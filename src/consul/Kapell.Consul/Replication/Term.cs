@@ -10,7 +10,8 @@ namespace Kapell.Consul.Replication;
 /// transaction, on the condition that nobody else has written the head. Any failure ends the term.
 /// </summary>
 internal sealed class Term(
-    IEtcdClient store, EmbeddedMember local, MirrorHolder holder, ulong member, string datacenter, TimeProvider time)
+    IEtcdClient store, EmbeddedMember local, MirrorHolder holder, ulong member, string datacenter, TimeSpan? reconnectTimeout,
+    TimeProvider time)
 {
     public const string NoSpace = "the store has reached 8 GiB";
     private const string DiskFull = "the write was not made: the disk of the leader's data folder is full; free some space";
@@ -19,7 +20,7 @@ internal sealed class Term(
     private const int CompactAfterRevisions = 5000, CompactAfterBytes = 32 << 20, RevisionsKept = 50;
     private readonly Channel<Write> _queue = Channel.CreateBounded<Write>(new BoundedChannelOptions(QueueMax) { SingleReader = true });
     private Mirror _mirror = holder.Current!;
-    private Expiry _expiry = new(holder.Current!.State, datacenter, time.GetUtcNow());
+    private Expiry _expiry = new(holder.Current!.State, datacenter, time.GetUtcNow(), reconnectTimeout);
     private long _compacted, _uncompactedBytes;
 
     /// <summary>Runs a write, which may throw to refuse itself. Its effects are durable when the task completes.</summary>
@@ -140,7 +141,7 @@ internal sealed class Term(
             }
         }
 
-        _expiry = new Expiry(state, datacenter, time.GetUtcNow());
+        _expiry = new Expiry(state, datacenter, time.GetUtcNow(), reconnectTimeout);
         return await CommitAsync(state, _mirror.Head with { Generation = next }, [.. operations, StoreLayout.DeleteGeneration(next - 1)],
             null,
             cancellation);

@@ -54,20 +54,20 @@ internal sealed class AgentFlags
         ("log-rotate-max-files", "log_rotate_max_files", 's', "The number of rotated files to keep (default: all)."),
         ("pid-file", "pid_file", 's', "A file for the process ID."),
         ("kubeconfig", "kubeconfig", 's', "A Kubernetes cluster whose Services a server shows in the catalog. Not a flag of Consul."),
-        ("alt-domain", "alt_domain", 's', NoEffect),
-        ("default-query-time", "default_query_time", 's', NoEffect),
+        ("alt-domain", "alt_domain", 's', "A second domain for DNS."),
+        ("default-query-time", "default_query_time", 's', "The wait of a blocking query that names none (at most 5m)."),
         ("grpc-port", "ports.grpc", 's', NoEffect),
         ("grpc-tls-port", "ports.grpc_tls", 's', NoEffect),
         ("log-rotate-duration", "log_rotate_duration", 's', NoEffect),
-        ("max-query-time", "max_query_time", 's', NoEffect),
+        ("max-query-time", "max_query_time", 's', "The longest wait of a blocking query (at most 10m)."),
         ("protocol", "protocol", 's', NoEffect),
         ("raft-protocol", "raft_protocol", 's', NoEffect),
         ("retry-interval-wan", "retry_interval_wan", 's', NoEffect),
         ("retry-max", "retry_max", 's', NoEffect),
         ("retry-max-wan", "retry_max_wan", 's', NoEffect),
-        ("ui-content-path", "ui_content_path", 's', NoEffect),
+        ("ui-content-path", "ui_content_path", 's', "The path of the web page (default /ui/)."),
         ("ui-dir", "ui_dir", 's', "The same as -ui: the folder is not read."),
-        ("auto-reload-config", "auto_reload_config", 'b', NoEffect),
+        ("auto-reload-config", "auto_reload_config", 'b', "Reload the configuration when its files or certificates change."),
         ("disable-host-node-id", "disable_host_node_id", 'b', NoEffect),
         ("rejoin", "rejoin_after_leave", 'b', NoEffect),
         ("syslog", "enable_syslog", 'b', NoEffect),
@@ -132,9 +132,10 @@ internal sealed class AgentFlags
     {
         List<string> problems = [];
         AgentSettings settings = new(new Fields(ReadParts(problems), isConfiguration: true, problems: problems));
+        string[] paths = [.. settings.Security.Rpc.Paths, .. settings.Security.Https.Paths];
+        settings.Paths = [.. _files.Value, .. _folders.Value, .. paths];
         if (needsCertificates)
         {
-            IEnumerable<string> paths = settings.Security.Rpc.Paths.Concat(settings.Security.Https.Paths);
             problems.AddRange(paths.Where(static path => !Path.Exists(path)).Select(static path => $"tls: {path} does not exist"));
         }
 

@@ -11,7 +11,8 @@ internal sealed class AgentSettings
     public const int AgentPortDefault = 8301, WanPortDefault = 8302;
     private const int ValueBytesDefault = 512 << 10, ValueBytesLimit = 16 << 20, ServersMax = 7;
     private const string Reloadable = "service services check checks watches node_meta log_level retry_join start_join "
-        + "dns_config.node_ttl dns_config.service_ttl "
+        + "dns_config.node_ttl dns_config.service_ttl dns_config.only_passing dns_config.enable_* dns_config.a_record_limit "
+        + "dns_config.udp_answer_limit dns_config.allow_stale dns_config.max_stale dns_config.soa "
         + "acl.tokens.default acl.tokens.agent* acl.tokens.dns acl.tokens.config_file_service_registration acl_token acl_agent_*";
     private readonly List<string> _warnings = [];
     private readonly (string Path, string Text)[] _fixed;
@@ -23,10 +24,14 @@ internal sealed class AgentSettings
         Fields limits = fields.Block("limits");
         ReadIdentity(fields);
         ReadAgentAddresses(fields, ports);
+        ReadTaggedAddresses(fields);
         ReadJoins(fields);
         Security = new SecuritySettings(fields, Datacenter, IsServer, _warnings);
         Http = new HttpSettings(fields, limits);
         Log = LogSettings.Of(fields);
+        Dns = new DnsSettings(fields.Block("dns_config"));
+        Checks = CheckSettings.Of(fields, Node);
+        ReloadsItself = fields.Switch("auto_reload_config");
         Autopilot = AutopilotSettings.Default.With(fields.Block("autopilot"));
         ReadClientAddresses(fields, ports);
         ReadLimits(fields, limits);
@@ -118,12 +123,30 @@ internal sealed class AgentSettings
     public int ValueBytesMax { get; private set; }
     public int TransactionBytesMax { get; private set; }
 
-    /// <summary>True leaves instances with a warning out of DNS.</summary>
-    public bool DnsNeedsPassing { get; private set; }
-    public TimeSpan NodeTtl { get; private set; }
+    /// <summary>A second domain with the same names; null for none.</summary>
+    public string? AltDomain { get; private set; }
+    public DnsSettings Dns { get; private set; }
+    public CheckSettings Checks { get; }
 
-    /// <summary>The TTL of DNS records by service name. A name may end with an asterisk.</summary>
-    public Dictionary<string, TimeSpan> ServiceTtls { get; private set; } = [];
+    /// <summary>True shows the nodes and services of other data centres at their WAN addresses.</summary>
+    public bool TranslatesWan { get; private set; }
+
+    /// <summary>The node's addresses beside <c>lan</c> and <c>wan</c>.</summary>
+    public Dictionary<string, string> TaggedAddresses { get; private set; } = [];
+
+    /// <summary>How long this server, as the leader, keeps a failed agent's node; null for the default.</summary>
+    public TimeSpan? ReconnectTimeout { get; private set; }
+
+    /// <summary>How long the leader is to keep this agent's node after a failure; null leaves it to the leader.</summary>
+    public TimeSpan? OwnReconnectTimeout { get; private set; }
+
+    /// <summary>The UUID in the trust domain of a new CA; null for a random one.</summary>
+    public string? ClusterId { get; private set; }
+    public string PageRoot { get; private set; } = "/ui";
+    public bool ReloadsItself { get; }
+
+    /// <summary>The files and folders of the configuration, and of its certificates.</summary>
+    public string[] Paths { get; set; } = [];
     public Registration[] Registrations { get; private set; } = [];
     public WatchDefinition[] Watches { get; private set; } = [];
 
@@ -134,8 +157,8 @@ internal sealed class AgentSettings
         Meta = next.Meta;
         RetryJoin = next.RetryJoin;
         AutoJoins = next.AutoJoins;
-        NodeTtl = next.NodeTtl;
-        ServiceTtls = next.ServiceTtls;
+        Dns = next.Dns;
+        Paths = next.Paths;
         Log = Log with { Level = next.Log.Level };
         return [.. next._fixed.Except(_fixed).Union(_fixed.Except(next._fixed)).Select(static s => s.Path.Split('.')[0]).Distinct()];
     }
@@ -221,8 +244,23 @@ internal sealed class AgentSettings
         AdvertisedWanPort = IsServer && advertisedWanPort > 0 ? advertisedWanPort : null;
     }
 
+    private void ReadTaggedAddresses(Fields fields)
+    {
+        TranslatesWan = fields.Switch("translate_wan_addrs");
+        TaggedAddresses = (fields.Map("tagged_addresses") ?? []).Where(static tag => tag.Key is not ("lan" or "wan")).ToDictionary();
+        foreach (string tag in (string[])["lan_ipv4", "lan_ipv6", "wan_ipv4", "wan_ipv6"])
+        {
+            if (fields.Address("advertise_addr_" + tag.Replace("lan_", "", StringComparison.Ordinal)) is { } address)
+            {
+                TaggedAddresses[tag] = address.ToString();
+            }
+        }
+    }
+
     private void ReadJoins(Fields fields)
     {
+        ReconnectTimeout = fields.OptionalDuration("reconnect_timeout") is { Ticks: > 0 } all ? all : null;
+        OwnReconnectTimeout = fields.OptionalDuration("advertise_reconnect_timeout") is { Ticks: > 0 } own ? own : null;
         StartJoin = fields.Endpoints("start_join", AgentPortDefault);
         RetryJoin = [.. StartJoin, .. fields.Endpoints("retry_join", AgentPortDefault)];
         IEnumerable<string> automatic = fields.Texts("retry_join").Where(AutoJoin.IsSupported);
@@ -274,6 +312,14 @@ internal sealed class AgentSettings
     {
         Fields page = fields.Block("ui_config");
         Ui = page.Switch("enabled", IsDev && !fields.Has("ui")) | fields.Switch("ui");
+        string root = page.Text("content_path", fields.Text("ui_content_path", "ui")).Trim('/');
+        if (root is "" or "v1" || root.Contains('/', StringComparison.Ordinal))
+        {
+            _warnings.Add(UnusedSettings.Warning("ui_content_path", "the path must be one name, such as /consul/; the page is at /ui"));
+            root = "ui";
+        }
+
+        PageRoot = "/" + root;
         if (page.Text("dir", fields.Text("ui_dir")).Length > 0)
         {
             Ui = true;
@@ -302,15 +348,9 @@ internal sealed class AgentSettings
 
     private void ReadDns(Fields fields)
     {
-        Fields dns = fields.Block("dns_config");
         Domain = fields.Text("domain", "consul").Trim('.').ToLowerInvariant();
         Recursors = fields.Endpoints("recursors", 53);
-        DnsNeedsPassing = dns.Switch("only_passing");
-        NodeTtl = dns.Duration("node_ttl");
-        foreach ((string service, string ttl) in dns.Map("service_ttl") ?? [])
-        {
-            ServiceTtls[service.ToLowerInvariant()] = dns.Convert("service_ttl", () => Fields.ParseDuration(ttl), default);
-        }
+        AltDomain = fields.Text("alt_domain").Trim('.') is { Length: > 0 } other ? other.ToLowerInvariant() : null;
     }
 
     private void ReadMesh(Fields fields, Fields ports)
@@ -318,6 +358,8 @@ internal sealed class AgentSettings
         Fields connect = fields.Block("connect");
         Fields authority = connect.Block("ca_config");
         Connect = connect.Switch("enabled", IsDev);
+        ClusterId = authority.OptionalText("cluster_id")?.ToLowerInvariant();
+        fields.RefuseIf(ClusterId is not null && !Uuid.IsValid(ClusterId), "connect.ca_config.cluster_id must be a UUID");
         LeafTtl = authority.Convert("leaf_cert_ttl", () => Fields.ParseDuration(authority.Text("leaf_cert_ttl", "72h")), default);
         fields.RefuseIf(LeafTtl.TotalHours is < 1 or > 365 * 24, "connect.ca_config.leaf_cert_ttl must be between an hour and a year");
         if (connect.Text("ca_provider") is not ("" or "consul") and string provider)
@@ -383,7 +425,7 @@ internal sealed class AgentSettings
             .. Definitions(fields, ["check", "checks"], Registration.OfCheck),
         ];
         Watches = [.. Definitions(fields, ["watches"], WatchDefinition.Of)];
-        fields.RefuseIf(!RunsLocalScripts && Registrations.SelectMany(static r => r.Checks).Any(static c => c.Type == "script"),
+        fields.RefuseIf(!RunsLocalScripts && Registrations.SelectMany(static r => r.Checks).Any(static c => c.RunsProgram()),
             "Scripts are disabled on this agent; to enable, configure 'enable_script_checks' or 'enable_local_script_checks' to true");
     }
 }

@@ -18,6 +18,11 @@ internal sealed class HttpSettings
             fields.RefuseIf(!isName || value.Any(static c => c is < ' ' or > '~'), $"the response header {name} has an invalid character");
         }
 
+        // Go allows 4 KiB more than the setting says.
+        HeaderBytesMax = http.Number("max_header_bytes") is > 0 and int bytes ? (int)Math.Min(bytes + 4096L, 1 << 20) : null;
+        DiscoveryStaleMax = fields.OptionalDuration("discovery_max_stale") is { Ticks: > 0 } stale ? stale : null;
+        WaitDefault = fields.OptionalDuration("default_query_time") is { Ticks: > 0 } usual ? usual : TimeSpan.MaxValue;
+        WaitMax = fields.OptionalDuration("max_query_time") is { Ticks: > 0 } most ? most : TimeSpan.MaxValue;
         ConnectionsPerClient = limits.Number("http_max_conns_per_client");
         if (fields.Block("unix_sockets").Text("mode") is { Length: > 0 } mode)
         {
@@ -37,4 +42,14 @@ internal sealed class HttpSettings
     /// <summary>The most connections from one address; 0 or less for no limit.</summary>
     public int ConnectionsPerClient { get; }
     public UnixFileMode? SocketMode { get; }
+    public int? HeaderBytesMax { get; }
+
+    /// <summary>How stale a read of the catalog may be if it names no consistency; null if it needs the leader.</summary>
+    public TimeSpan? DiscoveryStaleMax { get; }
+
+    /// <summary>Shortens the blocking queries that name no time. Other agents' timeouts forbid making them longer.</summary>
+    public TimeSpan WaitDefault { get; }
+
+    /// <summary>Shortens all blocking queries.</summary>
+    public TimeSpan WaitMax { get; }
 }

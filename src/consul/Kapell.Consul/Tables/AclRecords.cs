@@ -51,6 +51,6 @@ internal sealed record NodeIdentity(string NodeName, string Datacenter);
 internal sealed record AuthMethod(
     string Name, string Type, string DisplayName, string Description,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? MaxTokenTTL,
-    string TokenLocality, JsonElement Config);
+    string TokenLocality, JsonElement Config) : Confidential;
 
 internal sealed record BindingRule(string ID, string Description, string AuthMethod, string Selector, string BindType, string BindName);

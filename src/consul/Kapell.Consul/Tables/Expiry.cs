@@ -14,11 +14,13 @@ internal sealed class Expiry
     private static readonly TimeSpan StepMax = TimeSpan.FromSeconds(1);
     private readonly Dictionary<string, TimeSpan> _deadlines = [];
     private readonly string _datacenter;
+    private readonly TimeSpan _reconnectTimeout;
     private TimeSpan _led, _nextReaping = TombstoneLife;
     private ulong _reapable;
 
-    public Expiry(State state, string datacenter, DateTimeOffset now)
+    public Expiry(State state, string datacenter, DateTimeOffset now, TimeSpan? reconnectTimeout = null)
     {
+        _reconnectTimeout = reconnectTimeout ?? DeadMemberLife;
         (_datacenter, _reapable) = (datacenter, state.Index);
         foreach (Row row in new[] { Keys.Sessions, Keys.Members, Keys.Delays, Keys.Tokens }.SelectMany(state.Range))
         {
@@ -109,6 +111,7 @@ internal sealed class Expiry
         TimeSpan? life = state[key] is not { } row ? null : key[0] switch
         {
             's' => row.As<Session>().TTL is { Length: > 0 } ttl && Fields.ParseDuration(ttl) is { Ticks: > 0 } once ? once * 2 : null,
+            'm' when row.As<Member>() is { Status: MemberStatus.Failed } failed => failed.ReconnectTimeout ?? _reconnectTimeout,
             'm' => row.As<Member>().Status == MemberStatus.Alive ? SilenceMax : DeadMemberLife,
             'd' => KeyTable.LockDelayMax + StepMax,
             _ => row.As<Token>().ExpirationTime - now.UtcDateTime,

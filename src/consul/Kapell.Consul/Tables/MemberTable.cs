@@ -15,7 +15,8 @@ internal static class MemberTable
         [.. state.Instances(ServerService).Select(i => state.Get<Member>(Keys.Member(i.Node.As<Node>().Name))).OfType<Member>()
             .Where(static m => m.StorePort > 0).Distinct()];
 
-    public static Node NodeOf(Member member, string datacenter, Dictionary<string, string>? meta)
+    /// <param name="addresses">Further tagged addresses.</param>
+    public static Node NodeOf(Member member, string datacenter, Dictionary<string, string>? meta, Dictionary<string, string>? addresses)
     {
         static string FamilyOf(string address) => address.Contains(':', StringComparison.Ordinal) ? "_ipv6" : "_ipv4";
         string wan = member.WanAddress ?? member.Address;
@@ -26,6 +27,11 @@ internal static class MemberTable
             ["wan"] = wan,
             ["wan" + FamilyOf(wan)] = wan,
         };
+        foreach ((string tag, string address) in addresses ?? [])
+        {
+            tagged[tag] = address;
+        }
+
         return new Node(member.ID, member.Name, member.Address, datacenter, tagged, meta);
     }
 
@@ -55,7 +61,9 @@ internal static class MemberTable
         }
 
         bool isAlive = member.Status == MemberStatus.Alive;
-        draft.SetNode(NodeOf(member, datacenter, draft.State.Get<Node>(Keys.Node(member.Name))?.Meta));
+        Node? known = draft.State.Get<Node>(Keys.Node(member.Name));
+        bool hasMoved = known?.Address != member.Address || known.TaggedAddresses?.GetValueOrDefault("wan") != member.OnWan().Address;
+        draft.SetNode(NodeOf(member, datacenter, known?.Meta, hasMoved ? null : known?.TaggedAddresses));
         draft.SetCheck(new Check(member.Name, Check.Alive, "Serf Health Status", isAlive ? Check.Passing : Check.Critical, "",
             isAlive ? "Agent alive and reachable" : "Agent not live or unreachable", "", "", [], "", []));
         if (member.StorePort > 0)

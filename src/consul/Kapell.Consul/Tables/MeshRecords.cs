@@ -72,7 +72,9 @@ internal sealed record Intention(
 /// <summary>The public part of the mesh's CA. The private key has a row of its own, <see cref="Keys.SigningKey"/>.</summary>
 /// <param name="Roots">The trusted roots. The last one is active.</param>
 /// <param name="LeavesExpire">The latest expiry of the leaves that were signed under earlier settings.</param>
-internal sealed record Authority(string TrustDomain, string LeafCertTTL, string RootCertTTL, CaRoot[] Roots, DateTimeOffset LeavesExpire);
+/// <param name="State">What a client has stored with <c>Config.test_state</c>. Nothing reads it but clients.</param>
+internal sealed record Authority(string TrustDomain, string LeafCertTTL, string RootCertTTL, CaRoot[] Roots, DateTimeOffset LeavesExpire,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] Dictionary<string, string>? State = null);
 
 /// <param name="CrossSigned">The root's key, certified by the previous root, for peers that have not seen the rotation yet.</param>
 /// <param name="RetireAt">When a former root stops being trusted.</param>

@@ -19,7 +19,9 @@ internal sealed record Service(
     Dictionary<string, string>? Meta, int Port, Weights Weights, bool EnableTagOverride,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Kind = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] ServiceProxy? Proxy = null,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] ServiceConnect? Connect = null);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] ServiceConnect? Connect = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? SocketPath = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] Dictionary<string, string>? Locality = null);
 
 internal sealed record ServiceAddress(string Address, int Port);
 
@@ -39,6 +41,18 @@ internal sealed record Check(
     public const string Alive = "serfHealth";
 
     public static bool IsStatus(string status) => status is Passing or Warning or Critical;
+
+    /// <summary>Returns an instance's health, for DNS and the web page: the worst status of its own checks and its node's.</summary>
+    public static string HealthOf(IEnumerable<string?> statuses)
+    {
+        string health = Passing;
+        foreach (string? status in statuses.Where(static status => status != Passing))
+        {
+            health = status == Warning && health != Critical ? Warning : Critical;
+        }
+
+        return health;
+    }
 }
 
 /// <param name="LockDelay">In nanoseconds.</param>
@@ -69,6 +83,10 @@ internal sealed record Member(string ID, string Name, string Address, int Port, 
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public int? WanPort { get; init; }
 
+    /// <summary>How long the node stays in the catalog after the agent has failed; null leaves it to the leader.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public TimeSpan? ReconnectTimeout { get; init; }
+
     [JsonIgnore]
     public string Endpoint => At(Port);
 
@@ -82,7 +100,7 @@ internal sealed record Member(string ID, string Name, string Address, int Port, 
     {
         if (ID is null || StoreMember is null || string.IsNullOrEmpty(Name) || Name.Any(char.IsControl)
             || !IPAddress.TryParse(Address, out _) || !IPAddress.TryParse(WanAddress ?? Address, out _)
-            || (uint)(Port | StorePort | (WanPort ?? 0)) > ushort.MaxValue)
+            || (uint)(Port | StorePort | (WanPort ?? 0)) > ushort.MaxValue || ReconnectTimeout?.Ticks is <= 0 or > long.MaxValue / 2)
         {
             throw new JsonException("a member needs a name, an IP address and ports");
         }

@@ -170,8 +170,10 @@ internal sealed class Fields
     public Fields[] Blocks(string name) => [.. Items(name).Select(item => Child(name, [item]))];
 
     /// <summary>Returns the blocks of the form <c>name "label" { ... }</c>.</summary>
-    public (string Label, Fields Block)[] Labelled(string name) =>
-        [.. Entries(name).SelectMany(e => Flat(e.Value).Select(block => (e.Name, Child(name, [block]))))];
+    /// <param name="skipsTexts">True leaves out <c>name { field = "text" }</c>, which has no label.</param>
+    public (string Label, Fields Block)[] Labelled(string name, bool skipsTexts = false) =>
+        [.. Entries(name).Where(e => !(skipsTexts && e.Value.ValueKind == JsonValueKind.String))
+            .SelectMany(e => Flat(e.Value).Select(block => (e.Name, Child(name, [block]))))];
 
     /// <summary>Accepts fields that only describe, such as the indexes in an object that a client read and sends back.</summary>
     public void Skip(params string[] names) => _read.UnionWith(names.Select(KeyOf));

@@ -14,26 +14,50 @@ internal sealed partial class Hcl
     private const int DepthMax = 24;
     private readonly string _text;
     private readonly Utf8JsonWriter _json;
+    private readonly char _assignment;
     private int _at;
 
-    private Hcl(string text, Utf8JsonWriter json) => (_text, _json) = (text, json);
+    private Hcl(string text, Utf8JsonWriter json, char assignment) => (_text, _json, _assignment) = (text, json, assignment);
 
+    /// <param name="isLenient">True takes JSON with missing or extra commas, and text after it, as Consul does in ACL rules.</param>
     /// <exception cref="FormatException">The text is neither HCL nor JSON.</exception>
-    public static JsonElement Parse(string text)
+    public static JsonElement Parse(string text, bool isLenient = false)
     {
         text = text.TrimStart('\uFEFF');
-        if (text.AsSpan().TrimStart().StartsWith('{'))
+        bool isJson = text.AsSpan().TrimStart().StartsWith('{');
+        try
         {
-            return Fields.Parse(Encoding.UTF8.GetBytes(text));
+            return isJson ? Fields.Parse(Encoding.UTF8.GetBytes(text)) : Translate(text, isJson);
         }
+        catch (FormatException) when (isJson && isLenient)
+        {
+            return Translate(text.TrimStart()[1..], isJson);
+        }
+    }
 
+    private static JsonElement Translate(string text, bool isJson)
+    {
         ArrayBufferWriter<byte> bytes = new();
         using (Utf8JsonWriter json = new(bytes))
         {
-            new Hcl(text.ReplaceLineEndings("\n"), json).Body(isWhole: true);
+            new Hcl(text.ReplaceLineEndings("\n"), json, isJson ? ':' : '=').Body(isWhole: !isJson);
         }
 
         return Fields.Parse(bytes.WrittenSpan);
+    }
+
+    // Go has these escapes beside JSON's.
+    private static string JsonEscape(Match escape)
+    {
+        int code = escape.Value switch
+        {
+            @"\a" => '\a',
+            @"\v" => '\v',
+            [_, 'x' or 'U', _, ..] => Convert.ToInt32(escape.Value[2..], 16),
+            [_, _, _, _] => Convert.ToInt32(escape.Value[1..], 8),
+            _ => -1,
+        };
+        return Rune.IsValid(code) ? JsonEncodedText.Encode(char.ConvertFromUtf32(code)).Value : escape.Value;
     }
 
     private void Body(bool isWhole)
@@ -43,7 +67,7 @@ internal sealed partial class Hcl
         {
             _json.WritePropertyName(Name());
             int labels = 0;
-            for (bool isAssigned = Take('='); !isAssigned && Peek() != '{'; labels++)
+            for (bool isAssigned = Take(_assignment); !isAssigned && Peek() != '{'; labels++)
             {
                 Open(isList: false);
                 _json.WritePropertyName(Name());
@@ -108,7 +132,8 @@ internal sealed partial class Hcl
 
         try
         {
-            return Fields.Parse(Encoding.UTF8.GetBytes(quoted.Value.Replace("\t", "\\t", StringComparison.Ordinal))).GetString();
+            string json = Escape().Replace(quoted.Value, JsonEscape).Replace("\t", "\\t", StringComparison.Ordinal);
+            return Fields.Parse(Encoding.UTF8.GetBytes(json)).GetString();
         }
         catch (FormatException)
         {
@@ -165,7 +190,7 @@ internal sealed partial class Hcl
     [GeneratedRegex(@"\G(?>\s+|(?:#|//)[^\n]*|/\*[\s\S]*?\*/)*")]
     private static partial Regex Blank();
 
-    [GeneratedRegex(@"\G[A-Za-z_][A-Za-z0-9_.-]*")]
+    [GeneratedRegex(@"\G[\p{L}_][\w.-]*")]
     private static partial Regex Word();
 
     [GeneratedRegex(@"\G(?:true|false|-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?)(?![\w.])")]
@@ -173,6 +198,9 @@ internal sealed partial class Hcl
 
     [GeneratedRegex(@"\G""(?>[^""\\\n]+|\\.)*""")]
     private static partial Regex QuotedText();
+
+    [GeneratedRegex(@"\\(?:x[0-7][0-9a-fA-F]|U[0-9a-fA-F]{8}|[01][0-7]{2}|.)")]
+    private static partial Regex Escape();
 
     [GeneratedRegex(@"\G<<-?(?<mark>\w+)\n")]
     private static partial Regex HeredocStart();

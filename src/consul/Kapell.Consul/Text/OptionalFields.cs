@@ -10,6 +10,17 @@ internal static class OptionalFields
 
     public static string? OptionalText(this Fields fields, string name) => fields.Text(name) is { Length: > 0 } text ? text : null;
 
+    /// <summary>Reads a duration that may be years long, and so must not be given to a timer.</summary>
+    public static TimeSpan? OptionalDuration(this Fields fields, string name)
+    {
+        if (fields.IsNumber(name))
+        {
+            return fields.Duration(name);
+        }
+
+        return fields.OptionalText(name) is { } text ? fields.Convert<TimeSpan?>(name, () => Fields.ParseDuration(text), null) : null;
+    }
+
     /// <summary>Returns a block with any members, as they are written.</summary>
     public static JsonElement? Opaque(this Fields fields, string name)
     {

@@ -15,7 +15,6 @@ namespace Kapell.Kubelet.Probing;
 internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
 {
     private const int OutputCharsMax = 10 * 1024;
-    private readonly HttpCalls _http = new();
 
     public async Task<HandlerResult> RunAsync(
         HandlerUse use, JsonElement handler, ContainerSpec spec, string containerId, string podIp, TimeSpan timeout,
@@ -71,15 +70,13 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
         return [.. words.Select(word => limits.Add(What, Expansion.Expand(What, word, name => values[name].LastOrDefault())))];
     }
 
-    public void Dispose() => _http.Dispose();
-
     private async Task<HandlerResult> CallAsync(
         HandlerUse use, JsonElement handler, ContainerSpec spec, string podIp, CancellationToken cancellation)
     {
         if (handler.Has("httpGet"))
         {
             JsonElement get = handler.Get("httpGet");
-            return await _http.GetAsync(use, get, get.Text("host") is { Length: > 0 } host ? host : podIp, Port(get.Get("port"), spec),
+            return await HttpCalls.GetAsync(use, get, get.Text("host") is { Length: > 0 } host ? host : podIp, Port(get.Get("port"), spec),
                 cancellation);
         }
 
@@ -116,12 +113,10 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
     }
 
     private static Task<HandlerResult> TcpAsync(JsonElement tcp, ContainerSpec spec, string podIp, CancellationToken cancellation) =>
-        PortProbes.TcpAsync(tcp.Text("host") is { Length: > 0 } host ? host : podIp, Port(tcp.Get("port"), spec), cancellation);
+        PortProbes.TcpAsync(tcp.Text("host") is { Length: > 0 } host ? host : podIp, Port(tcp.Get("port"), spec), tls: null, cancellation);
 
-    private static Task<HandlerResult> GrpcAsync(JsonElement grpc, string podIp, CancellationToken cancellation) => PortProbes.GrpcAsync(
-        new Uri($"http://{(podIp.Contains(':', StringComparison.Ordinal) ? $"[{podIp}]" : podIp)}:{grpc.Long("port")}"),
-        grpc.Text("service"),
-        new SocketsHttpHandler { UseProxy = false }, cancellation);
+    private static Task<HandlerResult> GrpcAsync(JsonElement grpc, string podIp, CancellationToken cancellation) =>
+        PortProbes.GrpcAsync(podIp, (int)grpc.Long("port"), grpc.Text("service"), tls: null, cancellation);
 
     private async Task<HandlerResult> SleepAsync(JsonElement sleep, CancellationToken cancellation)
     {

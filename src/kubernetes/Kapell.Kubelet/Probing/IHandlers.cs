@@ -5,7 +5,7 @@ using Kapell.Transport.Probing;
 namespace Kapell.Kubelet.Probing;
 
 /// <summary>Carries out the handlers of probes and lifecycle hooks.</summary>
-internal interface IHandlers : IDisposable
+internal interface IHandlers
 {
     /// <param name="timeout">The time limit; infinite for a postStart hook.</param>
     Task<HandlerResult> RunAsync(

@@ -54,7 +54,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
             _log);
         Informer? services = client is null ? null
             : new Informer(client, Resources.Services, InformerOptions.Everything, time, random.Split(), _log);
-        using IHandlers handlers = host.Handlers(cri, time);
+        IHandlers handlers = host.Handlers(cri, time);
         PodServices shared = PodServicesFactory.Create(
             options, host, cri, machine, client, client is null ? new NoObjects() : new ApiObjectSource(client, services!, time),
             new KubeletEvents(recorder, options.NodeName, _log), handlers, time, _log);

@@ -23,6 +23,4 @@ internal sealed class SimulatedHandlers(SimulatedRuntime runtime, Handlers real)
         bool well = runtime.IsWell(containerId);
         return Task.FromResult(new HandlerResult(well, well ? "" : "the simulated container does not answer"));
     }
-
-    public void Dispose() => real.Dispose();
 }

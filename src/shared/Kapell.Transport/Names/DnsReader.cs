@@ -11,7 +11,7 @@ internal ref struct DnsReader
 {
     private const int HeaderBytes = 12;
     private const int NameBytesMax = 255;
-    private const int ClassicAnswerBytes = 512;
+    public const int ClassicAnswerBytes = 512;
     private const int RecordsMax = 1000;
     private readonly ReadOnlySpan<byte> _message;
     private int _at;
@@ -36,7 +36,7 @@ internal ref struct DnsReader
             throw new DnsFormatException("one question is expected");
         }
 
-        string name = reader.Name();
+        string name = reader.Spelling();
         DnsType type = (DnsType)reader.Number();
         reader.Number();
         int answerBytes = ClassicAnswerBytes;
@@ -56,7 +56,7 @@ internal ref struct DnsReader
             }
         }
 
-        return new DnsQuestion(id, name, type, (flags & 0x0100) != 0, extended, answerBytes);
+        return new DnsQuestion(id, name.ToLowerInvariant(), type, (flags & 0x0100) != 0, extended, answerBytes) { Spelling = name };
     }
 
     /// <summary>Parses an upstream server's response. Malformed and obsolete records are dropped.</summary>
@@ -136,7 +136,9 @@ internal ref struct DnsReader
         }
     }
 
-    private string Name()
+    private string Name() => Spelling().ToLowerInvariant();
+
+    private string Spelling()
     {
         StringBuilder name = new();
         int at = _at;
@@ -173,7 +175,7 @@ internal ref struct DnsReader
                 name.Append('.');
             }
 
-            name.Append(Encoding.Latin1.GetString(_message.Slice(at, length)).ToLowerInvariant());
+            name.Append(Encoding.Latin1.GetString(_message.Slice(at, length)));
             at += length;
         }
     }

@@ -25,4 +25,7 @@ internal sealed record MailData(ushort Preference, string Exchange) : DnsData;
 internal sealed record OpaqueData(byte[] Bytes) : DnsData;
 
 /// <summary>The data of an SOA record. <c>NegativeSeconds</c> is the TTL for negative caching.</summary>
-internal sealed record ZoneData(string Server, string Contact, uint Serial, uint NegativeSeconds) : DnsData;
+internal sealed record ZoneData(string Server, string Contact, uint Serial, uint NegativeSeconds) : DnsData
+{
+    public (uint Refresh, uint Retry, uint Expire) Timers { get; init; } = (7200, 1800, 86400);
+}

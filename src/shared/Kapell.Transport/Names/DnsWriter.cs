@@ -6,7 +6,7 @@ namespace Kapell.Transport.Names;
 /// <summary>Writes DNS messages, with name compression.</summary>
 internal sealed class DnsWriter
 {
-    private const int PointerMax = 0x3fff;
+    private const int PointerMax = 0x3fff, QuestionAt = 12;
     private readonly MemoryStream _out = new(512);
     private readonly Dictionary<string, int> _names = new(StringComparer.Ordinal);
 
@@ -19,25 +19,32 @@ internal sealed class DnsWriter
     /// </param>
     public static byte[] Answer(DnsQuestion question, DnsAnswer answer, int bytesMax)
     {
-        byte[] whole = Write(question, answer, truncated: false);
-        if (whole.Length <= bytesMax)
+        int most = answer.Answers.Count;
+        if (answer.Trimming is { } trimming && bytesMax == DnsReader.ClassicAnswerBytes)
+        {
+            most = Math.Min(most, trimming.ClassicAnswersMax);
+        }
+
+        if (most == answer.Answers.Count && Write(question, answer, truncated: false) is var whole && whole.Length <= bytesMax)
         {
             return whole;
         }
 
         // Additional records are optional; without them the response may fit.
-        byte[] smaller = Write(question, answer with { Additional = [] }, truncated: false);
-        if (smaller.Length <= bytesMax)
+        if (answer.Trimming is null || answer.Answers.Count == 1)
         {
-            return smaller;
+            byte[] smaller = Write(question, answer with { Additional = [] }, truncated: false);
+            if (smaller.Length <= bytesMax)
+            {
+                return smaller;
+            }
         }
 
         // Some resolvers, such as musl's before 1.2.4, never retry over TCP. They get as many records as fit.
-        byte[] First(int count) => Write(
-            question, new DnsAnswer(answer.Code, [.. answer.Answers.Take(count)]) { Authoritative = answer.Authoritative },
-            truncated: true);
+        byte[] First(int count) => Write(question, Trimmed(answer, count),
+            truncated: answer.Trimming is null || count == 0 || (answer.Trimming.SetsFlag && count < answer.Answers.Count));
         int fitting = 0;
-        for (int tooMany = answer.Answers.Count + 1; tooMany - fitting > 1;)
+        for (int tooMany = most + 1; tooMany - fitting > 1;)
         {
             int middle = (fitting + tooMany) / 2;
             (fitting, tooMany) = First(middle).Length <= bytesMax ? (middle, tooMany) : (fitting, middle);
@@ -61,6 +68,26 @@ internal sealed class DnsWriter
         return writer._out.ToArray();
     }
 
+    private static DnsAnswer Trimmed(DnsAnswer answer, int count)
+    {
+        DnsRecord[] kept = [.. answer.Answers.Take(count)];
+        HashSet<string> targets = [.. kept.Select(static record => record.Data).OfType<ServiceData>().Select(static data => data.Target)];
+        List<DnsRecord> additional = [];
+        foreach (DnsRecord record in answer.Trimming is null ? [] : answer.Additional)
+        {
+            if (record.Type != DnsType.Txt && targets.Contains(record.Name))
+            {
+                additional.Add(record);
+                if (record.Data is NameData alias)
+                {
+                    targets.Add(alias.Target);
+                }
+            }
+        }
+
+        return answer with { Answers = kept, Authority = [], Additional = additional };
+    }
+
     private static byte[] Write(DnsQuestion question, DnsAnswer answer, bool truncated)
     {
         DnsWriter writer = new();
@@ -72,7 +99,8 @@ internal sealed class DnsWriter
             writer.Number(number);
         }
 
-        writer.Name(question.Name);
+        writer.Name(question.Spelling);
+        writer._names.TryAdd(question.Name, QuestionAt);
         writer.Number((int)question.Type);
         writer.Number(1);
         foreach (DnsRecord record in answer.Answers.Concat(answer.Authority).Concat(answer.Additional))
@@ -138,7 +166,8 @@ internal sealed class DnsWriter
             case ZoneData zone:
                 Name(zone.Server);
                 Name(zone.Contact);
-                foreach (uint number in (uint[])[zone.Serial, 7200, 1800, 86400, zone.NegativeSeconds])
+                (uint refresh, uint retry, uint expire) = zone.Timers;
+                foreach (uint number in (uint[])[zone.Serial, refresh, retry, expire, zone.NegativeSeconds])
                 {
                     Number((int)(number >> 16));
                     Number((int)(number & 0xffff));

@@ -12,10 +12,12 @@ internal sealed class Forwarder(IReadOnlyList<IPEndPoint> servers, TimeProvider 
 {
     private const int UnderWayMax = 1000;
     private const int FailuresMax = 2;
-    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(2);
     private readonly Lock _gate = new(); // guards random
     private readonly Upstream[] _servers = [.. servers.Select(static s => new Upstream(s))];
     private int _underWay;
+
+    /// <summary>How long each server may take.</summary>
+    public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(2);
 
     public async Task<DnsAnswer> AskAsync(string name, DnsType type, CancellationToken cancellation)
     {

@@ -4,6 +4,6 @@ namespace Kapell.Transport.Probing;
 /// <param name="Warning">True for a success whose output should be reported in a ProbeWarning event.</param>
 internal readonly record struct HandlerResult(bool Success, string Output, bool Warning = false)
 {
-    /// <summary>True when the runtime could not run a probe's command, which says nothing about the container.</summary>
+    /// <summary>True when a probe's command could not run or its response broke off, which says nothing about the container.</summary>
     public bool IsUnknown { get; init; }
 }

@@ -138,7 +138,6 @@ internal sealed partial class KubeletBench : IDisposable
         _loop.Inside(() => probes = _services.Probes.StopAllAsync());
         _loop.Settle();
         Assert.True(probes.IsCompleted);
-        _handlers.Dispose();
         _cri.Dispose();
         _stop.Dispose();
         _folder.Delete(recursive: true);

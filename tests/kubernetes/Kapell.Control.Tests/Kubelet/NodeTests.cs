@@ -70,7 +70,7 @@ public sealed class NodeTests
             KubeClient client = context.ClientFor("kubelet");
             SimulatedNode node = new(new SimulationRules(), IPNetwork.Parse("10.1.2.0/24"), context.Time);
             using CriClient cri = node.Connect(options, context.Time);
-            using IHandlers handlers = node.Handlers(cri, context.Time);
+            IHandlers handlers = node.Handlers(cri, context.Time);
             KubeletEvents events = new(context.RecorderFor("kubelet", client), "n1", log);
             Informer pods = new(client, Resources.Pods, new InformerOptions { FieldSelector = "spec.nodeName=n1" }, context.Time,
                 new Prng(1), log);

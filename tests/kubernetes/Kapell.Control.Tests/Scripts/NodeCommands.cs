@@ -85,7 +85,7 @@ internal sealed class NodeCommands(Stage stage)
         (TimeProvider time, ILogger log) = (stage.Time, stage.Journal.CreateLogger("kubelet"));
         using KubeClient client = stage.ClientFor("kubelet");
         using CriClient cri = Node.Connect(options, time);
-        using IHandlers handlers = Node.Handlers(cri, time);
+        IHandlers handlers = Node.Handlers(cri, time);
         EventRecorder recorder = new(client, "kubelet", "n1", time, log);
         KubeletEvents events = new(recorder, "n1", log);
         Informer pods = new(client, Resources.Pods, new InformerOptions { FieldSelector = "spec.nodeName=n1" }, time, new Prng(1), log);

@@ -182,7 +182,7 @@ internal sealed class SocketCommands(Stage stage, NodeCommands node) : IDisposab
     private async Task<string> ProbeAsync(JsonObject probe)
     {
         using CriClient cri = node.Node.Connect(null!, stage.Time);
-        using Handlers handlers = new(cri, stage.Time);
+        Handlers handlers = new(cri, stage.Time);
         System.Text.Json.JsonElement json = KubeObject.From(probe).Root;
         return (await handlers.RunAsync(probe.Bool("hook") ? HandlerUse.Hook : HandlerUse.Probe, json,
             new ContainerSpec(json, ContainerKind.Regular), "", "127.0.0.1", TimeSpan.FromSeconds(1), CancellationToken.None)).ToString();

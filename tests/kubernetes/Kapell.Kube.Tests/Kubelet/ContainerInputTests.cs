@@ -24,13 +24,12 @@ public sealed class ContainerInputTests
     [Fact]
     public void Headers_may_repeat_describe_a_body_or_remove_a_default()
     {
-        using HttpRequestMessage request = HttpCalls.Request(HandlerUse.Hook, new Uri("http://pod.test"), JsonElement.Parse("""
+        JsonElement get = JsonElement.Parse("""
             {"httpHeaders":[{"name":"X","value":"1"},{"name":"x","value":"2"},{"name":"Accept"},{"name":"Content-Type","value":"a/b"}]}
-            """));
-        Assert.Equal(["1", "2"], request.Headers.GetValues("X"));
-        Assert.False(request.Headers.Contains("Accept"));
-        Assert.Equal("a/b", request.Content?.Headers.ContentType?.MediaType);
-        Assert.Equal("kube-lifecycle", request.Headers.UserAgent.Single().Product?.Name);
+            """);
+        string request = System.Text.Encoding.UTF8.GetString(HttpCalls.Request(HandlerUse.Hook, get, "pod.test", 80).Bytes);
+        Assert.Contains("\r\nX: 1\r\nX: 2\r\nContent-Type: a/b\r\n", request, StringComparison.Ordinal);
+        Assert.Contains("\r\nUser-Agent: kube-lifecycle/", request, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -83,10 +83,6 @@ public sealed class GracefulStopTests
             return Task.FromResult(new HandlerResult(false, ""));
         }
 
-        public void Dispose()
-        {
-        }
-
         protected override async Task<TResponse> CallAsync<TRequest, TResponse>(Method<TRequest, TResponse> method, CallOptions options,
             TRequest request)
         {

@@ -26,9 +26,8 @@ public sealed class HttpCallsTests
         server.Start();
         int port = ((IPEndPoint)server.LocalEndpoint).Port;
         Task serving = ServeAsync(server);
-        using HttpCalls calls = new();
         JsonElement get = JsonDocument.Parse($$"""{"path":"{{path}}"}""").RootElement;
-        HandlerResult result = await calls.GetAsync(hook ? HandlerUse.Hook : HandlerUse.Probe, get, "127.0.0.1", port,
+        HandlerResult result = await HttpCalls.GetAsync(hook ? HandlerUse.Hook : HandlerUse.Probe, get, "127.0.0.1", port,
             TestContext.Current.CancellationToken);
         Assert.Equal((success, warning), (result.Success, result.Warning));
         server.Stop();
@@ -42,8 +41,7 @@ public sealed class HttpCallsTests
         using Socket silent = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         silent.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         int port = ((IPEndPoint)silent.LocalEndPoint!).Port;
-        using HttpCalls calls = new();
-        HandlerResult result = await calls.GetAsync(HandlerUse.Hook, default, "127.0.0.1", port, TestContext.Current.CancellationToken);
+        HandlerResult result = await HttpCalls.GetAsync(HandlerUse.Hook, default, "127.0.0.1", port, TestContext.Current.CancellationToken);
         Assert.False(result.Success);
         Assert.EndsWith("connect: connection refused", result.Output, StringComparison.Ordinal);
     }

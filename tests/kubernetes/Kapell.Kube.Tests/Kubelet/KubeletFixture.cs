@@ -87,7 +87,6 @@ internal sealed class KubeletFixture : IAsyncDisposable
         await _running;
         await Task.WhenAny(Task.WhenAll(_parts)); // The tasks end by cancellation, which WhenAny does not rethrow.
         await Services.Probes.StopAllAsync();
-        _handlers.Dispose();
         Cri.Dispose();
         _stop.Dispose();
         _folder.Delete(recursive: true);

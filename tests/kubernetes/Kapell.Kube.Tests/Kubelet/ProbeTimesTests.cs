@@ -68,10 +68,5 @@ public sealed class ProbeTimesTests
             await Task.Delay(takes, time, cancellation);
             return new HandlerResult(succeeds, "");
         }
-
-        public void Dispose()
-        {
-            // Nothing to dispose.
-        }
     }
 }
