@@ -24,7 +24,7 @@ public sealed class ConsulPageTests
         await tab.DoAsync("get void (window.confirm = () => true)");
         foreach ((string secret, string shown) in new[] { ("wrong", "ACL not found"), (ConsulAgent.Root, "1 critical") })
         {
-            await tab.ClickAsync("Token");
+            await tab.ClickAsync("Login");
             await tab.TypeAsync("secret", secret);
             await tab.ClickAsync("Use");
             await tab.UntilShownAsync(shown);
@@ -34,6 +34,47 @@ public sealed class ConsulPageTests
         await EditKeyAsync(agent, tab);
         await EndLockAsync(agent, tab);
         await EditIntentionAsync(agent, tab);
+        await FindServiceOnFailedNodeAsync(agent, tab);
+        await GrantAccessAsync(agent, tab);
+    }
+
+    private static async Task FindServiceOnFailedNodeAsync(ConsulAgent agent, BrowserTab tab)
+    {
+        await tab.ClickAsync("Services");
+        await tab.UntilShownAsync("dc1");
+        await tab.TypeAsync("search", "BLUE");
+        await tab.UntilShownAsync("Nothing matches");
+        await agent.PutAsync("catalog/register", """
+            {"Node":"gone","Address":"127.0.0.6","Service":{"Service":"shop","Tags":["blue"]},
+             "Checks":[{"Name":"http","ServiceID":"shop","Status":"passing"},{"Name":"alive","Status":"critical"}]}
+            """);
+        await tab.UntilAsync("document.querySelector('tbody').textContent === 'shopblue 1 critical '");
+    }
+
+    private static async Task GrantAccessAsync(ConsulAgent agent, BrowserTab tab)
+    {
+        await tab.ClickAsync("Policies");
+        await tab.TypeAsync("Name", "readers");
+        await tab.ClickAsync("Create");
+        await tab.ClickAsync("readers");
+        await tab.UntilShownAsync("Save");
+        await tab.TypeAsync("Rules", "operator = \"read\"");
+        await tab.ClickAsync("Save");
+        await tab.UntilShownAsync("New policy");
+        Assert.Contains("operator", await agent.GetAsync("acl/policy/name/readers"));
+
+        await tab.ClickAsync("Tokens");
+        await tab.TypeAsync("Policies", "readers");
+        await tab.TypeAsync("Description", Markup);
+        await tab.ClickAsync("Create");
+        await ShowsAsTextAsync(tab, Markup);
+        JsonNode listed = JsonNode.Parse(await agent.GetAsync("acl/tokens"))!.AsArray().Single(t => (string?)t!["Description"] == Markup)!;
+        await tab.ClickAsync($"{listed["AccessorID"]}");
+        await tab.ClickAsync("Show secret");
+        await tab.UntilShownAsync($"{JsonNode.Parse(await agent.GetAsync($"acl/token/{listed["AccessorID"]}"))!["SecretID"]}");
+        await tab.ClickAsync("Delete");
+        await tab.UntilShownAsync("Names of policies");
+        Assert.DoesNotContain("readers", await agent.GetAsync("acl/tokens"));
     }
 
     private static async Task ShowsAsTextAsync(BrowserTab tab, string text)

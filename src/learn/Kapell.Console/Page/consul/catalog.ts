@@ -1,23 +1,16 @@
 import { h, type Child } from "../dom.js";
-import { LiveView, link, table } from "./agent.js";
+import { LiveView, link, table, tags } from "./agent.js";
 
 interface Check { Node: string; Name: string; Status: string; Notes: string; Output: string; ServiceID: string; ServiceName: string }
 interface CatalogNode { Node: string; Address: string }
 interface Service { ID: string; Service: string; Address: string; Port: number; Tags: string[] }
 interface Instance { Node: CatalogNode; Service: Service; Checks: Check[] }
+type Counts = Record<string, number | undefined>;
+interface Summary { Name: string; Tags: string[]; Instances: Counts }
 
 const statuses = ["critical", "warning", "passing"];
 
-/** Returns a function that renders how many checks of a service or node have each status. */
-function tally(checks: readonly Check[], owner: "Node" | "ServiceName"): (name: string) => Child {
-  const counts = new Map<string, number>();
-  for (const check of checks) {
-    const key = `${check.Status} ${check[owner]}`;
-    counts.set(key, (counts.get(key) ?? 0) + 1);
-  }
-  return name => statuses.map(status =>
-    counts.has(`${status} ${name}`) && h("span", { class: status }, counts.get(`${status} ${name}`), ` ${status} `));
-}
+const tally = (counts: Counts = {}): Child => statuses.map(status => counts[status] && h("span", { class: status }, counts[status], ` ${status} `));
 
 const results = (checks: readonly Check[]): Child => checks.map(check => [
   h("p", {}, h("span", { class: statuses.find(status => status === check.Status) }, check.Status), " ", check.Name),
@@ -25,18 +18,19 @@ const results = (checks: readonly Check[]): Child => checks.map(check => [
 ]);
 
 export class ServicesView extends LiveView {
-  private tags: Record<string, string[]> = {};
-  private checks: Check[] = [];
+  private services: Summary[] = [];
 
   protected override start(): void {
-    this.follow<Record<string, string[]>>("catalog/services", tags => this.tags = tags);
-    this.follow<Check[]>("health/state/any", checks => this.checks = checks);
+    this.follow<Summary[]>("internal/ui/service-health", services => this.services = services);
   }
 
   protected override body(): Child {
-    const health = tally(this.checks, "ServiceName");
-    const rows = Object.keys(this.tags).sort().map(name => [link("services", name), this.tags[name].join(", "), health(name)]);
-    return [h("h1", {}, "Services"), table(["Service", "Tags", "Service checks"], rows)];
+    const rows = this.services.map(service => [link("services", service.Name), tags(service.Tags), tally(service.Instances)]);
+    return [
+      h("h1", {}, "Services"),
+      h("p", { class: "lead" }, "An instance is as healthy as the worst of its own checks and its node's. DNS leaves out critical ones."),
+      this.searchable(["Service", "Tags", "Instances"], rows),
+    ];
   }
 }
 
@@ -49,8 +43,8 @@ export class ServiceView extends LiveView {
 
   protected override body(): Child {
     const rows = this.instances.map(({ Node: node, Service: service, Checks: checks }) =>
-      [service.ID, link("nodes", node.Node), `${service.Address || node.Address}:${service.Port}`, results(checks)]);
-    return [h("h1", {}, this.subject), table(["Instance", "Node", "Address", "Checks"], rows)];
+      [service.ID, link("nodes", node.Node), `${service.Address || node.Address}:${service.Port}`, tags(service.Tags), results(checks)]);
+    return [h("h1", {}, this.subject), this.searchable(["Instance", "Node", "Address", "Tags", "Checks"], rows)];
   }
 }
 
@@ -64,9 +58,13 @@ export class NodesView extends LiveView {
   }
 
   protected override body(): Child {
-    const health = tally(this.checks, "Node");
-    const rows = this.nodes.map(node => [link("nodes", node.Node), node.Address, health(node.Node)]);
-    return [h("h1", {}, "Nodes"), table(["Node", "Address", "Checks"], rows)];
+    const byNode = new Map<string, Counts>();
+    for (const { Node: node, Status: status } of this.checks) {
+      const counts = byNode.get(node);
+      byNode.set(node, { ...counts, [status]: (counts?.[status] ?? 0) + 1 });
+    }
+    const rows = this.nodes.map(node => [link("nodes", node.Node), node.Address, tally(byNode.get(node.Node))]);
+    return [h("h1", {}, "Nodes"), this.searchable(["Node", "Address", "Checks"], rows)];
   }
 }
 

@@ -1,5 +1,5 @@
 import { h, type Child } from "../dom.js";
-import { LiveView, table } from "./agent.js";
+import { LiveView } from "./agent.js";
 
 interface Intention { ID: string; SourceName: string; DestinationName: string; Action: string; Description: string }
 
@@ -22,7 +22,7 @@ export class IntentionsView extends LiveView {
       h("form", { id: "new" }, service("Source"), service("Destination"),
         h("label", {}, "Action", h("select", { name: "Action" }, h("option", {}, "allow"), h("option", {}, "deny"))),
         h("button", { class: "main" }, "Create")),
-      table(["Source", "Destination", "Action", "Description", ""], rows),
+      this.searchable(["Source", "Destination", "Action", "Description", ""], rows),
     ];
   }
 

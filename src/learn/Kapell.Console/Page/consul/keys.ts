@@ -1,5 +1,5 @@
 import { h, type Child } from "../dom.js";
-import { LiveView, link, table } from "./agent.js";
+import { LiveView, link } from "./agent.js";
 
 interface Entry { Value: string | null; Flags: string; ModifyIndex: number; Session?: string }
 interface Lock { Key: string; Session: { ID: string; Name: string; Node: string; TTL: string } }
@@ -31,7 +31,7 @@ export class FolderView extends LiveView {
     return [
       heading(this.subject),
       h("form", { id: "new" }, h("label", {}, "New key", h("input", { name: "key", required: true })), h("button", { class: "main" }, "Create")),
-      table(["Key"], this.keys.map(key => [link("keys", key, key.slice(this.subject.length))])),
+      this.searchable(["Key"], this.keys.map(key => [link("keys", key, key.slice(this.subject.length))])),
     ];
   }
 
@@ -107,7 +107,7 @@ export class LocksView extends LiveView {
       link("keys", key), [session.Name, h("pre", {}, session.ID)], link("nodes", session.Node), session.TTL,
       h("button", { "data-do": "end", "data-on": session.ID }, "End session"),
     ]);
-    return [h("h1", {}, "Locks"), table(["Key", "Session", "Node", "TTL", ""], rows)];
+    return [h("h1", {}, "Locks"), this.searchable(["Key", "Session", "Node", "TTL", ""], rows)];
   }
 
   protected override act(_verb: string, session: string): void {

@@ -1,13 +1,14 @@
 import { View, h, type Child } from "../dom.js";
-import { token } from "./agent.js";
+import { PoliciesView, PolicyView, TokenView, TokensView } from "./access.js";
+import { call, datacenter, token } from "./agent.js";
 import { NodeView, NodesView, ServiceView, ServicesView } from "./catalog.js";
 import { IntentionsView } from "./intentions.js";
 import { FolderView, KeyView, LocksView } from "./keys.js";
 
-class TokenView extends View {
+class LoginView extends View {
   protected override content(): Child {
     return [
-      h("h1", {}, "Token"),
+      h("h1", {}, "Login"),
       h("p", { class: "lead" }, "This tab keeps the ACL token until you close it. Without one, the agent's default token applies."),
       h("form", {},
         h("label", {}, "Secret ID", h("input", { name: "secret", type: "password", autocomplete: "off" })),
@@ -21,10 +22,11 @@ class TokenView extends View {
   }
 }
 
-const sections = ["Services", "Nodes", "Keys", "Locks", "Intentions", "Token"];
+const sections = ["Services", "Nodes", "Keys", "Locks", "Intentions", "Tokens", "Policies", "Login"];
 const views = {
   services: ServicesView, service: ServiceView, nodes: NodesView, node: NodeView, folder: FolderView, key: KeyView,
-  locks: LocksView, intentions: IntentionsView, token: TokenView,
+  locks: LocksView, intentions: IntentionsView, tokens: TokensView, token: TokenView, policies: PoliciesView, policy: PolicyView,
+  login: LoginView,
 };
 
 /** Returns the view for a section, and for the escaped name that follows it in the URL fragment. */
@@ -32,6 +34,8 @@ function viewOf(section: string, subject: string): string {
   switch (section) {
     case "Services": return subject === "" ? "services" : "service";
     case "Nodes": return subject === "" ? "nodes" : "node";
+    case "Tokens": return subject === "" ? "tokens" : "token";
+    case "Policies": return subject === "" ? "policies" : "policy";
     case "Keys": return subject === "" || subject.endsWith("%2F") ? "folder" : "key";
     default: return section.toLowerCase();
   }
@@ -39,7 +43,14 @@ function viewOf(section: string, subject: string): string {
 
 /** The shell of the Consul agent's page: the navigation and the open view. */
 class Shell extends View {
+  private datacenters = [datacenter];
+
   protected override start(): void {
+    // The agent's own data centre comes first. If the list fails, the open view shows the same error.
+    call("GET", "catalog/datacenters?dc=").then(answer => {
+      this.datacenters = answer.value as string[];
+      this.draw();
+    }, console.error);
     addEventListener("hashchange", () => {
       this.draw();
       this.querySelector("main")?.focus({ preventScroll: true });
@@ -51,8 +62,11 @@ class Shell extends View {
     const subject = path.join("%2F");
     const open = sections.find(section => section.toLowerCase() === named) ?? sections[0];
     const tabs = sections.map(section => h("a", { href: `#${section.toLowerCase()}`, "aria-current": section === open && "page" }, section));
+    const places = this.datacenters.filter(name => name !== "").map(name => h("a",
+      { href: `?dc=${encodeURIComponent(name)}#${open.toLowerCase()}`, "aria-current": name === (datacenter || this.datacenters[0]) && "true" }, name));
     return [
-      h("header", {}, h("a", { href: "#", class: "mark" }, "Kapell"), h("nav", { "aria-label": "Sections" }, tabs)),
+      h("header", {}, h("a", { href: "#", class: "mark" }, "Kapell"), h("nav", { "aria-label": "Sections" }, tabs),
+        h("nav", { class: "datacenters", "aria-label": "Data centres" }, places)),
       h("main", { class: "consul", tabindex: -1, "aria-label": open },
         h(`${viewOf(open, subject)}-view`, { id: `view${location.hash}`, "data-place": subject })),
     ];
