@@ -24,6 +24,7 @@ internal static class ConsulBench
         FlagValue<int> waiters = flags.Int("waiters", 15_000, "The number of blocking queries; it must be below the limit of open files.");
         FlagValue<int> keys = flags.Int("keys", 100_000,
             "The keys of the large state, beside a tenth as many instances. Ten times the keys are measured too; 0 leaves both out.");
+        FlagValue<int> checks = flags.Int("checks", 0, "Measures only this many HTTP checks of one agent, each every 10 s.");
         FlagValue<int> rounds = flags.Int("rounds", 5, "The runs of each program.");
         FlagValue<string> write = ResultsPage.AddFlag(flags);
         flags.Parse(args);
@@ -33,7 +34,7 @@ internal static class ConsulBench
             return 0;
         }
 
-        if (rounds.Value < 1 || (duration.Value <= TimeSpan.Zero && keys.Value <= 0))
+        if (rounds.Value < 1 || (duration.Value <= TimeSpan.Zero && keys.Value <= 0 && checks.Value <= 0))
         {
             throw new FlagException("nothing would be measured: --rounds, and one of --duration and --keys, must be above zero");
         }
@@ -48,25 +49,47 @@ internal static class ConsulBench
         Comparison table = new();
         foreach (int side in Enumerable.Range(0, rounds.Value).SelectMany(round => Comparison.Turns(sides.Length, round)))
         {
-            foreach ((string name, double value) in await FiguresAsync(sides[side].Program, sides[side].Settings))
+            (string program, string settings) = sides[side];
+            List<(string, double)> figures =
+                checks.Value > 0 ? await MeasureChecksAsync(program, checks.Value, stopping) : await FiguresAsync(program, settings);
+            foreach ((string name, double value) in figures)
             {
                 table.Add(name, side, value);
             }
         }
 
-        new ResultsPage(write.Value, output).Write("consul", table.ToMarkdown("Consul"));
+        new ResultsPage(write.Value, output).Write(checks.Value > 0 ? "consul-checks" : "consul", table.ToMarkdown("Consul"));
         return 0;
     }
 
     private static Child Start(string program, string settings, DirectoryInfo folder, List<int> ports) => Child.Start(program,
     [
         "agent", "-server", "-bootstrap", "-node=n", "-bind=127.0.0.1", "-log-level=err", $"-data-dir={folder}/data",
-        $"-hcl=disable_update_check = true {settings}",
+        $"-hcl=disable_update_check = true {settings}", $"-config-dir={folder}",
         $"-hcl=ports {{ http = {ports[0]}, dns = {ports[1]}, server = {ports[2]}, serf_lan = {ports[3]}, serf_wan = -1 }}",
     ], $"{folder}/log");
 
     private static HttpClient ClientOf(List<int> ports) =>
         new(new SocketsHttpHandler { UseProxy = false }) { BaseAddress = new Uri($"http://127.0.0.1:{ports[0]}/v1/") };
+
+    private static async Task<List<(string, double)>> MeasureChecksAsync(string program, int checks, CancellationToken stopping)
+    {
+        DirectoryInfo folder = Directory.CreateTempSubdirectory("kapell-bench-consul-");
+        List<int> ports = SuiteCluster.FreePorts(4);
+        try
+        {
+            using CheckLoad load = new(checks);
+            await File.WriteAllTextAsync($"{folder}/checks.json", load.Start(stopping), stopping);
+            await using Child agent = Start(program, "", folder, ports);
+            using HttpClient http = ClientOf(ports);
+            await LargeState.UntilWritesAsync(agent, http, stopping);
+            return await load.MeasureAsync(agent.Id, http, stopping);
+        }
+        finally
+        {
+            folder.Delete(recursive: true);
+        }
+    }
 
     private static async Task<List<(string, double)>> MeasureLargeAsync(string program, int keys, CancellationToken stopping)
     {

@@ -43,6 +43,60 @@ public sealed class MigrationTests
         Assert.Contains("\"old\" is a legacy token", refusals);
     }
 
+    [Fact]
+    public async Task Odd_keys_and_policies_are_copied_and_the_rest_is_named()
+    {
+        await using TestAgent source = await TestAgent.DevAsync(CommandTests.Acls, TestAgent.Peer);
+        await using TestAgent target = await TestAgent.DevAsync(CommandTests.Acls);
+        await source.UntilAsync("acl/tokens", static answer => answer.Json.AsArray().Count == 2, "root");
+        string[] keys = ["caf%E9", "caf%E8", "caf%EF%BF%BD", "%C3%A4/%FF%20%C3"];
+        await Task.WhenAll(keys.Select(key => source.PutAsync("kv/" + key, key, "root")));
+        string[] policies = File.ReadAllLines(TestKit.Checkout.PathOf("tests/consul/Kapell.Consul.Tests/policies.txt"));
+        foreach ((int i, string rules) in policies.Index())
+        {
+            await source.PutAsync("acl/policy", System.Text.Json.JsonSerializer.Serialize(new { Name = $"p{i}", Rules = rules }), "root");
+        }
+
+        await source.PutAsync("agent/service/register", """{"Name":"web","Check":{"TTL":"1h"}}""", "root");
+        await source.UntilAsync("health/checks/web", static checks => checks.Json.AsArray().Count == 1, "root");
+
+        Outcome outcome = await TestCommand.RunAsync(target, ["migrate", "-from", source.Url, "-from-token", "root"]);
+        Assert.True(outcome.Code == 0, $"{outcome}");
+        Assert.Contains("Not copied: the service \"web\" of the agent \"n1\"", outcome.Output);
+        Assert.DoesNotContain("has everything", outcome.Output);
+        Assert.Contains("no effect: key_prefx", outcome.Errors);
+        Assert.Equal(keys, await Task.WhenAll(keys.Select(async key => (await target.GetAsync($"kv/{key}?raw", "root")).Text)));
+        Assert.Throws<ConsulException>(() => Access.Rights.Validate(policies[0]));
+    }
+
+    [Fact]
+    public async Task An_agent_takes_over_the_registrations_in_Consuls_folder_once()
+    {
+        await using TestAgent consul = new("n1", "", TestAgent.Peer) { KeepsFiles = true }, ours = new("n1", "");
+        await consul.StartAsync();
+        await consul.PutAsync("agent/service/register", $$$"""
+            {"Name":"web","Tags":["a"],"Port":80,"Checks":[{"HTTP":"{{{ours.Url}}}","Interval":"1s"},{"TTL":"1h"}],
+             "Connect":{"SidecarService":{"Port":{{{TestKit.Ports.Next()}}} } } }
+            """);
+        await consul.PutAsync("agent/maintenance?enable=true&reason=work");
+        string[] routes = ["agent/services", "agent/checks"];
+        async Task<string[]> NamesAsync(TestAgent agent) => [.. (await Task.WhenAll(routes.Select(route => agent.GetAsync(route))))
+            .SelectMany(static all => all.Json.AsObject()).Select(static one => $"{one.Key} {one.Value!["Port"]} {one.Value["Notes"]}")];
+        string[] expected = await NamesAsync(consul);
+        await consul.StopAsync();
+        Directory.CreateDirectory(ours.Data);
+        Array.ForEach(["services", "checks"], kind => Directory.Move(Path.Combine(consul.Data, kind), Path.Combine(ours.Data, kind)));
+
+        await ours.StartAsync();
+        Assert.DoesNotContain("Consul's", ours.Log);
+        Assert.Equal(expected, await NamesAsync(ours));
+        await ours.UntilAsync("agent/checks", static all => (string?)all.Json["service:web:1"]!["Status"] == "passing");
+        await ours.PutAsync("agent/check/pass/service:web:2");
+        await ours.PutAsync("agent/service/deregister/web");
+        await ours.RestartAsync("");
+        Assert.Equal("{}", (await ours.GetAsync("agent/services")).Text);
+    }
+
     private static async Task FillAsync(TestAgent consul)
     {
         await consul.UntilAsync("acl/tokens", static answer => answer.Json.AsArray().Count == 2, "root");

@@ -52,6 +52,9 @@ internal sealed class TestAgent : IAsyncDisposable, ILoggerFactory, ILogger
 
     public int WanPort { get; init; } = -1;
 
+    /// <summary>True makes Consul's program write its data folder.</summary>
+    public bool KeepsFiles { get; init; }
+
     public string Join => $"retry_join = [\"127.0.0.1:{AgentPort}\"]\n";
 
     public int DnsPort { get; } = Ports.Next();
@@ -79,7 +82,10 @@ internal sealed class TestAgent : IAsyncDisposable, ILoggerFactory, ILogger
             + $"serf_lan = {AgentPort}, serf_wan = {WanPort}, grpc = -1 }}\nautopilot {{ server_stabilization_time = \"1s\" }}"];
         _stop = new CancellationTokenSource();
         _process = _program is null ? null
-            : Process.Start(new ProcessStartInfo(_program, [.. args, "-dev", "-log-level=err"]) { RedirectStandardOutput = true });
+            : Process.Start(new ProcessStartInfo(_program, [.. args, $"-dev={!KeepsFiles}", "-log-level=err"])
+            {
+                RedirectStandardOutput = true,
+            });
         _process?.BeginOutputReadLine();
         Ended = _process is not null ? new TaskCompletionSource<int>().Task : Task.Run(async () =>
         {

@@ -26,6 +26,16 @@ internal sealed class TestAuthority : IDisposable
         return Trust(agent) + Write(agent, "cert", own.ExportCertificatePem()) + Write(agent, "key", key.ExportPkcs8PrivateKeyPem());
     }
 
+    public string Pem => _ca.ExportCertificatePem();
+
+    public X509Certificate2 Serving(params string[] names)
+    {
+        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        using X509Certificate2 own = ServingCertificate.Request("CN=target", names, key, isAuthority: false)
+            .Create(_ca, _ca.NotBefore, _ca.NotAfter, [2]);
+        return own.CopyWithPrivateKey(key);
+    }
+
     public void Dispose() => _ca.Dispose();
 
     private static string Write(TestAgent agent, string name, string pem)

@@ -52,6 +52,7 @@ with_vault() {
   says "Vault stores a secret" "Success" vault kv put s/db password=one
   says "a second Vault stands by" "standby" vault operator unseal -address http://127.0.0.1:8210 "$key"
   says "Vault registers itself" '"Port": 8200' get "127.0.0.1:8500/v1/health/service/vault?passing&tag=active"
+  says "and is found by DNS" " 8200 " lookup SRV active.vault.service.consul
   kill -9 "$first"
   says "the standby takes over, with the secret" "^one$" vault kv get -address http://127.0.0.1:8210 -field password s/db
   kill "${pids[-1]}"
@@ -78,12 +79,34 @@ YAML
 }
 
 with_nomad() {
-  start nomad nomad agent -dev -bind 127.0.0.1 -config <(echo 'disable_update_check = true
+  start nomad nomad agent -server -client -bootstrap-expect 1 -data-dir "$work/nomad" -config <(echo 'disable_update_check = true
+    plugin "raw_exec" { config { enabled = true } }
     client { options = { "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean", "driver.allowlist" = "raw_exec" } }')
-  says "Nomad registers its agent" "nomad-client" get 127.0.0.1:8500/v1/catalog/services
+  says "Nomad's client, which checks itself at 0.0.0.0, is found by DNS" " 4646 " lookup SRV nomad-client.service.consul
+  says "and so is its server" " 4646 " lookup SRV http.nomad.service.consul
   echo 'job "j" {
     group "g" {
-      service { name = "of-nomad" }
+      service {
+        name = "of-nomad"
+        address = "127.0.0.1"
+        port = "agent"
+        weights { passing = 3 }
+        check {
+          type = "http"
+          path = "/v1/status/leader"
+          interval = "2s"
+          timeout = "30s"
+          notes = "every field"
+          header { X-Job = ["j"] }
+          tls_server_name = "localhost"
+          success_before_passing = 1
+          failures_before_warning = 2
+          failures_before_critical = 3
+        }
+      }
+      network {
+        port "agent" { static = 8500 }
+      }
       task "t" {
         driver = "raw_exec"
         config {
@@ -94,7 +117,7 @@ with_nomad() {
     }
   }' >job.nomad
   says "Nomad takes a job" "successful" nomad job run -detach job.nomad
-  says "and registers its service" '"Service": "of-nomad"' get 127.0.0.1:8500/v1/health/service/of-nomad
+  says "whose service passes its check" "^1 3 8500 " lookup SRV of-nomad.service.consul
   nomad job stop -detach j >/dev/null
   says "and removes it" '^\[\]' get 127.0.0.1:8500/v1/health/service/of-nomad
   kill "${pids[-1]}"

@@ -58,6 +58,7 @@ internal sealed class AgentRoutes(
         ["Tags"] = Json.Object([("acls", tokens.HasAcls ? "1" : "0"), ("build", MemberTable.Version + ":kapell"), ("dc", datacenter),
             ("id", member.ID),
             ("role", member.StorePort > 0 ? "consul" : "node"), ("segment", ""), ("vsn", "2"), ("vsn_max", "3"), ("vsn_min", "2"),
+            .. member.ID == identity.Self.ID && settings.Expect == 1 ? ((string, JsonNode?)[])[("bootstrap", "1")] : [],
             .. member.StorePort > 0 ? ((string, JsonNode?)[])[("port", member.StorePort.ToString(CultureInfo.InvariantCulture)),
                 ("raft_vsn", "3")] : []]),
         ["Status"] = (int)member.Status,

@@ -120,8 +120,8 @@ internal sealed class CheckRunner(LocalState local, Probes probes, AgentSettings
                     local.Report(definition, status, output);
                 }
 
-                TimeSpan pastGrid = TimeSpan.FromTicks((time.GetElapsedTime(0) + definition.Interval).Ticks % Grid.Ticks);
-                await Task.Delay(definition.Interval - pastGrid, time, stopping).ConfigureAwait(Quietly);
+                TimeSpan now = time.GetElapsedTime(0), due = Grid * Math.Round((now + definition.Interval) / Grid);
+                await Task.Delay(due - now, time, stopping).ConfigureAwait(Quietly);
             }
         }
         catch (Exception e)

@@ -72,7 +72,7 @@ public sealed class GoJudgeTests(ITestOutputHelper output)
         Assert.True(differences.Length == 0, string.Join('\n', differences.Distinct().OrderBy(static line => line.Length).Take(20)));
     }
 
-    private static string Judge()
+    internal static string Judge()
     {
         string path = Checkout.PathOf("artifacts/go/judge");
         Assert.SkipUnless(File.Exists(path), "needs the Go judge: install micromamba and run eng/install-for-tests slow");

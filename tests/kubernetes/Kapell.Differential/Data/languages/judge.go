@@ -4,11 +4,14 @@
 package main
 
 import (
+	"crypto/tls"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"io"
 	"log"
 	"net"
+	"net/http"
 	"net/netip"
 	"net/url"
 	"os"
@@ -79,6 +82,53 @@ var formats = map[string]func(text string, more []string) (any, error){
 		_, err := net.ParseMAC(text)
 		return "valid", err
 	},
+	"probe": probe,
+}
+
+// probe sends a GET with the client settings of Kubernetes' prober. The arguments are the scheme, HOST:PORT, and headers' names and values.
+func probe(path string, arguments []string) (any, error) {
+	target, err := url.Parse(path)
+	if err != nil {
+		target = &url.URL{Path: path}
+	}
+	target.Scheme, target.Host = arguments[0], arguments[1]
+	request, err := http.NewRequest("GET", target.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+	for pairs := arguments[2:]; len(pairs) > 0; pairs = pairs[2:] {
+		request.Header.Add(pairs[0], pairs[1])
+	}
+	if request.Header["Accept"] == nil {
+		request.Header.Set("Accept", "*/*")
+	} else if request.Header.Get("Accept") == "" {
+		request.Header.Del("Accept")
+	}
+	request.Host = request.Header.Get("Host")
+	client := http.Client{
+		Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}},
+		CheckRedirect: func(next *http.Request, earlier []*http.Request) error {
+			switch {
+			case next.URL.Hostname() != target.Hostname():
+				return http.ErrUseLastResponse
+			case len(earlier) == 10:
+				return fmt.Errorf("too many redirects")
+			}
+			return nil
+		},
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return "failure", nil
+	}
+	defer response.Body.Close()
+	if _, err := io.ReadAll(io.LimitReader(response.Body, 10<<10)); err != nil {
+		return "unknown", nil
+	}
+	if verdict, passes := map[int]string{2: "success", 3: "warning"}[response.StatusCode/100]; passes {
+		return verdict, nil
+	}
+	return "failure", nil
 }
 
 func must(err error) {
