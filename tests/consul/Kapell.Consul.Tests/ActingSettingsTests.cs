@@ -29,7 +29,8 @@ public sealed class ActingSettingsTests
     public async Task Another_data_centre_is_shown_at_its_WAN_addresses()
     {
         const string Translates = "translate_wan_addrs = true\n";
-        await using TestAgent near = await TestAgent.DevAsync(Translates), far = await TestAgent.DevAsync(Translates + "datacenter = \"far\"");
+        await using TestAgent near = await TestAgent.DevAsync(Translates);
+        await using TestAgent far = await TestAgent.DevAsync(Translates + "datacenter = \"far\"");
         await near.PutAsync($"agent/join/127.0.0.1:{far.AgentPort}?wan=1");
         await far.PutAsync("catalog/register", """
             {"Node":"x","Address":"10.0.0.1","TaggedAddresses":{"wan":"192.0.2.1"},
@@ -39,7 +40,8 @@ public sealed class ActingSettingsTests
         Assert.Equal("192.0.2.1 192.0.2.2:2", $"{flat["Address"]} {flat["ServiceAddress"]}:{flat["ServicePort"]}");
         Assert.Equal("192.0.2.2", (string?)(await near.GetAsync("health/service/web?dc=far")).Json[0]!["Service"]!["Address"]);
         Assert.Equal("10.0.0.2", (string?)(await far.GetAsync("health/service/web?dc=far")).Json[0]!["Service"]!["Address"]);
-        await Wait.ForAsync(() => near.DigAsync("web.service.far.consul", DnsType.Srv), static a => a == "NoError c0000202.addr.far.consul:2/1");
+        await Wait.ForAsync(() => near.DigAsync("web.service.far.consul", DnsType.Srv),
+            static a => a == "NoError c0000202.addr.far.consul:2/1");
         await Wait.ForAsync(() => far.DigAsync("x.node.far.consul"), static a => a == "NoError 10.0.0.1");
     }
 

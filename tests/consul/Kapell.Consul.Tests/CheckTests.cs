@@ -49,14 +49,16 @@ public sealed class CheckTests
 
         // The kubelet counts only this exception as a failed probe.
         using CancellationTokenSource late = new(TimeSpan.FromMilliseconds(200));
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => PortProbes.GrpcAsync("127.0.0.1", h2c.Port, "slow", null, late.Token));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(
+            () => PortProbes.GrpcAsync("127.0.0.1", h2c.Port, "slow", null, late.Token));
     }
 
     [Fact]
     public void A_check_warns_between_its_two_thresholds()
     {
         CheckThresholds thresholds = new(new("c", "c", "", "", "tcp", SuccessesNeeded: 2, FailuresNeeded: 4, FailuresBeforeWarning: 2));
-        Assert.Equal("p-wwc-p", string.Concat("pccccpp".Select(result => thresholds.Add(result == 'p' ? "passing" : "critical")?[0] ?? '-')));
+        Assert.Equal("p-wwc-p",
+            string.Concat("pccccpp".Select(result => thresholds.Add(result == 'p' ? "passing" : "critical")?[0] ?? '-')));
     }
 
     [Fact]
@@ -90,7 +92,8 @@ public sealed class CheckTests
     public async Task An_event_whose_filter_is_too_costly_is_left_out_and_logged()
     {
         await using TestAgent agent = await TestAgent.DevAsync();
-        await agent.PutAsync("agent/service/register", JsonSerializer.Serialize(new { Name = "s", Tags = new[] { new string('a', 200_000) } }));
+        await agent.PutAsync("agent/service/register",
+            JsonSerializer.Serialize(new { Name = "s", Tags = new[] { new string('a', 200_000) } }));
         await agent.UntilAsync("catalog/service/s", static found => found.Text != "[]");
         await agent.PutAsync("event/fire/costly?service=s&tag=" + Uri.EscapeDataString("(a|aa){1000}[bc]"));
         await agent.PutAsync("event/fire/cheap");

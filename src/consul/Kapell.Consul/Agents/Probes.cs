@@ -7,7 +7,6 @@ using Kapell.Consul.Cluster;
 using Kapell.Consul.Http;
 using Kapell.Consul.Settings;
 using Kapell.Storage;
-using Kapell.Transport.Probing;
 
 namespace Kapell.Consul.Agents;
 

@@ -123,7 +123,8 @@ internal static class MigrateCommand
     }
 
     // Both sides are read again, so that a write to the source during the copy shows.
-    private static async Task<string[]> CompareAsync(Invocation run, MigratedKind kind, AgentClient source, int copied, List<string> leftOut)
+    private static async Task<string[]> CompareAsync(
+        Invocation run, MigratedKind kind, AgentClient source, int copied, List<string> leftOut)
     {
         Dictionary<string, MigratedItem> wanted = await kind.ReadAsync(source, leftOut), present = await kind.ReadAsync(run.Agent);
         List<string> differences = [];

@@ -25,7 +25,7 @@ internal sealed class ZoneEntry
     {
         IsInstance = json.TryGetProperty("Checks", out JsonElement checks);
         Service? service = IsInstance ? json.GetProperty("Service").Deserialize(RecordJson.Default.Service) : null;
-        Node = (IsInstance ? json.GetProperty("Node") : json).Deserialize(RecordJson.Default.Node)!;
+        Node = (IsInstance ? json.GetProperty(nameof(Node)) : json).Deserialize(RecordJson.Default.Node)!;
         Query = query;
         Health = Check.HealthOf(IsInstance ? checks.EnumerateArray().Select(static check => check.GetProperty("Status").GetString()) : []);
         Weight = (ushort)((Health == Check.Warning ? service?.Weights.Warning : service?.Weights.Passing) ?? 0);
@@ -65,7 +65,7 @@ internal sealed class ZoneEntry
 
         if (!answer.TryGetProperty("Nodes", out JsonElement chosen))
         {
-            return [new ZoneEntry(answer.GetProperty("Node"), isOnWan)];
+            return [new ZoneEntry(answer.GetProperty(nameof(Node)), isOnWan)];
         }
 
         string ttl = answer.GetProperty("DNS").GetProperty("TTL").ToString();

@@ -61,7 +61,8 @@ internal sealed class Agent : IAsyncDisposable
         _connect.AddTo(routes);
         new RegistrationRoutes(settings, _local, _rights, _presence, _connect.ProxyDefaultsAsync, time).AddTo(routes);
         AgentMetrics metrics = new(_server?.Api, _server?.Pilot, waiters, time);
-        new AgentRoutes(settings, identity, _greeter, servers, _rights, _presence, _local, _tls, metrics, _server?.Api, _server?.Pilot, time)
+        new AgentRoutes(
+            settings, identity, _greeter, servers, _rights, _presence, _local, _tls, metrics, _server?.Api, _server?.Pilot, time)
             .AddTo(routes, world.Logs.Monitor, Reload, () =>
             {
                 Leave();
