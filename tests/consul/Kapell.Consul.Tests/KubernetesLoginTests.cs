@@ -45,6 +45,28 @@ public sealed class KubernetesLoginTests
         Assert.Null(await ServiceOfAsync("system:serviceaccount:shop:web"));
     }
 
+    [Fact]
+    public async Task The_cluster_of_the_kubeconfig_needs_only_a_binding_rule()
+    {
+        using TestFolder folder = new();
+        using TestAuthority authority = new();
+        using X509Certificate2 certificate = authority.Serving("127.0.0.1");
+        await using TestWebServer cluster = await TestWebServer.StartAsync(certificate, AnswerAsync);
+        string ca = folder.Write("ca", authority.Pem), kubeconfig = folder.Write("kubeconfig", $$"""
+            current-context: c
+            contexts: [{ name: c, context: { cluster: c, user: u } }]
+            clusters: [{ name: c, cluster: { server: "https://127.0.0.1:{{cluster.Port}}", certificate-authority: "{{ca}}" } }]
+            users: [{ name: u, user: { token: "{{Reviewer}}" } }]
+            """);
+        await using TestAgent agent = await TestAgent.DevAsync($"kubeconfig = \"{kubeconfig}\"\n{CommandTests.Acls}");
+        string login = $$"""{"AuthMethod":"kubernetes","BearerToken":"{{TokenOf("system:serviceaccount:shop:web")}}"}""";
+        Task UntilSaysAsync(string text) =>
+            Wait.ForAsync(() => agent.SendAsync("POST", "acl/login", login), a => a.Text.Contains(text, StringComparison.Ordinal));
+        await UntilSaysAsync("no binding rule");
+        await TestCommand.SucceedAsync(agent, "acl", "binding-rule", "create", "-method=kubernetes", "-bind-name=k-${serviceaccount.name}");
+        await UntilSaysAsync("k-web");
+    }
+
     private static string TokenOf(string user) =>
         Jwt.Sign(new JsonObject { ["sub"] = user }, new TokenKey(ECDsa.Create(ECCurve.NamedCurves.nistP256)));
 

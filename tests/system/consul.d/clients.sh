@@ -79,10 +79,9 @@ YAML
 }
 
 with_nomad() {
-  # Nomad binds its default address. It must be told what to advertise, because the test's network has no private address.
-  start nomad nomad agent -server -client -bootstrap-expect 1 -data-dir "$work/nomad" -config <(echo 'disable_update_check = true
+  # 0.0.0.0 is the default without -dev, which removes the job's mounts at the end. The test's network has no private address to advertise.
+  start nomad nomad agent -dev -bind 0.0.0.0 -config <(echo 'disable_update_check = true
     advertise { http = "127.0.0.1", rpc = "127.0.0.1", serf = "127.0.0.1" }
-    plugin "raw_exec" { config { enabled = true } }
     client { options = { "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean", "driver.allowlist" = "raw_exec" } }')
   says "Nomad's client, which checks itself at 0.0.0.0, is found by DNS" " 4646 " lookup SRV nomad-client.service.consul || return
   says "and so is its server" " 4646 " lookup SRV http.nomad.service.consul
