@@ -16,7 +16,7 @@ namespace Kapell.Consul.Agents;
 /// <param name="api">Null on a client.</param>
 internal sealed class AgentRoutes(
     AgentSettings settings, IdentityFile identity, Greeter greeter, ServerPool servers, AgentRights tokens, Presence presence,
-    LocalState local, AgentTls tls, AgentMetrics metrics, ServerApi? api, Pilot? pilot)
+    LocalState local, AgentTls tls, AgentMetrics metrics, ServerApi? api, Pilot? pilot, TimeProvider time)
 {
     public void AddTo(Router routes, Func<Call, Reply> monitor, Action reload, Func<Task<Reply>> leave)
     {
@@ -38,6 +38,11 @@ internal sealed class AgentRoutes(
             return presence.SettleAsync();
         });
         Add("PUT agent/leave", (_, _) => leave());
+        routes.Add("GET agent/host", async (call, _, _) =>
+        {
+            (await tokens.OfAsync(call)).DemandRead(Resource.Operator);
+            return Reply.Of(HostReport.Collect(time.GetUtcNow()));
+        });
         routes.Add("GET agent/members", (call, _, _) => MembersAsync(call));
         routes.Add("PUT agent/force-leave/", (call, name, _) => ForceLeaveAsync(call, name));
     }
@@ -53,6 +58,7 @@ internal sealed class AgentRoutes(
         ["Tags"] = Json.Object([("acls", tokens.HasAcls ? "1" : "0"), ("build", MemberTable.Version + ":kapell"), ("dc", datacenter),
             ("id", member.ID),
             ("role", member.StorePort > 0 ? "consul" : "node"), ("segment", ""), ("vsn", "2"), ("vsn_max", "3"), ("vsn_min", "2"),
+            .. member.ID == identity.Self.ID && settings.Expect == 1 ? ((string, JsonNode?)[])[("bootstrap", "1")] : [],
             .. member.StorePort > 0 ? ((string, JsonNode?)[])[("port", member.StorePort.ToString(CultureInfo.InvariantCulture)),
                 ("raft_vsn", "3")] : []]),
         ["Status"] = (int)member.Status,
