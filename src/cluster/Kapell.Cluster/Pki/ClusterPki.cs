@@ -5,6 +5,7 @@ using System.Text;
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Component.Pki;
+using Kapell.Transport.Tokens;
 
 namespace Kapell.Cluster.Pki;
 
@@ -147,24 +148,15 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
 
     private static AsymmetricAlgorithm ReadTokenKey(string file)
     {
-        (string pem, string? fault) = (File.ReadAllText(file), null);
-        foreach (Func<AsymmetricAlgorithm> create in (Func<AsymmetricAlgorithm>[])[RSA.Create, ECDsa.Create])
+        try
         {
-            AsymmetricAlgorithm key = create();
-            try
-            {
-                key.ImportFromPem(pem);
-                return key;
-            }
-            catch (Exception e) when (e is CryptographicException or ArgumentException)
-            {
-                key.Dispose();
-                fault ??= e.Message;
-            }
+            return PemKey.Read(File.ReadAllText(file));
         }
-
-        throw new UpException($"{file} cannot be read: {fault}",
-            "put it back from a copy, or remove it: a new one is made, and pods get new tokens");
+        catch (Exception e) when (e is CryptographicException or ArgumentException)
+        {
+            throw new UpException($"{file} cannot be read: {e.Message}",
+                "put it back from a copy, or remove it: a new one is made, and pods get new tokens");
+        }
     }
 
     /// <summary>
@@ -223,7 +215,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
     {
         string certificateFile = layout.PkiFile(name + ".crt"), keyFile = layout.PkiFile(name + ".key");
         X509Certificate2Collection trusted = [];
-        ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        AsymmetricAlgorithm key;
         string reading = certificateFile;
         try
         {
@@ -233,10 +225,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
             }
 
             reading = keyFile;
-            if (File.Exists(keyFile))
-            {
-                key.ImportFromPem(File.ReadAllText(keyFile));
-            }
+            key = File.Exists(keyFile) ? PemKey.Read(File.ReadAllText(keyFile)) : ECDsa.Create(ECCurve.NamedCurves.nistP256);
         }
         catch (Exception e) when (e is CryptographicException or ArgumentException)
         {
@@ -245,8 +234,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
                     + $"is there");
         }
 
-        byte[] publicKey = key.ExportSubjectPublicKeyInfo();
-        X509Certificate2? own = trusted.FirstOrDefault(c => c.PublicKey.ExportSubjectPublicKeyInfo().AsSpan().SequenceEqual(publicKey));
+        X509Certificate2? own = trusted.FirstOrDefault(c => CertificateAuthority.HasKey(c, key));
         if (own is not null && !IsEarly(own) && own.NotAfter.ToUniversalTime() > (time.GetUtcNow() + RenewAuthorityBefore).UtcDateTime)
         {
             return new AuthorityFiles(CertificateAuthority.Load(own, key, time), trusted, LinkTo(name, own));
@@ -318,7 +306,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
     {
         using ECDsa key = ECDsa.Create();
         key.ImportFromPem(keyPem);
-        return leaf.PublicKey.ExportSubjectPublicKeyInfo().AsSpan().SequenceEqual(key.ExportSubjectPublicKeyInfo());
+        return CertificateAuthority.HasKey(leaf, key);
     }
 
     /// <summary>True if a clock that was ahead has issued the certificate. Less than a minute passes by itself.</summary>
@@ -348,8 +336,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         {
             byte[]? signer = leaf.Extensions.OfType<X509AuthorityKeyIdentifierExtension>().FirstOrDefault()?.KeyIdentifier?.ToArray();
             return signer is not null && (Link.Length > 0 ? [Issuer.Certificate] : Trusted).Any(
-                c => c.Extensions.OfType<X509SubjectKeyIdentifierExtension>()
-                    .Any(e => e.SubjectKeyIdentifierBytes.Span.SequenceEqual(signer)));
+                c => CertificateAuthority.IdOf(c).SubjectKeyIdentifierBytes.Span.SequenceEqual(signer));
         }
 
         public void Dispose() => Issuer.Dispose();

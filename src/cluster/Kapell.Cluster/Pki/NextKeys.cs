@@ -8,6 +8,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Component.Pki;
 using Kapell.Lifecycle;
 using Kapell.Storage;
+using Kapell.Transport.Tokens;
 
 namespace Kapell.Cluster.Pki;
 
@@ -48,9 +49,9 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
         {
             X509Certificate2Collection present = [];
             present.ImportFromPemFile(layout.PkiFile(name + ".crt"));
-            ECDsa formerKey = ECDsa.Create();
-            formerKey.ImportFromPem(File.ReadAllText(layout.PkiFile(name + ".key")));
-            using CertificateAuthority former = CertificateAuthority.Load(IssuerOf(present, formerKey), formerKey, time);
+            AsymmetricAlgorithm formerKey = PemKey.Read(File.ReadAllText(layout.PkiFile(name + ".key")));
+            X509Certificate2 issuer = present.First(c => CertificateAuthority.HasKey(c, formerKey)); // ensured by ClusterPki
+            using CertificateAuthority former = CertificateAuthority.Load(issuer, formerKey, time);
             using CertificateAuthority next = CertificateAuthority.Create(
                 former.Certificate.GetNameInfo(X509NameType.SimpleName, forIssuer: false),
                 ECDsa.Create(ECCurve.NamedCurves.nistP256), time, former.Certificate);
@@ -180,12 +181,6 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
         WritePrivate(ClusterLayout.FormerPhrasesName, string.Join('\n', present.Union(LinesOf(ClusterLayout.FormerPhrasesName))));
         WritePrivate(ClusterLayout.PhraseName, phrase + "\n");
         File.Delete(layout.PhraseShownFile);
-    }
-
-    private static X509Certificate2 IssuerOf(X509Certificate2Collection all, ECDsa key)
-    {
-        byte[] own = key.ExportSubjectPublicKeyInfo();
-        return all.First(c => c.PublicKey.ExportSubjectPublicKeyInfo().AsSpan().SequenceEqual(own)); // ensured by ClusterPki
     }
 
     private string[] BlocksOf(string name) => File.Exists(layout.PkiFile(name))

@@ -4,7 +4,7 @@ using System.Security.Cryptography.X509Certificates;
 namespace Kapell.Component.Pki;
 
 /// <summary>
-/// One of the cluster's self-signed CAs, ECDSA P-256. Its key stays in the data folder, readable by the owner only. A renewed CA keeps its
+/// One of the cluster's CAs, with an ECDSA or RSA key. The key stays in the data folder, readable by the owner only. A renewed CA keeps its
 /// key and name, so certificates that it issued before stay valid.
 /// </summary>
 internal sealed class CertificateAuthority : IDisposable
@@ -13,10 +13,10 @@ internal sealed class CertificateAuthority : IDisposable
     private static readonly TimeSpan AuthorityLife = TimeSpan.FromDays(3650);
     private static readonly TimeSpan LeafLife = TimeSpan.FromDays(365);
     private readonly X509Certificate2 _certificate;
-    private readonly ECDsa _key;
+    private readonly AsymmetricAlgorithm _key;
     private readonly TimeProvider _time;
 
-    private CertificateAuthority(X509Certificate2 certificate, ECDsa key, TimeProvider time)
+    private CertificateAuthority(X509Certificate2 certificate, AsymmetricAlgorithm key, TimeProvider time)
     {
         _certificate = certificate;
         _key = key;
@@ -28,13 +28,16 @@ internal sealed class CertificateAuthority : IDisposable
     /// no wrong clock makes it or its certificates "not valid yet".
     /// </summary>
     /// <param name="former">The CA that it replaces, and that it lasts at least as long as; null for none.</param>
-    public static CertificateAuthority Create(string commonName, ECDsa key, TimeProvider time, X509Certificate2? former = null)
+    public static CertificateAuthority Create(string commonName, AsymmetricAlgorithm key, TimeProvider time, X509Certificate2? former = null)
     {
-        CertificateRequest request = new("CN=" + commonName, key, HashAlgorithmName.SHA256);
+        X509Certificate2? renewed = former is not null && HasKey(former, key) ? former : null;
+        X500DistinguishedName subject = renewed?.SubjectName ?? new("CN=" + commonName);
+        CertificateRequest request = key is RSA rsa ? new(subject, rsa, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1)
+            : new(subject, (ECDsa)key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, true));
         request.CertificateExtensions.Add(new X509KeyUsageExtension(
             X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign | X509KeyUsageFlags.DigitalSignature, true));
-        request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, false));
+        request.CertificateExtensions.Add(renewed is null ? new X509SubjectKeyIdentifierExtension(request.PublicKey, false) : IdOf(renewed));
         DateTimeOffset end = time.GetUtcNow() + AuthorityLife;
         if (former is not null && former.NotAfter > end)
         {
@@ -45,8 +48,15 @@ internal sealed class CertificateAuthority : IDisposable
     }
 
     /// <param name="certificate">A certificate of this key, as it was read from a file.</param>
-    public static CertificateAuthority Load(X509Certificate2 certificate, ECDsa key, TimeProvider time) =>
-        new(certificate.CopyWithPrivateKey(key), key, time);
+    public static CertificateAuthority Load(X509Certificate2 certificate, AsymmetricAlgorithm key, TimeProvider time) =>
+        new(key is RSA rsa ? certificate.CopyWithPrivateKey(rsa) : certificate.CopyWithPrivateKey((ECDsa)key), key, time);
+
+    public static bool HasKey(X509Certificate2 certificate, AsymmetricAlgorithm key) =>
+        certificate.PublicKey.ExportSubjectPublicKeyInfo().AsSpan().SequenceEqual(key.ExportSubjectPublicKeyInfo());
+
+    /// <summary>A CA's subject key identifier. For a CA without one, such as an old kubeadm's, it is computed from the key.</summary>
+    public static X509SubjectKeyIdentifierExtension IdOf(X509Certificate2 authority) =>
+        authority.Extensions.OfType<X509SubjectKeyIdentifierExtension>().FirstOrDefault() ?? new(authority.PublicKey, false);
 
     public X509Certificate2 Certificate => _certificate;
 
@@ -71,7 +81,6 @@ internal sealed class CertificateAuthority : IDisposable
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, true));
         request.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.DigitalSignature, true));
         request.CertificateExtensions.Add(new X509EnhancedKeyUsageExtension(Usages(facts.Use), false));
-        request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromCertificate(_certificate, true, false));
         CertificateNames.AddTo(request, facts.AlternativeNames);
         DateTimeOffset now = _time.GetUtcNow();
         bool isNode = facts.Use == CertificateUse.Client && facts.CommonName.StartsWith("system:node:", StringComparison.Ordinal);
@@ -82,7 +91,7 @@ internal sealed class CertificateAuthority : IDisposable
             begin = nodeBegin;
         }
 
-        using X509Certificate2 leaf = request.Create(_certificate, begin, now + (life ?? LeafLife), NewSerial());
+        using X509Certificate2 leaf = Sign(request, begin, now + (life ?? LeafLife));
         return (leaf.ExportCertificatePem() + "\n", key.ExportPkcs8PrivateKeyPem() + "\n");
     }
 
@@ -92,14 +101,13 @@ internal sealed class CertificateAuthority : IDisposable
     /// </summary>
     public string LinkTo(CertificateAuthority next)
     {
-        CertificateRequest request = new(next._certificate.SubjectName, next._key, HashAlgorithmName.SHA256);
+        CertificateRequest request = new(next._certificate.SubjectName, next._certificate.PublicKey, HashAlgorithmName.SHA256);
         foreach (X509Extension extension in next._certificate.Extensions)
         {
             request.CertificateExtensions.Add(extension);
         }
 
-        request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromCertificate(_certificate, true, false));
-        using X509Certificate2 link = request.Create(_certificate, _certificate.NotBefore, _certificate.NotAfter, NewSerial());
+        using X509Certificate2 link = Sign(request, _certificate.NotBefore, _certificate.NotAfter);
         return link.ExportCertificatePem() + "\n";
     }
 
@@ -114,6 +122,15 @@ internal sealed class CertificateAuthority : IDisposable
         }
 
         return use;
+    }
+
+    private X509Certificate2 Sign(CertificateRequest request, DateTimeOffset begin, DateTimeOffset end)
+    {
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(end.AddSeconds(-1), _certificate.NotAfter); // NotAfter has whole seconds
+        request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromSubjectKeyIdentifier(IdOf(_certificate)));
+        X509SignatureGenerator signer = _key is RSA rsa ? X509SignatureGenerator.CreateForRSA(rsa, RSASignaturePadding.Pkcs1)
+            : X509SignatureGenerator.CreateForECDsa((ECDsa)_key);
+        return request.Create(_certificate.SubjectName, signer, begin, end, NewSerial());
     }
 
     private static byte[] NewSerial()
