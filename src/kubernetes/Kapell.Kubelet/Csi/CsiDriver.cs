@@ -19,6 +19,9 @@ internal sealed class CsiDriver : IDisposable
 
     public string Name { get; }
 
+    /// <summary>The socket as the driver has named it at its registration.</summary>
+    public string Endpoint { get; set; } = "";
+
     public V1.Node.NodeClient Node { get; }
 
     public NodeGetInfoResponse Info { get; private set; }

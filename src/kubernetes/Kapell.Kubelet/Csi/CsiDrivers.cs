@@ -27,8 +27,12 @@ internal sealed class CsiDrivers(KubeletOptions options, KubeClient? client, Fun
 
     public CsiDriver? Find(string name) => _drivers.GetValueOrDefault(name);
 
-    public async Task AddAsync(PluginInfo info, string endpoint, CancellationToken cancellation) =>
-        _drivers[info.Name] = await CsiDriver.ConnectAsync(info.Name, connect(endpoint), cancellation);
+    public async Task AddAsync(PluginInfo info, string endpoint, CancellationToken cancellation)
+    {
+        CsiDriver driver = await CsiDriver.ConnectAsync(info.Name, connect(endpoint), cancellation);
+        driver.Endpoint = info.Endpoint;
+        _drivers[info.Name] = driver;
+    }
 
     public void Remove(string name)
     {

@@ -152,7 +152,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
     private CsiDriver DriverOf(string name) => drivers.Find(name)
         ?? throw new VolumeException($"kubernetes.io/csi: driver name {name} not found in the list of registered CSI drivers");
 
-    private string ForDriver(string path) => PluginPaths.ForDriver(options.RootDir, path);
+    private string ForDriver(CsiDriver driver, string path) => PluginPaths.ForDriver(options.RootDir, driver.Endpoint, path);
 
     // Calls for one volume run one at a time, or a terminating pod could unstage the volume that its successor has just staged.
     private Task InTurnAsync(CsiDriver driver, string handle, Func<CancellationToken, Task> operation, CancellationToken cancellation) =>
@@ -186,7 +186,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         if (record != unpublished)
         {
             await driver.Node.NodeUnpublishVolumeAsync(
-                new NodeUnpublishVolumeRequest { VolumeId = handle, TargetPath = ForDriver(paths.Target) },
+                new NodeUnpublishVolumeRequest { VolumeId = handle, TargetPath = ForDriver(driver, paths.Target) },
                 cancellationToken: cancellation);
             UnsyncedFile.Rename(record, unpublished);
             _published.TryRemove(paths.Target, out _);
@@ -216,7 +216,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         if (driver.Stages && !IsEphemeral(data) && !Volumes(publishedOnly: true).Contains((driver.Name, handle)))
         {
             await driver.Node.NodeUnstageVolumeAsync(
-                new NodeUnstageVolumeRequest { VolumeId = handle, StagingTargetPath = ForDriver(paths.Stage) },
+                new NodeUnstageVolumeRequest { VolumeId = handle, StagingTargetPath = ForDriver(driver, paths.Stage) },
                 cancellationToken: cancellation);
             RemoveIfEmpty(paths.Stage);
         }
@@ -240,7 +240,8 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
             claim = json is null ? claim : await api.UpdateStatusAsync(Resources.PersistentVolumeClaims, claim.Key, json, cancellation);
         NodeExpandVolumeRequest request = new()
         {
-            VolumeId = source.Handle, VolumePath = ForDriver(paths.Target), StagingTargetPath = driver.Stages ? ForDriver(paths.Stage) : "",
+            VolumeId = source.Handle, VolumePath = ForDriver(driver, paths.Target),
+            StagingTargetPath = driver.Stages ? ForDriver(driver, paths.Stage) : "",
             CapacityRange = new CapacityRange { RequiredBytes = size.Value }, VolumeCapability = source.Capability(driver, ""),
         };
         await SecretAsync(request.Secrets, source.Spec.Get("nodeExpandSecretRef"), pod, cancellation);
@@ -291,7 +292,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         if (driver.Stages && !source.IsEphemeral)
         {
             Directory.CreateDirectory(paths.Stage);
-            stage = ForDriver(paths.Stage);
+            stage = ForDriver(driver, paths.Stage);
             NodeStageVolumeRequest request = new() { VolumeId = source.Handle, StagingTargetPath = stage, VolumeCapability = capability };
             Fill(request.PublishContext, attached);
             Fill(request.VolumeContext, source.Spec.Get("volumeAttributes"));
@@ -311,7 +312,7 @@ internal sealed class CsiVolumes(KubeletOptions options, CsiDrivers drivers, IOb
         Directory.CreateDirectory(Path.GetDirectoryName(paths.Target)!);
         NodePublishVolumeRequest publish = new()
         {
-            VolumeId = source.Handle, TargetPath = ForDriver(paths.Target), StagingTargetPath = stage,
+            VolumeId = source.Handle, TargetPath = ForDriver(driver, paths.Target), StagingTargetPath = stage,
             VolumeCapability = capability, Readonly = source.Spec.Bool("readOnly") || source.IsClaimedToRead,
         };
         Fill(publish.PublishContext, attached);

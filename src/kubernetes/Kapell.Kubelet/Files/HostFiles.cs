@@ -12,6 +12,7 @@ namespace Kapell.Kubelet.Files;
 internal sealed partial class HostFiles : IHostFiles
 {
     private const int BindFlag = 4096;
+    private const int PrivateFlag = 1 << 18;
     private const int Detach = 2;
     private const int NoFollow = 8;
 
@@ -76,6 +77,19 @@ internal sealed partial class HostFiles : IHostFiles
 
     public void Bind(SafeFileHandle source, string target) => MountWith(BindFlag, FileCalls.PathOf(source), target);
 
+    public void BindFolder(string source, string target)
+    {
+        Directory.CreateDirectory(target);
+        if (IdentityOf(source) != IdentityOf(target))
+        {
+            UnmountAll(target); // a restore may have replaced the folder
+            MountWith(BindFlag, source, target);
+
+            // A shared mount would receive later mounts inside the source, and unmount their originals when the pod ends.
+            MountWith(PrivateFlag, "none", target);
+        }
+    }
+
     /// <summary>Calls mount(2) without a file system type.</summary>
     public static void MountWith(int flags, string source, string target)
     {
@@ -106,6 +120,19 @@ internal sealed partial class HostFiles : IHostFiles
     }
 
     public void ChangeOwner(SafeFileHandle file, int user, int group) => FileCalls.ChangeOwner(file, user, group);
+
+    private static FileIdentity IdentityOf(string folder)
+    {
+        // O_PATH needs no right to read, which root lacks in an NFS export with root_squash.
+        using SafeFileHandle root = FileCalls.OpenFolder("/");
+        using SafeFileHandle open = FileCalls.OpenName(root, FileCalls.Name(MountTable.RealPath(folder)));
+        if (open.IsInvalid)
+        {
+            throw FileCalls.Error($"opening {folder}");
+        }
+
+        return FileCalls.StatusOf(open).Identity;
+    }
 
     private static async Task<ProcessResult> RunAsync(string name, string[] arguments, CancellationToken cancellation)
     {

@@ -19,6 +19,12 @@ internal interface IHostFiles
     /// <summary>Bind-mounts an open file or directory at the target.</summary>
     void Bind(SafeFileHandle source, string target);
 
+    /// <summary>Creates the target, and bind-mounts a folder there unless it shows that folder already.</summary>
+    void BindFolder(string source, string target)
+    {
+        // Only tools on a real machine read the target.
+    }
+
     /// <summary>Unmounts everything at and below the path.</summary>
     /// <exception cref="IOException">A mount cannot be removed.</exception>
     void UnmountAll(string path);

@@ -16,10 +16,10 @@ internal sealed record HostPathMapping(string Source, string NodePath, bool IsRe
         return new HostPathMapping(Clean(source), Clean(path), IsReadOnly: rest.Length > 0);
     }
 
-    /// <summary>Translates a volume's path by the longest mapping that covers it.</summary>
+    /// <summary>Translates a volume's path by the longest mapping that covers it, and of two such by the later.</summary>
     public static string Resolve(IReadOnlyList<HostPathMapping> mappings, string path)
     {
-        HostPathMapping? found = mappings.Where(m => Covers(m.NodePath, path)).MaxBy(static m => m.NodePath.Length);
+        HostPathMapping? found = mappings.Where(m => Covers(m.NodePath, path)).Reverse().MaxBy(static m => m.NodePath.Length);
         return found is null ? path : Clean(Path.Join(found.Source, Clean(path)[found.NodePath.Length..]));
     }
 

@@ -8,9 +8,10 @@ internal static class PluginPaths
 {
     public const string Usual = "/var/lib/kubelet";
 
-    public static string ForDriver(string rootDir, string path) =>
+    /// <param name="endpoint">The driver's socket. A driver that names the real root there was configured for it.</param>
+    public static string ForDriver(string rootDir, string endpoint, string path) =>
         IsLinked(rootDir) && path.StartsWith(rootDir + "/", StringComparison.Ordinal)
-        ? Usual + path[rootDir.Length..] : path;
+        && !endpoint.Contains(rootDir + "/", StringComparison.Ordinal) ? Usual + path[rootDir.Length..] : path;
 
     public static string OnHost(string rootDir, string path) => IsLinked(rootDir) && path.StartsWith(Usual + "/", StringComparison.Ordinal)
         ? rootDir + path[Usual.Length..] : path;

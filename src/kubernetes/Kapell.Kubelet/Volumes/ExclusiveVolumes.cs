@@ -10,7 +10,7 @@ internal sealed class ExclusiveVolumes(KubeletOptions options)
     /// <exception cref="VolumeException">Another pod has the volume.</exception>
     public void Take(string podUid, string volume)
     {
-        string mark = Path.Combine("volumes", "exclusive", volume), own = Path.Combine(options.PodDir(podUid), mark);
+        string mark = Path.Combine(VolumeMarks.Folder, VolumeMarks.Exclusive, volume), own = Path.Combine(options.PodDir(podUid), mark);
         lock (_lock)
         {
             if (File.Exists(own))

@@ -31,13 +31,19 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
             return device ?? throw new VolumeException($"path \"{path}\" is no block device");
         }
 
+        string inPod = Path.Combine(options.PodDir(pod.Uid), "volumes", "kubernetes.io~local-volume", volume.Name);
         if (device is not null)
         {
             // The kernel gives all mounts of a device one file system, so each pod has its own mount.
-            path = Path.Combine(options.PodDir(pod.Uid), "volumes", "kubernetes.io~local-volume", volume.Name);
+            path = inPod;
             await _turns.RunAsync(device, () => MountAsync(volume, device, path, isReadOnly, cancellation), cancellation);
         }
-        else if (!Directory.Exists(path))
+        else if (Directory.Exists(path))
+        {
+            // Backup tools find the files in the pod's folder. Containers mount the original, and so also get the mounts inside it.
+            files.BindFolder(path, inPod);
+        }
+        else
         {
             throw new VolumeException($"path \"{path}\" does not exist");
         }

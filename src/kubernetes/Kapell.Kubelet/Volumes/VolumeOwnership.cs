@@ -16,7 +16,7 @@ internal sealed class VolumeOwnership(KubeletOptions options, IHostFiles files)
     public void Take(Pod pod, string name, string path, KubeObject? volume)
     {
         JsonElement context = pod.Spec.Get("securityContext");
-        string mark = Path.Combine(options.PodDir(pod.Uid), "volumes", "owned", name);
+        string mark = Path.Combine(options.PodDir(pod.Uid), VolumeMarks.Folder, VolumeMarks.Owned, name);
         if (!context.Has("fsGroup") || File.Exists(mark))
         {
             return;
