@@ -12,7 +12,7 @@ namespace Kapell.Network.LoadBalancer;
 
 /// <summary>
 /// Gives services of type LoadBalancer the node's address, which the service proxy serves. All services are reconciled together, because
-/// each port can belong to only one. Services with a <c>loadBalancerClass</c> are left to other controllers.
+/// each port can belong to only one. Services with a <c>loadBalancerClass</c>, or another controller's address, are left alone.
 /// </summary>
 internal sealed class NodeBalancer : IReconciler<string>
 {
@@ -24,6 +24,8 @@ internal sealed class NodeBalancer : IReconciler<string>
     private readonly Informer? _servers;
     private readonly WorkQueue<string> _queue;
     private readonly ILogger _log;
+    private readonly OtherBalancers _others;
+    private HashSet<string> _yielded = [];
 
     /// <param name="isShared">True if the cluster's other servers also serve the services.</param>
     /// <param name="listening">Returns the ports on which host processes listen.</param>
@@ -32,6 +34,7 @@ internal sealed class NodeBalancer : IReconciler<string>
         Func<IReadOnlySet<(string Protocol, int Port)>> listening, TimeProvider time, ILogger log)
     {
         (_client, _events, _listening, _log) = (client, events, listening, log);
+        _others = new OtherBalancers(time);
         _queue = new WorkQueue<string>(time);
         _services = informers.For(Resources.Services);
         _services.AddHandler(InformerHandler.ForAll(_ => _queue.Add("")));
@@ -54,6 +57,7 @@ internal sealed class NodeBalancer : IReconciler<string>
 
     public async Task<ReconcileResult> ReconcileAsync(string key, CancellationToken cancellation)
     {
+        ReportYielded();
         bool anyWaits = false;
         StatusException? failure = null;
         foreach ((KubeObject service, string taken) in Decide(_services.List(), _listening()))
@@ -61,13 +65,22 @@ internal sealed class NodeBalancer : IReconciler<string>
             string[] shown = SharedAddresses.ShownBy(service);
             IReadOnlyList<string> wanted =
                 _addresses.Wanted(taken.Length == 0, shown, service.Spec.Items("ipFamilies").Select(static f => f.ToString()));
-            if (!shown.SequenceEqual(wanted))
+            if (shown.Length == 0 && _others.IsClearedOften(service))
+            {
+                anyWaits = true;
+                _events.Warning(service, "OtherLoadBalancer", $"another controller keeps removing the address; {OtherBalancers.Advice}");
+            }
+            else if (!shown.SequenceEqual(wanted))
             {
                 JsonObject json = service.ToNode();
                 json["status"] = new JsonObject { ["loadBalancer"] = SharedAddresses.StatusOf(wanted, "VIP") };
                 try
                 {
                     await _client.UpdateStatusAsync(Resources.Services, service.Key, json, cancellation);
+                    if (shown.Length == 0)
+                    {
+                        _others.CountFill(service);
+                    }
                 }
                 catch (StatusException e)
                 {
@@ -98,8 +111,7 @@ internal sealed class NodeBalancer : IReconciler<string>
     {
         Dictionary<(string, int), string> owners = [];
         List<(KubeObject, string)> decided = [];
-        foreach (KubeObject service in services.Where(
-            static s => s.Spec.Text("type") == "LoadBalancer" && s.Spec.Text("loadBalancerClass").Length == 0 && !s.IsDeleting)
+        foreach (KubeObject service in services.Where(static s => WantsAddress(s) && OtherBalancers.OwnerOf(s) is null)
             .OrderBy(static s => s.Metadata.Text("creationTimestamp"), StringComparer.Ordinal).ThenBy(static s => s.Key.ToString(),
                 StringComparer.Ordinal))
         {
@@ -127,6 +139,21 @@ internal sealed class NodeBalancer : IReconciler<string>
         from port in decided.Service.Spec.Items("ports")
         where decided.Taken.Length == 0 && ProtocolOf(port) == "TCP"
         select ((int)port.Long("port"), decided.Service);
+
+    private void ReportYielded()
+    {
+        KubeObject[] foreign = [.. _services.List().Where(static s => WantsAddress(s) && OtherBalancers.OwnerOf(s) is not null)];
+        foreach (KubeObject service in foreign.Where(s => !_yielded.Contains(s.Uid)))
+        {
+            _events.Warning(service, "OtherLoadBalancer", $"the address from \"{OtherBalancers.OwnerOf(service)}\" stays; "
+                + $"{OtherBalancers.Advice}; if it is gone, create the Service again");
+        }
+
+        _yielded = [.. foreign.Select(static s => s.Uid)];
+    }
+
+    private static bool WantsAddress(KubeObject service) =>
+        service.Spec.Text("type") == "LoadBalancer" && service.Spec.Text("loadBalancerClass").Length == 0 && !service.IsDeleting;
 
     private static string ProtocolOf(JsonElement port) => port.Text("protocol") is { Length: > 0 } protocol ? protocol : "TCP";
 }
