@@ -7,6 +7,7 @@ namespace Kapell.Cli.Settings;
 /// <param name="flags">The flags of <c>kapell up</c>.</param>
 internal sealed class K3sConfig(SettingFlags flags)
 {
+    private const string NoBalancerLabel = "svccontroller.k3s.cattle.io/enablelb=false";
     private readonly List<K3sLine> _replaced = [];
     private readonly OrderedDictionary<string, List<(string Where, JsonNode? Value)>> _keys = [];
 
@@ -44,14 +45,37 @@ internal sealed class K3sConfig(SettingFlags flags)
             lines.Add(K3sLine.Translated("Traefik serves Ingresses without a class", "ingress-class", "kapell=traefik"));
         }
 
-        return lines;
+        // Only servicelb gives Traefik ports on the machine.
+        if (lines.Find(static line => line.Setting is { Name: "node-label", Text: NoBalancerLabel }) is { } label
+            && !_keys.ContainsKey("server"))
+        {
+            lines.Add(K3sLine.Translated(label.Where, "disable", "loadbalancer"));
+        }
+
+        if (hasTraefik && lines.Exists(static line => line.Setting is { Name: "disable", Text: "loadbalancer" }))
+        {
+            lines.Add(K3sLine.Translated("without servicelb, ports 80 and 443 are closed", "ingress-addresses", "127.0.0.1",
+                "to publish the ingress through another load balancer, name the node's address, which opens them there"));
+        }
+
+        return WithoutWiderMetrics(lines);
+    }
+
+    /// <summary>One setting opens the metrics of three components, so it is used only if k3s has opened all three.</summary>
+    private static List<K3sLine> WithoutWiderMetrics(List<K3sLine> lines)
+    {
+        bool IsWider(K3sLine line) => line.Setting is { Name: "metrics-address", Text: not "127.0.0.1" and var address }
+            && lines.Count(other => other.Setting?.Name == "metrics-address" && other.Setting.Text == address) < 3;
+        return lines.ConvertAll(line => !IsWider(line) ? line : K3sLine.NoEquivalent(line.Where,
+            "metrics-address would open the ports of scheduler, controller manager and proxy together, the last without authentication"));
     }
 
     private static string[] Split(string text) => text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
 
     private static K3sLine Disabling(string where, string part) => part switch
     {
-        "traefik" => K3sLine.Translated(where, "disable", "ingress", "to replace ingress-nginx, say ingress-class: [nginx] instead"),
+        "traefik" => K3sLine.Translated(where, "disable", "ingress",
+            "to replace ingress-nginx, say ingress-class: [nginx] instead, which opens ports 80 and 443 of the machine"),
         "metrics-server" or "runtimes" => K3sLine.NotNeeded(where, $"kapell installs no {part}"),
         _ when K3sKeys.Parts.TryGetValue(part, out string? ours) => K3sLine.Translated(where, "disable", ours),
         _ => K3sLine.NotNeeded(where, $"k3s has no part {part}; if that is a manifest of yours, leave it out of the folder of apply"),

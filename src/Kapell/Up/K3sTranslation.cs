@@ -27,6 +27,8 @@ internal static class K3sTranslation
             {
                 { Setting: { } setting } when refused.TryGetValue(setting, out string? why) && IsAboutItsFile(setting, why) =>
                     $"{Add(settings, setting, flags)}; a start needs its file: {why}",
+                { Setting: { Name: "bind-address" } setting } when refused.TryGetValue(setting, out string? why) =>
+                    $"{Add(settings, setting, flags)}, because all addresses are open without it; a start refuses it: {why}",
                 { Setting: { } setting } when refused.TryGetValue(setting, out string? why) => "left out, as a start refuses it: " + why,
                 { Setting: { } setting } => Add(settings, setting, flags) + (line.Reason is null ? "" : "; " + line.Reason),
                 { Verdict: K3sVerdict.NotNeeded } => "not needed: " + line.Reason,

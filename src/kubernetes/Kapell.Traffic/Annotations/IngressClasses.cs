@@ -34,8 +34,14 @@ internal sealed class IngressClasses(IEnumerable<string> items)
     /// <summary>Tells the author of an Ingress how its class gets served.</summary>
     public static string Advice(string name)
     {
-        string value = FaultOf(name) is null ? name : $"{name}=nginx (or {name}=traefik)";
-        return $"start each server with --ingress-class {value}, use the class {Own}, or install a controller for it";
+        if (FaultOf(name) is null)
+        {
+            return $"start each server with --ingress-class {name}, use the class {Own}, or install a controller for it";
+        }
+
+        bool isTunnel = ((string[])["tailscale", "cloudflare", "ngrok", "pomerium"]).Any(name.Contains);
+        return "install its controller. The built-in ingress would open the site on all its addresses"
+            + (isTunnel ? "" : $"; only for a public site, start each server with --ingress-class {name}=nginx (or {name}=traefik)");
     }
 
     /// <returns>Null if the flag does not name the class.</returns>
