@@ -209,7 +209,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     /// <summary>The flags of a node's own DNS server, which listens on the node's address in the pod network.</summary>
     /// <param name="user">The name of the kubeconfig to use.</param>
     public IReadOnlyList<string> Dns(string user) =>
-        [$"--kubeconfig={Kubeconfig(user)}", $"--status-address={DualStack.WithPort(Gateway, 9153)}", .. StandbyDns()];
+        [$"--kubeconfig={Kubeconfig(user)}", $"--status-address={DualStack.WithPort(Gateway, 9153)}", "--coredns-custom", .. StandbyDns()];
 
     /// <summary>The flags of the standby DNS server, which answers while this process is down.</summary>
     public IReadOnlyList<string> StandbyDns() =>

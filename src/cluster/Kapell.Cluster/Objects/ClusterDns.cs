@@ -1,5 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.Component.Pki;
+using Kapell.Machinery;
+using Kapell.Network.Dns;
 
 namespace Kapell.Cluster.Objects;
 
@@ -9,6 +11,7 @@ namespace Kapell.Cluster.Objects;
 /// </summary>
 internal static class ClusterDns
 {
+    public const string CustomRule = "read core configmaps coredns-custom";
     private const string Services = "/api/v1/namespaces/kube-system/services";
     private const string Slices = "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices";
 
@@ -20,7 +23,7 @@ internal static class ClusterDns
     public static async Task<string?> EnsureAsync(ClusterClient client, string serviceCidr, string server, CancellationToken stopping)
     {
         if (await ComponentRights.EnsureAsync(client, ClusterUsers.Dns,
-            ["read core services,namespaces", "read discovery.k8s.io endpointslices"], stopping) is { } refusal)
+            ["read core services,namespaces", "read discovery.k8s.io endpointslices", CustomRule], stopping) is { } refusal)
         {
             return refusal;
         }
@@ -52,6 +55,11 @@ internal static class ClusterDns
 
         return isThere ? null : text;
     }
+
+    /// <summary>Lists the keys of <c>coredns-custom</c> that the DNS servers leave out.</summary>
+    public static async Task<List<string>> CustomFaultsAsync(ClusterClient client, CancellationToken stopping) =>
+        await client.TryReadAsync("/api/v1/namespaces/kube-system/configmaps/coredns-custom", stopping) is JsonObject map
+            ? new CustomZones(KubeObject.From(map)).Faults : [];
 
     private static JsonObject Service(string address) => new()
     {

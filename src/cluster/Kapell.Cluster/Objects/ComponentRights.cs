@@ -11,8 +11,8 @@ internal static class ComponentRights
     private const string Roles = "/apis/rbac.authorization.k8s.io/v1/clusterroles";
     private static readonly string[] Reading = ["get", "list", "watch"];
 
-    /// <param name="rules">Each as <c>"VERBS GROUP RESOURCES"</c> or <c>"VERBS /PATH"</c>. Lists are comma-separated, <c>read</c> means
-    /// get, list and watch, and <c>core</c> is the core API group.</param>
+    /// <param name="rules">Each as <c>"VERBS GROUP RESOURCES [NAME]"</c> or <c>"VERBS /PATH"</c>. Lists are comma-separated, <c>read</c>
+    /// means get, list and watch, and <c>core</c> is the core API group.</param>
     /// <returns>The error text, or null on success.</returns>
     public static Task<string?> EnsureAsync(ClusterClient client, string user, string[] rules, CancellationToken stopping) =>
         EnsureAsync(client, user, "User", user, rules, stopping);
@@ -59,11 +59,17 @@ internal static class ComponentRights
             return new JsonObject { ["nonResourceURLs"] = List([parts[1]]), ["verbs"] = List(parts[0].Split(',')) };
         }
 
-        return new JsonObject
+        JsonObject rule = new()
         {
             ["apiGroups"] = List(parts[1].Split(',').Select(static g => g == "core" ? "" : g)), ["resources"] = List(parts[2].Split(',')),
             ["verbs"] = List(parts[0] == "read" ? Reading : parts[0].Split(',')),
         };
+        if (parts is [_, _, _, string name])
+        {
+            rule["resourceNames"] = List([name]);
+        }
+
+        return rule;
     }
 
     private static JsonArray List(IEnumerable<string> texts) => new([.. texts.Select(static t => (JsonNode)t)]);

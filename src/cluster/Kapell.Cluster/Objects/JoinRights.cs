@@ -47,7 +47,7 @@ internal static class JoinRights
         .. disabled.Contains("proxy") && disabled.Contains("dns") ? (string[])[] : ["read discovery.k8s.io endpointslices"],
         .. disabled.Contains("proxy") || disabled.Contains("network-policies") ? (string[])[]
             : ["read networking.k8s.io networkpolicies", "read core pods,namespaces"],
-        .. disabled.Contains("dns") ? (string[])[] : ["read core namespaces"],
+        .. disabled.Contains("dns") ? (string[])[] : ["read core namespaces", ClusterDns.CustomRule],
         .. disabled.Contains("local-path") ? [] : ClusterStorage.Rules,
     ];
 

@@ -51,6 +51,11 @@ public static class DnsCommand
         }
     }
 
+    // In CoreDNS's pod, the loopback is CoreDNS itself.
+    private static bool IsClusterDns(IPEndPoint server, DnsOptions options, IZoneObjects zone) => server.Port == options.Address.Port
+        && (IPAddress.IsLoopback(server.Address) || server.Address.Equals(options.Address.Address)
+            || zone.ServicesAt(server.Address.ToString()).Any(static service => service is { Namespace: "kube-system", Name: "kube-dns" }));
+
     /// <param name="client">The API client, or null to answer only from the state file.</param>
     private static async Task RunAsync(DnsOptions options, KubeClient? client, TimeProvider time, Prng random, ILoggerFactory logs,
         CancellationToken stopping)
@@ -59,7 +64,7 @@ public static class DnsCommand
         ZoneFile? file = options.StateFile.Length == 0 ? null : new ZoneFile(options.StateFile, time, log);
         KnownZone? known = file?.Load();
         InformerFactory? informers = client is null ? null : new(client, time, random.Split(), logs);
-        ZoneObjects? live = informers is null ? null : new(informers);
+        ZoneObjects? live = informers is null ? null : new(informers, options.ReadsCustom) { KnownCustom = known?.Custom };
         if (live is null && known is null)
         {
             throw new IOException($"{options.StateFile} holds no names, and without --kubeconfig there is no API server to ask");
@@ -74,8 +79,12 @@ public static class DnsCommand
             () => [.. options.Upstream, .. options.ReadMoreUpstream()], servers => new Forwarder(servers, time, later.Split()), time);
         CachedForwarder outside = new(new StubDomains(stubs, upstream), upstream.Current, time);
         DnsMetrics metrics = new();
-        using DnsServer server = new(options.Address, options.SharesPort, new Resolver(new ClusterZone(options.Domain, Zone), outside),
-            metrics, time, log);
+        ClusterZone zone = new(options.Domain, Zone);
+        Prng ofCustom = random.Split();
+        CustomForwarder custom = new(() => live is null ? known?.Custom : live.Custom, zone, outside,
+            servers => new CachedForwarder(new Forwarder(servers, time, ofCustom.Split()), () => servers, time),
+            target => IsClusterDns(target, options, Zone()), log);
+        using DnsServer server = new(options.Address, options.SharesPort, new Resolver(zone, custom), metrics, time, log);
         using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         // If informers is null, file is not (checked above).
         List<Task> reading = [informers?.RunAsync(ending.Token) ?? file!.UntilDeletedAsync(ending.Token)];
@@ -90,7 +99,7 @@ public static class DnsCommand
             if (known is null)
             {
                 // Wait for the first list. Until then the server would answer NXDOMAIN, and clients would cache that.
-                await Task.WhenAny([informers!.WaitForSyncAsync(stopping), .. reading]); // known is null, so informers exist
+                await Task.WhenAny([live!.WaitForSyncAsync(stopping), .. reading]); // known is null, so informers exist
             }
 
             server.Open(options.IsDualStack);

@@ -22,6 +22,9 @@ internal sealed record DnsOptions
     public IReadOnlyDictionary<string, IReadOnlyList<IPEndPoint>> StubDomains { get; init; } =
         new Dictionary<string, IReadOnlyList<IPEndPoint>>();
 
+    /// <summary>True if the server follows <see cref="CustomZones"/>.</summary>
+    public bool ReadsCustom { get; init; }
+
     /// <summary>The file that stores the last known zone. Empty: the zone is not stored.</summary>
     public string StateFile { get; init; } = "";
 

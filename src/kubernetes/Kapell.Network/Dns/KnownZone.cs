@@ -11,6 +11,8 @@ internal sealed class KnownZone(ZoneSnapshot known) : IZoneObjects
     private readonly ILookup<string, KubeObject> _slicesByAddress = Index(known.Slices, ZoneObjects.AddressesOfSlice);
     private readonly ILookup<string, KubeObject> _slicesByService = Index(known.Slices, ZoneObjects.ServiceOfSlice);
 
+    public KubeObject? Custom { get; } = known.Custom;
+
     public bool HasNamespace(string name) => _namespaces.Contains(name);
 
     public KubeObject? Service(ObjectKey key) => _services.GetValueOrDefault(key);

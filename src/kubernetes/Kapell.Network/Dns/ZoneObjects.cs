@@ -13,9 +13,12 @@ internal sealed class ZoneObjects : IZoneObjects
     private readonly Informer _namespaces;
     private readonly Informer _services;
     private readonly Informer _slices;
+    private readonly Informer? _custom;
 
-    public ZoneObjects(InformerFactory informers)
+    public ZoneObjects(InformerFactory informers, bool readsCustom = false)
     {
+        InformerOptions one = new() { Namespace = CustomZones.Key.Namespace, FieldSelector = "metadata.name=" + CustomZones.Key.Name };
+        _custom = readsCustom ? informers.For(Resources.ConfigMaps, one) : null;
         _namespaces = informers.For(Resources.Namespaces, InformerOptions.Everything with { MetadataOnly = true });
         _services = informers.For(Resources.Services);
         _slices = informers.For(Resources.EndpointSlices);
@@ -24,16 +27,26 @@ internal sealed class ZoneObjects : IZoneObjects
         _slices.AddIndex(ServiceIndex, ServiceOfSlice);
     }
 
+    /// <summary>The state file's ConfigMap, which counts until the first list.</summary>
+    public KubeObject? KnownCustom { get; init; }
+
+    /// <summary>See <see cref="CustomZones"/>.</summary>
+    public KubeObject? Custom => _custom is { HasSynced: false } ? KnownCustom : _custom?.Get(CustomZones.Key);
+
+    /// <summary>Does not wait for the ConfigMap, which servers of an earlier release do not let a node read.</summary>
+    public Task WaitForSyncAsync(CancellationToken stopping) =>
+        Task.WhenAll(_namespaces.WaitForSyncAsync(stopping), _services.WaitForSyncAsync(stopping), _slices.WaitForSyncAsync(stopping));
+
     /// <summary>Registers a callback that the informers' loops call after each change.</summary>
     public void OnChange(Action changed)
     {
-        foreach (Informer informer in (Informer[])[_namespaces, _services, _slices])
+        foreach (Informer? informer in (Informer?[])[_namespaces, _services, _slices, _custom])
         {
-            informer.AddHandler(InformerHandler.ForAll(_ => changed()));
+            informer?.AddHandler(InformerHandler.ForAll(_ => changed()));
         }
     }
 
-    public ZoneSnapshot Snapshot() => new(_namespaces.List(), _services.List(), _slices.List());
+    public ZoneSnapshot Snapshot() => new(_namespaces.List(), _services.List(), _slices.List()) { Custom = Custom };
 
     public bool HasSynced => _namespaces.HasSynced && _services.HasSynced && _slices.HasSynced;
 

@@ -7,6 +7,9 @@ namespace Kapell.Network.Dns;
 internal sealed record ZoneSnapshot(IReadOnlyList<KubeObject> Namespaces, IReadOnlyList<KubeObject> Services,
     IReadOnlyList<KubeObject> Slices)
 {
+    /// <summary>See <see cref="CustomZones"/>.</summary>
+    public KubeObject? Custom { get; init; }
+
     public void Write(Stream file)
     {
         using Utf8JsonWriter writer = new(file);
@@ -14,6 +17,7 @@ internal sealed record ZoneSnapshot(IReadOnlyList<KubeObject> Namespaces, IReadO
         Write(writer, "namespaces", Namespaces);
         Write(writer, "services", Services);
         Write(writer, "endpointslices", Slices);
+        Write(writer, "configmaps", Custom is null ? [] : [Custom]);
         writer.WriteEndObject();
     }
 
@@ -21,7 +25,10 @@ internal sealed record ZoneSnapshot(IReadOnlyList<KubeObject> Namespaces, IReadO
     public static ZoneSnapshot Read(Stream file)
     {
         using JsonDocument document = JsonDocument.Parse(file);
-        return new ZoneSnapshot(Read(document, "namespaces"), Read(document, "services"), Read(document, "endpointslices"));
+        return new ZoneSnapshot(Read(document, "namespaces"), Read(document, "services"), Read(document, "endpointslices"))
+        {
+            Custom = Read(document, "configmaps").FirstOrDefault(),
+        };
     }
 
     private static void Write(Utf8JsonWriter writer, string name, IReadOnlyList<KubeObject> objects)

@@ -1,0 +1,86 @@
+using Kapell.Base;
+using Kapell.Machinery;
+
+namespace Kapell.Network.Dns;
+
+/// <summary>
+/// The ConfigMap <c>coredns-custom</c> of k3s: keys <c>*.server</c> hold server blocks, and keys <c>*.override</c> plugins for all other
+/// names. A key with a line that is not served is left out whole.
+/// </summary>
+internal sealed class CustomZones
+{
+    private readonly Dictionary<string, CustomBlock> _blocks = [];
+
+    public CustomZones(KubeObject? map)
+    {
+        Source = map;
+        List<Directive> overrides = [];
+        foreach ((string key, string text) in (map?.Root ?? default).TextMap("data").OrderBy(static d => d.Key, StringComparer.Ordinal))
+        {
+            try
+            {
+                if (key.EndsWith(".override", StringComparison.Ordinal))
+                {
+                    List<Directive> plugins = Directive.Parse(key, text);
+                    _ = new CustomBlock(plugins);
+                    overrides.AddRange(plugins);
+                }
+                else if (key.EndsWith(".server", StringComparison.Ordinal))
+                {
+                    AddServers(Directive.Parse(key, text));
+                }
+            }
+            catch (FlagException e)
+            {
+                Faults.Add($"{Key.Name} is used without the key {e.Message}");
+            }
+        }
+
+        Root = new CustomBlock(overrides);
+    }
+
+    public static ObjectKey Key { get; } = new("kube-system", "coredns-custom");
+
+    public KubeObject? Source { get; }
+
+    public List<string> Faults { get; } = [];
+
+    public CustomBlock Root { get; }
+
+    /// <summary>Finds the block of the longest zone that holds a name.</summary>
+    public CustomBlock BlockOf(string name)
+    {
+        for (string? zone = name; zone is not null; zone = zone.Split('.', 2).ElementAtOrDefault(1))
+        {
+            if (_blocks.TryGetValue(zone, out CustomBlock? block))
+            {
+                return block;
+            }
+        }
+
+        return Root;
+    }
+
+    private void AddServers(List<Directive> servers)
+    {
+        Dictionary<string, CustomBlock> added = [];
+        foreach (Directive server in servers)
+        {
+            CustomBlock block = new(server.Inner);
+            foreach ((string zone, int port) in server.Words.Select(word => server.ZoneOf(word.TrimEnd(','))))
+            {
+                bool isDomain = Names.IsDns1123Subdomain(zone.Replace('_', 'a')).Count == 0;
+                if (!isDomain || server.Inner.Count == 0 || port != Directive.DnsPort || _blocks.ContainsKey(zone)
+                    || !added.TryAdd(zone, block))
+                {
+                    throw server.Wrong("must begin a block on port 53, for domains that no other block has");
+                }
+            }
+        }
+
+        foreach ((string zone, CustomBlock block) in added)
+        {
+            _blocks[zone] = block;
+        }
+    }
+}
