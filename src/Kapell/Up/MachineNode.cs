@@ -36,10 +36,11 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
     private Task<string> _starting = Task.FromResult("");
     private bool _hasNetwork; // the network was set up or adopted by this process
     private NodePrograms? _programs;
+    private string? _linkNote;
 
     public IReadOnlyList<LocalNode> LocalNodes =>
         [new(options.NodeName, options.KubeletPort, Components.Kubelet,
-            [$"--resolv-conf={MachinePaths.ResolverFile()}", $"--registry-auth={runtime.AuthFile}",
+            [$"--resolv-conf={MachinePaths.ResolverFile()}", $"--registry-auth={runtime.AuthFile}", .. MachinePaths.SocketFlags(_layout),
                 .. MachinePaths.LogsOf(_layout) is { } logs ? (string[])[$"--pod-logs-dir={logs}"] : []])];
 
     /// <summary>True on a server, whose user needs kubectl next.</summary>
@@ -75,7 +76,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
 
     private async Task<string> StartPartsAsync(string podRange, CancellationToken stopping)
     {
-        MachinePaths.Link(_layout);
+        EnsurePaths();
         Directory.CreateDirectory(options.Images);
         _programs = await NodePackages.EnsureAsync(mayInstall, WantsKubectl, output, stopping);
         if (!File.Exists(ImageBuilder.PauseFile(options.Images)) && RuntimeInformation.OSArchitecture == Architecture.X64)
@@ -153,6 +154,17 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         await PodBridge.RemoveAsync(_layout.Bridge, stopping); // drops the old gateway address
         await PodBridge.EnsureAsync(_layout.Bridge, podRange, options, stopping);
         await StartContainerdAsync(podRange, stopping);
+    }
+
+    public void EnsurePaths()
+    {
+        string? note = MachinePaths.LinkOf(_layout)?.Ensure();
+        if (note is not null && note != _linkNote)
+        {
+            output.WriteLine("  " + UpException.Show(note));
+        }
+
+        _linkNote = note;
     }
 
     public void KeepNames(IReadOnlyList<string> flags) => _names.Start(flags);

@@ -91,6 +91,11 @@ internal static class StatusCommand
         }
 
         bool well = await (facts["server"] is null ? ShowPartsAsync(layout, facts, time, output) : ShowJoinedAsync(layout, facts, output));
+        if (Platform.IsLinux && (int?)facts["mirrorPort"] > 0 && MachinePaths.LinkOf(layout)?.Problem() is { } problem)
+        {
+            Write(output, "kubelet", [UpException.Show(problem)]); // a cluster without drivers is healthy
+        }
+
         foreach ((string duty, string fault) in Duties.FaultsOf(layout).Where(static f => f.Key != "disk")) // shown above, as it is now
         {
             Write(output, duty, ["fails: " + UpException.Show(fault)]);
@@ -175,6 +180,11 @@ internal static class StatusCommand
 
         string[] conflicts = [.. NodeRange.Conflicts((nodes?["items"]?.AsArray() ?? []).OfType<JsonObject>())];
         Write(output, "node", conflicts);
+        if (!isSimulated && facts["disabled"]?.AsArray().Any(static part => (string?)part == "dns") != true)
+        {
+            Write(output, "DNS", [.. (await ClusterDns.CustomFaultsAsync(api, CancellationToken.None)).Select(VisibleText.Line)]);
+        }
+
         JsonNode? pods = await api.TryReadAsync("/api/v1/pods", CancellationToken.None);
         IEnumerable<string> phases = (pods?["items"]?.AsArray() ?? []).GroupBy(p => (string?)p?["status"]?["phase"] ?? "Unknown")
             .Select(g => $"{g.Count()} {g.Key}");

@@ -144,6 +144,7 @@ internal sealed class ClusterHost : IAsyncDisposable
         if (_role.Options is { Durable: true, IsHosted: false }) // the clusters of a test share their process's calls
         {
             _duties.Start(new Duty("calls", "CallTimedOut", MachineRole.Period, ReportHungCallsAsync));
+            _duties.Start(new Duty("paths", "PathsNotLinked", MachineRole.Period, EnsurePathsAsync));
         }
 
         Task stopped = Task.WhenAny(Task.Delay(Timeout.InfiniteTimeSpan, _time, stopping));
@@ -194,6 +195,12 @@ internal sealed class ClusterHost : IAsyncDisposable
         {
             throw new OperationCanceledException("the machine stops", e, stopping);
         }
+    }
+
+    private Task EnsurePathsAsync(CancellationToken stopping)
+    {
+        Nodes.EnsurePaths();
+        return Task.CompletedTask;
     }
 
     private Task ReportHungCallsAsync(CancellationToken stopping)

@@ -55,6 +55,12 @@ internal interface IClusterNodes : IAsyncDisposable
         // Simulated pods make no DNS queries.
     }
 
+    /// <summary>Takes the standard paths of a node that have become free. The uninstaller of k3s also deletes them.</summary>
+    void EnsurePaths()
+    {
+        // A simulated node runs no drivers.
+    }
+
     /// <summary>Keeps the machine's network setup at disposal, because an upgrade restarts the program at once.</summary>
     void LeaveNetwork()
     {

@@ -352,6 +352,10 @@ internal sealed class ServerRole : MachineRole
             {
                 await Options.Marks.EnsureAsync(client, stopping);
                 stored = Platform.IsLinux ? await client.FindAsync(Resources.Nodes, new ObjectKey("", Options.NodeName), stopping) : null;
+                if (isReal && stored is not null)
+                {
+                    stored = await NodeMarks.GiveServerRoleAsync(client, stored, stopping);
+                }
             }, stopping);
         }
 

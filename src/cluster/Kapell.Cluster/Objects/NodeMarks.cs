@@ -15,6 +15,7 @@ namespace Kapell.Cluster.Objects;
 /// <param name="taints">Each is <c>KEY[=VALUE]:EFFECT</c>.</param>
 internal sealed class NodeMarks(string name, IReadOnlyList<string> labels, IReadOnlyList<string> taints)
 {
+    public const string ServerRole = "node-role.kubernetes.io/control-plane";
     private const string Given = "kapell.io/node-settings";
 
     public bool IsEmpty => labels.Count + taints.Count == 0;
@@ -27,6 +28,21 @@ internal sealed class NodeMarks(string name, IReadOnlyList<string> labels, IRead
     public static string? FaultOfTaint(string taint) => taint.Split(':') is [var pair, "NoSchedule" or "PreferNoSchedule" or "NoExecute"]
         ? FaultOfLabel(pair.Contains('=', StringComparison.Ordinal) ? pair : pair + "=")
         : "write it like KEY=VALUE:EFFECT, with NoSchedule, PreferNoSchedule or NoExecute";
+
+    /// <summary>
+    /// Labels a server's Node as k3s does, if its kubelet has never reported. On an older Node the label would remove the pods of
+    /// DaemonSets that avoid servers.
+    /// </summary>
+    public static async Task<KubeObject> GiveServerRoleAsync(KubeClient client, KubeObject node, CancellationToken stopping)
+    {
+        if (node.Labels.ContainsKey(ServerRole) || node.Status.Get("nodeInfo").Text("kubeletVersion").Length > 0)
+        {
+            return node;
+        }
+
+        JsonObject metadata = new() { ["labels"] = new JsonObject { [ServerRole] = "true" } };
+        return await client.PatchAsync(Resources.Nodes, node.Key, PatchKind.Merge, new JsonObject { ["metadata"] = metadata }, stopping);
+    }
 
     /// <summary>Creates the Node if it is missing, because a node may give itself taints only then.</summary>
     /// <exception cref="UpException">The client is a node that may not make this change.</exception>

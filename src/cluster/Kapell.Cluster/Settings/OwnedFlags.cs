@@ -16,7 +16,7 @@ internal static class OwnedFlags
     ];
 
     /// <summary>Planned flags to whose value the user's is added.</summary>
-    private static readonly string[] Extendable = ["service-account-issuer", "service-account-key-file", "controllers"];
+    private static readonly string[] Extendable = ["service-account-issuer", "service-account-key-file", "controllers", "host-path-map"];
 
     /// <summary>
     /// Flags with the reason against them. <c>COMPONENT/</c> limits one to a component, and a final <c>*</c> is any text.

@@ -1,3 +1,4 @@
+using System.Runtime.Versioning;
 using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Node.Runtime;
@@ -8,7 +9,6 @@ namespace Kapell.Node.Runtime;
 /// </summary>
 internal static class MachinePaths
 {
-    private const string Kubelet = "/var/lib/kubelet";
     private const string PodLogs = "/var/log/pods";
 
     /// <summary>
@@ -31,21 +31,17 @@ internal static class MachinePaths
             ? behind : settings;
     }
 
-    public static void Link(ClusterLayout layout)
-    {
-        if (IsUsual(layout) && new DirectoryInfo(Kubelet) is { Exists: false, LinkTarget: null })
-        {
-            File.CreateSymbolicLink(Kubelet, layout.Kubelet);
-        }
-    }
+    /// <summary>
+    /// Kubelet flags that give pods this cluster's containerd at the usual sockets. The machine's own files there stay as they are.
+    /// </summary>
+    public static IEnumerable<string> SocketFlags(ClusterLayout layout) =>
+        from run in (string[])["/run", "/var/run"]
+        from map in (string[])[$"{layout.ContainerdSocket}:{run}/containerd/containerd.sock", $"{layout.RunDir}:{run}/k3s/containerd"]
+        select "--host-path-map=" + map;
 
-    public static void Unlink(ClusterLayout layout)
-    {
-        if (new DirectoryInfo(Kubelet).LinkTarget == layout.Kubelet)
-        {
-            File.Delete(Kubelet);
-        }
-    }
+    /// <returns>Null for other data folders.</returns>
+    [SupportedOSPlatform("linux")]
+    public static KubeletLink? LinkOf(ClusterLayout layout) => IsUsual(layout) ? new KubeletLink(layout.Kubelet) : null;
 
     private static bool IsUsual(ClusterLayout layout) => layout.DataDir == ClusterLayout.ClusterDataDir;
 }

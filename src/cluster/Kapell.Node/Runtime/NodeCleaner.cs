@@ -56,7 +56,7 @@ internal static class NodeCleaner
         await new ContainerdRunner(layout, time).StopAsync(stopping);
         int shims = await KillShimsAsync(layout, time, stopping);
         await RemoveNetworkAsync(layout, output, stopping);
-        MachinePaths.Unlink(layout);
+        MachinePaths.LinkOf(layout)?.Remove();
         await new ShutdownUnit(layout).RemoveAsync(stopping);
         bool last = !Directory.Exists(PodCidrFiles.DefaultFolder)
             || new PodCidrFiles(PodCidrFiles.DefaultFolder).Others(layout).All(o => InstanceLock.Holder(o.Cluster) is null);
