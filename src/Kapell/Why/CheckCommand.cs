@@ -14,7 +14,7 @@ internal static class CheckCommand
     {
         FlagSet flags = new("kapell check",
             "Lists what in manifests, or in a running cluster of any make, would behave differently here: ingress classes, annotations, "
-                + "storage classes, missing kinds. It only reads. The exit code is 1 if it finds something.");
+                + "storage classes, missing kinds, what add-ons need. It only reads. The exit code is 1 if it finds something.");
         ContextFlags cluster = new(flags);
         FlagValue<IReadOnlyList<string>> classes =
             flags.List("ingress-class", [], "The value that kapell up will get for this flag.", IngressClasses.FaultOf);
@@ -38,7 +38,8 @@ internal static class CheckCommand
         }
 
         List<string> unreadable = [];
-        List<KubeObject> objects = MovingObjects.OfFiles(flags.Arguments, space.Value, unreadable);
+        List<KubeObject> others = [];
+        List<KubeObject> objects = MovingObjects.OfFiles(flags.Arguments, space.Value, unreadable, others);
         if (!hasFiles)
         {
             await ClusterQuestion.AskAsync(cluster, "kapell-check", "export the objects, and check the files", time,
@@ -49,7 +50,8 @@ internal static class CheckCommand
         (string Subject, string Message)[] rows =
         [
             .. unreadable.Select(static message => ("not checked", message)),
-            .. new MoveCheck(objects, classes.Value).Run(Secret).Select(static f => ($"{f.Object.Kind} {f.Object.Key}", f.Message)),
+            .. new MoveCheck(objects, classes.Value) { OtherFiles = others }.Run(Secret)
+                .Select(static f => ($"{f.Object.Kind} {f.Object.Key}", f.Message)),
         ];
         format.Print(output, rows, static row => $"{row.Subject}: {row.Message}",
             static row => new JsonObject { ["object"] = row.Subject, ["message"] = row.Message });

@@ -25,18 +25,8 @@ internal static class ManifestFiles
     /// <exception cref="FormatException">A document is not a Kubernetes object. The message names the source.</exception>
     public static IReadOnlyList<JsonObject> Parse(ReadOnlySpan<byte> text, string source)
     {
-        List<JsonNode?> documents;
-        try
-        {
-            documents = YamlToJson.ConvertAll(text);
-        }
-        catch (StatusException e)
-        {
-            throw new FormatException($"{source}: {e.Message}", e);
-        }
-
         List<JsonObject> objects = [];
-        foreach (JsonNode document in documents.OfType<JsonNode>())
+        foreach (JsonNode document in Documents(text, source).OfType<JsonNode>())
         {
             if (document is JsonObject list && ((string?)list["kind"])?.EndsWith("List", StringComparison.Ordinal) == true
                 && list["items"] is JsonArray items)
@@ -55,6 +45,19 @@ internal static class ManifestFiles
         }
 
         return objects;
+    }
+
+    /// <exception cref="FormatException">The text is neither YAML nor JSON.</exception>
+    public static List<JsonNode?> Documents(ReadOnlySpan<byte> text, string source)
+    {
+        try
+        {
+            return YamlToJson.ConvertAll(text);
+        }
+        catch (StatusException e)
+        {
+            throw new FormatException($"{source}: {e.Message}", e);
+        }
     }
 
     private static string Begin(string text) => text.Length > 100 ? text[..100] + "..." : text;

@@ -2,6 +2,7 @@ using System.Text.Json;
 using Kapell.ApiServer.Registry;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Machinery;
+using Kapell.Network.Dns;
 using Kapell.Network.Policies;
 using Kapell.Traffic.Annotations;
 using Kapell.Traffic.Ingress;
@@ -15,6 +16,9 @@ internal sealed class MoveCheck(IReadOnlyList<KubeObject> objects, IReadOnlyList
 {
     private readonly ILookup<string, KubeObject> _byKind = objects.ToLookup(static o => o.Kind);
 
+    /// <summary>Files that are no manifests, from <see cref="AddOnCheck.FileOf"/>.</summary>
+    public IReadOnlyList<KubeObject> OtherFiles { get; init; } = [];
+
     /// <summary>True for the API groups whose controllers come with k3s.</summary>
     public static bool IsOfK3s(string group) => group is TraefikMiddlewares.Group or "traefik.containo.us" or "helm.cattle.io";
 
@@ -24,18 +28,16 @@ internal sealed class MoveCheck(IReadOnlyList<KubeObject> objects, IReadOnlyList
         List<(KubeObject Object, string Message)> found = IngressCheck.Run(objects, classes, secret);
         foreach (KubeObject item in objects)
         {
-            IEnumerable<string?> messages = [OfKind(item), .. OfStorage(item), .. OfPolicy(item), .. OfPlacement(item)];
+            IEnumerable<string?> messages = [OfKind(item), .. OfStorage(item), .. OfPolicy(item), .. OfDns(item)];
             found.AddRange(messages.OfType<string>().Distinct().Select(message => (item, message)));
         }
 
+        found.AddRange(AddOnCheck.Run(objects.Concat(OtherFiles)));
         return [.. found.OrderBy(static f => $"{f.Object.Kind} {f.Object.Key}", StringComparer.Ordinal)];
     }
 
-    private static IEnumerable<string> OfPlacement(KubeObject item) =>
-        new[] { item.Spec, item.Spec.Get("template", "spec"), item.Spec.Get("jobTemplate", "spec", "template", "spec") }
-            .SelectMany(static pod => pod.TextMap("nodeSelector").Keys)
-            .Where(static label => label.StartsWith("node-role.kubernetes.io/", StringComparison.Ordinal))
-            .Select(static label => $"no node has the label {label} until you add it with kubectl label node");
+    private static List<string> OfDns(KubeObject item) =>
+        item.Kind == "ConfigMap" && item.Name == CustomZones.Key.Name ? new CustomZones(item).Faults : [];
 
     private static IEnumerable<string> OfPolicy(KubeObject item)
     {

@@ -4,8 +4,10 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Client;
 using Kapell.Cluster.Manifests;
+using Kapell.Component;
 using Kapell.Machinery;
 using Kapell.Machinery.Settings;
+using Kapell.Network.Dns;
 using Kapell.Traffic.Ingress;
 
 namespace Kapell.Cluster.Moving;
@@ -19,22 +21,37 @@ internal static class MovingObjects
         "StatefulSet", "DaemonSet", "CronJob", "CustomResourceDefinition",
     ];
 
+    private static readonly string[] Scripts =
+    [
+        ".sh", ".py", ".tf", ".tftpl", ".nix", ".bu", ".j2", ".tpl", ".gotmpl", ".jsonnet", ".libsonnet", ".cfg", ".conf", ".toml", ".md",
+    ];
+
     /// <param name="places">Files, and folders that are read recursively.</param>
     /// <param name="space">The namespace of objects that name none.</param>
     /// <param name="unreadable">Gets a message for each file that is not a manifest.</param>
-    public static List<KubeObject> OfFiles(IEnumerable<string> places, string space, List<string> unreadable)
+    /// <param name="others">Gets those files, and the scripts and templates.</param>
+    public static List<KubeObject> OfFiles(IReadOnlyList<string> places, string space, List<string> unreadable, List<KubeObject> others)
     {
         List<KubeObject> objects = [];
         foreach (string file in places.SelectMany(FilesOf))
         {
+            byte[] content = [];
+            void Keep() => others.Add(AddOnCheck.FileOf(file, TextOf(file, Encoding.UTF8.GetString(content))));
             try
             {
-                byte[] content = SettingsDocument.ReadBytes(file, File.OpenRead);
+                content = SettingsDocument.ReadBytes(file, File.OpenRead);
+                if (IsScript(file) && !places.Contains(file))
+                {
+                    Keep();
+                    continue;
+                }
+
                 objects.AddRange(ManifestFiles.Parse(content, file).Select(o => AsStored(o, space)));
             }
             catch (Exception e) when (e is FormatException or InvalidOperationException)
             {
                 unreadable.Add(e is FormatException ? e.Message : $"{file}: a field has a value of the wrong type");
+                Keep();
             }
         }
 
@@ -67,6 +84,11 @@ internal static class MovingObjects
             await ListAsync(custom.Spec.Text("group"), version, names.Text("plural"), names.Text("kind"));
         }
 
+        if (await client.FindAsync(Resources.ConfigMaps, CustomZones.Key, stopping) is { } zones)
+        {
+            objects.Add(zones);
+        }
+
         HashSet<ObjectKey> named = [];
         IngressCheck.Run(objects, classes, key =>
         {
@@ -88,9 +110,16 @@ internal static class MovingObjects
         return objects;
     }
 
+    /// <summary>Of a README only the installation commands count, because its prose also names what is not used.</summary>
+    private static string TextOf(string file, string content) => Path.GetExtension(file) == ".md"
+        ? string.Join('\n', content.Split('\n').Where(static line => line.Trim().Split(' ')[0] is "helm" or "curl"))
+        : FlatText.OfText(content, mayBeYaml: !IsScript(file));
+
+    private static bool IsScript(string file) => Scripts.Contains(Path.GetExtension(file));
+
     private static IEnumerable<string> FilesOf(string place) => !Directory.Exists(place) ? [place]
-        : Directory.EnumerateFiles(place, "*", new EnumerationOptions { RecurseSubdirectories = true }).Where(ManifestFiles.IsManifest)
-            .Order(StringComparer.Ordinal);
+        : Directory.EnumerateFiles(place, "*", new EnumerationOptions { RecurseSubdirectories = true })
+            .Where(static file => ManifestFiles.IsManifest(file) || IsScript(file)).Order(StringComparer.Ordinal);
 
     private static KubeObject AsStored(JsonObject json, string space)
     {

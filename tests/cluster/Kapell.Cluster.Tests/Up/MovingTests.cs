@@ -28,6 +28,8 @@ public sealed class MovingTests : IDisposable
             cluster-cidr: 10.42.0.0/16,fd01::/56
             kube-apiserver-arg: [--oidc-client-id=it's, etcd-prefix=/a, 'oidc-issuer-url=https://a.example']
             kube-scheduler-arg: bind-address=0.0.0.0
+            kube-controller-manager-arg: bind-address=0.0.0.0
+            kube-proxy-arg: metrics-bind-address=0.0.0.0:10249
             disable: [servicelb]
             """);
         Write("config.yaml.d/1.yaml", "node-name: new\ndisable+: [local-storage]");
@@ -47,6 +49,52 @@ public sealed class MovingTests : IDisposable
         Assert.Equal(["it's", "https://a.example"], cluster.ComponentFlags.Select(static flag => flag.Value));
         Assert.Equal((UnixFileMode)0b110_100_100, cluster.KubeconfigAccess?.Mode);
         Assert.EndsWith("  skip_verify = true\n", new RegistryHosts(Layout, up.Runtime, 1).Toml("docker.io"), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("disable: [servicelb]")]
+    [InlineData("node-label: [svccontroller.k3s.cattle.io/enablelb=false]")]
+    public async Task A_translation_opens_no_more_ports_than_k3s(string line)
+    {
+        Write("config.yaml", line + "\nkube-scheduler-arg: bind-address=0.0.0.0");
+        ClusterOptions cluster = Parse("--config", Write("ours.yaml", await RunAsync(0, "config", "--from-k3s", _folder))).Cluster;
+        Assert.Equal(["127.0.0.1"], cluster.IngressAddresses);
+        Assert.Equal((false, ""), (cluster.Runs("loadbalancer"), cluster.MetricsAddress));
+    }
+
+    [Theory]
+    [InlineData("spec: {runtimeClassName: nvidia}", "RuntimeClass nvidia")]
+    [InlineData("env: [{name: KUBERNETES_SERVICE_PORT, value: '6444'}]", "127.0.0.1:6443")]
+    [InlineData("values: 'k8sServicePort: 6444'", "127.0.0.1:6443")]
+    [InlineData("port: 6444", null)]
+    [InlineData("nodeSelector: {node-role.kubernetes.io/master: 'true'}", "label node-role.kubernetes.io/master")]
+    [InlineData("nodeSelector: {node-role.kubernetes.io/control-plane: ''}", "--node-label")]
+    [InlineData("nodeSelector: {node-role.kubernetes.io/control-plane: 'true'}", null)]
+    [InlineData("matchExpressions: [{key: node-role.kubernetes.io/master}]", "no node has")]
+    [InlineData("matchExpressions: [{key: node-role.kubernetes.io/master}, {key: node-role.kubernetes.io/control-plane}]", null)]
+    [InlineData("hostPath: {path: /run/containerd}", "mount its socket")]
+    [InlineData("hostPath: {path: /run/k3s/containerd/containerd.sock}", null)]
+    [InlineData("chart: longhorn", "csi.kubeletRootDir")]
+    [InlineData("chart: longhorn, csi: {kubeletRootDir: /var/lib/kubelet}", null)]
+    [InlineData("image: 'example.org/metallb/speaker:1'", "--disable loadbalancer")]
+    [InlineData("data: {proxies: 10.42.0.0/16}", "--cluster-cidr")]
+    [InlineData("data: {a.override: whoami}", "without the key a.override:1")]
+    [InlineData("data: {a.override: rewrite name a.example b.example}", null)]
+    public async Task Check_names_what_add_ons_miss(string fields, string? advice)
+    {
+        string file = Write("a.yaml", $"---\n{{apiVersion: v1, kind: ConfigMap, metadata: {{name: coredns-custom}}, {fields} }}");
+        Contains(await RunAsync(advice is null ? 0 : 1, "check", file), advice ?? "0 differences");
+    }
+
+    [Fact]
+    public async Task Check_reads_values_and_scripts_and_keeps_a_private_class_private()
+    {
+        Write("values.yaml", "k8sServicePort: 6444");
+        Write("install.sh", "# helm install metallb metallb/metallb\nhelm install cni cilium/cilium");
+        Write("site.yaml", "apiVersion: networking.k8s.io/v1\nkind: Ingress\nspec: {ingressClassName: tailscale}");
+        string said = await RunAsync(1, "check", _folder);
+        Contains(said, "values.yaml: there is no API server", "install.sh: cilium needs --disable cni", "install its controller");
+        Assert.DoesNotMatch("MetalLB|--ingress-class", said);
     }
 
     [Fact]
