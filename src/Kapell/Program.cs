@@ -60,6 +60,11 @@ internal static class Program
             SystemRoots.Skip(); // these commands verify servers only with the CAs of a data folder
         }
 
+        if (Platform.IsLinux && Environment.IsPrivilegedProcess && command is "up" or "join" or "reset" or "lab" or "kubelet")
+        {
+            Umask.SetUsual();
+        }
+
         if (command is "consul" or "up" or "join")
         {
             WebPage.Files = ConsulPage.TryServeAsync;

@@ -1,7 +1,9 @@
 using System.Diagnostics;
+using System.Runtime.InteropServices;
 using System.Text.Json.Nodes;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Node.Runtime;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
@@ -12,6 +14,7 @@ namespace Kapell.Cli.Up;
 /// </summary>
 internal static class Detached
 {
+    public const int Interrupted = 130; // as a shell reports SIGINT
     private const long LogBytesMax = 4 << 20;
 
     public static async Task<int> RunAsync(string command, ClusterOptions options, IReadOnlyList<string> args, TimeProvider time,
@@ -33,6 +36,14 @@ internal static class Detached
             "-c", "log=$1; shift; exec setsid \"$0\" \"$@\" >>\"$log\" 2>&1 </dev/null", Environment.ProcessPath!, log, command, .. own,
         ]);
         using Process child = Process.Start(start)!;
+
+        // The terminal's Ctrl-C does not reach another session. A second one ends both processes at once.
+        int interrupts = 0;
+        using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, context =>
+        {
+            context.Cancel = Interlocked.Increment(ref interrupts) == 1;
+            Signals.Send(child.Id, Signals.Terminate);
+        });
         using FileStream shown = new(log, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
         shown.Position = begin;
         using StreamReader lines = new(shown);
@@ -41,6 +52,13 @@ internal static class Detached
             bool ended = child.HasExited;
             bool ready = IsReady(layout, child.Id);
             output.Write(await lines.ReadToEndAsync());
+            if (Volatile.Read(ref interrupts) > 0)
+            {
+                output.WriteLine("interrupted: the start ends");
+                await child.WaitForExitAsync();
+                return Interrupted;
+            }
+
             if (ready)
             {
                 return 0;

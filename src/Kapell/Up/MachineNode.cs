@@ -96,7 +96,9 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         };
         if (!ImageBuilder.References.All(r => images.References.Contains(r) || standIns.References.Contains(r)))
         {
-            standIns.Building = _building = BuildImagesAsync(FallbackImages.FolderIn(options.Images), log, stopping);
+            standIns.Building = _building = options.Offline && !mayInstall
+                ? Task.FromResult<string?>("--offline with --install=false downloads no packages")
+                : BuildImagesAsync(FallbackImages.FolderIn(options.Images), log, stopping);
         }
 
         _mirror = new MirrorServer(images, standIns, options.MirrorPort, _mirrorLogs) { Pushed = pushed };

@@ -39,16 +39,18 @@ internal static class NamedUp
             throw new UpException($"the cluster {name} runs already", $"kapell down --name {name}, to start it with other flags");
         }
 
+        int code = 0;
         try
         {
             IEnumerable<string> given = kind is null ? args : [.. kind.FlagsFor(cluster), .. args, "--config="];
-            return await UpCommand.RunAsync(
+            code = await UpCommand.RunAsync(
                 [.. given, $"--name={name}", $"--data-dir={cluster.Layout.DataDir}", .. detaches ? InBackground : []], time, output);
+            return code;
         }
         finally
         {
-            // A first start that is refused leaves no cluster.
-            if (existing is null && catalog.Find(name) is not null && !Directory.Exists(cluster.Layout.Etcd))
+            // A first start that is refused or interrupted leaves no cluster.
+            if (existing is null && catalog.Find(name) is not null && (code == Detached.Interrupted || !Directory.Exists(cluster.Layout.Etcd)))
             {
                 await new Teardown(cluster, LabMachines.Create(time), time, output).DeleteAsync(catalog, CancellationToken.None);
             }

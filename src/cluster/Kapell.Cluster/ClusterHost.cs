@@ -94,6 +94,7 @@ internal sealed class ClusterHost : IAsyncDisposable
             await extension.CompleteAsync((ServerRole)_role, stopping);
         }
 
+        stopping.ThrowIfCancellationRequested(); // an interrupted start must not switch the user's context
         _role.SaveSettings();
         string kubeconfig = options.ShareKubeconfig is { } share ? await share(stopping) : _layout.Kubeconfig;
         output.WriteLine($"ready in {_time.GetElapsedTime(began).TotalSeconds:0.0} s; "

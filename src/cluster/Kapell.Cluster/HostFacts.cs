@@ -123,7 +123,9 @@ internal static class HostFacts
     /// <summary>
     /// True if the network interface exists. Does not read <c>/sys</c>, which may show the devices of another network namespace.
     /// </summary>
-    public static bool HasInterface(string name) => NetworkInterface.GetAllNetworkInterfaces().Any(n => n.Name == name);
+    // .NET's list of interfaces can throw while another process removes some, as the end of a pod does.
+    public static bool HasInterface(string name) => OperatingSystem.IsLinux() ? Directory.Exists($"/proc/sys/net/ipv4/neigh/{name}")
+        : NetworkInterface.GetAllNetworkInterfaces().Any(n => n.Name == name);
 
     /// <summary>Resident memory of a process in bytes; 0 if it has exited.</summary>
     public static long ResidentBytes(int pid)

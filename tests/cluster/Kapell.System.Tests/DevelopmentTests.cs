@@ -43,6 +43,7 @@ public sealed class DevelopmentTests
         string before = await station.InventoryAsync();
         await station.RunAsync("""
             mkdir site; echo mounted >site/index.html
+            umask 077
             kapell up --registry --config - <<END
             kind: Cluster
             apiVersion: kind.x-k8s.io/v1alpha4
@@ -53,13 +54,14 @@ public sealed class DevelopmentTests
               labels: {node-role.kubernetes.io/web: "yes"}
               extraMounts: [{hostPath: site, containerPath: /site, readOnly: true}]
             END
+            umask 022
             kapell images import /var/lib/kapell/images/busybox.tar --as app:dev --name kind
             kubectl create service nodeport web --tcp=80 --node-port=30080
             kubectl create --validate=false -f - <<END
             apiVersion: v1
             kind: PersistentVolumeClaim
             metadata: {name: data}
-            spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}
+            spec: {storageClassName: standard, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}
             ---
             apiVersion: v1
             kind: Pod
@@ -67,6 +69,7 @@ public sealed class DevelopmentTests
             spec:
               nodeSelector: {node-role.kubernetes.io/web: "yes"}
               volumes: [{name: site, hostPath: {path: /site}}, {name: data, persistentVolumeClaim: {claimName: data}}]
+              securityContext: {runAsUser: 1000}
               containers:
               - {name: web, image: "app:dev", imagePullPolicy: Never, command: [httpd, -f, -h, /www],
                  volumeMounts: [{name: site, mountPath: /www/site}, {name: data, mountPath: /www/data}]}

@@ -25,11 +25,17 @@ internal static class ClusterStorage
             return refusal;
         }
 
+        return await EnsureClassAsync(client, "local-path", isDefault: true, stopping);
+    }
+
+    /// <returns>The error text, or null on success.</returns>
+    public static async Task<string?> EnsureClassAsync(ClusterClient client, string name, bool isDefault, CancellationToken stopping)
+    {
         (bool made, string text) = await client.TryCreateAsync(Classes, new JsonObject
         {
             ["apiVersion"] = "storage.k8s.io/v1", ["kind"] = "StorageClass",
-            ["metadata"] = new JsonObject { ["name"] = "local-path",
-                ["annotations"] = new JsonObject { ["storageclass.kubernetes.io/is-default-class"] = "true" } },
+            ["metadata"] = new JsonObject { ["name"] = name,
+                ["annotations"] = new JsonObject { ["storageclass.kubernetes.io/is-default-class"] = isDefault ? "true" : "false" } },
             ["provisioner"] = LocalPathName.Provisioner, ["reclaimPolicy"] = "Delete",
             ["volumeBindingMode"] = "WaitForFirstConsumer", ["allowVolumeExpansion"] = true,
         }, stopping);

@@ -2,6 +2,8 @@ using System.Net;
 using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Cluster;
+using Kapell.Cluster.Objects;
 using Kapell.Machinery;
 using Kapell.Machinery.Settings;
 
@@ -32,7 +34,7 @@ internal sealed class KindFile
           kubeadmConfigPatchesJSON6902: any
         """);
 
-    private const string Role = "node-role.kubernetes.io/control-plane";
+    private const string Role = NodeMarks.ServerRole;
     private readonly SettingsDocument _document;
     private readonly string _workingFolder;
     private readonly KindFlags _flags = new();
@@ -67,6 +69,9 @@ internal sealed class KindFile
     public List<string> Unsupported { get; } = [];
 
     public static bool Matches(SettingsDocument document) => document.Kind == "Cluster";
+
+    /// <summary>True for a cluster from such a file, also at later starts: its server has the role with kind's empty value.</summary>
+    public static bool IsSourceOf(ClusterOptions options) => options.NodeLabels.Contains(Role + "=");
 
     public IEnumerable<string> FlagsFor(NamedCluster cluster) => _families switch
     {

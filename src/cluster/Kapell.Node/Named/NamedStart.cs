@@ -69,6 +69,12 @@ internal sealed class NamedStart : IStartExtension, IAsyncDisposable
 
     public async Task CompleteAsync(ServerRole role, CancellationToken stopping)
     {
+        if (KindFile.IsSourceOf(Options) && Options.Runs("local-path"))
+        {
+            await new ApiServerWait(role).EnsureAsync(
+                client => ClusterStorage.EnsureClassAsync(client, "standard", isDefault: false, stopping), stopping);
+        }
+
         await new WorkerStart(_cluster, _topology, _machines, role).RunAsync(stopping);
         foreach (string note in _notes)
         {

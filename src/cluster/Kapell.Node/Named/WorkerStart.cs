@@ -158,6 +158,7 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
         "--detach", "--install=false", $"--node-name={worker.Name}", $"--node-ip={AddressesOf(worker)}",
         $"--images={machines.DiskInside}/images",
         .. Topology.WorkerFlags.Select(static name => $"--{name}="), // drops the values that an earlier start saved
+        .. Path.Exists("/data") ? (string[])[] : [$"--kubelet-arg=host-path-map={machines.DiskInside}/host-data:/data"], // / is read-only
         .. Options.InForce.Where(static s => Inherited.Contains(s.Name))
             .SelectMany(static s => s.Text.Split('\n').Select(value => $"--{s.Name}={value}")),
         .. topology.MountsOf(worker.Number).Select((m, index) => m with { Source = MountPoint(machines.DiskInside, m, index) })

@@ -64,6 +64,9 @@ internal static class BootScript
         mount -t overlay -o "lowerdir=$PROGRAM,upperdir=/run/lab/disk/program,workdir=/run/lab/disk/.program" overlay /run/lab/program
         mount -t overlay -o "lowerdir=$IMAGES,upperdir=/run/lab/.written,workdir=/run/lab/.work" overlay /run/lab/images
         echo 0 >/run/lab/clock
+        if [ -d /var/lib/kubelet ] && [ ! -e /run/lab/disk/var ]; then # a whiteout hides the folder of the host's kubelet
+          mkdir -p /run/lab/disk/var/lib; mknod /run/lab/disk/var/lib/kubelet c 0 0
+        fi
         for folder in etc var ${OVERLAYS:-}; do
           mkdir -p "/run/lab/disk/$folder" "/run/lab/disk/.$folder"
           mount -t overlay -o "lowerdir=/$folder,upperdir=/run/lab/disk/$folder,workdir=/run/lab/disk/.$folder" overlay "/$folder"
