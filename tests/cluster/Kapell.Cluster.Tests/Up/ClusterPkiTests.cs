@@ -27,6 +27,32 @@ public sealed class ClusterPkiTests : IDisposable
         Assert.Empty(Ensure());
     }
 
+    [Theory]
+    [InlineData(3000, true)]
+    [InlineData(3000, false)]
+    [InlineData(100, true)]
+    public void Clients_of_an_existing_RSA_CA_keep_their_trust_through_renewal_and_rotation(int daysLeft, bool hasKeyId)
+    {
+        using RSA key = RSA.Create(2048);
+        CertificateRequest request = new("CN=kubernetes", key, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1);
+        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, true));
+        if (hasKeyId)
+        {
+            request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension("0102", false));
+        }
+
+        using X509Certificate2 authority = request.CreateSelfSigned(_time.GetUtcNow().AddDays(-1), _time.GetUtcNow().AddDays(daysLeft));
+        Directory.CreateDirectory(_layout.Pki);
+        File.WriteAllText(_layout.PkiFile("ca.crt"), authority.ExportCertificatePem() + "\n");
+        File.WriteAllText(_layout.PkiFile("ca.key"), key.ExportRSAPrivateKeyPem());
+        Ensure();
+        Assert.Empty(Ensure());
+        Assert.True(Verifies(Leaf("apiserver"), [authority]));
+
+        new NextKeys(_layout, _time).Make("1", "");
+        Assert.True(Verifies(Leaf("next/ca-link"), [authority]));
+    }
+
     [Fact]
     public void For_twenty_years_everything_is_renewed_long_before_it_expires()
     {

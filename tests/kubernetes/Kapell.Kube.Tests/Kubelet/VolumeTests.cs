@@ -1,8 +1,10 @@
 using Kapell.Client;
+using Kapell.Kubelet;
 using Kapell.Kubelet.Cri.V1;
 using Kapell.Kubelet.Files;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Volumes;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
@@ -10,6 +12,18 @@ namespace Kapell.Kube.Tests.Kubelet;
 /// <summary>Volumes on the disk of a simulated node.</summary>
 public sealed class VolumeTests
 {
+    [Fact]
+    public void A_pod_of_an_earlier_release_keeps_its_exclusive_volume()
+    {
+        using TestFolder root = new();
+        KubeletOptions options = new() { NodeName = "n", RootDir = root.Path, PodLogsDir = "", RuntimeEndpoint = "" };
+        string former = Directory.CreateDirectory(root.PathOf("pods/old/volumes/exclusive")).FullName;
+        File.WriteAllText(former + "/pv", "");
+        VolumeMarks.Adopt(options.PodDir("old"));
+        Assert.Empty(Directory.GetFiles(former));
+        Assert.Throws<VolumeException>(() => new ExclusiveVolumes(options).Take("new", "pv"));
+    }
+
     [Fact]
     public async Task Volumes_from_the_api_are_read_only_and_secrets_are_kept_in_memory()
     {
