@@ -36,7 +36,7 @@ internal sealed class NodeBalancer : IReconciler<string>
         (_client, _events, _listening, _log) = (client, events, listening, log);
         _others = new OtherBalancers(time);
         _queue = new WorkQueue<string>(time);
-        _services = informers.For(Resources.Services);
+        _services = informers.For(Resources.Services, new InformerOptions { Transform = OtherBalancers.NoteOwner });
         _services.AddHandler(InformerHandler.ForAll(_ => _queue.Add("")));
         _servers = isShared ? informers.For(Resources.EndpointSlices, InformerOptions.Everything with { Namespace = "default" }) : null;
         _servers?.AddHandler(InformerHandler.ForAll(_ => _queue.Add("")));
