@@ -13,6 +13,21 @@ public sealed class KubeletTests(ITestOutputHelper output)
     private const int PodsAtOnce = 8;
     private const int ShrinkAttemptsMax = 16;
 
+    /// <summary>A privileged pod that surveys its node as backup tools, log collectors and drivers do.</summary>
+    private static readonly string[] Agent =
+    [
+        "spec: {securityContext: {fsGroup: 999}}, web: {securityContext: {privileged: true}, env: [{name: SURVEY, value: /agent}]}",
+        Mounted("agent", "hostPath: {path: /run/node/agent.sh}"),
+        Mounted("kubelet", "hostPath: {path: /run/node/kubelet}"),
+        Mounted("logs", "hostPath: {path: /var/log}"),
+        Mounted("claim", "persistentVolumeClaim: {claimName: data}"),
+        Mounted("scratch", "emptyDir: {}"),
+        Mounted("fast", "emptyDir: {medium: Memory}"),
+        Mounted("settings", "configMap: {name: data}"),
+        Mounted("keys", "secret: {secretName: data}"),
+        "web: {volumeMounts: [{name: scratch, mountPath: /part, subPath: a}]}",
+    ];
+
     [Fact]
     public async Task Generated_pods_run_as_on_upstreams_kubelet()
     {
@@ -28,6 +43,13 @@ public sealed class KubeletTests(ITestOutputHelper output)
         await Task.WhenAll(ours.StartAsync(images), upstream.StartAsync(images));
 
         NodePair pair = new(ours, upstream, new Intended("kubelet"));
+        if (await pair.CompareAsync(Agent) is [_, ..] && await pair.CompareAsync(Agent) is [_, ..] ofNode) // twice, as below
+        {
+            Assert.Fail(string.Join('\n', ofNode));
+        }
+
+        Assert.Empty(JsonDifference.Between(await ours.LabelsAsync(), await upstream.LabelsAsync()));
+
         PodGrammar grammar = new();
         ConcurrentQueue<(int Seed, List<string> Traits)> suspects = [];
         int[] seeds = [.. Seeds.Range(24)];
@@ -51,6 +73,9 @@ public sealed class KubeletTests(ITestOutputHelper output)
             }
         }
     }
+
+    private static string Mounted(string name, string source) =>
+        $$"""spec: {volumes: [{name: {{name}}, {{source}} }]}, web: {volumeMounts: [{name: {{name}}, mountPath: /{{name}} }]}""";
 
     private static async Task<string> ImagesAsync(TestFolder folder)
     {

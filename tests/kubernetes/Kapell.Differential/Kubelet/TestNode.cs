@@ -42,8 +42,11 @@ internal sealed class TestNode(Side side) : IAsyncDisposable
             (await Client.SendAsync("POST", $"{Namespace}/{words[0]}", GeneratedPod.Yaml(words[1]))).Expect();
         }
 
+        await CreateClaimAsync();
         await _machine.UntilAsync(IsReadyAsync);
     }
+
+    public async Task<JsonObject?> LabelsAsync() => (await Client.GetAsync("/api/v1/nodes/node")).Expect().Object("metadata", "labels");
 
     public async Task<bool> IsValidAsync(JsonObject pod)
     {
@@ -82,6 +85,28 @@ internal sealed class TestNode(Side side) : IAsyncDisposable
                 await _machine.StopAsync();
             }
         }
+    }
+
+    /// <summary>Creates the claim <c>data</c> on a local volume. No controller runs that would bind it.</summary>
+    private async Task CreateClaimAsync()
+    {
+        const string Claims = $"{Namespace}/persistentvolumeclaims";
+        Directory.CreateDirectory(_folder.PathOf("disk"));
+        JsonObject claim = (await Client.SendAsync("POST", Claims, GeneratedPod.Yaml("""
+            metadata: {name: data}
+            spec: {volumeName: disk, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}
+            """))).Expect();
+        (await Client.SendAsync("POST", "/api/v1/persistentvolumes", GeneratedPod.Yaml($$"""
+            metadata: {name: disk}
+            spec:
+              local: {path: /run/node/disk}
+              capacity: {storage: 1Mi}
+              accessModes: [ReadWriteOnce]
+              claimRef: {namespace: shop, name: data, uid: {{claim.Object("metadata").Text("uid")}} }
+              nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: Exists}]}]} }
+            """))).Expect();
+        claim["status"] = GeneratedPod.Yaml("phase: Bound\ncapacity: {storage: 1Mi}");
+        (await Client.SendAsync("PUT", $"{Claims}/data/status", claim)).Expect();
     }
 
     private string ReportsOf(string pod) => _folder.PathOf($"out/{pod}");

@@ -52,6 +52,7 @@ run() {
   shift
   printf x >>"/out/$name.runs"
   describe "$@" >>"/out/$name.report" 2>/dev/null
+  [ -z "$SURVEY" ] || sh "$SURVEY"
   [ -z "$IGNORE_TERM" ] || touch /out/stubborn
   [ -z "$MESSAGE_LINES" ] || seq "$MESSAGE_LINES" >"${MESSAGE_FILE:-/dev/termination-log}"
   [ -z "$LOG_LINES" ] || seq "$LOG_LINES" | sed "s/^/$LOG_PREFIX/"

@@ -5,7 +5,7 @@ cgroupDriver: cgroupfs
 clusterDNS: [10.96.0.10]
 clusterDomain: cluster.local
 resolvConf: /run/node/resolv.conf
-podLogsDir: /run/node/logs
+podLogsDir: /var/log/pods
 volumePluginDir: /run/node/volume-plugins
 failSwapOn: false
 failCgroupV1: false

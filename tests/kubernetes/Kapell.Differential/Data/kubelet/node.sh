@@ -40,9 +40,10 @@ mount_files() {
     mount -t cgroup -o "${controllers/systemd/none,name=systemd}" cgroup "$root"
   done
   mount -t tmpfs tmpfs /run
-  mkdir /run/node var var-work cni
+  mkdir /run/node var var-work cni logs
   mount --bind . /run/node
   mount -t overlay -o lowerdir=/var,upperdir=var,workdir=var-work overlay /var
+  mount --bind logs /var/log
   # Kubelets set these sysctls, which have no namespace. A file with the expected value covers each.
   for setting in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1 kernel/keys/root_maxkeys=1000000 \
     kernel/keys/root_maxbytes=25000000; do
