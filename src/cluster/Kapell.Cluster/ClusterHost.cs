@@ -94,6 +94,7 @@ internal sealed class ClusterHost : IAsyncDisposable
             await extension.CompleteAsync((ServerRole)_role, stopping);
         }
 
+        stopping.ThrowIfCancellationRequested(); // an interrupted start must not switch the user's context
         _role.SaveSettings();
         string kubeconfig = options.ShareKubeconfig is { } share ? await share(stopping) : _layout.Kubeconfig;
         output.WriteLine($"ready in {_time.GetElapsedTime(began).TotalSeconds:0.0} s; "
@@ -144,6 +145,7 @@ internal sealed class ClusterHost : IAsyncDisposable
         if (_role.Options is { Durable: true, IsHosted: false }) // the clusters of a test share their process's calls
         {
             _duties.Start(new Duty("calls", "CallTimedOut", MachineRole.Period, ReportHungCallsAsync));
+            _duties.Start(new Duty("paths", "PathsNotLinked", MachineRole.Period, EnsurePathsAsync));
         }
 
         Task stopped = Task.WhenAny(Task.Delay(Timeout.InfiniteTimeSpan, _time, stopping));
@@ -194,6 +196,12 @@ internal sealed class ClusterHost : IAsyncDisposable
         {
             throw new OperationCanceledException("the machine stops", e, stopping);
         }
+    }
+
+    private Task EnsurePathsAsync(CancellationToken stopping)
+    {
+        Nodes.EnsurePaths();
+        return Task.CompletedTask;
     }
 
     private Task ReportHungCallsAsync(CancellationToken stopping)
