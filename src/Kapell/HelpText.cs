@@ -21,6 +21,7 @@ internal static class HelpText
           status              show whether it is up and healthy
           config              show its settings, and where each came from; --from-k3s translates those of k3s
           check [FILE...]     list what in manifests, or in another cluster, would behave differently here
+          migrate             move the objects and volumes of another cluster here
           logs [PART]         show the logs of its components
           invite              print the command that another machine joins with, as a node or as one more server
           kubeconfig          print the file that lets kubectl on another machine use the cluster
@@ -75,6 +76,7 @@ internal static class HelpText
 
         Members of a running store:
           member replace      replace a dead voting member with a new one
+          member take-over    replace all members of a running etcd with Kapell's
 
         Tests in Go:
           envtest-assets      fills a folder for KUBEBUILDER_ASSETS

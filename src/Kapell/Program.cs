@@ -6,6 +6,7 @@ using Kapell.Cli.Browser;
 using Kapell.Cli.Hosted;
 using Kapell.Cli.Images;
 using Kapell.Cli.Lab;
+using Kapell.Cli.Migration;
 using Kapell.Cli.Settings;
 using Kapell.Cli.Tour;
 using Kapell.Cli.Up;
@@ -135,6 +136,9 @@ internal static class Program
                 static BackupCopier Hosted(bool isDryRun) => HostedRestore.Copier(isDryRun, BackupSource.OpenBucket, MachineClock.Current);
                 return Platform.IsLinux ? await RestoreCommand.RunAsync(args, Hosted, MachineClock.Current, output, Console.In)
                     : throw new UpException("backups are restored on Linux", "kapell up makes a new cluster here");
+            case "migrate":
+                return Platform.IsLinux ? await MigrateCommand.RunAsync(args, MachineClock.Current, Console.In, output, default)
+                    : throw new UpException("a cluster moves to a Linux server", "run the command there");
             case "recover":
                 return Platform.IsLinux ? await RecoverCommand.RunAsync(args, MachineClock.Current, output)
                     : throw new UpException("only Linux has clusters of several servers", "kapell up");

@@ -9,7 +9,7 @@ namespace Kapell.Cli.Up;
 /// <param name="Names">What a user may call it: plural, singular, kind, short names and categories.</param>
 internal sealed record BackupResource(GroupVersionResource Id, string Kind, bool IsNamespaced, IReadOnlyList<string> Names)
 {
-    public bool IsBuiltIn => !Id.Group.Contains('.') || Id.Group.EndsWith(".k8s.io", StringComparison.Ordinal);
+    public bool IsBuiltIn { get; init; } = !Id.Group.Contains('.') || Id.Group.EndsWith(".k8s.io", StringComparison.Ordinal);
 
     /// <summary>The plural of a built-in resource, such as <c>pods</c>; empty for a custom one, which may have the same plural.</summary>
     public string BuiltIn => IsBuiltIn ? Id.Resource : "";
@@ -95,7 +95,7 @@ internal sealed record BackupObjects(KubeClient Client, KubeObject Namespace, IR
                 == $"{t.Get("metadata").Text("name")}-{owner.Value.Name}-"));
 
     /// <summary>Discovers the resources that support list and create, each in the most preferred version that has it.</summary>
-    private static async Task<IReadOnlyList<BackupResource>> DiscoverAsync(KubeClient client, CancellationToken stopping)
+    public static async Task<IReadOnlyList<BackupResource>> DiscoverAsync(KubeClient client, CancellationToken stopping)
     {
         // An aggregated API keeps its objects outside the store, and its server does not run beside a backup.
         KubeList services = await client.ListAsync(new GroupVersionResource("apiregistration.k8s.io", "v1", "apiservices"), "", stopping);

@@ -21,12 +21,14 @@ internal sealed class ClaimRestore(
 
     private RequestOptions Options => new() { DryRun = isDryRun };
 
+    public static void Unbind(JsonObject claim) => Array.ForEach(Binding, name => claim.Object("metadata", "annotations")?.Remove(name));
+
     /// <summary>Reserves a volume for a claim that is about to be created, and makes the claim bind to it.</summary>
     /// <returns>Where the data comes from; empty for a claim that never had a volume.</returns>
     /// <exception cref="UpException">The volume exists, but cannot be taken.</exception>
     public async Task<string> PrepareAsync(JsonObject claim, CancellationToken stopping)
     {
-        Array.ForEach(Binding, annotation => claim.Object("metadata", "annotations")?.Remove(annotation));
+        Unbind(claim);
         ObjectKey key = new("", claim["spec"].Text("volumeName"));
         if (key.Name.Length == 0)
         {

@@ -192,7 +192,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
         return (words[0], words.ElementAtOrDefault(1) ?? SavedStates.DefaultName);
     }
 
-    private void Confirm(string loss, bool isConfirmed)
+    internal void Confirm(string loss, bool isConfirmed)
     {
         output.WriteLine(VisibleText.Line(loss));
         if (isConfirmed)

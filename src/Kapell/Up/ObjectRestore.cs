@@ -150,8 +150,8 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         }
     }
 
-    /// <returns>Why an object is not created; null if it is.</returns>
-    private string? WhyLeftOut(BackupObject item)
+    /// <returns>Why an object needs no copy, because a controller creates it again; null if it needs one.</returns>
+    internal static string? WhyRecreated(BackupObject item, IEnumerable<BackupObject> all)
     {
         KubeObject value = item.Value;
         string controller = item.Owners.Where(static o => o.Bool("controller")).Select(static o => $"{o.Text("kind")} {o.Text("name")}")
@@ -161,13 +161,24 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
             service.Resource.BuiltIn == "services" && service.Value.Name == value.Name && service.Value.Spec.TextMap("selector").Count > 0;
         return item.Resource.BuiltIn switch
         {
-            "pods" when value.Status.Text("phase") is "Succeeded" or "Failed" => "it had finished",
             "pods" or "replicasets" or "controllerrevisions" or "endpointslices" when controller.Length > 0 =>
                 $"{controller} makes its own",
             "jobs" when IsMadeBy("CronJob") && !item.IsNamed => $"{controller} makes its own",
             _ when IsMadeBy("Pod") => $"it ends with {controller}",
-            "endpoints" when backup.All.Any(IsOfSelector) => $"Service {value.Name} makes its own",
+            "endpoints" when all.Any(IsOfSelector) => $"Service {value.Name} makes its own",
             "configmaps" when value.Name == "kube-root-ca.crt" => "the cluster makes its own",
+            _ => null,
+        };
+    }
+
+    /// <returns>Why an object is not created; null if it is.</returns>
+    private string? WhyLeftOut(BackupObject item)
+    {
+        KubeObject value = item.Value;
+        return item.Resource.BuiltIn switch
+        {
+            "pods" when value.Status.Text("phase") is "Succeeded" or "Failed" => "it had finished",
+            _ when WhyRecreated(item, backup.All) is { } why => why,
             _ when item.IsNamed => null,
             "pods" when value.Spec.Text("restartPolicy") != "Always" =>
                 $"it runs once and may have finished since; --only {Namespace}/{item.Title} starts it again",
@@ -253,7 +264,7 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         return true;
     }
 
-    private static bool IsFinished(KubeObject job) =>
+    internal static bool IsFinished(KubeObject job) =>
         job.Status.Items("conditions").Any(static c => c.Text("type") is "Complete" or "Failed" && c.Text("status") == "True");
 
     /// <summary>Suspends a Job. If it were left out, the next <c>kubectl apply</c> or its operator would create and run it.</summary>

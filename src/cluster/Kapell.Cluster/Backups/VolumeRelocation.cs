@@ -16,6 +16,8 @@ namespace Kapell.Cluster.Backups;
 /// </param>
 internal sealed record VolumeRelocation(string Folder, bool MovesAll)
 {
+    public const string Provisioner = LocalPathName.Provisioner;
+
     public static ReadOnlySpan<byte> Prefix => "/registry/persistentvolumes/"u8;
 
     /// <summary>The node that gets the volumes whose files are in the folder; null leaves each on its node.</summary>

@@ -1,0 +1,69 @@
+using System.Runtime.Versioning;
+using System.Text.Json.Nodes;
+using Kapell.Base;
+using Kapell.Cli.Settings;
+using Kapell.Cli.Up;
+using Kapell.Cli.Why;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Storage;
+
+namespace Kapell.Cli.Migration;
+
+/// <summary><c>kapell migrate</c>: moves the applications of another cluster into the one on this machine.</summary>
+[SupportedOSPlatform("linux")]
+internal static class MigrateCommand
+{
+    public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextReader input, TextWriter output,
+        CancellationToken stopping)
+    {
+        FlagSet flags = new("kapell migrate",
+            "Moves the objects and local volumes of a running cluster of any make to this server. It shows its plan, stops the old "
+                + "cluster's pods, copies, compares, and starts them here. After an interruption, the same command continues. The exit "
+                + "code is 3 if everything is saved, and kapell up must run before the rest.");
+        FlagValue<string> from = flags.String("from", "", "An administrator's kubeconfig of the old cluster.");
+        FlagValue<string> context = flags.String("context", "", "That kubeconfig's context; empty takes the current one.");
+        DataDirFlag dataDir = new(flags, "The folder of the new cluster.", isOwnByDefault: true);
+        FlagValue<bool> dryRun = flags.Bool("dry-run", false, "Only show the plan, with the name of every object.");
+        FlagValue<bool> yes = flags.Bool("yes", false, "Do not ask before pods are stopped.");
+        FlagValue<IReadOnlyList<string>> skip = flags.List("skip", [], "Namespaces to leave out, or objects as --dry-run names them.");
+        FlagValue<IReadOnlyList<string>> inPlace = flags.List("in-place", [], "Volumes that keep their path and node, and are not copied.");
+        FlagValue<bool> newAddresses = flags.Bool("new-addresses", false, "Give the Services new cluster IPs.");
+        FlagValue<string> image = flags.String("image", "busybox",
+            "The image that reads the volumes in the old cluster. One with GNU tar also keeps holes, ACLs and extended attributes.");
+        FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromMinutes(10), "The limit of each wait, such as for a Job.");
+        FlagValue<bool> undo = flags.Bool("undo", false, "Stop the moved pods here, and start them in the old cluster again.");
+        flags.Examples.Add("kapell migrate --from /etc/rancher/k3s/k3s.yaml --dry-run");
+        flags.Examples.Add("kapell migrate --from old.yaml --skip monitoring,shop/deployments.apps/cache");
+        flags.Parse(args);
+        if (flags.HelpWanted)
+        {
+            output.Write(flags.Help());
+            return 0;
+        }
+
+        if (from.Value.Length == 0 || flags.Arguments.Count > 0)
+        {
+            throw new FlagException("name the old cluster's kubeconfig with --from");
+        }
+
+        if (timeout.Value <= TimeSpan.Zero || (undo.Value && dryRun.Value))
+        {
+            throw new FlagException(timeout.Value <= TimeSpan.Zero ? "--timeout must be more than 0" : "--undo has no --dry-run");
+        }
+
+        ClusterLayout layout = new(dataDir.Value);
+        using KubeClient source = new(ClusterQuestion.Load(from.Value, context.Value).WithUserAgent("kapell-migrate"), time);
+        using DirectoryLock? alone = dryRun.Value ? null : MigrationRecord.Lock(layout);
+        JsonNode? server = InstanceLock.Holder(layout) is null ? null : await InviteCommand.RunningAsync(layout, stopping);
+        using KubeClient? target = server is null ? null : ClusterRequests.AsAdministrator(layout, (int)server["securePort"]!, time);
+        MigrationOptions options = new(skip.Value, inPlace.Value, !newAddresses.Value, image.Value, timeout.Value, dryRun.Value);
+        ClusterMigration migration = new(layout, source, target, options, time, line => output.WriteLine(VisibleText.Line(line)))
+        {
+            Node = server?["nodeName"]?.ToString(),
+            Confirm = what => new ClusterCommands(time, input, output).Confirm(what, yes.Value),
+        };
+        return undo.Value ? await migration.UndoAsync(stopping) : await migration.RunAsync(stopping);
+    }
+}

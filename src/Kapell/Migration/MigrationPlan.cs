@@ -1,0 +1,178 @@
+using System.Text.Json;
+using Kapell.Base;
+using Kapell.Cli.Up;
+using Kapell.Machinery;
+
+namespace Kapell.Cli.Migration;
+
+/// <summary>A volume whose files lie in a folder of one of the source's nodes.</summary>
+internal sealed record SourceVolume(string Name, string Node, string Path);
+
+/// <summary>Decides which of a cluster's objects and volumes move. Pure.</summary>
+internal sealed class MigrationPlan
+{
+    private const string Replaced = "Kapell has its own";
+    private readonly ILookup<string, BackupObject> _byResource;
+    private readonly IReadOnlySet<string> _skipped;
+    private readonly HashSet<ObjectKey> _controllerAccounts;
+    private readonly HashSet<ObjectKey> _claims;
+
+    /// <param name="skipped">Namespaces, and paths of objects.</param>
+    /// <param name="inPlace">The names of volumes that keep their folder.</param>
+    public MigrationPlan(IReadOnlyList<BackupObject> all, IReadOnlySet<string> skipped, IReadOnlySet<string> inPlace)
+    {
+        (All, _skipped) = (all, skipped);
+        _byResource = all.ToLookup(static item => item.Resource.BuiltIn);
+        _controllerAccounts = [.. Of("clusterrolebindings").Concat(Of("rolebindings")).Where(ReplacedParts.IsDefaultRight)
+            .SelectMany(static binding => binding.Root.Items("subjects")).Select(KeyOf).Where(static k => k.Namespace == "kube-system")];
+        _claims = [.. _byResource["persistentvolumeclaims"].Where(claim => WhyLeftOut(claim) is null).Select(static c => c.Value.Key)];
+        foreach (BackupObject item in all.Where(static item => !IsOfMigration(item.Value)))
+        {
+            if (WhyLeftOut(item) is { } why)
+            {
+                LeftOut.Add((item, why));
+                continue;
+            }
+
+            Moving.Add(item);
+            if (item.Resource.BuiltIn == "persistentvolumes")
+            {
+                PlanVolume(item.Value, inPlace.Contains(item.Value.Name));
+            }
+        }
+
+        Obstacles.AddRange(all.Where(item => ReplacedParts.IsPluginPolicy(item) && !IsSkipped(item))
+            .Select(static item => $"{PathOf(item)} would not be enforced; write it as a NetworkPolicy, and name it with --skip"));
+        Obstacles.AddRange(Of("pods").Where(pod => PodFence.IsLive(pod) && MountsMovingClaim(pod) && !PodFence.HasController(pod))
+            .Select(static pod => $"the pod {pod.Key} mounts a claim, and no controller would create it again; save and delete it"));
+        Obstacles.AddRange(MovingOf("deployments").Where(static deployment => deployment.Spec.Bool("paused"))
+            .Select(static deployment => $"the Deployment {deployment.Key} is paused, and would get no pods; resume it"));
+        Notes.AddRange(Moving.SelectMany(NotesOn));
+    }
+
+    public IReadOnlyList<BackupObject> All { get; }
+
+    public List<BackupObject> Moving { get; } = [];
+
+    public List<(BackupObject Item, string Why)> LeftOut { get; } = [];
+
+    public List<SourceVolume> Volumes { get; } = [];
+
+    /// <summary>What the user must settle before anything is stopped.</summary>
+    public List<string> Obstacles { get; } = [];
+
+    /// <summary>What moving objects refer to, and does not move.</summary>
+    public List<string> Notes { get; } = [];
+
+    public IReadOnlySet<string> Namespaces => field ??= MovingOf("namespaces").Select(static space => space.Name).ToHashSet();
+
+    /// <summary>The name by which reports and <c>--skip</c> know an object, such as <c>shop/deployments.apps/web</c>.</summary>
+    public static string PathOf(BackupObject item) =>
+        $"{item.Value.Namespace}/{item.Resource.Id.GroupResource}/{item.Value.Name}".TrimStart('/');
+
+    public IEnumerable<KubeObject> Of(string resource) => _byResource[resource].Select(static item => item.Value);
+
+    public IEnumerable<KubeObject> MovingOf(string resource) =>
+        Moving.Where(item => item.Resource.BuiltIn == resource).Select(static item => item.Value);
+
+    /// <summary>True for a pod of the source that must end before the volumes are copied.</summary>
+    public bool Stops(KubeObject pod) => MountsMovingClaim(pod)
+        || (Namespaces.Contains(pod.Namespace) && PodFence.HasController(pod) && !ReplacedParts.IsComponent(pod));
+
+    /// <summary>The plan as text.</summary>
+    /// <param name="namesAll">False only counts the objects that move, that Kapell replaces, or that a controller creates again.</param>
+    public IEnumerable<string> Describe(bool namesAll)
+    {
+        IEnumerable<string> Lines(IEnumerable<BackupObject> items) => namesAll ? items.Select(PathOf)
+            : items.GroupBy(static o => o.Value.Namespace).Select(static space => $"{(space.Key is "" ? "cluster-wide" : space.Key)}: "
+                + string.Join(", ", space.CountBy(static item => item.Resource.Kind).Select(static kind => $"{kind.Value} {kind.Key}")));
+        static IEnumerable<string> Section(string title, IEnumerable<string> lines) =>
+            lines.Any() ? lines.Order(StringComparer.Ordinal).Select(static line => "  " + line).Prepend(title + ":") : [];
+        bool IsRoutine((BackupObject Item, string Why) left) => left.Why == Replaced || WhyRecreated(left.Item) is not null;
+
+        return
+        [
+            .. Section($"To move ({CountedNoun.Of(Moving.Count, "object")})", Lines(Moving)),
+            .. Section("Volumes to copy to this server", Volumes.Select(static v => $"{v.Name}: {v.Path} on {v.Node}")),
+            .. Section("Left out, because Kapell or a controller makes its own", Lines(LeftOut.Where(IsRoutine).Select(l => l.Item))),
+            .. Section("Also left out", LeftOut.Where(left => !IsRoutine(left)).Select(static left => $"{PathOf(left.Item)}: {left.Why}")
+                .Concat(Notes).Append("events, leases, images, and the labels and taints of nodes")),
+            .. Section("Obstacles", Obstacles),
+        ];
+    }
+
+    private static ObjectKey KeyOf(JsonElement reference) => new(reference.Text("namespace"), reference.Text("name"));
+
+    private static bool IsOfMigration(KubeObject item) =>
+        item.Labels.ContainsKey(PodFence.Label) || item.Namespace == VolumeReaders.Namespace;
+
+    private static IEnumerable<string> NotesOn(BackupObject item) =>
+        new[] { item.Value.Spec.Get("template", "spec"), item.Value.Spec.Get("jobTemplate", "spec", "template", "spec") }
+            .SelectMany(static pod => pod.Items("volumes")).Where(static volume => volume.Has("hostPath"))
+            .Select(volume => $"{PathOf(item)}: the files of its hostPath {volume.Get("hostPath").Text("path")}");
+
+    private bool MountsMovingClaim(KubeObject pod) => PodFence.ClaimsOf(pod).Any(_claims.Contains);
+
+    private bool IsSkipped(BackupObject item)
+    {
+        string space = item.Resource.BuiltIn == "namespaces" ? item.Value.Name : item.Value.Namespace;
+        return _skipped.Contains(PathOf(item)) || IsSkipped(space);
+    }
+
+    private bool IsSkipped(string space) => _skipped.Contains(space) || _skipped.Contains($"namespaces/{space}");
+
+    private string? WhyRecreated(BackupObject item) => ObjectRestore.WhyRecreated(item, _byResource["services"]);
+
+    private string? WhyLeftOut(BackupObject item)
+    {
+        KubeObject value = item.Value;
+        return item.Resource.BuiltIn switch
+        {
+            _ when IsSkipped(item) => "--skip",
+            _ when item.Resource.Id.Group == "helm.cattle.io" => "there is no Helm controller; upgrade its release with helm",
+            "persistentvolumeclaims" when ReplacedParts.Contains(item) => "it belongs to a component that Kapell replaces",
+            _ when ReplacedParts.Contains(item) => Replaced,
+            "serviceaccounts" when _controllerAccounts.Contains(value.Key) => Replaced,
+            _ when WhyRecreated(item) is { } why => why,
+            "pods" => PodFence.IsLive(value) ? "it has no controller, and keeps running in the old cluster" : "it had finished",
+            "persistentvolumes" when value.Spec.Has("claimRef") => IsClaimed(value) ? null : "its claim is deleted or left out",
+            _ when CallsSkippedNamespace(value) => "its server is in a skipped namespace",
+            _ when value.IsDeleting => "it is being deleted",
+            _ when Of("namespaces").Any(space => space.Name == value.Namespace && space.IsDeleting) => "its namespace is being deleted",
+            _ => null,
+        };
+    }
+
+    // Without its server, such a webhook would refuse requests for ever, and such an APIService would break discovery.
+    private bool CallsSkippedNamespace(KubeObject item) => item.Namespace.Length == 0
+        && item.Root.Items("webhooks").Select(static hook => hook.Get("clientConfig", "service")).DefaultIfEmpty(item.Spec.Get("service"))
+            .All(service => IsSkipped(service.Text("namespace")));
+
+    private bool IsClaimed(KubeObject volume) =>
+        volume.Status.Text("phase") is not ("Released" or "Failed") && _claims.Contains(KeyOf(volume.Spec.Get("claimRef")));
+
+    private void PlanVolume(KubeObject volume, bool isInPlace)
+    {
+        string path = volume.Spec.Get(volume.Spec.Has("local") ? "local" : "hostPath").Text("path");
+        if (isInPlace || path.Length == 0 || !volume.Spec.Has("claimRef") || volume.Spec.Text("volumeMode") == "Block")
+        {
+            Notes.Add($"persistentvolumes/{volume.Name}: its data. The volume keeps its storage, and gets the reclaim policy Retain");
+            return;
+        }
+
+        string[] names = [.. volume.Spec.Get("nodeAffinity", "required").Items("nodeSelectorTerms")
+            .SelectMany(static term => term.Items("matchExpressions").Concat(term.Items("matchFields")))
+            .Where(static match => match.Text("key") is "kubernetes.io/hostname" or "metadata.name" && match.Text("operator") == "In")
+            .SelectMany(static match => match.Items("values")).Select(static name => name.ToString())];
+        KubeObject[] nodes = [.. Of("nodes").Where(node => names.Length == 0 || names.Contains(node.Name)
+            || names.Contains(node.Labels.GetValueOrDefault("kubernetes.io/hostname", "")))];
+        if (nodes is [var only])
+        {
+            Volumes.Add(new SourceVolume(volume.Name, only.Name, path));
+        }
+        else
+        {
+            Obstacles.Add($"the volume {volume.Name} is not tied to one existing node; give it a nodeAffinity, or name it with --in-place");
+        }
+    }
+}

@@ -1,0 +1,87 @@
+using System.Text;
+using System.Text.Json.Nodes;
+using Kapell.Cli.Up;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Machinery;
+using Kapell.Storage;
+
+namespace Kapell.Cli.Migration;
+
+/// <summary>Reads all objects of a running cluster, and keeps them in a file with one object in each line.</summary>
+internal static class SourceObjects
+{
+    private static readonly GroupVersionResource Definitions = new("apiextensions.k8s.io", "v1", "customresourcedefinitions");
+
+    /// <param name="earlier">
+    /// A reading from before the pods were stopped, or null. It stands in for custom objects whose conversion webhook has stopped.
+    /// </param>
+    public static async Task<List<BackupObject>> ReadAsync(KubeClient client, IReadOnlyList<BackupObject>? earlier, Action<string> say,
+        CancellationToken stopping)
+    {
+        Dictionary<string, KubeObject> definitions = (await client.ListAsync(Definitions, "", stopping)).Items.ToDictionary(d => d.Name);
+        List<BackupObject> all = [];
+        foreach (BackupResource found in await BackupObjects.DiscoverAsync(client, stopping))
+        {
+            if (found.BuiltIn is "events" or "leases")
+            {
+                continue;
+            }
+
+            // The storage version needs no conversion webhook, which does not run while the target is filled.
+            KubeObject? definition = definitions.GetValueOrDefault($"{found.Id.GroupResource}");
+            string version = definition?.Spec.Items("versions").Where(static v => v.Bool("storage") && v.Bool("served"))
+                .Select(static v => v.Text("name")).FirstOrDefault() ?? found.Id.Version;
+            BackupResource resource = found with { Id = new(found.Id.Group, version, found.Id.Resource), IsBuiltIn = definition is null };
+            try
+            {
+                KubeList list = await client.ListAsync(resource.Id, "", new ListOptions { Limit = 250 }, stopping);
+                all.AddRange(list.Items.Select(item => new BackupObject(resource, item, IsNamed: false)));
+            }
+            catch (Exception e) when (e is StatusException or TimeoutException)
+            {
+                if (earlier is null || definition?.Spec.Get("conversion").Text("strategy") != "Webhook")
+                {
+                    throw new UpException($"the old cluster does not list its {resource.Id.GroupResource}: {e.Message}",
+                        "mend that, and use an administrator's kubeconfig");
+                }
+
+                say($"{resource.Id.GroupResource} are taken as they were before their conversion webhook stopped");
+                all.AddRange(earlier.Where(item => item.Resource.Id == resource.Id));
+            }
+        }
+
+        return all;
+    }
+
+    public static void Save(string file, IEnumerable<BackupObject> objects)
+    {
+        using FileDraft draft = new(file);
+        foreach ((BackupResource resource, KubeObject value, _) in objects)
+        {
+            draft.Stream.Write(JsonBytes.Of(new JsonObject
+            {
+                ["group"] = resource.Id.Group,
+                ["version"] = resource.Id.Version,
+                ["resource"] = resource.Id.Resource,
+                ["kind"] = resource.Kind,
+                ["builtIn"] = resource.IsBuiltIn,
+                ["object"] = value.ToNode(),
+            }));
+            draft.Stream.Write("\n"u8);
+        }
+
+        draft.Commit();
+    }
+
+    public static List<BackupObject> Load(string file) => [.. File.ReadLines(file).Select(Parse)];
+
+    private static BackupObject Parse(string line)
+    {
+        JsonObject json = JsonBytes.ParseObject(Encoding.UTF8.GetBytes(line));
+        KubeObject value = KubeObject.From(json.ObjectOrNew("object"));
+        GroupVersionResource id = new(json.Text("group"), json.Text("version"), json.Text("resource"));
+        BackupResource resource = new(id, json.Text("kind"), value.Namespace.Length > 0, []) { IsBuiltIn = json.Bool("builtIn") };
+        return new BackupObject(resource, value, IsNamed: false);
+    }
+}
