@@ -213,8 +213,8 @@ public static class EtcdCommand
         if (!ReplicaLoader.IsThere(disk, settings))
         {
             options = await DiscoverAsync(options, time, prng.Split(), logger, stopping);
-            settings = settings with { Founding = await FoundAsync(options, peers, stopping) };
-            if (!options.JoinsExisting)
+            settings = settings with { Founding = await FoundAsync(options, peers, time, logger, stopping) };
+            if (settings.Founding.Members.Count > 0)
             {
                 FoundingToken.Write(disk, options.DataDirectory, options.ClusterToken);
             }
@@ -233,6 +233,7 @@ public static class EtcdCommand
         {
             OtherAddresses = options.Membership.PeerAddressesFile is { Length: > 0 } others ? new PeerAddressFile(others, logger) : null,
             Redirect = options.Embedding?.PeerUrls ?? (static (_, urls) => urls),
+            Etcd = EtcdPeersOf(options.Membership, loaded.Replica.ClusterId, prng, logger),
         };
         await using PeerTransport transport = new(context, disk, settings.CheckpointDirectory, values);
         transport.Snapshots.Resign = () => LeadershipTransfer.BeforeStoppingAsync(host.Shared, transport.IsConnected);
@@ -420,8 +421,26 @@ public static class EtcdCommand
                 + $"of {string.Join(',', options.InitialAdvertisePeerUrls)}");
     }
 
-    private static async Task<Founding> FoundAsync(EtcdOptions options, HttpClient peers, CancellationToken stopping)
+    private static EtcdPeers? EtcdPeersOf(MembershipSettings settings, ulong cluster, Prng prng, ILogger logger)
     {
+        if (settings.EtcdPeerUrls.Count == 0)
+        {
+            return null;
+        }
+
+        EntryTranslator entries = new(cluster, "the leader's log") { LearnersMax = settings.LearnersMax, KeepsIds = true };
+        return new EtcdPeers(new MessageTranslator(entries, prng.NextUInt64(), kind => ServerLog.Notice(
+            logger, $"dropped a request ({kind}): while etcd leads, change users, roles and members through one of etcd's members")));
+    }
+
+    private static async Task<Founding> FoundAsync(EtcdOptions options, HttpClient peers, TimeProvider time, ILogger logger,
+        CancellationToken stopping)
+    {
+        if (options.Membership.EtcdPeerUrls.Count > 0)
+        {
+            return await ClusterJoin.FollowingAsync(options, peers, time, reason => ServerLog.Notice(logger, reason), stopping);
+        }
+
         if (options.JoinsExisting)
         {
             return await ClusterJoin.ExistingAsync(options, peers, stopping);

@@ -11,6 +11,7 @@ namespace Kapell.Etcd.Client.Members;
 internal sealed class ClusterAccess : IDisposable
 {
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan HashTimeout = TimeSpan.FromMinutes(5), TransferWait = TimeSpan.FromMilliseconds(300);
     private readonly EtcdClientOptions _options;
     private readonly EtcdConnections _connections;
     private readonly TimeProvider _time;
@@ -84,6 +85,24 @@ internal sealed class ClusterAccess : IDisposable
         request.PeerURLs.AddRange(peerUrls);
         await AskAsync((channel, call) => new Cluster.ClusterClient(channel).MemberUpdateAsync(request, call), cancellation)
             .ConfigureAwait(false);
+    }
+
+    public Task<HashKVResponse> HashAsync(long revision, CancellationToken cancellation) => CallAsync((channel, _) =>
+        new Maintenance.MaintenanceClient(channel).HashKVAsync(new() { Revision = revision }, Options(HashTimeout, cancellation)),
+        cancellation);
+
+    /// <summary>Asks the leader to hand over. The members' status shows whether it has.</summary>
+    public async Task BeginTransferAsync(ulong successor, CancellationToken cancellation)
+    {
+        try
+        {
+            await CallAsync((channel, _) => new Maintenance.MaintenanceClient(channel)
+                .MoveLeaderAsync(new() { TargetID = successor }, Options(TransferWait, cancellation)), cancellation).ConfigureAwait(false);
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.DeadlineExceeded)
+        {
+            // etcd answers when it hears from its successor, and a Kapell leader sends it nothing.
+        }
     }
 
     public void Dispose() => _connections.Dispose();

@@ -29,6 +29,9 @@ internal sealed class EntryTranslator(ulong cluster, string log)
     /// <summary>The learner limit that etcd enforced (--max-learners).</summary>
     public int LearnersMax { get; init; } = 1;
 
+    /// <summary>True if commands keep their request IDs, because a client of this member may wait for one. Otherwise they get 0.</summary>
+    public bool KeepsIds { get; init; }
+
     /// <exception cref="TakeoverException">The entry is not understood.</exception>
     public Entry Translate(EtcdEntry entry)
     {
@@ -105,10 +108,9 @@ internal sealed class EntryTranslator(ulong cluster, string log)
             return HasNoEffect(request) ? [] : throw new FormatException("it holds a request that this version does not know");
         }
 
-        // The command gets ID 0, because no client waits for its response.
         EtcdRequestHeader? header = request.Header;
         Caller caller = string.IsNullOrEmpty(header?.Username) ? default : new Caller(header.Username, header.AuthRevision);
-        return new Command(0, kind, message) { Caller = caller }.Encode();
+        return new Command(KeepsIds ? header?.Id ?? 0 : 0, kind, message) { Caller = caller }.Encode();
     }
 
     private static (CommandKind Kind, IMessage? Message) Content(EtcdRequest request) => request switch
@@ -190,7 +192,7 @@ internal sealed class EntryTranslator(ulong cluster, string log)
         MemberJson.Read(request.Val, member);
         member.ID = HexId.TryParse(id, out ulong number)
             ? number : throw new FormatException($"\"{id}\" is not a member ID");
-        return new Command(0, CommandKind.MemberAttributes, member).Encode();
+        return new Command(KeepsIds ? request.Id : 0, CommandKind.MemberAttributes, member).Encode();
     }
 
     private static Member Attributes(ulong id, EtcdMemberAttributes attributes)

@@ -59,14 +59,49 @@ internal sealed class EtcdMemberReader(IDisk disk, string snapshots, string log,
             _remarks.Add("it holds keys of the API of version 2, which is not served here: they stay in the old directory only");
         }
 
-        head.Auth = database.ReadAuth();
-        head.Alarms.AddRange(database.ReadAlarms());
-        head.Leases.AddRange(database.ReadTimesLeft());
+        ReadTables(database, head);
         return new EtcdMember(overview.Cluster, overview.Member, state, head, entries)
         {
             Store = at == 0 ? new MvccStore() : database.ReadStore(ScratchValues.Beside(disk, path)),
             Remarks = _remarks,
         };
+    }
+
+    /// <summary>Converts the database that a running leader has sent into a checkpoint in the folder of snapshots.</summary>
+    /// <exception cref="IOException">The snapshot or the database is damaged.</exception>
+    public CheckpointHead ConvertSent(ulong cluster, EtcdSnapshot snapshot, string path)
+    {
+        CheckpointHead head;
+        try
+        {
+            head = HeadAt(cluster, EtcdSnapshotFiles.MembershipOf(snapshot), []);
+        }
+        catch (Exception e) when (EtcdSnapshotFiles.IsDamage(e))
+        {
+            throw new IOException($"{log} is not understood: {e.Message}", e);
+        }
+
+        using IDiskFile file = disk.Open(path, DiskOpen.Read);
+        DatabaseReader database = new(file, path, file.Length);
+        RefuseNewer(database, path);
+
+        // The leader commits its database at the snapshot's index. The stored index may be lower, because not every entry saves it.
+        if (database.ReadConsistentIndex() > head.Index)
+        {
+            throw new IOException($"the database of {log} is ahead of its entry {head.Index}");
+        }
+
+        ReadTables(database, head);
+        using MvccStore store = database.ReadStore(ScratchValues.Beside(disk, path));
+        MemberFiles.WriteCheckpoint(disk, snapshots, head, store);
+        return head;
+    }
+
+    private static void ReadTables(DatabaseReader database, CheckpointHead head)
+    {
+        head.Auth = database.ReadAuth();
+        head.Alarms.AddRange(database.ReadAlarms());
+        head.Leases.AddRange(database.ReadTimesLeft());
     }
 
     /// <summary>

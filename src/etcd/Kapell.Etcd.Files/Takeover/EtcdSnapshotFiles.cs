@@ -44,8 +44,7 @@ internal static class EtcdSnapshotFiles
                     return found;
                 }
             }
-            catch (Exception e) when (e is FormatException or InvalidProtocolBufferException or JsonException or InvalidOperationException
-                or KeyNotFoundException)
+            catch (Exception e) when (IsDamage(e))
             {
                 skipped($"{path}: {e.Message}");
             }
@@ -82,7 +81,15 @@ internal static class EtcdSnapshotFiles
             throw new FormatException("snap: crc mismatch");
         }
 
-        EtcdSnapshot snapshot = EtcdSnapshot.Parser.ParseFrom(whole.Data);
+        return MembershipOf(EtcdSnapshot.Parser.ParseFrom(whole.Data));
+    }
+
+    /// <summary>True for what reading a malformed snapshot throws.</summary>
+    public static bool IsDamage(Exception e) =>
+        e is FormatException or InvalidProtocolBufferException or JsonException or InvalidOperationException or KeyNotFoundException;
+
+    public static EtcdMembership MembershipOf(EtcdSnapshot snapshot)
+    {
         if (snapshot.Metadata is not { Index: > 0, Term: > 0, ConfState: not null })
         {
             throw new FormatException("its metadata has no index, term or configuration");

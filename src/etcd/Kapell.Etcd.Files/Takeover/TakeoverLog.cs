@@ -35,7 +35,7 @@ internal static partial class TakeoverLog
 
     [LoggerMessage(
         EventId = 1096, Level = LogLevel.Warning,
-        Message = "taken over: this member cannot talk to members that still run etcd: all {Members} members must be stopped and started "
-            + "as kapell, each on its own directory")]
+        Message = "taken over: without --follow-etcd this member cannot talk to members that still run etcd: all {Members} members must "
+            + "be stopped and started as kapell, each on its own directory")]
     public static partial void AllMustMove(ILogger logger, int members);
 }

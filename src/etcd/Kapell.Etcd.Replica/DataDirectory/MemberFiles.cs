@@ -50,7 +50,7 @@ internal static class MemberFiles
         file.Sync();
     }
 
-    private static void WriteCheckpoint(IDisk disk, string directory, CheckpointHead head, MvccStore store)
+    public static void WriteCheckpoint(IDisk disk, string directory, CheckpointHead head, MvccStore store)
     {
         using CheckpointWriteStream writer = CheckpointFile.Create(disk, directory, head.Index);
         CheckpointSource source = store.BeginCheckpoint();

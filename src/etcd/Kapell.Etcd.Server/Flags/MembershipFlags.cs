@@ -14,6 +14,7 @@ internal sealed class MembershipFlags
     private readonly FlagValue<int> _votersMin;
     private readonly FlagValue<int> _learnersMax;
     private readonly FlagValue<string> _addresses;
+    private readonly FlagValue<IReadOnlyList<string>> _followEtcd;
 
     public MembershipFlags(FlagSet flags)
     {
@@ -33,6 +34,11 @@ internal sealed class MembershipFlags
         _learnersMax = flags.Int("max-learners", 1,
             "Sets the maximum number of learners that can be available in the cluster membership. The same at every member.");
         flags.Alias("experimental-max-learners", "max-learners");
+        _followEtcd = flags.List("follow-etcd", [],
+            "Peer URLs of a running etcd. This member waits until it is added there, and follows etcd's leader; see kapell member "
+                + "take-over. Not a flag of etcd.",
+            static url => Uri.TryCreate(url, UriKind.Absolute, out Uri? uri) && uri.Scheme is "http" or "https" ? null
+                : $"{url} is not http(s)://host:port");
         _addresses = flags.String("peer-addresses-file", "",
             "A file with further peer URLs, one in each line, which is read again for each attempt to connect. A member that does not "
                 + "answer "
@@ -61,6 +67,7 @@ internal sealed class MembershipFlags
             VotersMin = _votersMin.Value,
             LearnersMax = _learnersMax.Value,
             PeerAddressesFile = _addresses.Value,
+            EtcdPeerUrls = _followEtcd.Value,
         };
     }
 }

@@ -17,6 +17,9 @@ internal sealed record MembershipSettings
     /// <summary>The maximum number of learners in the cluster.</summary>
     public int LearnersMax { get; init; } = 1;
 
+    /// <summary>Peer URLs of a running etcd that this member joins and follows; empty if it speaks only Kapell's peer protocol.</summary>
+    public IReadOnlyList<string> EtcdPeerUrls { get; init; } = [];
+
     /// <summary>The path of a file with extra peer URLs, one per line; empty for none.</summary>
     public string PeerAddressesFile { get; init; } = "";
 }

@@ -135,6 +135,10 @@ internal sealed class PeerServer : IAsyncDisposable
         _app.MapGet(PeerProtocol.ViewPath, ViewAsync);
         _app.MapGet(PeerProtocol.MembersPath, MembersAsync);
         _app.MapGet("/version", static context => HealthEndpoints.WriteVersionAsync(context));
+        if (_transport.Context.Etcd is { } etcd)
+        {
+            new EtcdPeerEndpoints(etcd, _host, _transport, _snapshots).Map(_app, GuardedAsync);
+        }
     }
 
     /// <summary>

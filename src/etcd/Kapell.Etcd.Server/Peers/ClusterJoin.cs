@@ -1,7 +1,10 @@
+using System.Text.Json;
 using Google.Protobuf;
+using Kapell.Etcd.Files.Takeover;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Etcd.Replica.Machine;
+using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Server.Flags;
 
 namespace Kapell.Etcd.Server.Peers;
@@ -81,6 +84,66 @@ internal static class ClusterJoin
             urls.Select(url => AskAsync(url, options, client, AskTimeout, cancellation)))).OfType<ClusterView>().FirstOrDefault()
             ?? throw new InvalidDataException(
                 $"cannot fetch cluster info from peer urls: none of {string.Join(", ", urls)} answers; start the other members first");
+        return FoundingIn(view, options);
+    }
+
+    /// <summary>Waits until a running etcd lists this member's peer URLs.</summary>
+    /// <param name="waiting">Gets each new reason for the wait.</param>
+    public static async Task<Founding> FollowingAsync(EtcdOptions options, HttpClient client, TimeProvider time, Action<string> waiting,
+        CancellationToken cancellation)
+    {
+        HashSet<string> said = [];
+        for (int turn = 0; ; turn++)
+        {
+            string url = options.Membership.EtcdPeerUrls[turn % options.Membership.EtcdPeerUrls.Count];
+            string reason = $"waiting until kapell member take-over adds {string.Join(',', options.InitialAdvertisePeerUrls)} to etcd";
+            try
+            {
+                ClusterView view = await AskEtcdAsync(url, client, cancellation);
+                if (view.Members.Any(member => member.PeerURLs.Intersect(options.InitialAdvertisePeerUrls).Any()))
+                {
+                    return FoundingIn(view, options);
+                }
+            }
+            catch (Exception e) when (e is HttpRequestException or JsonException or FormatException or InvalidOperationException
+                || (e is OperationCanceledException && !cancellation.IsCancellationRequested))
+            {
+                reason = $"--follow-etcd: {url} does not answer as a peer port of etcd: {e.GetBaseException().Message}";
+            }
+
+            if (said.Add(reason))
+            {
+                waiting(reason);
+            }
+
+            await Task.Delay(TimeSpan.FromMilliseconds(500), time, cancellation);
+        }
+    }
+
+    private static async Task<ClusterView> AskEtcdAsync(string url, HttpClient client, CancellationToken cancellation)
+    {
+        using CancellationTokenSource timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        timeout.CancelAfter(AskTimeout);
+        using HttpRequestMessage request = PeerAddress.Request(HttpMethod.Get, url, PeerProtocol.MembersPath);
+        using HttpResponseMessage response = (await client.SendAsync(request, timeout.Token)).EnsureSuccessStatusCode();
+        if (!HexId.TryParse(response.Headers.GetValues(PeerProtocol.ClusterHeader).First(), out ulong cluster))
+        {
+            throw new FormatException("it names no cluster");
+        }
+
+        ClusterView view = new() { ClusterId = cluster };
+        using JsonDocument list = JsonDocument.Parse(await response.Content.ReadAsByteArrayAsync(timeout.Token));
+        foreach (JsonElement json in list.RootElement.EnumerateArray())
+        {
+            view.Members.Add(new Member());
+            MemberJson.Read(json.GetRawText(), view.Members[^1]);
+        }
+
+        return view;
+    }
+
+    private static Founding FoundingIn(ClusterView view, EtcdOptions options)
+    {
         HashSet<string> own = [.. options.InitialAdvertisePeerUrls];
         Member self = view.Members.FirstOrDefault(m => own.SetEquals(m.PeerURLs))
             ?? throw new InvalidDataException(

@@ -53,7 +53,7 @@ public sealed class LeaderCalls
         CancellationToken cancellation) =>
         ByLeaderAsync(
             () => TimesHereAsync(request, cancellation),
-            leader => AskAsync(leader, PeerProtocol.TimeToLivePath, request, LeaseTimeToLiveResponse.Parser, cancellation), cancellation);
+            leader => AskTimesAsync(leader, request, cancellation), cancellation);
 
     /// <summary>Has the leader promote a learner to voter, if the learner has caught up.</summary>
     public Task<(EtcdError? Error, MemberPromoteResponse? Reply)> PromoteAsync(ulong id, CancellationToken cancellation) => ByLeaderAsync(
@@ -171,9 +171,33 @@ public sealed class LeaderCalls
         var answers = await Task.WhenAll(ids.Select(id => AskAsync(
             leader, PeerProtocol.KeepAlivePath, new LeaseKeepAliveRequest { ID = id }, LeaseKeepAliveResponse.Parser,
             CancellationToken.None)));
-        return Array.TrueForAll(answers, static a => a.Reply is not null)
-            ? (null, Array.ConvertAll(answers, a => Renewed(a.Reply!.ID, a.Reply.TTL, revision)))
+
+        // etcd answers 404 for a lease that does not exist.
+        return Array.TrueForAll(answers, a => a.Reply is not null || (a.Code == HttpStatusCode.NotFound && RunsEtcd(leader)))
+            ? (null, [.. ids.Zip(answers, (id, a) => Renewed(id, a.Reply?.TTL ?? 0, revision))])
             : (EtcdError.NotLeader, []);
+    }
+
+    private bool RunsEtcd(MemberId member) => _transport?.Context.Etcd?.Contains(member) == true;
+
+    private async Task<(EtcdError? Error, LeaseTimeToLiveResponse? Reply, HttpStatusCode Code)> AskTimesAsync(
+        MemberId leader, LeaseTimeToLiveRequest request, CancellationToken cancellation)
+    {
+        if (!RunsEtcd(leader))
+        {
+            return await AskAsync(leader, PeerProtocol.TimeToLivePath, request, LeaseTimeToLiveResponse.Parser, cancellation);
+        }
+
+        (EtcdError? error, EtcdLeaseAnswer? answer, HttpStatusCode code) = await AskAsync(
+            leader, PeerProtocol.TimeToLivePath, new EtcdLeaseQuestion { Request = request }, EtcdLeaseAnswer.Parser, cancellation);
+        LeaseTimeToLiveResponse? reply = code == HttpStatusCode.NotFound ? new() { ID = request.ID, TTL = -1 } : answer?.Response;
+        if (reply is null)
+        {
+            return (error, null, default);
+        }
+
+        reply.Header = _shared.Reading(() => _shared.Header.ToMessage(_shared.Store.Revision));
+        return (null, reply, HttpStatusCode.OK);
     }
 
     internal async Task<(EtcdError? Error, LeaseTimeToLiveResponse? Reply)> TimesHereAsync(LeaseTimeToLiveRequest request,

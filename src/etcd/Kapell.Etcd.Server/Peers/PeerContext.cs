@@ -25,6 +25,9 @@ internal sealed class PeerContext(
     /// <summary>Gets the name and known URLs of a member, and returns those to try.</summary>
     public Func<string, IEnumerable<string>, IEnumerable<string>> Redirect { get; init; } = static (_, urls) => urls;
 
+    /// <summary>Null without --follow-etcd.</summary>
+    public EtcdPeers? Etcd { get; init; }
+
     public ILogger Logger => logger;
 
     public HttpRequestMessage Request(HttpMethod method, string url, string path, MemberId to)

@@ -245,7 +245,7 @@ internal sealed class PeerLane : IAsyncDisposable
 
         // A 404 suggests an etcd member, which does not have this path.
         string hint = response.StatusCode == HttpStatusCode.NotFound
-            ? "; does it still run etcd? All members must run Kapell, the two cannot talk to each other" : "";
+            ? "; does it still run etcd? All members must run Kapell, except during a move with --follow-etcd" : "";
         string why = $"{url} answered {(int)response.StatusCode}: {await _context.ReasonAsync(response, timeout.Token)}{hint}";
         response.Dispose();
         throw new IOException(why);

@@ -57,6 +57,11 @@ internal sealed class PeerTransport : IPeerTransport, IAsyncDisposable
     {
         foreach (Message message in messages)
         {
+            if (_context.Etcd?.TrySend(message) == true)
+            {
+                continue;
+            }
+
             if (!_peers.TryGetValue(message.To.Value, out Peer? peer))
             {
                 _context.Events.Unreachable(message.To);

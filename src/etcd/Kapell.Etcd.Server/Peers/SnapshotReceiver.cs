@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.Etcd.Files.Takeover;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Etcd.Replica.Machine;
@@ -44,7 +45,16 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
 
     /// <exception cref="InvalidDataException">The checkpoint is damaged or belongs to another cluster.</exception>
     /// <exception cref="IOException">A disk operation failed, or the stream broke.</exception>
-    public async Task<ReceivedCheckpoint> TakeAsync(InstallSnapshot message, Stream body, CancellationToken cancellation)
+    public Task<ReceivedCheckpoint> TakeAsync(InstallSnapshot message, Stream body, CancellationToken cancellation) =>
+        TakeAsync(snapshot => message with { Snapshot = snapshot }, body, null, cancellation);
+
+    /// <summary>Takes the database of a leader that runs etcd.</summary>
+    public Task<ReceivedCheckpoint> TakeFromEtcdAsync(EtcdMessage message, Stream database, CancellationToken cancellation) => TakeAsync(
+        snapshot => new InstallSnapshot(new MemberId(message.From), new MemberId(message.To), new Term(message.Term), snapshot),
+        database, message.Snapshot ?? throw new InvalidDataException("the message has no snapshot"), cancellation);
+
+    private async Task<ReceivedCheckpoint> TakeAsync(Func<SnapshotMetadata, InstallSnapshot> announce, Stream body, EtcdSnapshot? ofEtcd,
+        CancellationToken cancellation)
     {
         if (!await _one.WaitAsync(TimeSpan.Zero, cancellation))
         {
@@ -57,6 +67,12 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
         {
             disk.CreateDirectory(Incoming);
             long fileBytes = await StoreAsync(path, body, cancellation);
+            if (ofEtcd is not null)
+            {
+                await Task.Run(() => Convert(ofEtcd, path), cancellation);
+                cancellation = CancellationToken.None; // etcd may stop waiting for a long conversion, and would send it all again.
+            }
+
             (CheckpointHead head, long bytes) = await Task.Run(() => Verify(path), cancellation);
             if (bytes > Values?.MemoryBytes && disk.FreeBytes(directory) < fileBytes)
             {
@@ -66,7 +82,7 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
 
             store = HasMemoryFor(bytes) ? await Task.Run(() => Load(path), cancellation) : null;
             CheckpointFile.Adopt(disk, path, directory, head.Index);
-            return new ReceivedCheckpoint(message with { Snapshot = CheckpointContent.MetadataOf(head) }, head, store)
+            return new ReceivedCheckpoint(announce(CheckpointContent.MetadataOf(head)), head, store)
             {
                 Load = () => Load(Path.Combine(directory, CheckpointFile.NameOf(head.Index))),
             };
@@ -104,6 +120,12 @@ internal sealed class SnapshotReceiver(IDisk disk, string directory, ulong clust
         times.ReceivedFlushes.Observe(time.GetElapsedTime(flushing).TotalSeconds);
         times.ReceivedCheckpoints.Observe(time.GetElapsedTime(began).TotalSeconds);
         return at;
+    }
+
+    private void Convert(EtcdSnapshot snapshot, string path)
+    {
+        CheckpointHead head = new EtcdMemberReader(disk, Incoming, "etcd's snapshot", 0).ConvertSent(clusterId, snapshot, path);
+        disk.Rename(Path.Combine(Incoming, CheckpointFile.NameOf(head.Index)), path);
     }
 
     private MvccStore Load(string path)

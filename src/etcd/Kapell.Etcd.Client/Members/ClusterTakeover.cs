@@ -1,0 +1,202 @@
+using Grpc.Core;
+using Kapell.Etcd.Protocol;
+
+namespace Kapell.Etcd.Client.Members;
+
+/// <summary>
+/// Replaces all members of a running etcd by ordinary membership changes, so that there is one log and one leader throughout. The new
+/// members join as learners and are promoted, the old followers are removed, and the old leader hands over and is removed. Each step
+/// follows from the leader's member list alone, so an interrupted run can be repeated.
+/// </summary>
+/// <param name="peerUrls">One peer URL for each new member.</param>
+/// <param name="connect">Opens and authenticates a connection to one client URL.</param>
+internal sealed class ClusterTakeover(
+    IReadOnlyList<string> endpoints, IReadOnlyList<string> peerUrls, Func<string, Task<ClusterAccess>> connect, TimeProvider time,
+    TextWriter output) : IDisposable
+{
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250);
+    private readonly System.Collections.Concurrent.ConcurrentDictionary<string, ClusterAccess> _connections = new();
+    private readonly HashSet<string> _said = [];
+    private IReadOnlyList<Member>? _members;
+    private RpcException? _lastFailure;
+
+    /// <summary>True until the new members' data was found equal to the old leader's.</summary>
+    public required bool MustCompare { get; set; }
+
+    /// <summary>True to end once all new members vote.</summary>
+    public required bool OnlyJoins { get; init; }
+
+    /// <exception cref="TimeoutException">The takeover did not finish in time.</exception>
+    /// <exception cref="InvalidDataException">A new member's data differs.</exception>
+    public async Task RunAsync(TimeSpan patience, CancellationToken cancellation)
+    {
+        for (long begun = time.GetTimestamp(); time.GetElapsedTime(begun) < patience;)
+        {
+            try
+            {
+                if (await StepAsync(cancellation).ConfigureAwait(false))
+                {
+                    return;
+                }
+            }
+            catch (RpcException e) when (_members is not null && e.StatusCode != StatusCode.PermissionDenied)
+            {
+                // The change may have been applied anyway; the next member list shows whether it was.
+                cancellation.ThrowIfCancellationRequested();
+                Say($"  waiting: {e.Status.Detail}");
+                if (e.StatusCode is StatusCode.Unauthenticated or StatusCode.InvalidArgument)
+                {
+                    Dispose(); // The next step logs in again.
+                }
+            }
+
+            await Task.Delay(Pause, time, cancellation).ConfigureAwait(false);
+        }
+
+        throw new TimeoutException($"not done within {patience.TotalSeconds:0} s; the same command takes it up again");
+    }
+
+    public void Dispose()
+    {
+        foreach (ClusterAccess connection in _connections.Values)
+        {
+            connection.Dispose();
+        }
+
+        _connections.Clear();
+    }
+
+    private static RpcException NotYet(string reason) => new(new Status(StatusCode.Unavailable, reason));
+
+    private bool IsNew(Member member) => member.PeerURLs.Intersect(peerUrls).Any();
+
+    private void Say(string line)
+    {
+        if (_said.Add(line))
+        {
+            output.WriteLine(line);
+        }
+    }
+
+    /// <returns>True if nothing is left to do.</returns>
+    private async Task<bool> StepAsync(CancellationToken cancellation)
+    {
+        IEnumerable<string> urls = endpoints.Union(_members?.SelectMany(static member => member.ClientURLs) ?? []);
+        Contact[] alive = [.. (await Task.WhenAll(urls.Select(u => ProbeAsync(u, cancellation))).ConfigureAwait(false)).OfType<Contact>()];
+        Contact leader = alive.Where(static c => !c.Status.IsLearner).MaxBy(static c => (c.Status.Term, c.Leads))
+            ?? throw _lastFailure ?? NotYet("only learners answer");
+        _members = await leader.Access.MembersAsync(isLinearizable: false, cancellation).ConfigureAwait(false);
+        if (!leader.Leads)
+        {
+            throw NotYet("looking for the leader");
+        }
+
+        if (!await JoinAsync(leader.Access, _members, cancellation).ConfigureAwait(false))
+        {
+            return false;
+        }
+
+        Member[] old = [.. _members.Where(member => !IsNew(member))];
+        Contact[] successors = [.. _members.Where(IsNew).Select(member => Array.Find(alive, c => c.Status.Member == member.ID)
+            ?? throw NotYet($"{member.Name} does not answer at {string.Join(',', member.ClientURLs)}"))];
+        if (old.Any(member => member.ID == leader.Status.Member))
+        {
+            await VerifyAsync(leader, successors, cancellation).ConfigureAwait(false);
+        }
+
+        if (old.Length == 0 || OnlyJoins)
+        {
+            string served = string.Join(',', _members.Where(IsNew).SelectMany(static member => member.ClientURLs));
+            Say($"{(old.Length == 0 ? "taken over" : "joined")}: the new members serve at {served}");
+            return true;
+        }
+
+        // A member that is down goes first, because its removal only lowers the quorum.
+        if (old.Where(m => m.ID != leader.Status.Member).MinBy(m => alive.Any(c => c.Status.Member == m.ID)) is { } follower)
+        {
+            Say($"removing {follower.Name} ({ReplacementPlan.Hex(follower.ID)})");
+            await leader.Access.RemoveAsync(follower.ID, cancellation).ConfigureAwait(false);
+        }
+        else
+        {
+            Say("moving the leadership to a new member");
+            await leader.Access.BeginTransferAsync(successors[0].Status.Member, cancellation).ConfigureAwait(false);
+        }
+
+        return false;
+    }
+
+    /// <summary>Takes one step for one new member, because etcd admits one learner at a time.</summary>
+    /// <returns>True if all new members vote.</returns>
+    private async Task<bool> JoinAsync(ClusterAccess leader, IReadOnlyList<Member> members, CancellationToken cancellation)
+    {
+        if (members.FirstOrDefault(member => member.IsLearner && IsNew(member)) is { } learner)
+        {
+            // A member publishes its name only once it has applied the log.
+            if (learner.Name.Length == 0)
+            {
+                throw NotYet($"{learner.PeerURLs[0]} has not caught up; it must run as kapell etcd --follow-etcd");
+            }
+
+            Say($"promoting {learner.Name}");
+            await leader.PromoteAsync(learner.ID, cancellation).ConfigureAwait(false);
+            return false;
+        }
+
+        if (peerUrls.Except(members.SelectMany(static member => member.PeerURLs)).FirstOrDefault() is { } missing)
+        {
+            Say($"adding {missing} as a learner");
+            await leader.AddLearnerAsync([missing], dead: 0, cancellation).ConfigureAwait(false);
+            return false;
+        }
+
+        return true;
+    }
+
+    /// <summary>Proves that each new member is up to date, by a linearizable read, and that it holds the leader's history.</summary>
+    private async Task VerifyAsync(Contact leader, Contact[] successors, CancellationToken cancellation)
+    {
+        await Task.WhenAll(successors.Select(c => c.Access.MembersAsync(cancellation))).ConfigureAwait(false);
+        if (!MustCompare)
+        {
+            return;
+        }
+
+        HashKVResponse[] hashes = await Task.WhenAll(successors.Append(leader)
+            .Select(c => c.Access.HashAsync(leader.Status.Revision, cancellation))).ConfigureAwait(false);
+        if (hashes.DistinctBy(static hash => Math.Max(hash.CompactRevision, 0)).Count() > 1)
+        {
+            throw NotYet("a compaction has disturbed the comparison");
+        }
+
+        if (hashes.DistinctBy(static hash => hash.Hash).Count() > 1)
+        {
+            throw new InvalidDataException($"the members' hashes differ at revision {leader.Status.Revision}, so the old ones stay. "
+                + "Compare their keys at that revision; if those are equal, add --skip-hash-check");
+        }
+
+        MustCompare = false;
+        Say($"the new members have the leader's hash at revision {leader.Status.Revision}");
+    }
+
+    private async Task<Contact?> ProbeAsync(string url, CancellationToken cancellation)
+    {
+        try
+        {
+            ClusterAccess access = _connections[url] = _connections.GetValueOrDefault(url) ?? await connect(url).ConfigureAwait(false);
+            return new Contact(access, await access.StatusAsync(cancellation).ConfigureAwait(false));
+        }
+        catch (RpcException e)
+        {
+            _lastFailure = e;
+            _connections.TryRemove(url, out ClusterAccess? failed);
+            failed?.Dispose();
+            return null;
+        }
+    }
+
+    private sealed record Contact(ClusterAccess Access, EtcdStatus Status)
+    {
+        public bool Leads => Status.Member == Status.Leader;
+    }
+}
