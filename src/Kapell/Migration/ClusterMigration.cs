@@ -107,8 +107,12 @@ internal sealed class ClusterMigration(
         return 0;
     }
 
-    private static async Task<string> IdentifyAsync(KubeClient cluster, CancellationToken stopping) =>
-        (await cluster.GetAsync(Resources.Namespaces, new ObjectKey("", "kube-system"), stopping)).Uid;
+    // A cluster that is off should not cost the minute that a long list may take.
+    private async Task<string> IdentifyAsync(KubeClient cluster, CancellationToken stopping)
+    {
+        using KubeClient impatient = new(cluster.Config with { Timeout = TimeSpan.FromSeconds(10) }, time);
+        return (await impatient.GetAsync(Resources.Namespaces, new ObjectKey("", "kube-system"), stopping)).Uid;
+    }
 
     private static void RefuseObstacles(MigrationPlan plan)
     {

@@ -1,3 +1,4 @@
+using System.Net.WebSockets;
 using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
 using Kapell.Base;
@@ -7,6 +8,7 @@ using Kapell.Cli.Why;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Machinery;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Migration;
@@ -57,13 +59,28 @@ internal static class MigrateCommand
         using KubeClient source = new(ClusterQuestion.Load(from.Value, context.Value).WithUserAgent("kapell-migrate"), time);
         using DirectoryLock? alone = dryRun.Value ? null : MigrationRecord.Lock(layout);
         JsonNode? server = InstanceLock.Holder(layout) is null ? null : await InviteCommand.RunningAsync(layout, stopping);
-        using KubeClient? target = server is null ? null : ClusterRequests.AsAdministrator(layout, (int)server["securePort"]!, time);
+        using KubeClient? target = server is null ? null : Connect(layout, (int)server["securePort"]!, source.Config.Timeout, time);
         MigrationOptions options = new(skip.Value, inPlace.Value, !newAddresses.Value, image.Value, timeout.Value, dryRun.Value);
         ClusterMigration migration = new(layout, source, target, options, time, line => output.WriteLine(VisibleText.Line(line)))
         {
             Node = server?["nodeName"]?.ToString(),
             Confirm = what => new ClusterCommands(time, input, output).Confirm(what, yes.Value),
         };
-        return undo.Value ? await migration.UndoAsync(stopping) : await migration.RunAsync(stopping);
+        try
+        {
+            return undo.Value ? await migration.UndoAsync(stopping) : await migration.RunAsync(stopping);
+        }
+        catch (Exception e) when (e is StatusException or HttpRequestException or TimeoutException or WebSocketException)
+        {
+            throw new UpException(e.Message, "check that the clusters answer, and that --from is an administrator's kubeconfig. The same "
+                + "command then continues, and --undo goes back");
+        }
+    }
+
+    // The usual deadline of a server's commands is too short for a large definition, or for a webhook that does not run yet.
+    private static KubeClient Connect(ClusterLayout layout, int port, TimeSpan timeout, TimeProvider time)
+    {
+        using KubeClient usual = ClusterRequests.AsAdministrator(layout, port, time);
+        return new KubeClient(usual.Config.WithUserAgent("kapell-migrate") with { Timeout = timeout }, time);
     }
 }

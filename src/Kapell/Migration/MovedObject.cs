@@ -75,7 +75,10 @@ internal sealed class MovedObject(string node, IReadOnlyDictionary<string, strin
         spec.Object("claimRef")?.Remove("resourceVersion");
         metadata.Remove("finalizers"); // of the old cluster's provisioner and attacher
         bool isCopied = copies.TryGetValue(volume.Name, out string? path);
-        if (isCopied && volume.Name.StartsWith("pvc-", StringComparison.Ordinal))
+
+        // A hostPath volume stays one: in a local one, fsGroup would make a database's files group-writable, which it refuses.
+        string type = spec.Has("local") ? "local" : "hostPath";
+        if (isCopied && type == "local" && volume.Name.StartsWith("pvc-", StringComparison.Ordinal))
         {
             metadata.ObjectOrNew("annotations")[VolumeAnnotations.ProvisionedBy] = VolumeRelocation.Provisioner;
         }
@@ -87,8 +90,7 @@ internal sealed class MovedObject(string node, IReadOnlyDictionary<string, strin
         if (isCopied)
         {
             JsonObject here = new() { ["key"] = "kubernetes.io/hostname", ["operator"] = "In", ["values"] = new JsonArray(node) };
-            spec.Remove("hostPath");
-            spec["local"] = new JsonObject { ["path"] = path };
+            spec[type] = new JsonObject { ["path"] = path };
             spec.ObjectOrNew("nodeAffinity").ObjectOrNew("required")["nodeSelectorTerms"] =
                 new JsonArray(new JsonObject { ["matchExpressions"] = new JsonArray(here) });
         }

@@ -70,6 +70,7 @@ internal sealed class PodExec(RestConfig config, TimeProvider time)
         string words = string.Concat(command.Select(static word => "&command=" + Uri.EscapeDataString(word)));
         HttpRequestMessage request = new(HttpMethod.Get,
             new Uri($"/api/v1/namespaces/{pod.Namespace}/pods/{pod.Name}/exec?stdout=true&stderr=true{words}", UriKind.Relative));
+        request.Headers.Add("Accept", "*/*"); // the kubelet answers 406 to the client's default
         request.Headers.Add("Connection", "Upgrade");
         request.Headers.Add("Upgrade", "websocket");
         request.Headers.Add("Sec-WebSocket-Version", "13");

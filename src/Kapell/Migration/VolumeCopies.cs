@@ -30,7 +30,7 @@ internal sealed class VolumeCopies(string folder, TimeSpan patience, Action<stri
           find . -type f -exec sha256sum {} + | sed -n 's/^\\*\([0-9a-f]\{64\}\)  .*/\1/p'; } | sort | sha256sum
         """;
 
-    private readonly string _staging = Path.Combine(folder, ".migrating"); // no volume's name begins with a dot
+    private readonly string _staging = Path.Combine(folder, ".receiving-migration"); // backups skip folders with this prefix
 
     public string PathOf(string volume) => Below(folder, volume);
 

@@ -65,6 +65,9 @@ public sealed record ReplicaSettings
     /// <summary>True to keep the latest Raft events in memory (<c>--record-raft-events</c>).</summary>
     internal bool RecordsRaft { get; init; }
 
+    /// <summary>True if the leader may be an etcd (<c>--follow-etcd</c>).</summary>
+    internal bool FollowsEtcd { get; init; }
+
     /// <summary>How much of the applied log stays in memory.</summary>
     public LogRetention Retention { get; init; } = new();
 

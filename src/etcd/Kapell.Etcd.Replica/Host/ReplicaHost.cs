@@ -52,6 +52,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         _turns = new ReplicaTurns(_replica, _log, _transport, this, firstRead: prng.NextUInt64())
         {
             Recorder = settings.RecordsRaft ? new RaftRecorder(time) : null,
+            EndsProposalsWithTerm = settings.FollowsEtcd,
         };
         Client = new ReplicaClient(_taker, settings.LearnersMax, prng);
         _checkpoints = new CheckpointScheduler(disk, settings.CheckpointDirectory, checkpointEntries, loaded, Shared, Times, _log, logger)

@@ -27,6 +27,9 @@ public sealed class Proposal(ulong id, byte[] data, IOutcome<ApplyOutcome> outco
     /// <summary>Cancelled when the client no longer waits for the result.</summary>
     public CancellationToken Client { get; init; }
 
+    /// <summary>The term in which Raft accepted the proposal.</summary>
+    internal Term Term { get; set; }
+
     /// <summary>The milliseconds since the first call of this method, for the timeout.</summary>
     public long Age(long now)
     {

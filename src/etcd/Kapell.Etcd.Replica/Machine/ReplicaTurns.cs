@@ -51,6 +51,12 @@ public sealed class ReplicaTurns : IReplicaWaiters
     /// <summary>Null unless the member records its Raft events.</summary>
     internal RaftRecorder? Recorder { get; init; }
 
+    /// <summary>
+    /// True to time out a proposal as soon as an entry of a later term is applied. etcd's leader drops forwarded proposals while it hands
+    /// over, and their clients would wait for <see cref="RequestMilliseconds"/>.
+    /// </summary>
+    internal bool EndsProposalsWithTerm { get; init; }
+
     /// <summary>The number of accepted proposals that are not applied yet.</summary>
     public int PendingProposals => _proposals.Count;
 
@@ -81,6 +87,7 @@ public sealed class ReplicaTurns : IReplicaWaiters
                 proposal.Outcome.Set(new ApplyOutcome(EtcdError.Unhealthy, null));
                 break;
             case ProposeResult.Accepted:
+                proposal.Term = _replica.Raft.Term;
                 _proposals.Add(proposal.Id, proposal);
                 break;
             case ProposeResult.NoLeader or ProposeResult.TransferInProgress:
@@ -335,7 +342,9 @@ public sealed class ReplicaTurns : IReplicaWaiters
     // One periodic scan for timeouts is cheaper than a timer per request.
     private void EndLate(long now)
     {
-        foreach (Proposal late in _proposals.Values.Concat(_withoutLeader).Where(p => p.Age(now) > RequestMilliseconds).ToArray())
+        bool IsLate(Proposal proposal) => proposal.Age(now) > RequestMilliseconds
+            || (EndsProposalsWithTerm && _proposals.ContainsKey(proposal.Id) && proposal.Term < _replica.AppliedPosition.Term);
+        foreach (Proposal late in _proposals.Values.Concat(_withoutLeader).Where(IsLate).ToArray())
         {
             _proposals.Remove(late.Id);
             _withoutLeader.Remove(late);
