@@ -21,6 +21,7 @@ internal static class HelpText
           status              show whether it is up and healthy
           config              show its settings, and where each came from; --from-k3s translates those of k3s
           check [FILE...]     list what in manifests, or in another cluster, would behave differently here
+          migrate             move the objects and volumes of another cluster here
           logs [PART]         show the logs of its components
           report [FILE]       collect logs, settings and status for a bug report, without secrets
           invite              print the command that another machine joins with, as a node or as one more server
@@ -76,6 +77,7 @@ internal static class HelpText
 
         Members of a running store:
           member replace      replace a dead voting member with a new one
+          member take-over    replace all members of a running etcd with Kapell's
 
         Tests in Go:
           envtest-assets      fills a folder for KUBEBUILDER_ASSETS
