@@ -66,7 +66,8 @@ public sealed class MigrationTests
         Assert.DoesNotContain("has everything", outcome.Output);
         Assert.Contains("no effect: key_prefx", outcome.Errors);
         Assert.Equal(keys, await Task.WhenAll(keys.Select(async key => (await target.GetAsync($"kv/{key}?raw", "root")).Text)));
-        Assert.Throws<ConsulException>(() => Access.Rights.Validate(policies[0]));
+        string[] typos = [policies[0], """key_prefx "a" { policy = "read" }""", """{"operator":"read"},"key":{"a":{"policy":"deny"}}}"""];
+        Assert.All(typos, static rules => Assert.Throws<ConsulException>(() => Access.Rights.Validate(rules)));
     }
 
     [Fact]

@@ -26,7 +26,7 @@ internal enum Resource
 internal sealed class Rights
 {
     private readonly Dictionary<Scope, Level> _rules = [];
-    private readonly List<(string Path, bool Denies)> _unknown = [];
+    private readonly List<string> _unknown = [];
     private readonly bool _isStrict;
 
     /// <param name="policies">The rules of each policy, in HCL or JSON, which have passed <see cref="Validate"/>.</param>
@@ -37,7 +37,7 @@ internal sealed class Rights
     {
     }
 
-    private Rights(string[] policies, bool allowsByDefault, bool isStrict)
+    private Rights(string[] policies, bool allowsByDefault, bool isStrict, bool takesOddJson = true)
     {
         Policies = policies;
         AllowsByDefault = allowsByDefault;
@@ -46,7 +46,7 @@ internal sealed class Rights
         {
             foreach (string policy in policies)
             {
-                AddPolicy(new Fields([Hcl.Parse(policy, isLenient: true)], isConfiguration: true));
+                AddPolicy(new Fields([Hcl.Parse(policy, takesOddJson)], isConfiguration: true));
             }
         }
         catch (FormatException e)
@@ -83,18 +83,18 @@ internal sealed class Rights
 
     public bool AllowsByDefault { get; }
 
+    /// <param name="isLenient">True takes what Consul takes: unknown rules and malformed JSON, although those guard nothing.</param>
+    /// <returns>The unknown rules.</returns>
     /// <exception cref="ConsulException">The rules are invalid.</exception>
-    /// <param name="ignoresDenials">True also takes an unknown rule that denies, although it guards nothing.</param>
-    /// <returns>The unknown rules, which are ignored as in Consul.</returns>
-    public static string[] Validate(string rules, bool ignoresDenials = false)
+    public static string[] Validate(string rules, bool isLenient = false)
     {
-        List<(string Path, bool Denies)> unknown = new Rights([rules], allowsByDefault: false, isStrict: true)._unknown;
-        if (!ignoresDenials && unknown.Find(static rule => rule.Denies).Path is { } misspelt)
+        List<string> unknown = new Rights([rules], allowsByDefault: false, isStrict: true, takesOddJson: isLenient)._unknown;
+        if (!isLenient && unknown is [string misspelt, ..])
         {
-            throw new ConsulException($"Failed to parse ACL rules: {misspelt} is unknown, and would deny nothing; correct or remove it");
+            throw new ConsulException($"Failed to parse ACL rules: {misspelt} is unknown, and would guard nothing; correct or remove it");
         }
 
-        return [.. unknown.Select(static rule => rule.Path).Distinct()];
+        return [.. unknown.Distinct()];
     }
 
     public bool CanRead(Resource resource, string name = "") => Find(resource, name, isExact: true) != Level.Deny;
@@ -123,8 +123,6 @@ internal sealed class Rights
     private static string Fold(Resource resource, string name) =>
         resource is Resource.Key or Resource.Agent or Resource.Event ? name : name.ToLowerInvariant();
 
-    private static bool Denies(JsonElement rule) => rule.GetRawText().Contains("\"deny\"", StringComparison.OrdinalIgnoreCase);
-
     private static string KeywordOf(Resource resource) => resource.ToString().ToLowerInvariant();
 
     private void AddPolicy(Fields policy)
@@ -146,7 +144,7 @@ internal sealed class Rights
         if (_isStrict)
         {
             policy.Skip("peering"); // Kapell has no route that this rule guards.
-            _unknown.AddRange(policy.Unread().Select(static rule => (rule.Path, Denies(rule.Value))));
+            _unknown.AddRange(policy.Unread().Select(static rule => rule.Path));
         }
     }
 
@@ -168,7 +166,7 @@ internal sealed class Rights
             // Consul takes a rule without a name, which does not mean all names. A stored one for queries keeps denying.
             string block = isPrefix ? keyword + "_prefix" : keyword;
             _unknown.AddRange(policy.Entries(block).Where(static field => field.Value.ValueKind == JsonValueKind.String)
-                .Select(field => (block + " without a name", Denies(field.Value))));
+                .Select(_ => block + " without a name"));
             foreach ((string name, Fields rule) in policy.Labelled(block, skipsTexts: resource != Resource.Query))
             {
                 rule.Skip("policy", "intentions");

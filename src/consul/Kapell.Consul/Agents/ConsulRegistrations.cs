@@ -18,7 +18,8 @@ internal static class ConsulRegistrations
         string[] services = FilesOf(dataFolder, "services"), checks = FilesOf(dataFolder, "checks");
         if (services.Length + checks.Length > 0 && !local.IsNew)
         {
-            Log.Warning(log, $"Consul's services and checks in {dataFolder} are read only at the first start; remove those two folders");
+            Log.Warning(log, $"Consul's services and checks in {dataFolder} are read only at the first start. If they came later, "
+                + "register them again and repeat any consul maint. Then remove those two folders");
             return;
         }
 

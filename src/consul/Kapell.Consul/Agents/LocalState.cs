@@ -20,6 +20,7 @@ internal sealed record LocalCheck(
 internal sealed class LocalState
 {
     private const int EntriesMax = 20_000;
+    private const int SyncedOutputsMax = 4 << 20; // A server takes 32 MiB in one call, and JSON may need six bytes for a character.
     private const int TitleMax = 1024; // for the words that a probe puts before its output
     private static readonly TimeSpan DeregisterAfterMin = TimeSpan.FromMinutes(1);
     private readonly Lock _lock = new(); // guards all fields that change
@@ -117,11 +118,7 @@ internal sealed class LocalState
     public void Report(CheckDefinition definition, string status, string output)
     {
         int most = Settings.OutputMaxOf(definition) + (definition.Type is "ttl" or "script" ? 0 : TitleMax);
-        output = Settings.DiscardsOutput ? "" : output;
-        if (output.Length > most)
-        {
-            output = output[..(char.IsHighSurrogate(output[most - 1]) ? most - 1 : most)];
-        }
+        output = Settings.DiscardsOutput ? "" : Cut(output, most);
 
         lock (_lock)
         {
@@ -202,9 +199,10 @@ internal sealed class LocalState
         IEnumerable<string> Dirty(bool isService) => _dirty.Keys.Where(key => key.IsService == isService).Select(static key => key.ID);
         IEnumerable<LocalService> services = isWhole ? _services.Values : Dirty(isService: true).Select(Service).OfType<LocalService>();
         IEnumerable<LocalCheck> checks = isWhole ? _checks.Values : Dirty(isService: false).Select(Check).OfType<LocalCheck>();
+        int share = checks.Sum(static c => (long)c.Output.Length) > SyncedOutputsMax ? SyncedOutputsMax / checks.Count() : int.MaxValue;
         Sync sync = new(node, agentToken, isWhole,
             [.. services.Select(s => new SyncedService(s.Service, Or(s.Token, s.IsConfigured)))],
-            [.. checks.Select(c => new SyncedCheck(Shown(c), Or(c.Token, c.IsConfigured)))],
+            [.. checks.Select(c => new SyncedCheck(Shown(c) with { Output = Cut(c.Output, share) }, Or(c.Token, c.IsConfigured)))],
             [.. _dirty.Where(d => !(d.Key.IsService ? _services.ContainsKey(d.Key.ID) : _checks.ContainsKey(d.Key.ID)))
                 .Select(d => new Removal(d.Key.IsService, d.Key.ID, Or(d.Value, isConfigured: false)))]);
         _dirty.Clear();
@@ -216,6 +214,9 @@ internal sealed class LocalState
 
     /// <summary>Merges the journal into the whole file, which is all that an older program reads.</summary>
     public void Save() => Change(() => _file.Rewrite(Services, Checks));
+
+    private static string Cut(string output, int most) =>
+        output.Length <= most ? output : output[..(char.IsHighSurrogate(output[most - 1]) ? most - 1 : most)];
 
     private T Locked<T>(Func<T> read)
     {

@@ -108,7 +108,7 @@ internal static class MigrateCommand
             {
                 await kind.WriteAsync(run.Agent, wanted[identity], present.GetValueOrDefault(identity));
                 if (kind.Route == "acl/policy"
-                    && Rights.Validate(wanted[identity].Body.TextAt("Rules"), ignoresDenials: true) is [_, ..] unknown)
+                    && Rights.Validate(wanted[identity].Body.TextAt("Rules"), isLenient: true) is [_, ..] unknown)
                 {
                     remarks.Enqueue($"{GoQuote.Of(identity)} has unknown rules, which have no effect: {string.Join(", ", unknown)}");
                 }

@@ -22,6 +22,8 @@ internal sealed class ConsulZone(AgentSettings settings, Func<string, Cancellati
     private readonly string[] _domains =
         [.. new[] { settings.Domain, settings.AltDomain }.OfType<string>().OrderByDescending(static domain => domain.Length)];
 
+    private int _hostLookups;
+
     public Task<DnsAnswer> ResolveAsync(string name, DnsType type, CancellationToken cancellation) =>
         ResolveAsync(name, type, AliasesMax, cancellation);
 
@@ -183,7 +185,11 @@ internal sealed class ConsulZone(AgentSettings settings, Func<string, Cancellati
             additional.AddRange(settings.Dns.AddsMetadata && IsHostName(node) ? Metadata(node, instance, seconds) : []);
         }
 
-        DnsRecord[][] resolved = await Task.WhenAll(hostNames.Take(HostLookupsMax).Select(host => FollowAsync(question, host, seconds)));
+        // A client can look up a missing address itself, so slow recursors delay the answer only briefly.
+        Task<DnsRecord[]>[] lookups = [.. hostNames.Take(HostLookupsMax).Select(host => FollowUnlessBusyAsync(question, host, seconds))];
+        await ((Task)Task.WhenAll(lookups)).WaitAsync(settings.Dns.RecursorTimeout / 4, time, question.Cancellation)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        DnsRecord[][] resolved = await Task.WhenAll(lookups.Where(static lookup => lookup.IsCompleted));
         additional.AddRange(resolved.SelectMany(static records => records));
         return Answer(question, [.. services.Distinct()]) with { Additional = [.. additional.Distinct()] };
     }
@@ -216,6 +222,19 @@ internal sealed class ConsulZone(AgentSettings settings, Func<string, Cancellati
 
         DnsRecord[] followed = await FollowAsync(question, alias, entries[0].IsInstance ? seconds : null);
         return [new DnsRecord(question.Name, DnsType.Cname, seconds, new NameData(alias)), .. followed];
+    }
+
+    /// <summary>Leaves most of the forwarder's capacity to the clients' own questions.</summary>
+    private async Task<DnsRecord[]> FollowUnlessBusyAsync(Question question, string host, int seconds)
+    {
+        try
+        {
+            return Interlocked.Increment(ref _hostLookups) > 2 * HostLookupsMax ? [] : await FollowAsync(question, host, seconds);
+        }
+        finally
+        {
+            Interlocked.Decrement(ref _hostLookups);
+        }
     }
 
     /// <summary>Resolves a host name, in this zone or by the recursors.</summary>

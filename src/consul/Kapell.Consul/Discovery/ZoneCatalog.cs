@@ -12,15 +12,16 @@ namespace Kapell.Consul.Discovery;
 /// <param name="read">Reads a route of the API with the agent's token for DNS, without waiting for an election.</param>
 internal sealed class ZoneCatalog(AgentSettings settings, Func<string, CancellationToken, ValueTask<Reply>> read, TimeProvider time)
 {
-    private const int NamesMax = 20_000;
+    private const int NamesMax = 20_000, ReverseReadsMax = 8;
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
     private readonly ConcurrentDictionary<string, LastRead> _known = [];
+    private int _reverseReads;
 
     private string Consistency => settings.Dns.StaleMax switch
     {
         null => "stale",
         { Ticks: <= 0 } => "",
-        TimeSpan most => "max_stale=" + GoDuration.Format(most),
+        TimeSpan most => "stale&max_stale=" + GoDuration.Format(most),
     };
 
     /// <param name="target">A route that ends with a question mark or an ampersand.</param>
@@ -55,15 +56,35 @@ internal sealed class ZoneCatalog(AgentSettings settings, Func<string, Cancellat
     }
 
     /// <returns>The name of a node or service with this address, without the domain; null if none is found.</returns>
+    /// <remarks>Most reverse questions are about foreign addresses. They must neither flood the servers, nor wait long for them.</remarks>
     public async Task<string?> NameOfAsync(IPAddress address, CancellationToken cancellation)
     {
-        string text = address.ToString();
+        Task<string?> search = SearchUnlessBusyAsync(address.ToString(), cancellation);
+        await ((Task)search).WaitAsync(settings.Dns.RecursorTimeout, time, cancellation)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return search.IsCompleted ? await search : null;
+    }
+
+    private async Task<string?> SearchUnlessBusyAsync(string address, CancellationToken cancellation)
+    {
+        try
+        {
+            return Interlocked.Increment(ref _reverseReads) > ReverseReadsMax ? null : await SearchAsync(address, cancellation);
+        }
+        finally
+        {
+            Interlocked.Decrement(ref _reverseReads);
+        }
+    }
+
+    private async Task<string?> SearchAsync(string text, CancellationToken cancellation)
+    {
         if (Array.Find(await FindAsync("catalog/nodes?", cancellation) ?? [], entry => entry.Node.Address == text) is { } found)
         {
             return $"{found.Node.Name}.node.{settings.Datacenter}";
         }
 
-        Reply reply = await BrieflyAsync(read($"internal/services-at/{text}?{Consistency}", cancellation).AsTask(), cancellation);
+        Reply reply = await read($"internal/services-at/{text}?{Consistency}", cancellation);
         string[] services = reply.Status == 200 ? JsonNode.Parse(reply.Body).Strings() : [];
         return services is [string service, ..] ? $"{service}.service.{settings.Datacenter}" : null;
     }

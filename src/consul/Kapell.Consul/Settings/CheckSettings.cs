@@ -17,7 +17,7 @@ internal sealed record CheckSettings(int OutputMax, bool DiscardsOutput, bool Sy
         int outputMax = fields.Number("check_output_max_size");
         string serverName = fields.OptionalText("server_name") ?? node;
         return new CheckSettings(outputMax > 0 ? Math.Min(outputMax, OutputLimit) : Default.OutputMax,
-            fields.Switch("discard_check_output"), fields.OptionalDuration("check_update_interval") < TimeSpan.FromMinutes(1),
+            fields.Switch("discard_check_output"), fields.OptionalDuration("check_update_interval") <= TimeSpan.FromSeconds(1),
             fields.Switch("enable_agent_tls_for_checks") ? serverName : null);
     }
 

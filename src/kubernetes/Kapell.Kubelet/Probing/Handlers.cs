@@ -73,6 +73,13 @@ internal sealed class Handlers(CriClient cri, TimeProvider time) : IHandlers
     private async Task<HandlerResult> CallAsync(
         HandlerUse use, JsonElement handler, ContainerSpec spec, string podIp, CancellationToken cancellation)
     {
+        // An empty host would mean the node itself.
+        bool usesPodIp = ((string[])["httpGet", "tcpSocket", "grpc"]).Any(way => handler.Has(way) && handler.Get(way).Text("host") == "");
+        if (usesPodIp && podIp.Length == 0)
+        {
+            return new HandlerResult(false, "the pod has no IP address");
+        }
+
         if (handler.Has("httpGet"))
         {
             JsonElement get = handler.Get("httpGet");

@@ -139,6 +139,7 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
                 HandlerUse.Probe, probe, target.Spec, target.Info.Id, target.PodIp, Seconds(probe, "timeoutSeconds", 1), stop);
             if (result.IsUnknown)
             {
+                stop.ThrowIfCancellationRequested();
                 events.Warning(target.Pod, "Unhealthy", $"{kind} probe errored and resulted in unknown state: {result.Output}",
                     target.Spec);
                 return null;

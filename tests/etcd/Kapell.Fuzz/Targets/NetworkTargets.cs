@@ -7,6 +7,7 @@ using Kapell.Machinery;
 using Kapell.Traffic.Annotations;
 using Kapell.Traffic.Ingress;
 using Kapell.Transport.Names;
+using Kapell.Transport.Probing;
 using Kapell.Transport.Tls;
 using static Kapell.Fuzz.Targets.ParserTarget;
 
@@ -41,8 +42,21 @@ internal static class NetworkTargets
         new ParserTarget("proxy protocol", static input => ProxyProtocol.Parse(input, out _, out _) == OperationStatus.Done,
             [ProxyProtocol.HeaderFor(new IPEndPoint(IPAddress.IPv6Loopback, 1)), [.. "PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n"u8]]),
         new ParserTarget("spdy", ReadFrames, [[.. SpdyFrames.Data(1, "a"u8, fin: true), .. SpdyFrames.PingReply([0, 0, 0, 1])]]),
+        OfFile<IOException>("probe response", static input => ReadResponseAsync(input).GetAwaiter().GetResult(),
+            "HTTP/1.1 100 Go\r\n\r\nHTTP/1.1 302 Found\r\nLocation: //u:p@a:1/../b?c\r\nContent-Length: 2\r\n\r\nok",
+            "HTTP/1.1 200 OK\r\nA: b\r\n c\r\nTransfer-Encoding: chunked\r\n\r\n1;x\r\no\r\n0\r\n\r\n"),
+        OfText<FormatException>("probe redirect",
+            static text => new ProbeRequest("GET", "http://u:p@a/b/c?d", [], []).Redirect(302, ProbeRequest.Parse(text), "a"),
+            "https://u%40:p@[::1%25lo]:1/../b/./%2F?c#d", "../e"),
         OfTry("annotations", ReadAnnotations, Annotations),
     ];
+
+    private static async Task ReadResponseAsync(byte[] input)
+    {
+        using ProbeResponse response = new(new MemoryStream(input), isToHead: false);
+        await response.ReadHeadAsync(CancellationToken.None);
+        await response.ReadBodyAsync(100, CancellationToken.None);
+    }
 
     /// <summary>A record whose only extension is the server name "a".</summary>
     private static byte[] Hello() =>

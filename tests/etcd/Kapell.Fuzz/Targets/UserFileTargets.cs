@@ -30,6 +30,19 @@ internal static class UserFileTargets
             """),
         OfText<FlagException>("corefile", static text => new Corefile("f", static _ => []).Parse(text),
             ".:53 {\n kubernetes cluster.local {\n  ttl 30\n }\n forward . 10.0.0.1:53 # a\n cache 30\n}\nb:53 {\n forward . ::1\n}"),
+        OfText<FlagException>("coredns-custom", static text => new CustomBlock(Directive.Parse("f", text)).Rewrite("a.b"), """
+            rewrite continue name regex (.*)[.]b {1}.c answer auto
+            rewrite name suffix .c .d
+            template IN A d {
+              match ^a
+              answer "{{ .Name }} 60 IN A 10.0.0.1"
+            }
+            hosts {
+              10.0.0.2 e.d
+              fallthrough
+            }
+            forward . 10.0.0.3:53
+            """),
         OfFile<SettingsException>("scheduler file", static input => SchedulerFile.Parse(input), """
             apiVersion: kubescheduler.config.k8s.io/v1
             kind: KubeSchedulerConfiguration

@@ -79,4 +79,14 @@ public sealed class HttpCallsTests
             // The listener was stopped at the end of the test.
         }
     }
+
+    [Fact]
+    public async Task The_hook_of_a_pod_without_an_address_does_not_reach_the_node()
+    {
+        using TestKit.ScriptedServer ofNode = new(["HTTP/1.1 200 OK\r\n\r\n"]);
+        JsonElement hook = JsonElement.Parse(ofNode.WithPort("""{"httpGet":{"port":PORT}}"""));
+        HandlerResult result = await new Handlers(null!, TimeProvider.System)
+            .RunAsync(HandlerUse.Hook, hook, default!, "id", "", TestKit.Wait.Deadline, TestContext.Current.CancellationToken);
+        Assert.Equal((false, 0), (result.Success, ofNode.Count));
+    }
 }
