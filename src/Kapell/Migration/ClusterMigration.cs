@@ -88,7 +88,9 @@ internal sealed class ClusterMigration(
             Confirm($"This stops all pods here in {string.Join(", ", spaces)}. What they wrote since the move is not copied back.");
             _record.Enter(MigrationStage.Withdrawing);
             await FenceOf(running).RaiseAsync(spaces, stopping);
-            await FenceOf(running).DrainAsync(pod => spaces.Contains(pod.Namespace), stopping);
+            await FenceOf(running).DrainAsync(
+                pod => spaces.Contains(pod.Namespace) && (PodFence.HasController(pod) || PodFence.ClaimsOf(pod).Any()), stopping);
+            say($"these namespaces admit no pods here while they have the ResourceQuota {PodFence.Name}");
         }
 
         _record.Enter(MigrationStage.Returning);
@@ -122,7 +124,7 @@ internal sealed class ClusterMigration(
         }
     }
 
-    private PodFence FenceOf(KubeClient cluster) => new(cluster, _record.Id, _polling, say);
+    private PodFence FenceOf(KubeClient cluster) => new(cluster, _record.Id, _polling, say) { RefusesJobs = cluster == source };
 
     /// <returns>Null if the source is down. On the same machine, Kapell may answer at its address, and refuse its credentials.</returns>
     private async Task<string?> TryIdentifySourceAsync(CancellationToken stopping)
@@ -255,7 +257,8 @@ internal sealed class ClusterMigration(
     {
         if (await TryIdentifySourceAsync(stopping) != _record.Source)
         {
-            say("the old cluster does not answer; its quotas keep its pods stopped if it starts again");
+            Confirm("The old cluster does not answer. Go on only if its quotas kapell-migrate have stayed since the copy: otherwise the "
+                + "copy is stale, and shared storage gets two writers.");
         }
         else if (await WhyRunningAsync(plan, stopping) is { } why)
         {

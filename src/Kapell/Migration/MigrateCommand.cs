@@ -60,6 +60,11 @@ internal static class MigrateCommand
         using DirectoryLock? alone = dryRun.Value ? null : MigrationRecord.Lock(layout);
         JsonNode? server = InstanceLock.Holder(layout) is null ? null : await InviteCommand.RunningAsync(layout, stopping);
         using KubeClient? target = server is null ? null : Connect(layout, (int)server["securePort"]!, source.Config.Timeout, time);
+        if (server is null && !dryRun.Value && !dataDir.IsGiven)
+        {
+            new VolumesLink(layout, ConfigFile.PathIn(ConfigFile.Usual, "local-volumes-dir") ?? "").Ensure(); // as kapell up will
+        }
+
         MigrationOptions options = new(skip.Value, inPlace.Value, !newAddresses.Value, image.Value, timeout.Value, dryRun.Value);
         ClusterMigration migration = new(layout, source, target, options, time, line => output.WriteLine(VisibleText.Line(line)))
         {

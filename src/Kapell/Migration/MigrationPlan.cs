@@ -16,6 +16,7 @@ internal sealed class MigrationPlan
     private readonly IReadOnlySet<string> _skipped;
     private readonly HashSet<ObjectKey> _controllerAccounts;
     private readonly HashSet<ObjectKey> _claims;
+    private readonly HashSet<string> _usersRights;
 
     /// <param name="skipped">Namespaces, and paths of objects.</param>
     /// <param name="inPlace">The names of volumes that keep their folder.</param>
@@ -25,6 +26,8 @@ internal sealed class MigrationPlan
         _byResource = all.ToLookup(static item => item.Resource.BuiltIn);
         _controllerAccounts = [.. Of("clusterrolebindings").Concat(Of("rolebindings")).Where(ReplacedParts.IsDefaultRight)
             .SelectMany(static binding => binding.Root.Items("subjects")).Select(KeyOf).Where(static k => k.Namespace == "kube-system")];
+        _usersRights = [.. Of("clusterrolebindings").Where(ReplacedParts.BindsUsersAccount)
+            .SelectMany(static binding => new[] { binding.Name, binding.Root.Get("roleRef").Text("name") })];
         _claims = [.. _byResource["persistentvolumeclaims"].Where(claim => WhyLeftOut(claim) is null).Select(static c => c.Value.Key)];
         foreach (BackupObject item in all.Where(static item => !IsOfMigration(item.Value)))
         {
@@ -77,7 +80,8 @@ internal sealed class MigrationPlan
 
     /// <summary>True for a pod of the source that must end before the volumes are copied.</summary>
     public bool Stops(KubeObject pod) => MountsMovingClaim(pod)
-        || (Namespaces.Contains(pod.Namespace) && PodFence.HasController(pod) && !ReplacedParts.IsComponent(pod));
+        || (Namespaces.Contains(pod.Namespace) && PodFence.HasController(pod) && !ReplacedParts.IsComponent(pod)
+            && !ReplacedParts.HoldsApiAddress(pod));
 
     /// <summary>The plan as text.</summary>
     /// <param name="namesAll">False only counts the objects that move, that Kapell replaces, or that a controller creates again.</param>
@@ -131,6 +135,9 @@ internal sealed class MigrationPlan
             _ when IsSkipped(item) => "--skip",
             _ when item.Resource.Id.Group == "helm.cattle.io" => "there is no Helm controller; upgrade its release with helm",
             "persistentvolumeclaims" when ReplacedParts.Contains(item) => "it belongs to a component that Kapell replaces",
+            "clusterroles" or "clusterrolebindings" when _usersRights.Contains(value.Name) && !ReplacedParts.IsDefaultRight(value) => null,
+            "daemonsets" or "deployments" when ReplacedParts.HoldsApiAddress(value) =>
+                "it keeps its addresses in the old cluster; once that is off, install it here or use --virtual-ip",
             _ when ReplacedParts.Contains(item) => Replaced,
             "serviceaccounts" when _controllerAccounts.Contains(value.Key) => Replaced,
             _ when WhyRecreated(item) is { } why => why,

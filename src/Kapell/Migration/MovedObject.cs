@@ -90,7 +90,8 @@ internal sealed class MovedObject(string node, IReadOnlyDictionary<string, strin
         if (isCopied)
         {
             JsonObject here = new() { ["key"] = "kubernetes.io/hostname", ["operator"] = "In", ["values"] = new JsonArray(node) };
-            spec[type] = new JsonObject { ["path"] = path };
+            spec[type] = type == "local" ? new JsonObject { ["path"] = path }
+                : new JsonObject { ["path"] = path, ["type"] = "Directory" }; // a missing folder must not be created empty
             spec.ObjectOrNew("nodeAffinity").ObjectOrNew("required")["nodeSelectorTerms"] =
                 new JsonArray(new JsonObject { ["matchExpressions"] = new JsonArray(here) });
         }

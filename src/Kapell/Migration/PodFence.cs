@@ -36,6 +36,9 @@ internal sealed class PodFence(KubeClient client, string id, Polling polling, Ac
         ["metadata"] = new JsonObject { ["name"] = name, ["labels"] = new JsonObject { [Label] = migration } },
     };
 
+    /// <summary>True also refuses Jobs. Otherwise CronJobs would pile up their runs, which all start when the fence is lifted.</summary>
+    public bool RefusesJobs { get; init; }
+
     /// <summary>The namespaces that this migration has fenced.</summary>
     public async Task<HashSet<string>> FencedAsync(CancellationToken stopping) =>
         [.. (await client.ListAsync(Quotas, "", new ListOptions { LabelSelector = $"{Label}={id}" }, stopping)).Items
@@ -47,7 +50,13 @@ internal sealed class PodFence(KubeClient client, string id, Polling polling, Ac
         foreach (string space in namespaces.Except(await FencedAsync(stopping)))
         {
             JsonObject quota = Marked("ResourceQuota", Name, id);
-            quota.ObjectOrNew("spec").ObjectOrNew("hard")["pods"] = "0";
+            JsonObject limits = quota.ObjectOrNew("spec").ObjectOrNew("hard");
+            limits["pods"] = "0";
+            if (RefusesJobs)
+            {
+                limits["count/jobs.batch"] = "0";
+            }
+
             try
             {
                 await client.CreateAsync(Quotas, space, quota, stopping);

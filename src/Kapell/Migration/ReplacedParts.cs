@@ -15,6 +15,13 @@ internal static partial class ReplacedParts
 
     public static bool IsDefaultRight(KubeObject item) => item.Labels.ContainsKey("kubernetes.io/bootstrapping");
 
+    /// <summary>True for a binding of a service account that moves, such as that of the user's own Traefik.</summary>
+    public static bool BindsUsersAccount(KubeObject binding) => !IsDefaultRight(binding) && binding.Root.Items("subjects")
+        .Select(static subject => subject.Text("namespace")).Except(["", "kube-system", .. Namespaces]).Any();
+
+    /// <summary>True for kube-vip, which may hold the address by which the old cluster is reached.</summary>
+    public static bool HoldsApiAddress(KubeObject item) => item.Name.StartsWith("kube-vip", StringComparison.Ordinal);
+
     /// <summary>True for a policy that only a replaced network plugin enforces.</summary>
     public static bool IsPluginPolicy(BackupObject item) =>
         Groups.Contains(item.Resource.Id.Group) && item.Resource.Kind.EndsWith("NetworkPolicy", StringComparison.Ordinal);
@@ -43,6 +50,7 @@ internal static partial class ReplacedParts
             "priorityclasses" => value.Name.StartsWith("system-", StringComparison.Ordinal),
             "storageclasses" => value.Name == "local-path",
             "persistentvolumes" => false,
+            "secrets" when value.Name.StartsWith("traefik", StringComparison.Ordinal) => false, // users' logins and certificates
             "services" or "endpoints" or "endpointslices" when value.Key == new ObjectKey("default", "kubernetes") => true,
             "pods" when value.Annotations.ContainsKey("kubernetes.io/config.mirror") => true,
             "" => Groups.Contains(item.Resource.Id.Group) || Namespaces.Contains(value.Namespace),
@@ -53,6 +61,7 @@ internal static partial class ReplacedParts
     [GeneratedRegex(@"^(system:|sh\.helm\.release\.v1\.|helm-(install-|kube-system-)?|chart-(values|content)-)?"
         + "(coredns(?!-custom)|kube-dns|cluster-dns|kube-proxy|metrics-server|aggregated-metrics-reader|local-path|traefik|svclb"
         + "|(kube-)?flannel|kindnet|calico|cilium|k3s|kubeadm|kubelet-config|kube-apiserver|extension-apiserver-authentication"
+        + "|rke2-(canal|coredns|metrics-server)|canal|weave-net|kube-router|konnectivity"
         + @"|bootstrap-token|cluster-info)($|[-:.])|\.node-password\.k3s$")]
     private static partial Regex ComponentName();
 }

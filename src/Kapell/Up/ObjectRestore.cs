@@ -158,7 +158,7 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
             .FirstOrDefault("");
         bool IsMadeBy(string kind) => controller.StartsWith(kind + " ", StringComparison.Ordinal);
         bool IsOfSelector(BackupObject service) =>
-            service.Resource.BuiltIn == "services" && service.Value.Name == value.Name && service.Value.Spec.TextMap("selector").Count > 0;
+            service.Resource.BuiltIn == "services" && service.Value.Key == value.Key && service.Value.Spec.TextMap("selector").Count > 0;
         return item.Resource.BuiltIn switch
         {
             "pods" or "replicasets" or "controllerrevisions" or "endpointslices" when controller.Length > 0 =>

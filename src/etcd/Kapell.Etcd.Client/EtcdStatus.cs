@@ -15,6 +15,9 @@ public sealed record EtcdStatus(ulong Member, ulong Leader, ulong Term, ulong Lo
     /// <summary>True if the member is a learner: it replicates the store and does not vote.</summary>
     public bool IsLearner { get; init; }
 
+    /// <summary>The version of etcd that the member reports.</summary>
+    internal string Version { get; init; } = "";
+
     /// <summary>Reads the status of the first endpoint in the options, without failover.</summary>
     /// <returns>Null if the endpoint does not answer within <see cref="EtcdClientOptions.CallTimeout"/>.</returns>
     public static async Task<EtcdStatus?> ReadAsync(EtcdClientOptions options, TimeProvider time, CancellationToken cancellation)
@@ -34,5 +37,5 @@ public sealed record EtcdStatus(ulong Member, ulong Leader, ulong Term, ulong Lo
     }
 
     internal static EtcdStatus Of(StatusResponse status) => new(status.Header.MemberId, status.Leader, status.RaftTerm, status.RaftIndex,
-        status.RaftAppliedIndex, status.Header.Revision) { IsLearner = status.IsLearner };
+        status.RaftAppliedIndex, status.Header.Revision) { IsLearner = status.IsLearner, Version = status.Version };
 }

@@ -91,6 +91,7 @@ internal sealed class ClusterTakeover(
             throw NotYet("looking for the leader");
         }
 
+        CheckSides(alive, _members);
         if (!await JoinAsync(leader.Access, _members, cancellation).ConfigureAwait(false))
         {
             return false;
@@ -102,6 +103,10 @@ internal sealed class ClusterTakeover(
         if (old.Any(member => member.ID == leader.Status.Member))
         {
             await VerifyAsync(leader, successors, cancellation).ConfigureAwait(false);
+        }
+        else if (old.Length > 0 && MustCompare)
+        {
+            Say("warning: a new member leads already, so this run compares no hashes. The old members keep their files");
         }
 
         if (old.Length == 0 || OnlyJoins)
@@ -124,6 +129,19 @@ internal sealed class ClusterTakeover(
         }
 
         return false;
+    }
+
+    /// <summary>Refuses peer URLs that would keep an etcd, or remove a member of Kapell.</summary>
+    private void CheckSides(Contact[] alive, IReadOnlyList<Member> members)
+    {
+        foreach (Member member in members)
+        {
+            if (Array.Find(alive, c => c.Status.Member == member.ID) is { } contact && contact.RunsEtcd == IsNew(member))
+            {
+                throw new InvalidDataException($"{member.Name} reports the version {contact.Status.Version}. --peer-urls must name all "
+                    + "members that run Kapell, and no others; those must run etcd 3.4 or 3.5");
+            }
+        }
     }
 
     /// <summary>Takes one step for one new member, because etcd admits one learner at a time.</summary>
@@ -198,5 +216,7 @@ internal sealed class ClusterTakeover(
     private sealed record Contact(ClusterAccess Access, EtcdStatus Status)
     {
         public bool Leads => Status.Member == Status.Leader;
+
+        public bool RunsEtcd => Status.Version.Split('.') is ["3", "4" or "5", ..];
     }
 }
