@@ -50,7 +50,8 @@ internal static class NamedUp
         finally
         {
             // A first start that is refused or interrupted leaves no cluster.
-            if (existing is null && catalog.Find(name) is not null && (code == Detached.Interrupted || !Directory.Exists(cluster.Layout.Etcd)))
+            if (existing is null && catalog.Find(name) is not null
+                && (code == Detached.Interrupted || !Directory.Exists(cluster.Layout.Etcd)))
             {
                 await new Teardown(cluster, LabMachines.Create(time), time, output).DeleteAsync(catalog, CancellationToken.None);
             }

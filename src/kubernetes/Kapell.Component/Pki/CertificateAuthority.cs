@@ -28,7 +28,8 @@ internal sealed class CertificateAuthority : IDisposable
     /// no wrong clock makes it or its certificates "not valid yet".
     /// </summary>
     /// <param name="former">The CA that it replaces, and that it lasts at least as long as; null for none.</param>
-    public static CertificateAuthority Create(string commonName, AsymmetricAlgorithm key, TimeProvider time, X509Certificate2? former = null)
+    public static CertificateAuthority Create(string commonName, AsymmetricAlgorithm key, TimeProvider time,
+        X509Certificate2? former = null)
     {
         X509Certificate2? renewed = former is not null && HasKey(former, key) ? former : null;
         X500DistinguishedName subject = renewed?.SubjectName ?? new("CN=" + commonName);
@@ -37,7 +38,8 @@ internal sealed class CertificateAuthority : IDisposable
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, true));
         request.CertificateExtensions.Add(new X509KeyUsageExtension(
             X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign | X509KeyUsageFlags.DigitalSignature, true));
-        request.CertificateExtensions.Add(renewed is null ? new X509SubjectKeyIdentifierExtension(request.PublicKey, false) : IdOf(renewed));
+        request.CertificateExtensions.Add(
+            renewed is null ? new X509SubjectKeyIdentifierExtension(request.PublicKey, false) : IdOf(renewed));
         DateTimeOffset end = time.GetUtcNow() + AuthorityLife;
         if (former is not null && former.NotAfter > end)
         {
