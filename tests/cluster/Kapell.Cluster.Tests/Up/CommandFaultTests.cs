@@ -35,7 +35,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
 
     private static readonly string[] Asking =
         ["status", "why", "changes", "at", "invite", "join", "remove", "recover", "backup", "member", "kubeconfig", "certificates",
-            "upgrade", "cluster", "check"];
+            "upgrade", "cluster", "check", "migrate"];
 
     [Theory]
     [InlineData("dead")]
@@ -65,6 +65,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
             "changes" or "check" => ["--kubeconfig", layout.Kubeconfig],
             "cluster" => ["list", "--kubeconfig", layout.Kubeconfig],
             "at" => ["10m", "get", "pods", "--kubeconfig", layout.Kubeconfig],
+            "migrate" => ["--from", layout.Kubeconfig, "--data-dir", layout.DataDir],
             "backup" => ["save", "--data-dir", layout.DataDir],
             "remove" => ["two", "--data-dir", layout.DataDir],
             "upgrade" => [layout.Kubeconfig, "--data-dir", layout.DataDir], // any file that is not an executable

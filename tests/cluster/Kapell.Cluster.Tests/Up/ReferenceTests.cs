@@ -86,7 +86,7 @@ public sealed partial class ReferenceTests
     {
         "lab" => LabHelp.Verbs.Select(static verb => "lab " + verb),
         "consul" => ["consul agent"],
-        "member" => ["member replace"],
+        "member" => ["member replace", "member take-over"],
         _ => [command],
     };
 

@@ -1,0 +1,61 @@
+using System.Text;
+using Kapell.Cli.Migration;
+using Kapell.Cli.Up;
+using Kapell.Cluster.Manifests;
+using Kapell.Machinery;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+public sealed class MigrationPlanTests
+{
+    [Theory]
+    [InlineData("kube-system/deployments/coredns", "", false)]
+    [InlineData("kube-system/configmaps/coredns-custom", "", true)]
+    [InlineData("shop/deployments/coredns", "", true)]
+    [InlineData("kube-system/deployments/sealed-secrets", "", true)]
+    [InlineData("kube-system/secrets/sh.helm.release.v1.traefik.v1", "", false)]
+    [InlineData("kube-system/secrets/one.node-password.k3s", "", false)]
+    [InlineData("/clusterroles/system:metrics-server", "", false)]
+    [InlineData("/clusterroles/system:vpa-actor", "", true)]
+    [InlineData("skipped/secrets/a", "", false)]
+    [InlineData("/validatingwebhookconfigurations/a", "webhooks: [{clientConfig: {service: {namespace: skipped}}}]", false)]
+    [InlineData("/validatingwebhookconfigurations/a", "webhooks: [{clientConfig: {service: {namespace: shop}}}]", true)]
+    [InlineData("/persistentvolumes/a", "spec: {claimRef: {namespace: shop, name: gone}}", false)]
+    public void Only_the_users_objects_move(string path, string fields, bool moves) =>
+        Assert.Equal(moves, Plan(Item(path, fields)).Moving.Count == 1);
+
+    [Fact]
+    public void A_volume_on_an_unknown_node_a_plugins_policy_and_a_paused_Deployment_are_obstacles()
+    {
+        BackupResource policies = new(new("cilium.io", "v2", "ciliumnetworkpolicies"), "CiliumNetworkPolicy", true, []);
+        MigrationPlan plan = Plan(Item("/nodes/one"), Item("/nodes/two"), Item("shop/persistentvolumeclaims/a"),
+            Item("/persistentvolumes/a", "spec: {hostPath: {path: /a}, claimRef: {namespace: shop, name: a}}"),
+            Item("shop/policies/a") with { Resource = policies }, Item("shop/deployments/a", "spec: {paused: true}"));
+        Assert.Matches("not tied to one.*not be enforced.*is paused", string.Join(' ', plan.Obstacles));
+    }
+
+    [Theory]
+    [InlineData("10.43.0.1, 10.43.7.9, None", "10.43.0.0/16")]
+    [InlineData("10.107.3.4, 10.96.0.1, 'fd00:1::5'", "10.96.0.0/12,fd00:1::/112")]
+    public void Without_a_ServiceCIDR_the_range_follows_from_the_addresses(string addresses, string range) =>
+        Assert.Equal(range, TargetCheck.ServiceRangeOf(Plan(Item("shop/services/a", $"spec: {{clusterIPs: [{addresses}]}}"))));
+
+    [Theory]
+    [InlineData("spec: {a: [1, 2], added: 1}", null)]
+    [InlineData("spec: {a: [1, 3]}", "$.spec.a[1]")]
+    [InlineData("spec: {}", "$.spec.a")]
+    public void The_comparison_allows_only_additions(string live, string? difference) => Assert.Equal(difference,
+        new MovedObject("one", new Dictionary<string, string>(), keepsAddresses: true)
+            .Difference(Item("shop/things/a", "spec: {a: [1, 2]}"), Item("shop/things/a", live).Value));
+
+    private static MigrationPlan Plan(params BackupObject[] all) => new(all, new HashSet<string> { "skipped" }, new HashSet<string>());
+
+    private static BackupObject Item(string path, string fields = "")
+    {
+        string[] words = path.Split('/');
+        string yaml = $"apiVersion: v1\nkind: Any\nmetadata: {{namespace: '{words[0]}', name: '{words[2]}'}}\n{fields}";
+        KubeObject value = KubeObject.From(ManifestFiles.Parse(Encoding.UTF8.GetBytes(yaml), path)[0]);
+        return new BackupObject(new BackupResource(new("", "v1", words[1]), "Any", words[0].Length > 0, []), value, IsNamed: false);
+    }
+}

@@ -1,0 +1,3 @@
+password: open-sesame
+storage: 1Gi
+greeting: hello
