@@ -143,7 +143,7 @@ public sealed class BadDayTests
         await first.StartAsync();
         File.Copy(Path.Combine(first.Data, "node-id"), Path.Combine(client.Data, "node-id"));
         await client.StartAsync();
-        Assert.Contains("repeat any consul maint", client.Log);
+        Assert.Contains("maintenance is not taken over", client.Log);
         await Wait.UntilAsync(() => server.Log.Contains("has the node ID of", StringComparison.Ordinal), () => server.Log);
     }
 

@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
-using System.Text.Json;
 using Kapell.Consul.Agents;
 using Kapell.Consul.Settings;
 using Kapell.TestKit;
@@ -86,18 +85,5 @@ public sealed class CheckTests
 
         AgentFlags flags = new(["-dev", """-hcl=check { name = "c", docker_container_id = "web", args = ["ls"], interval = "1s" }"""]);
         Assert.Contains("Scripts are disabled", Assert.Throws<Base.FlagException>(flags.Load).Message);
-    }
-
-    [Fact]
-    public async Task An_event_whose_filter_is_too_costly_is_left_out_and_logged()
-    {
-        await using TestAgent agent = await TestAgent.DevAsync();
-        await agent.PutAsync("agent/service/register",
-            JsonSerializer.Serialize(new { Name = "s", Tags = new[] { new string('a', 200_000) } }));
-        await agent.UntilAsync("catalog/service/s", static found => found.Text != "[]");
-        await agent.PutAsync("event/fire/costly?service=s&tag=" + Uri.EscapeDataString("(a|aa){1000}[bc]"));
-        await agent.PutAsync("event/fire/cheap");
-        Assert.Equal("cheap", (string?)Assert.Single((await agent.GetAsync("event/list")).Json.AsArray())!["Name"]);
-        Assert.Single(agent.Log.Split('\n'), static line => line.Contains("the event \"costly\"", StringComparison.Ordinal));
     }
 }

@@ -51,6 +51,7 @@ internal static class ConsulRegistrations
     private static Registration ServiceOf(Fields saved)
     {
         Service service = CatalogInput.ServiceOf(saved.Block("Service"));
+        ConsulException.ThrowIf(service.Name.Length == 0, "it has no service");
         bool isSidecar = service.ID == service.Proxy?.DestinationServiceID + ServiceProxy.SidecarSuffix;
         return new Registration(service, [], saved.Text("Token")) { IsSidecar = isSidecar };
     }
@@ -61,6 +62,7 @@ internal static class ConsulRegistrations
 
         // A check without a definition stays critical. Maintenance is one, and so is a kind that Kapell lacks.
         CheckDefinition known = new(check.Text("CheckID"), check.Text("Name"), check.Text("Notes"), check.Text("ServiceID"), "maintenance");
+        ConsulException.ThrowIf(known.ID.Length == 0, "it has no check");
         try
         {
             if (saved.Has("ChkType"))
