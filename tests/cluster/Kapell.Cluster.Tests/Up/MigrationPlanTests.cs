@@ -16,6 +16,10 @@ public sealed class MigrationPlanTests
     [InlineData("kube-system/deployments/sealed-secrets", "", true)]
     [InlineData("kube-system/secrets/sh.helm.release.v1.traefik.v1", "", false)]
     [InlineData("kube-system/secrets/one.node-password.k3s", "", false)]
+    [InlineData("kube-system/secrets/traefik-dashboard-login", "", true)]
+    [InlineData("kube-system/daemonsets/kube-vip-ds", "", false)]
+    [InlineData("/clusterrolebindings/traefik", "subjects: [{namespace: kube-system}]", false)]
+    [InlineData("/clusterrolebindings/traefik", "subjects: [{namespace: shop}]", true)]
     [InlineData("/clusterroles/system:metrics-server", "", false)]
     [InlineData("/clusterroles/system:vpa-actor", "", true)]
     [InlineData("skipped/secrets/a", "", false)]
@@ -24,6 +28,15 @@ public sealed class MigrationPlanTests
     [InlineData("/persistentvolumes/a", "spec: {claimRef: {namespace: shop, name: gone}}", false)]
     public void Only_the_users_objects_move(string path, string fields, bool moves) =>
         Assert.Equal(moves, Plan(Item(path, fields)).Moving.Count == 1);
+
+    [Fact]
+    public void Endpoints_move_although_a_Service_of_their_name_selects_pods_in_another_namespace()
+    {
+        BackupObject external = Item("shop/endpoints/db"), selected = Item("test/endpoints/db");
+        MigrationPlan plan = Plan(external, selected, Item("shop/services/db"), Item("test/services/db", "spec: {selector: {a: b}}"));
+        Assert.Contains(external, plan.Moving);
+        Assert.DoesNotContain(selected, plan.Moving);
+    }
 
     [Fact]
     public void A_volume_on_an_unknown_node_a_plugins_policy_and_a_paused_Deployment_are_obstacles()

@@ -1,5 +1,6 @@
 using Kapell.SystemTests.Drills;
 using Kapell.SystemTests.Hosting;
+using Kapell.SystemTests.Moving;
 using Xunit.Sdk;
 using Xunit.v3;
 
@@ -11,7 +12,7 @@ public sealed class LongLanesFirst : ITestCollectionOrderer
     private static readonly string[] Longest =
     [
         Lanes.Clusters, Lanes.MoreClusters, nameof(ShortDrillTests), nameof(HostingTests), nameof(ApplicationTests), nameof(NewcomerTests),
-        nameof(FirewallTests), nameof(FaultTests), nameof(ManualTests),
+        nameof(FirewallTests), nameof(FaultTests), nameof(ManualTests), nameof(UpstreamMigrationTests),
     ];
 
     public IReadOnlyCollection<TTestCollection> OrderTestCollections<TTestCollection>(IReadOnlyCollection<TTestCollection> testCollections)

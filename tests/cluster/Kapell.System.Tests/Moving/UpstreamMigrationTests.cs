@@ -60,7 +60,8 @@ public sealed class UpstreamMigrationTests
 
         await machine.RunAsync($"{Kit}/old-cluster stop");
         await machine.RunAsync($"ln -s ../log {Data}/log; kapell up {MachineLab.StartFlags} --data-dir {Data} --service-cidr 10.43.0.0/16");
-        await machine.SaysAsync(@"moved and compared \d+ objects and 1 volume", Migrate);
+        await machine.RefusesAsync("The old cluster does not answer", $"echo n | {Migrate}");
+        await machine.SaysAsync(@"moved and compared \d+ objects and 1 volume", $"{Migrate} --yes");
         TestContext.Current.TestOutputHelper?.WriteLine(await machine.RunAsync($"cat {Data}/migration/report.txt"));
 
         await RolledOutAsync(moved, "-n shop statefulset/db");
