@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
-using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Browser;
 using Kapell.Cli.Hosted;

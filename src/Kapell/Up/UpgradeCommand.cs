@@ -2,7 +2,6 @@ using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Settings;
-using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
 using Kapell.Lifecycle;
