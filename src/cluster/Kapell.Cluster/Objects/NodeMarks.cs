@@ -15,7 +15,7 @@ namespace Kapell.Cluster.Objects;
 /// <param name="taints">Each is <c>KEY[=VALUE]:EFFECT</c>.</param>
 internal sealed class NodeMarks(string name, IReadOnlyList<string> labels, IReadOnlyList<string> taints)
 {
-    public const string ServerRole = "node-role.kubernetes.io/control-plane";
+    private const string ServerLabel = "node-role.kubernetes.io/control-plane";
     private const string Given = "kapell.io/node-settings";
 
     public bool IsEmpty => labels.Count + taints.Count == 0;
@@ -35,12 +35,12 @@ internal sealed class NodeMarks(string name, IReadOnlyList<string> labels, IRead
     /// </summary>
     public static async Task<KubeObject> GiveServerRoleAsync(KubeClient client, KubeObject node, CancellationToken stopping)
     {
-        if (node.Labels.ContainsKey(ServerRole) || node.Status.Get("nodeInfo").Text("kubeletVersion").Length > 0)
+        if (node.Labels.ContainsKey(ServerLabel) || node.Status.Get("nodeInfo").Text("kubeletVersion").Length > 0)
         {
             return node;
         }
 
-        JsonObject metadata = new() { ["labels"] = new JsonObject { [ServerRole] = "true" } };
+        JsonObject metadata = new() { ["labels"] = new JsonObject { [ServerLabel] = "true" } };
         return await client.PatchAsync(Resources.Nodes, node.Key, PatchKind.Merge, new JsonObject { ["metadata"] = metadata }, stopping);
     }
 

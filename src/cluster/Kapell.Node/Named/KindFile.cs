@@ -3,7 +3,6 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cluster;
-using Kapell.Cluster.Objects;
 using Kapell.Machinery;
 using Kapell.Machinery.Settings;
 
@@ -34,7 +33,7 @@ internal sealed class KindFile
           kubeadmConfigPatchesJSON6902: any
         """);
 
-    private const string Role = NodeMarks.ServerRole;
+    private const string Role = "node-role.kubernetes.io/control-plane";
     private readonly SettingsDocument _document;
     private readonly string _workingFolder;
     private readonly KindFlags _flags = new();
