@@ -18,6 +18,8 @@ namespace Kapell.Node.Named;
 [SupportedOSPlatform("linux")]
 internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMachines machines, ServerRole server)
 {
+    private const int KeptMax = 200; // each path is a flag
+
     /// <summary>The server's settings that its workers get too.</summary>
     private static readonly string[] Inherited =
     [
@@ -153,12 +155,30 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
     private static string MountPoint(string disk, HostPathMapping mount, int index) =>
         Path.Combine(disk, $"{(File.Exists(mount.Source) ? "file" : "folder")}{index}");
 
+    /// <summary>
+    /// Puts the usual folders of hostPath volumes on the worker's disk, because its root is the machine's, and read-only. What the machine
+    /// already has in them stays visible.
+    /// </summary>
+    private IEnumerable<HostPathMapping> OwnFolders(Worker worker)
+    {
+        foreach (string folder in ((string[])["/mnt", "/srv", "/data"]).Except(topology.MountsOf(worker.Number).Select(m => m.NodePath)))
+        {
+            yield return new($"{machines.DiskInside}/host-paths{folder}", folder, IsReadOnly: false);
+            string[] present = Directory.Exists(folder) ? Directory.GetFileSystemEntries(folder) : [];
+            foreach (string path in present.Where(static p => !p.AsSpan().ContainsAny(",:\"\n"))
+                .Order(StringComparer.Ordinal).Take(KeptMax))
+            {
+                yield return new(path, path, IsReadOnly: false);
+            }
+        }
+    }
+
     private string[] FlagsOf(Worker worker) =>
     [
         "--detach", "--install=false", $"--node-name={worker.Name}", $"--node-ip={AddressesOf(worker)}",
         $"--images={machines.DiskInside}/images",
         .. Topology.WorkerFlags.Select(static name => $"--{name}="), // drops the values that an earlier start saved
-        .. Path.Exists("/data") ? (string[])[] : [$"--kubelet-arg=host-path-map={machines.DiskInside}/host-data:/data"], // / is read-only
+        .. OwnFolders(worker).Select(static m => $"--kubelet-arg=host-path-map={m}"),
         .. Options.InForce.Where(static s => Inherited.Contains(s.Name))
             .SelectMany(static s => s.Text.Split('\n').Select(value => $"--{s.Name}={value}")),
         .. topology.MountsOf(worker.Number).Select((m, index) => m with { Source = MountPoint(machines.DiskInside, m, index) })
