@@ -64,7 +64,7 @@ internal sealed class DetachedMachine(string folder, string id, string executabl
                 ["IMAGES"] = Directory.CreateDirectory(PathOf("empty")).FullName,
                 ["LABS"] = hidden,
                 ["CGROUPS"] = Groups,
-                ["OVERLAYS"] = string.Join(' ', Overlays(disk)),
+                ["OVERLAYS"] = Directory.Exists("/opt") ? "opt" : "", // for the plugins of another CNI
             },
         };
         using Process outer = Process.Start(start)!; // never null without UseShellExecute
@@ -100,14 +100,6 @@ internal sealed class DetachedMachine(string folder, string id, string executabl
 
         await ControlGroup.DeleteLabAsync(id, time, cancellation);
     }
-
-    /// <summary>
-    /// The folders for another CNI's plugins and for hostPath volumes. An overlay would hide the host's mounts, and cannot hold its disk.
-    /// </summary>
-    private static IEnumerable<string> Overlays(string disk) => ((string[])["mnt", "srv"])
-        .Where(name => new DirectoryInfo("/" + name).LinkTarget is null && MountTable.AtOrBelow("/" + name).Count == 0
-            && !MountTable.RealPath(disk).StartsWith($"/{name}/", StringComparison.Ordinal))
-        .Append("opt").Where(static name => Directory.Exists("/" + name));
 
     private static string Read(string file)
     {
