@@ -5,6 +5,7 @@ namespace Kapell.Machinery.Yaml;
 /// <summary>
 /// Indents YAML continuation lines that start in the first column inside a quoted scalar or flow collection, because the parser refuses
 /// them. No value changes: quoted scalars drop white space around line breaks, and flow collections ignore indentation.
+/// It also empties a block scalar's first line of only spaces, which the parser refuses, and which Helm's nindent writes.
 /// </summary>
 internal static class FlowIndentation
 {
@@ -21,8 +22,8 @@ internal static class FlowIndentation
                 result.Append(' ', scanner.Column);
             }
 
+            result.Append(scanner.BlockBegins && line.AsSpan().Trim(" \r").IsEmpty ? "" : line).Append('\n');
             scanner.Read(line);
-            result.Append(line).Append('\n');
             if (result.Length > lengthMax)
             {
                 return text;
@@ -44,8 +45,12 @@ internal static class FlowIndentation
 
         public bool IsInside => _quote != 0 || _brackets > 0;
 
+        /// <summary>True after the header of a block scalar whose text decides its indentation.</summary>
+        public bool BlockBegins { get; private set; }
+
         public void Read(string line)
         {
+            BlockBegins = false;
             int indent = line.Length - line.AsSpan().TrimStart(' ').Length;
             if (_blockIndent >= 0 && (indent > _blockIndent || string.IsNullOrWhiteSpace(line)))
             {
@@ -79,6 +84,7 @@ internal static class FlowIndentation
                 else if (begins && !IsInside && c is '|' or '>')
                 {
                     _blockIndent = indent;
+                    BlockBegins = line.AsSpan(i + 1).TrimStart("+-") is not [>= '1' and <= '9', ..];
                     return;
                 }
                 else if (c is not (' ' or '\t' or '\r'))

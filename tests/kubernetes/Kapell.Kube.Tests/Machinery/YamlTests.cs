@@ -15,6 +15,7 @@ public sealed class YamlTests
     [InlineData("base: &b {x: 1, z: 2}\nmine:\n  <<: *b\n  z: 3", """{"base":{"x":1,"z":2},"mine":{"z":3,"x":1}}""")]
     [InlineData("- a\n- [b, {c: d}]", """["a",["b",{"c":"d"}]]""")]
     [InlineData("t: |\n  one\n  two\n", """{"t":"one\ntwo\n"}""")]
+    [InlineData("d:\n  t: |\n    \n    in: |\n      \n      x\n", """{"d":{"t":"\nin: |\n  \n  x\n"}}""")]
     public void Yaml_becomes_the_json_kubernetes_sees(string yaml, string json) =>
         Assert.Equal(json, Encoding.UTF8.GetString(YamlToJson.ToUtf8(Encoding.UTF8.GetBytes(yaml), out _)));
 
