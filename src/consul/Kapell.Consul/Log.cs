@@ -19,4 +19,7 @@ internal static partial class Log
 
     [LoggerMessage(5, LogLevel.Error, "{What} failed unexpectedly")]
     public static partial void Crashed(ILogger log, Exception e, string what);
+
+    [LoggerMessage(EventId = 21, Message = "check {Check} is now {Status}")]
+    public static partial void CheckChanged(ILogger log, LogLevel level, string check, string status);
 }

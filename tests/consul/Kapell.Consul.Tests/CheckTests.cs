@@ -46,6 +46,8 @@ public sealed class CheckTests
                 a => System.Text.RegularExpressions.Regex.IsMatch($"{a.Json[$"c{i}"]!["Status"]} {a.Json[$"c{i}"]!["Output"]}", result));
         }
 
+        await Wait.UntilAsync(() => agent.Log.Contains("check c1 is now critical", StringComparison.Ordinal), () => agent.Log);
+
         // The kubelet counts only this exception as a failed probe.
         using CancellationTokenSource late = new(TimeSpan.FromMilliseconds(200));
         await Assert.ThrowsAnyAsync<OperationCanceledException>(
@@ -85,5 +87,27 @@ public sealed class CheckTests
 
         AgentFlags flags = new(["-dev", """-hcl=check { name = "c", docker_container_id = "web", args = ["ls"], interval = "1s" }"""]);
         Assert.Contains("Scripts are disabled", Assert.Throws<Base.FlagException>(flags.Load).Message);
+    }
+
+    [Fact]
+    public async Task A_script_that_is_cancelled_keeps_its_output_in_order_and_leaves_no_process()
+    {
+        using CancellationTokenSource late = new();
+        Script script = new(
+            ["sh", "-c", "(sleep 1000 & echo $!); echo 2 >&2; while :; do echo end; done | head -1; echo; sleep 1000"], 100);
+        Task run = script.RunAsync([], [], late.Token);
+        await Wait.UntilAsync(() => script.Output.EndsWith("\n2\nend\n\n", StringComparison.Ordinal), () => script.Output);
+        await late.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => run);
+        string orphan = $"/proc/{script.Output.Split('\n')[0]}/fd/1";
+        await Wait.UntilAsync(() => !Path.Exists(orphan), () => $"{orphan} is still open");
+    }
+
+    [Fact]
+    public async Task An_alias_of_a_local_service_passes_without_a_server()
+    {
+        await using TestAgent client = new("c", "service { name = \"web\" }\ncheck { name = \"same\", alias_service = \"web\" }");
+        await client.StartAsync();
+        await client.UntilAsync("agent/checks", static checks => (string?)checks.Json["same"]!["Status"] == "passing");
     }
 }

@@ -110,6 +110,7 @@ internal sealed class CheckRunner(LocalState local, Probes probes, AgentSettings
         {
             const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding;
             CheckThresholds thresholds = new(definition);
+            string logged = Check.Passing;
             await Task.Delay(delay, time, stopping).ConfigureAwait(Quietly);
             while (!stopping.IsCancellationRequested)
             {
@@ -118,6 +119,11 @@ internal sealed class CheckRunner(LocalState local, Probes probes, AgentSettings
                 if (!stopping.IsCancellationRequested && thresholds.Add(result) is { } status)
                 {
                     local.Report(definition, status, output);
+                    if (status != logged)
+                    {
+                        Log.CheckChanged(log, status == Check.Passing ? LogLevel.Information : LogLevel.Warning, definition.ID, status);
+                        logged = status;
+                    }
                 }
 
                 TimeSpan now = time.GetElapsedTime(0), due = Grid * Math.Round((now + definition.Interval) / Grid);

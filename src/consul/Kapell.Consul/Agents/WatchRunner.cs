@@ -59,10 +59,10 @@ internal sealed class WatchRunner(WatchDefinition watch, Func<Call, Cancellation
         if (watch.Args.Length > 0)
         {
             // A program that fails has run, so it is not run again for this answer.
-            if (await Probes.RunProgramAsync(watch.Args, [new("CONSUL_INDEX", index)], [.. body, (byte)'\n'],
-                CheckSettings.Default.OutputMax, stopping) is (not 0 and var code, var output))
+            Script script = new(watch.Args, CheckSettings.Default.OutputMax);
+            if (await script.RunAsync([new("CONSUL_INDEX", index)], [.. body, (byte)'\n'], stopping) is not 0 and int code)
             {
-                Log.Failed(log, $"the watch handler {watch.Args[0]}", $"exit status {code}: {output}");
+                Log.Failed(log, $"the watch handler {watch.Args[0]}", $"exit status {code}: {script.Output}");
             }
 
             return;

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Kapell.Storage;
 
 namespace Kapell.Consul.Commands;
 
@@ -15,8 +14,7 @@ internal static class UserProgram
     public static async Task<int> RunAsync(
         Invocation run, string[] words, (string Name, string Value) variable, byte[]? input, CancellationToken cancellation)
     {
-        // setsid makes a process group, so that a signal also reaches the programs that a shell has started.
-        string? setsid = Array.Find(["/usr/bin/setsid", "/bin/setsid"], File.Exists);
+        string? setsid = ProcessGroup.Starter;
         string[] line = run.IsOn("shell") ? InShell(run, string.Join(' ', words)) : words;
         ProcessStartInfo start = setsid is null ? new(line[0], line[1..]) : new(setsid, line);
         start.RedirectStandardInput = input is not null;
@@ -67,22 +65,16 @@ internal static class UserProgram
     private static async Task EndGroupAsync(int group, TimeProvider time)
     {
         long began = time.GetTimestamp();
-        bool isAlive = await SignalAsync("TERM", group);
+        bool isAlive = await ProcessGroup.SignalAsync("TERM", group);
         while (isAlive && time.GetElapsedTime(began) < Grace)
         {
             await Task.Delay(Poll, time);
-            isAlive = await SignalAsync("0", group);
+            isAlive = await ProcessGroup.SignalAsync("0", group);
         }
 
         if (isAlive)
         {
-            await SignalAsync("KILL", group);
+            await ProcessGroup.SignalAsync("KILL", group);
         }
-    }
-
-    private static async Task<bool> SignalAsync(string signal, int group)
-    {
-        using Process kill = ChildProcess.Start("/bin/sh", ["-c", $"kill -s {signal} -- -{group}"]);
-        return (await ChildProcess.FinishAsync(kill, "", TimeSpan.FromMinutes(1), CancellationToken.None)).ExitCode == 0;
     }
 }

@@ -69,7 +69,7 @@ internal sealed class Agent : IAsyncDisposable
                 return _left.Task;
             });
         _dispatcher = new Dispatcher(settings, routes, servers, _rights);
-        _probes = new Probes(settings, _tls, new DockerExec(world.DockerHost), _dispatcher.HandleAsync, time);
+        _probes = new Probes(settings, _local, _tls, new DockerExec(world.DockerHost), _dispatcher.HandleAsync, time);
     }
 
     public bool DemandsKey => _tls.DemandsKey;

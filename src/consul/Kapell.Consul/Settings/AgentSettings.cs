@@ -177,7 +177,8 @@ internal sealed class AgentSettings
         {
             foreach (Fields block in fields.Blocks(name))
             {
-                if (fields.Convert(name, () => read(block), null) is { } definition)
+                string title = name != "watches" && block.Text("name") is { Length: > 0 } own ? $"{name} \"{own}\"" : name;
+                if (fields.Convert(title, () => read(block), null) is { } definition)
                 {
                     definitions.Add(definition);
                 }
