@@ -39,8 +39,7 @@ internal static class ManifestFiles
             }
             else
             {
-                throw new FormatException(
-                    $"{source}: this is not a Kubernetes object, as it has no apiVersion and kind: {Begin(document.ToJsonString())}");
+                throw new FormatException($"{source}: this is not a Kubernetes object, as it has no apiVersion and kind{Hint(document)}");
             }
         }
 
@@ -60,5 +59,7 @@ internal static class ManifestFiles
         }
     }
 
-    private static string Begin(string text) => text.Length > 100 ? text[..100] + "..." : text;
+    // Names no value: the file may be an inventory with passwords.
+    private static string Hint(JsonNode document) =>
+        (document as JsonObject)?.FirstOrDefault().Key is { Length: <= 100 } key ? $"; its first key is {key}" : "";
 }

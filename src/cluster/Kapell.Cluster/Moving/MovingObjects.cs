@@ -46,7 +46,7 @@ internal static class MovingObjects
                     continue;
                 }
 
-                objects.AddRange(ManifestFiles.Parse(content, file).Select(o => AsStored(o, space)));
+                objects.AddRange(ManifestFiles.Parse(content, file).Select(o => AsStored(o, space, file)));
             }
             catch (Exception e) when (e is FormatException or InvalidOperationException)
             {
@@ -121,8 +121,9 @@ internal static class MovingObjects
         : Directory.EnumerateFiles(place, "*", new EnumerationOptions { RecurseSubdirectories = true })
             .Where(static file => ManifestFiles.IsManifest(file) || IsScript(file)).Order(StringComparer.Ordinal);
 
-    private static KubeObject AsStored(JsonObject json, string space)
+    private static KubeObject AsStored(JsonObject json, string space, string file)
     {
+        json.ObjectOrNew("metadata")["name"] ??= file; // A Kustomization has no name.
         if (!BuiltinResources.All.Any(kind => kind.Kind == json.Text("kind") && !kind.Namespaced))
         {
             json.ObjectOrNew("metadata")["namespace"] ??= space;

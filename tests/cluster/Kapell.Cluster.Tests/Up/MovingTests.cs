@@ -74,6 +74,10 @@ public sealed class MovingTests : IDisposable
     [InlineData("matchExpressions: [{key: node-role.kubernetes.io/master}, {key: node-role.kubernetes.io/control-plane}]", null)]
     [InlineData("hostPath: {path: /run/containerd}", "mount its socket")]
     [InlineData("hostPath: {path: /run/k3s/containerd/containerd.sock}", null)]
+    [InlineData("limits: {nvidia.com/gpu: 1}", "--runtime nvidia")]
+    [InlineData("repoURL: 'https://example.org/rancher/local-path-provisioner.git'", "--disable local-path")]
+    [InlineData("roles: [xanmanning.k3s]", "this installs k3s")]
+    [InlineData("mountPath: /etc/rancher/ssl", null)]
     [InlineData("chart: longhorn", "csi.kubeletRootDir")]
     [InlineData("chart: longhorn, csi: {kubeletRootDir: /var/lib/kubelet}", null)]
     [InlineData("image: 'example.org/metallb/speaker:1'", "--disable loadbalancer")]
@@ -140,6 +144,16 @@ public sealed class MovingTests : IDisposable
             "no Helm controller", "use batch/v1", "not checked", "6 differences in 4 objects");
         Contains(await RunAsync(1, "check", "--ingress-class=nginx", _folder), "5 differences");
         Contains(await RunAsync(0, "check", Write("fine.yaml", "apiVersion: v1\nkind: Service")), "0 differences");
+    }
+
+    [Fact]
+    public async Task Check_finds_kinds_in_templates_and_prints_no_value_of_other_files()
+    {
+        Write("inventory.yaml", "password: hunter2");
+        Write("route.yaml", "kind: IngressRoute\nmetadata:\n  name: {{ .Release.Name }}\n{{- end }}");
+        string printed = await RunAsync(1, "check", _folder);
+        Contains(printed, "only Traefik serves the kind IngressRoute", "its first key is password");
+        Assert.DoesNotContain("hunter2", printed, StringComparison.Ordinal);
     }
 
     [Fact]
