@@ -1,10 +1,13 @@
 using Kapell.SystemTests.Drills;
+using Kapell.SystemTests.Harness;
 using Kapell.SystemTests.Hosting;
 using Kapell.SystemTests.Moving;
 using Xunit.Sdk;
 using Xunit.v3;
 
-namespace Kapell.SystemTests.Harness;
+[assembly: TestCollectionOrderer(typeof(Kapell.SystemTests.LongLanesFirst))]
+
+namespace Kapell.SystemTests;
 
 /// <summary>Starts the longest lanes first. One that first waited for a thread would end alone, on an idle machine.</summary>
 public sealed class LongLanesFirst : ITestCollectionOrderer

@@ -1,6 +1,5 @@
 // System tests often wait, so eight lanes run at once, however few processors there are.
 [assembly: Xunit.v3.Parallelization(MaxThreads = 8)]
-[assembly: TestCollectionOrderer(typeof(Kapell.SystemTests.Harness.LongLanesFirst))]
 
 namespace Kapell.SystemTests.Harness;
 
