@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Text.Json;
 using Google.Protobuf;
 using Kapell.Etcd.Protocol;
@@ -18,10 +19,12 @@ internal sealed class EntryTranslator(ulong cluster, string log)
     private const int NormalType = 0;
     private const int ConfChangeType = 1;
     private const int ConfChangeV2Type = 2;
+    private const int HashesMax = 10_000;
     private const int UpdateMember = 2;
     private const string MembersPath = "/0/members/";
     private const string AttributesName = "/attributes";
     private static readonly string[] MethodsV2 = ["PUT", "POST", "DELETE", "QGET", "GET", "SYNC", "HEAD"];
+    private readonly ConcurrentDictionary<(ulong Index, string Password), Lazy<string>> _hashes = new();
 
     /// <summary>The number of v2 API requests on user keys seen so far; Kapell does not serve those keys.</summary>
     public int UserRequestsV2 { get; private set; }
@@ -151,6 +154,17 @@ internal sealed class EntryTranslator(ulong cluster, string log)
         or { ClusterVersionSet: not null } or { ClusterMemberAttrSet: not null } or { DowngradeInfoSet: not null }
         or { DowngradeVersionTest: not null };
 
+    // A running leader repeats its entries until they are acknowledged, which may be faster than bcrypt.
+    private string HashOf(string password, ulong index)
+    {
+        if (_hashes.Count >= HashesMax)
+        {
+            _hashes.Clear();
+        }
+
+        return _hashes.GetOrAdd((index, password), new Lazy<string>(() => PasswordHash.Of(password, cluster, index))).Value;
+    }
+
     private AuthUserAddRequest Hashed(AuthUserAddRequest request, ulong index)
     {
         if (request.HashedPassword.Length > 0 || (request.Options?.NoPassword ?? false))
@@ -159,7 +173,7 @@ internal sealed class EntryTranslator(ulong cluster, string log)
         }
 
         AuthUserAddRequest hashed = request.Clone();
-        (hashed.HashedPassword, hashed.Password) = (PasswordHash.Of(request.Password, cluster, index), "");
+        (hashed.HashedPassword, hashed.Password) = (HashOf(request.Password, index), "");
         return hashed;
     }
 
@@ -171,7 +185,7 @@ internal sealed class EntryTranslator(ulong cluster, string log)
         }
 
         AuthUserChangePasswordRequest hashed = request.Clone();
-        (hashed.HashedPassword, hashed.Password) = (PasswordHash.Of(request.Password, cluster, index), "");
+        (hashed.HashedPassword, hashed.Password) = (HashOf(request.Password, index), "");
         return hashed;
     }
 

@@ -46,7 +46,7 @@ internal sealed class EtcdPeerEndpoints(EtcdPeers peers, ReplicaHost host, PeerT
         app.MapPost("/raft", Serve(MessageAsync));
         app.MapPost("/raft/snapshot", Serve(SnapshotAsync));
         app.MapGet("/raft/stream/message/{from}", Serve(MessageStreamAsync));
-        app.MapGet("/raft/stream/msgapp/{from}", Serve((context, from) => StreamAsync(context, from, new EtcdPeers.Outbox(), [0])));
+        app.MapGet("/raft/stream/msgapp/{from}", Serve(IdleStreamAsync));
         app.MapGet("/raft/probing", context =>
             context.Response.WriteAsync($$"""{"OK":true,"Now":"{{host.Shared.Time.GetUtcNow():O}}"}""", context.RequestAborted));
     }
@@ -164,6 +164,17 @@ internal sealed class EtcdPeerEndpoints(EtcdPeers peers, ReplicaHost host, PeerT
             {
                 await DeliverAsync(message, from, ended);
             }
+        }
+    }
+
+    // After one failed POST, etcd takes this member for inactive until a stream connects. So this one ends cleanly after 20 heartbeats.
+    private async Task IdleStreamAsync(HttpContext context, MemberId from)
+    {
+        byte[] linkHeartbeat = [0];
+        for (int beat = 0; beat < 20; beat++)
+        {
+            await context.Response.Body.WriteAsync(linkHeartbeat, context.RequestAborted);
+            await Task.Delay(LinkHeartbeatEvery, host.Shared.Time, context.RequestAborted);
         }
     }
 
