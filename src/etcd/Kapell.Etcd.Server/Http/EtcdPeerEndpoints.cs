@@ -184,6 +184,7 @@ internal sealed class EtcdPeerEndpoints(EtcdPeers peers, ReplicaHost host, PeerT
         await using ITimer timer = host.Shared.Time.CreateTimer(_ => outbox.Offer(linkHeartbeat), null, TimeSpan.Zero, LinkHeartbeatEvery);
         while (!transport.Removed.Contains(from.Value))
         {
+            peers.AttachIfNone(from, outbox);
             await context.Response.Body.WriteAsync(await outbox.TakeAsync(context.RequestAborted), context.RequestAborted);
         }
     }

@@ -28,6 +28,9 @@ internal sealed class EtcdPeers(MessageTranslator translator)
 
     public void Attach(MemberId member, Outbox stream) => _streams[member] = stream;
 
+    /// <summary>Restores a live stream after a request that etcd had abandoned was handled late, took its place, and ended.</summary>
+    public void AttachIfNone(MemberId member, Outbox stream) => _streams.TryAdd(member, stream);
+
     public void Detach(MemberId member, Outbox stream) => _streams.TryRemove(KeyValuePair.Create(member, stream));
 
     /// <returns>False if the receiver is no etcd, or the message has no translation.</returns>
