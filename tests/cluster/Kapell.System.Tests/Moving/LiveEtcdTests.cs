@@ -27,6 +27,7 @@ public sealed class LiveEtcdTests : IAsyncDisposable
 
     [Fact(Explicit = true)]
     [Trait(Suite.Name, Suite.Slow)]
+    [Trait(Suite.Stage, Suite.Last)]
     public Task Three_members_move_under_writes_watches_and_leases() => MoveAsync("3.4", bySnapshot: true);
 
     [Theory(Explicit = true)]

@@ -5,6 +5,7 @@ namespace Kapell.SystemTests.Moving;
 
 /// <summary>The refusals, the repetition and the way back of <c>kapell migrate</c>, between clusters with simulated nodes.</summary>
 [Trait(Suite.Name, Suite.Slow)]
+[Trait(Suite.Stage, Suite.Last)]
 public sealed class MigrationTests
 {
     private const string Application = """
