@@ -61,7 +61,6 @@ internal static class WebSocketCommand
         // Open the streams in the order of client-go's v2 to v4 protocols; the server waits until it has them all.
         SpdyStream error = await Open("error");
         SpdyStream? stdin = wanted.Stdin ? await Open("stdin") : null;
-        outgoing.Add(PumpAsync(error, Error, socket, sending, cancellation));
         if (wanted.Stdout)
         {
             outgoing.Add(PumpAsync(await Open("stdout"), Stdout, socket, sending, cancellation));
@@ -75,7 +74,14 @@ internal static class WebSocketCommand
         SpdyStream? resize = wanted.Tty ? await Open("resize") : null;
         using CancellationTokenSource receiving = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         Task incoming = ReceiveAsync(socket, stdin, resize, receiving.Token);
-        Task done = Task.WhenAll(outgoing);
+        async Task FinishAsync()
+        {
+            // Clients stop reading at the exit status, so it must not overtake the output.
+            await Task.WhenAll(outgoing);
+            await PumpAsync(error, Error, socket, sending, cancellation);
+        }
+
+        Task done = FinishAsync();
         await Task.WhenAny(done, incoming);
         if (done.IsCompleted && socket.State is WebSocketState.Open or WebSocketState.CloseReceived)
         {

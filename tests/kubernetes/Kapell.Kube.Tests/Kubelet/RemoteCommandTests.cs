@@ -29,7 +29,7 @@ public sealed class RemoteCommandTests
         await client.SendAsync(new byte[] { Stdin, (byte)'c' }, WebSocketMessageType.Binary, endOfMessage: true, Cancellation);
         Assert.Equal("1 abc", await ReceiveAsync(client, "1 abc".Length - 1));
         await client.SendAsync(new byte[] { Close, Stdin }, WebSocketMessageType.Binary, endOfMessage: true, Cancellation);
-        SortedSet<string> last = [await ReceiveAsync(client), await ReceiveAsync(client)];
+        string[] last = [await ReceiveAsync(client), await ReceiveAsync(client)];
         Assert.Equal(["2 no more", """3 {"status":"Success"}"""], last);
         Assert.Equal("closed", await ReceiveAsync(client));
     }
@@ -125,8 +125,9 @@ public sealed class RemoteCommandTests
             }
             else
             {
-                await stream.WriteAsync(SpdyFrames.Data(streams["stderr"], "no more"u8, fin: true), Cancellation);
+                // The status is ahead of the last output, as with a slow client.
                 await stream.WriteAsync(SpdyFrames.Data(streams["error"], """{"status":"Success"}"""u8, fin: true), Cancellation);
+                await stream.WriteAsync(SpdyFrames.Data(streams["stderr"], "no more"u8, fin: true), Cancellation);
                 await stream.WriteAsync(SpdyFrames.Data(streams["stdout"], [], fin: true), Cancellation);
             }
         }
