@@ -112,8 +112,23 @@ internal sealed class MigrationPlan
 
     private static IEnumerable<string> NotesOn(BackupObject item) =>
         new[] { item.Value.Spec.Get("template", "spec"), item.Value.Spec.Get("jobTemplate", "spec", "template", "spec") }
-            .SelectMany(static pod => pod.Items("volumes")).Where(static volume => volume.Has("hostPath"))
-            .Select(volume => $"{PathOf(item)}: the files of its hostPath {volume.Get("hostPath").Text("path")}");
+            .SelectMany(NeedsOf).Select(need => $"{PathOf(item)}: {need}");
+
+    private static IEnumerable<string> NeedsOf(JsonElement pod)
+    {
+        IEnumerable<string> required = pod.Get("affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
+            .Items("nodeSelectorTerms").SelectMany(static term => term.Items("matchExpressions"))
+            .Where(static match => match.Text("operator") is "In" or "Exists")
+            .Select(static match => $"{match.Text("key")}={string.Join('|', match.Items("values"))}");
+        return
+        [
+            .. pod.Items("volumes").Where(static volume => volume.Has("hostPath"))
+                .Select(static volume => $"the files of its hostPath {volume.Get("hostPath").Text("path")}"),
+            .. pod.TextMap("nodeSelector").Select(static label => $"{label.Key}={label.Value}").Concat(required)
+                .Where(static label => label.Split('=')[0] is not ("kubernetes.io/os" or "kubernetes.io/arch"))
+                .Select(static label => $"the node label {label}, without which its pods stay Pending"),
+        ];
+    }
 
     private bool MountsMovingClaim(KubeObject pod) => PodFence.ClaimsOf(pod).Any(_claims.Contains);
 

@@ -78,8 +78,17 @@ internal sealed class MigrationRecord
     private string RecordFile => Path.Combine(_folder, "record.json");
 
     /// <summary>Excludes a second command on this data folder.</summary>
-    public static DirectoryLock Lock(ClusterLayout layout) =>
-        DirectoryLock.Acquire(Directory.CreateDirectory(Path.Combine(layout.DataDir, "migration")).FullName);
+    public static DirectoryLock Lock(ClusterLayout layout)
+    {
+        try
+        {
+            return DirectoryLock.Acquire(Directory.CreateDirectory(Path.Combine(layout.DataDir, "migration")).FullName);
+        }
+        catch (DirectoryLockedException)
+        {
+            throw new UpException($"another kapell migrate runs for {layout.DataDir}", "wait for its end, or interrupt it");
+        }
+    }
 
     public void Enter(MigrationStage stage)
     {

@@ -15,11 +15,20 @@ namespace Kapell.Cli.Migration;
 internal sealed class VolumeCopies(string folder, TimeSpan patience, Action<string> say)
 {
     private const long SlowDiskBytesPerSecond = 1 << 20;
+    private const string Onward = "The old pods stay stopped: the same command continues, and --undo starts them again";
     private const string Unpack = "tar -xpf - --numeric-owner --xattrs --xattrs-include='*' --warning=none && cat >/dev/null && sync -f .";
 
+    // An exec's exit status can overtake the end of its output, as under Kapell 6f6b207e, so zeros follow the archive.
     private const string Pack = """
-        if tar --version 2>&1 | grep -q 'GNU tar'; then exec tar -cf - --sparse --xattrs --xattrs-exclude=security.selinux .; fi
-        exec tar -cf - .
+        if tar --version 2>&1 | grep -q 'GNU tar'; then set -- --sparse --xattrs --xattrs-exclude=security.selinux; fi
+        tar -cf - "$@" .
+        head -c 16777216 /dev/zero
+        """;
+
+    // In KiB. Only GNU tar keeps holes. du and stat fail if a running pod deletes a file meanwhile, and the sum is still printed.
+    private const string Size = """
+        if tar --version 2>&1 | grep -q 'GNU tar'; then du -sk . | cut -f1; exit; fi
+        find . -exec stat -c '%i %s' {} + | sort -u | awk '{ sum += 4 * int(($2 + 4095) / 4096) } END { printf "%.0f", sum }'
         """;
 
     // Hashes all names with their types, modes and owners, and all contents. tar skips sockets. GNU's sha256sum escapes some names and
@@ -54,7 +63,7 @@ internal sealed class VolumeCopies(string folder, TimeSpan patience, Action<stri
         if (needed > free / 10 * 9)
         {
             throw new UpException($"the volumes hold {needed >> 20} MiB, and {folder} has {free >> 20} MiB free; a tenth must stay free",
-                "make room, or name large volumes with --in-place");
+                "make room, or name large volumes with --in-place; an --image with GNU tar keeps sparse files small");
         }
     }
 
@@ -77,12 +86,12 @@ internal sealed class VolumeCopies(string folder, TimeSpan patience, Action<stri
         // The tar of a killed run may still write, so each attempt has its own folder.
         Array.ForEach([copy, .. Directory.GetDirectories(_staging, ".part-*")], FolderTree.Delete);
         string part = Directory.CreateDirectory(Path.Combine(_staging, $".part-{Guid.NewGuid():n}")).FullName;
-        await UnpackAsync(readers, volume, part, limit, stopping);
+        string? broken = await UnpackAsync(readers, volume, part, limit, stopping);
         DurableFile.Rename(part, copy);
         if (!await IsEqualAsync())
         {
             throw new UpException($"the copy of the volume {volume.Name} differs from {volume.Path} on {volume.Node}",
-                "stop what still writes there, and run the same command again");
+                $"{broken ?? "stop what still writes there; owners above 2097151 need an --image with GNU tar"}. {Onward}");
         }
     }
 
@@ -116,11 +125,12 @@ internal sealed class VolumeCopies(string folder, TimeSpan patience, Action<stri
         return Encoding.UTF8.GetString(answer, 0, (int)output.Position);
     }
 
-    // du fails if a running pod deletes a file meanwhile, and still prints its sum.
     private async Task<long> SizeAsync(VolumeReaders readers, SourceVolume volume, CancellationToken stopping) =>
-        long.Parse(await AskAsync(readers, volume, "du -sk . | cut -f1", patience, stopping), CultureInfo.InvariantCulture) << 10;
+        long.Parse(await AskAsync(readers, volume, Size, patience, stopping), CultureInfo.InvariantCulture) << 10;
 
-    private async Task UnpackAsync(VolumeReaders readers, SourceVolume volume, string target, TimeSpan limit, CancellationToken stopping)
+    /// <returns>The error of the sending side, if the archive seems whole all the same.</returns>
+    private async Task<string?> UnpackAsync(
+        VolumeReaders readers, SourceVolume volume, string target, TimeSpan limit, CancellationToken stopping)
     {
         // tail keeps tar from blocking on its error output, which is read only at the end.
         using Process tar = ChildProcess.Start("sh", ["-c", $"{{ {Unpack} && echo whole; }} 2>&1 | tail -n 3"], directory: target);
@@ -135,10 +145,13 @@ internal sealed class VolumeCopies(string folder, TimeSpan patience, Action<stri
         }
 
         string said = (await ChildProcess.FinishAsync(tar, "", limit, stopping)).Output.Trim();
-        if (broken is not null || said != "whole")
+        if (said != "whole")
         {
             FolderTree.Delete(target);
-            throw new UpException($"the volume {volume.Name} was not copied: {$"{broken} {said}".Trim()}", "run the same command again");
+            throw new UpException($"the volume {volume.Name} was not copied: {$"{broken} {said}".Trim()}",
+                $"see that {folder} has room. {Onward}");
         }
+
+        return broken;
     }
 }

@@ -30,6 +30,11 @@ public sealed class MigrationPlanTests
         Assert.Equal(moves, Plan(Item(path, fields)).Moving.Count == 1);
 
     [Fact]
+    public void A_workload_that_is_tied_to_an_old_node_is_named() => Assert.Contains("hostname=old", Assert.Single(Plan(
+        Item("shop/deployments/a", "spec: {template: {spec: {nodeSelector: {kubernetes.io/hostname: old, kubernetes.io/os: linux}}}}"))
+        .Notes), StringComparison.Ordinal);
+
+    [Fact]
     public void Endpoints_move_although_a_Service_of_their_name_selects_pods_in_another_namespace()
     {
         BackupObject external = Item("shop/endpoints/db"), selected = Item("test/endpoints/db");

@@ -37,7 +37,7 @@ public sealed class UpstreamMigrationTests
 
     private const string OddFiles = """
         mkdir odd; cd odd; echo a >'back\slash'; echo b >"$(printf 'line\nbreak\377')"; echo c >$(printf %0200d 1)
-        ln 'back\slash' hard; ln -s /nowhere soft; mkfifo pipe; chown 100000:100001 hard; chmod 4750 hard
+        ln 'back\slash' hard; ln -s /nowhere soft; mkfifo pipe; chown 100000:100001 hard; chmod 4750 hard; truncate -s 60M sparse
         """;
 
     [Fact(Explicit = true)]
