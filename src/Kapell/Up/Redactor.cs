@@ -39,6 +39,7 @@ internal sealed partial class Redactor(IReadOnlyCollection<string> known)
         | \b(?:[A-Z0-9]{4}[ -]?){7}[A-Z0-9]{4}\b    # a recovery phrase
         | \bA[KS]IA[A-Z0-9]{16}\b                   # a key of AWS
         | (?<=://)[^\s"]{1,300}(?=@(?!sha256:))     # the login in a URL
+        | (?<=\b(?:Post|Put|Get)\ "https?://[^/"]{1,300}/)[^\s"]+ # the path of a webhook
         | (?<=[\w/]\?)[^\s"]+                       # the query of a URL
         """, RegexOptions.IgnorePatternWhitespace)]
     private static partial Regex ByForm();
@@ -50,6 +51,8 @@ internal sealed partial class Redactor(IReadOnlyCollection<string> known)
             |(?:api|access|secret|private)[_-]?key) [\\"']{0,3}\ ?[:=]
           | \bbearer\b
           | probe\ (?:failed|warning|errored)       # a container's output follows
+          | hook\ of\ \S+\ failed | exit\ status\ \d+:   # a program's output
+          | environment\ variable | \byaml:\ line\ \d+:  # these errors quote their input
           | with\ command | \bexec:                 # a container's command
           | (?:invalid|unsupported|duplicate)\ value: | denied\ the\ request:
         ) .* (?:\n\ \ \|.*)*

@@ -53,7 +53,7 @@ internal static class ReportCommand
                 "run it as the user who started the cluster, and name a file on a disk with room");
         }
 
-        output.Write(Directory.Exists(layout.Logs) ? "" : $"{layout.DataDir} holds no logs; --data-dir names another cluster's folder\n");
+        output.Write(Directory.Exists(layout.Logs) ? "" : $"{layout.DataDir} holds no logs; for another cluster, add --data-dir\n");
         output.WriteLine($"wrote {file}, which names your machines, addresses, images and objects");
         output.WriteLine($"  next: read it before you share it: tar -xzOf {ShellText.Quote(file)} | less");
         return 0;
