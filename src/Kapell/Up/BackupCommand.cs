@@ -132,6 +132,12 @@ internal static class BackupCommand
         }
 
         await NameUncoveredClaimsAsync(client, withVolumes, output, stopping);
+        if (Directory.Exists(Path.Combine(layout.DataDir, "consul")))
+        {
+            output.WriteLine(
+                $"left out: Consul's data and settings (kapell consul snapshot save FILE; copy {layout.ConfFile("consul.d")})");
+        }
+
         if (named is null)
         {
             await copies.CopyNewestAsync(server["nodeName"]!.ToString(), stopping);

@@ -44,6 +44,8 @@ internal static class AddOnRules
             "only Traefik serves the kind $1; write an Ingress or an HTTPRoute, or install Traefik"),
         new(@"^[ -]*kind: (HelmChart(?:Config)?)\b", "there is no Helm controller for the kind $1; install the chart with helm"),
         new(@"\.(iscsi|fc|flexVolume)\.(?:targetPortal|targetWWNs|wwids|driver):", "the kubelet mounts no $1 volume; use a CSI driver"),
+        new(@"(?s)\A(?=.*hostNetwork: true).*?\b(pihole|adguard|blocky|technitium|dnsmasq|unbound)",
+            "the built-in DNS holds port 53 on the pods' bridge, so $1 on the host's network must bind named addresses, not 0.0.0.0"),
         new(@"medium: HugePages", "the kubelet mounts no emptyDir of huge pages"),
         new(@"loadBalancerClass: ([\w./-]+)", "the built-in load balancer leaves the class $1 alone; install its controller"),
     ];
@@ -53,7 +55,7 @@ internal static class AddOnRules
     [
         new($@"{Chart("metallb")}|metallb\.(?:io|universe\.tf)/", "MetalLB needs --disable loadbalancer on each server. The built-in "
             + "ingress gets its address through a Service kube-system/kapell-ingress, and also listens on the servers' own"),
-        new(@"(?i:svc_enable)\W+(?:\S*value\W+)?true|kube-vip\.io/|kube-vip-cloud|CiliumLoadBalancerIPPool|purelb",
+        new(@"(?i:svc_enable)\W+(?:\S*value\W+)?true|(?<!//)kube-vip\.io/|kube-vip-cloud|CiliumLoadBalancerIPPool|purelb",
             "this load balancer for Services needs --disable loadbalancer on each server"),
         new(@"cp_enable\W+(?:\S*value\W+)?true", "kube-vip's address needs --tls-san on each server; --virtual-ip replaces it"),
         new(@"loadBalancerIP: \S", "the built-in load balancer ignores loadBalancerIP, and gives the servers' addresses",

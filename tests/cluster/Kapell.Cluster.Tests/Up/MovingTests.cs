@@ -76,6 +76,8 @@ public sealed class MovingTests : IDisposable
     [InlineData("hostPath: {path: /run/k3s/containerd/containerd.sock}", null)]
     [InlineData("limits: {nvidia.com/gpu: 1}", "--runtime nvidia")]
     [InlineData("repoURL: 'https://example.org/rancher/local-path-provisioner.git'", "--disable local-path")]
+    [InlineData("image: pihole/pihole, hostNetwork: true", "port 53")]
+    [InlineData("image: pihole/pihole, url: 'https://kube-vip.io/rbac.yaml'", null)]
     [InlineData("roles: [xanmanning.k3s]", "this installs k3s")]
     [InlineData("mountPath: /etc/rancher/ssl", null)]
     [InlineData("chart: longhorn", "csi.kubeletRootDir")]
