@@ -21,6 +21,7 @@ internal sealed class VolumeReaders(KubeClient source, string id, Polling pollin
         {
             KubeObject pod = Pod(node, image);
             _pods[node.Key] = new ObjectKey(Namespace, pod.Name);
+            await EnsureNamespaceAsync(stopping); // Polling would repeat a refusal until its deadline.
             await polling.UntilAsync($"the pod that reads the volumes of {node.Key} does not run",
                 $"see kubectl -n {Namespace} describe pod in the old cluster; --image names an image that its nodes have", async () =>
                 {

@@ -35,6 +35,13 @@ public sealed class UpstreamMigrationTests
             required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [server]}]}]}
         """;
 
+    private const string AsReader = """
+        kubectl create clusterrole reader --verb=get,list --resource='*.*' && kubectl create serviceaccount reader &&
+        kubectl create clusterrolebinding reader --clusterrole=reader --serviceaccount=default:reader &&
+        kubectl --kubeconfig /tmp/reader config set-credentials reader --token="$(kubectl create token reader)" &&
+        kubectl --kubeconfig /tmp/reader config set-context --current --user=reader
+        """;
+
     private const string OddFiles = """
         mkdir odd; cd odd; echo a >'back\slash'; echo b >"$(printf 'line\nbreak\377')"; echo c >$(printf %0200d 1)
         ln 'back\slash' hard; ln -s /nowhere soft; mkfifo pipe; chown 100000:100001 hard; chmod 4750 hard; truncate -s 60M sparse
@@ -51,6 +58,8 @@ public sealed class UpstreamMigrationTests
         string address = await old.RunAsync(Address);
 
         await machine.RefusesAsync($"pvc-1: {OldVolume} on server[\\s\\S]*nothing was changed", $"echo n | {Migrate}");
+        await old.RunAsync($"cp {OldKubeconfig} /tmp/reader; {AsReader}");
+        await machine.RefusesAsync("forbidden[\\s\\S]*administrator's kubeconfig", $"{Migrate} --yes --from /tmp/reader");
         await machine.SaysAsync("copying the volume", // The first run is killed there.
             $"{Migrate} --yes >/tmp/said & until grep copying /tmp/said; do kill -0 $! || exit; sleep 0.2; done; kill -9 $! || true");
         await machine.SaysAsync("kapell up --detach --service-cidr 10.43.0.0/16", $"{Migrate} --yes; [ $? = 3 ]");
