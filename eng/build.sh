@@ -9,8 +9,8 @@ is_current() {
       -not -path '*/bin/*' -not -path '*/obj/*' -type f -print -quit)" ]
 }
 
-# find_program [COMMAND...]: sets `program` to KAPELL_PROGRAM if that is set, else to the native program if it is up to date, else to the
-# Release build, which is rebuilt first when a source file has changed. COMMAND runs beside that build.
+# find_program: sets `program` to KAPELL_PROGRAM if that is set, else to the native program if it is up to date, else to the
+# Release build, which is rebuilt first when a source file has changed. The function in `beside_build` runs meanwhile.
 find_program() {
   program=${KAPELL_PROGRAM:-}
   [ -z "$program" ] || return 0
@@ -20,7 +20,7 @@ find_program() {
   local stamp=$root/src/Kapell/obj/kapell.stamp
   ! is_current "$program" "$stamp" || return 0
   local beside code=0
-  "${@:-true}" & beside=$!
+  "${beside_build:-true}" & beside=$!
   compile "$stamp" building built build "$root/src/Kapell/Kapell.csproj" || code=$?
   wait $beside
   return $code
