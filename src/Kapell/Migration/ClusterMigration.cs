@@ -63,7 +63,8 @@ internal sealed class ClusterMigration(
         if (target is null)
         {
             say("everything is saved, and the old cluster's pods are stopped. If it runs on this machine, shut it down now");
-            say($"  next: kapell up --detach --service-cidr {TargetCheck.ServiceRangeOf(plan)} --data-dir {ShellText.Quote(layout.DataDir)}");
+            say($"  next: kapell up --detach --service-cidr {TargetCheck.ServiceRangeOf(plan)} "
+                + $"--data-dir {ShellText.Quote(layout.DataDir)}");
             say("  and then the same command again");
             return Paused;
         }
