@@ -211,13 +211,24 @@ public sealed class ControllerFeatureTests : IAsyncLifetime
             """);
         async Task<IEnumerable<bool>> ServedAsync() =>
             (await _kube.GetAsync<V1CustomResourceDefinition>("sites.example.com"))!.Spec.Versions.Select(static v => v.Served);
-        await installer.InstallAsync(both, default);
+        async Task InstallAsync(JsonObject definition)
+        {
+            try
+            {
+                await installer.InstallAsync(definition.DeepClone().AsObject(), default);
+            }
+            catch (StatusException e) when (e.Message.Contains("the object has been modified", StringComparison.Ordinal))
+            {
+                await InstallAsync(definition); // The server has written the status meanwhile.
+            }
+        }
 
-        await installer.InstallAsync(Definitions.Of(json.InfoOf<SiteV1>()), default);
+        await InstallAsync(both);
+
+        await InstallAsync(Definitions.Of(json.InfoOf<SiteV1>()));
         Assert.Equal([true, false], await ServedAsync());
-        await installer.InstallAsync(both, default);
-        StatusException refused =
-            await Assert.ThrowsAsync<StatusException>(() => installer.InstallAsync(Definitions.Of(json.InfoOf<SiteV3>()), default));
+        await InstallAsync(both);
+        StatusException refused = await Assert.ThrowsAsync<StatusException>(() => InstallAsync(Definitions.Of(json.InfoOf<SiteV3>())));
         Assert.Contains("stores its objects as v1", refused.Message);
         Assert.Equal([true, true], await ServedAsync());
     }
