@@ -61,10 +61,10 @@ internal sealed class MigrationPlan
 
     public List<SourceVolume> Volumes { get; } = [];
 
-    /// <summary>What the user must settle before anything is stopped.</summary>
+    /// <summary>The reasons for which the migration is refused before it stops a pod.</summary>
     public List<string> Obstacles { get; } = [];
 
-    /// <summary>What moving objects refer to, and does not move.</summary>
+    /// <summary>Host folders and node labels that moving workloads need, and that stay behind.</summary>
     public List<string> Notes { get; } = [];
 
     public IReadOnlySet<string> Namespaces => field ??= MovingOf("namespaces").Select(static space => space.Name).ToHashSet();

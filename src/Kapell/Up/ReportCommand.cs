@@ -84,7 +84,7 @@ internal static class ReportCommand
         yield return ("metrics.txt", text => WriteMetricsAsync(layout, text));
         foreach (string log in Directory.Exists(layout.Logs) ? Directory.GetFiles(layout.Logs, "*.log") : [])
         {
-            // These two, and their rotated copies, hold users' requests.
+            // The audit and access logs, and their rotated copies, hold users' requests.
             if (Path.GetFileName(log).Split('.', '-')[0] is not ("audit" or "access"))
             {
                 yield return ("log/" + Path.GetFileName(log), text => WriteTailAsync(log, text));

@@ -110,7 +110,7 @@ internal static class MovingObjects
         return objects;
     }
 
-    /// <summary>Of a README only the installation commands count, because its prose also names what is not used.</summary>
+    /// <summary>Returns the text to search: of Markdown only the commands, because prose also names unused add-ons.</summary>
     private static string TextOf(string file, string content) => Path.GetExtension(file) == ".md"
         ? string.Join('\n', content.Split('\n').Where(static line => line.Trim().Split(' ')[0] is "helm" or "curl"))
         : FlatText.OfText(content, mayBeYaml: !IsScript(file));
