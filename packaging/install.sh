@@ -18,7 +18,7 @@ USAGE
 }
 
 say() { printf 'install: %s\n' "$*"; }
-fail() { printf 'install: %s\n  next: %s\n' "$1" "$2" >&2; exit 1; }
+fail() { printf 'install: %s\n  next: %s\n' "$1" "$2" | sed 's#://[^/]*@#://#' >&2; exit 1; } # without a URL's login
 
 download() {
   case $release in
@@ -29,13 +29,13 @@ download() {
         wget -q --tries 4 --timeout 60 -O "$work/$1" "$release/$1"
       fi;;
     *) cp -- "$release/$1" "$work/$1";;
-  esac || fail "cannot get $release/$1; nothing was changed" "check the release's address"
+  esac || fail "cannot get $release/$1; nothing was changed" "check the release's address, and the room in ${work%/*}"
 }
 
 # verify FILE DIGEST
 verify() {
   [ "$(sha256sum <"$work/$1" | cut -d' ' -f1)" = "$2" ] ||
-    fail "$release/$1 does not have the SHA-256 \"$2\"; nothing was changed" "try again, or get the release anew"
+    fail "$release/$1 does not have the SHA-256 \"$2\"; nothing was changed" "get the release anew; --sha256 takes 64 lower-case digits"
 }
 
 # Sets `package` to the verified Debian package for this machine.
@@ -60,14 +60,17 @@ install_package() {
     dpkg-deb --fsys-tarfile "$package" | tar -xO ./usr/bin/kapell | cmp -s - /usr/bin/kapell; then
     return 0
   fi
+  if dpkg -s kapell 2>/dev/null | grep -qE '^Status: .* (half-[a-z]+|unpacked)$'; then # an earlier run was killed
+    DEBIAN_FRONTEND=noninteractive dpkg --configure -a </dev/null || say "dpkg has not finished the earlier run; installing anew"
+  fi
   # A new machine has no package lists; one without a network has the dependencies, and cannot update them.
   set -- install --reinstall --no-remove "$package"
-  apt_get "$@" || { apt_get update && apt_get "$@"; } || fail "apt-get did not install the package" "mend what it says, and run this again"
+  apt_get "$@" || { apt_get update && apt_get "$@"; } || fail "apt-get did not install the package" "fix the error above, and run this again"
 }
 
 # Refuses before anything changes. kapell status exits with 3 if no cluster runs.
 check_role() {
-  [ -d /run/systemd/system ] || fail "this machine does not run systemd" "install with the word program, then run kapell up --detach"
+  [ -d /run/systemd/system ] || fail "this machine does not run systemd" "install with the word program, then run kapell up or kapell join"
   ! systemctl -q is-enabled "$other" 2>/dev/null ||
     fail "this machine has another role: the service $other is enabled" "to upgrade it, install with the word program"
   if command -v kapell >/dev/null && ! systemctl -q is-enabled "$unit" 2>/dev/null && ! systemctl -q is-active "$unit"; then
@@ -86,7 +89,7 @@ start_service() {
   /usr/bin/kapell config >/dev/null
   if ! systemctl -q enable --now "$unit" || ! systemctl -q is-active "$unit"; then
     journalctl -u "$unit" -n 15 --no-pager >&2
-    fail "the service $unit did not start" "mend what it says, and run this again"
+    fail "the service $unit did not start" "fix the error above, and run this again"
   fi
   say "the service $unit runs, also after a reboot; next: kapell status"
 }
@@ -94,7 +97,7 @@ start_service() {
 main() {
   unset digest
   if [ "${1:-}" = --sha256 ] && [ $# -ge 2 ]; then digest=$2; shift 2; fi
-  case ${1:--} in -h|--help) usage; exit 0;; -*) usage >&2; exit 2;; esac
+  case ${1:--} in -h|--help) usage; exit 0;; -*|server|join|program) usage >&2; exit 2;; esac
   release=${1%/}; shift
   [ "${1:-} ${2:-}" != "kapell join" ] || shift
   case "$* " in
