@@ -5,9 +5,9 @@ using Microsoft.Win32.SafeHandles;
 namespace Kapell.Transport.Sockets;
 
 /// <summary>
-/// The process's threads for sockets whose handlers may take long. All wait in one epoll set, and the one that the kernel wakes drains the
-/// <see cref="RunQueue"/> itself. One thread always stays in the set, so unlike in a <see cref="SocketLoop"/>, no handler can stall the
-/// other sockets.
+/// The process's threads for sockets whose handlers may take long. One thread polls, drains the <see cref="RunQueue"/>, and polls again,
+/// so what arrives meanwhile is served as one batch. If draining lasts longer than <see cref="CheckEvery"/>, a spare thread takes over the
+/// polling. So unlike in a <see cref="SocketLoop"/>, no handler can stall the other sockets.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class SharedPoller : ISocketPoller, IThreadPoolWorkItem
@@ -22,6 +22,8 @@ internal sealed class SharedPoller : ISocketPoller, IThreadPoolWorkItem
     private static readonly Lazy<SharedPoller> Shared = new(static () => new SharedPoller());
     private static readonly SafeFileHandle Timer = Native.CreateTimer();
     private static readonly PollSet Sockets = new(Timer);
+    private static readonly PollSet Standby = new(Timer); // where the spare threads wait
+    private static readonly Lock Polling = new(); // held by the one thread that waits in Sockets
 
     private readonly Lock _lock = new(); // guards the fields below, and the timer's setting
     private int _threads, _busyThreads;
@@ -47,6 +49,12 @@ internal sealed class SharedPoller : ISocketPoller, IThreadPoolWorkItem
         Span<byte> events = stackalloc byte[EventsMax * Native.EventBytes];
         while (true)
         {
+            // While nobody polls, somebody drains, so the timer runs.
+            while (!Polling.TryEnter())
+            {
+                Standby.Wait(events);
+            }
+
             bool isCheckDue = false;
             for (int i = 0, count = Sockets.Wait(events); i < count; i++)
             {
@@ -62,6 +70,7 @@ internal sealed class SharedPoller : ISocketPoller, IThreadPoolWorkItem
                 }
             }
 
+            Polling.Exit();
             if (TryBeginDrain(isCheckDue))
             {
                 Drain(isOwnThread: true);
@@ -81,11 +90,9 @@ internal sealed class SharedPoller : ISocketPoller, IThreadPoolWorkItem
                 return false;
             }
 
-            if (++_drainers == 1)
-            {
-                Native.SetTimer(Timer, CheckEvery);
-            }
-
+            // A timerfd fires again only after it was read or set, and this thread may have left a tick unread.
+            Native.SetTimer(Timer, CheckEvery);
+            _drainers++;
             if (_busyThreads == DrainersWanted)
             {
                 ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);

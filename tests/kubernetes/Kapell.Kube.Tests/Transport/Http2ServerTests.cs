@@ -84,6 +84,27 @@ public sealed class Http2ServerTests
     }
 
     [Fact]
+    public async Task A_request_that_arrives_after_other_handlers_have_blocked_is_read()
+    {
+        using ManualResetEventSlim released = new();
+        using SemaphoreSlim entered = new(0);
+        await using Http2Port port = await Http2Port.StartAsync(context =>
+        {
+            entered.Release();
+            return context.Response.WriteAsync(released.Wait(TimeSpan.FromMinutes(1)) ? "released" : "alone");
+        });
+        List<Task<string>> answers = [];
+        for (int i = 0; i < 6; i++)
+        {
+            answers.Add(port.Client.GetStringAsync("/"));
+            await entered.WaitAsync();
+        }
+
+        released.Set();
+        Assert.All(await Task.WhenAll(answers), static answer => Assert.Equal("released", answer));
+    }
+
+    [Fact]
     public async Task A_client_that_does_not_read_stops_its_own_writer_only()
     {
         long written = 0;
