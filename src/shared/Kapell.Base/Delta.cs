@@ -16,6 +16,9 @@ internal static class Delta
     private const int Stride = 8; // the distance between the model's indexed windows
     private const int StepBytesMax = 15; // three varints
 
+    [ThreadStatic]
+    private static LastModel? _last;
+
     /// <returns>The delta that turns the model into the target; null if it would be longer than <paramref name="bytesMax"/>.</returns>
     public static byte[]? Of(ReadOnlySpan<byte> model, ReadOnlySpan<byte> target, int bytesMax)
     {
@@ -25,18 +28,16 @@ internal static class Delta
         }
 
         int slots = (int)BitOperations.RoundUpToPowerOf2((uint)model.Length / Stride * 2);
-        int[] table = ArrayPool<int>.Shared.Rent(slots);
+        int[]? table = model.Length > LastModel.BytesMax ? ArrayPool<int>.Shared.Rent(slots) : null;
+        Span<int> index = table is null ? (_last ??= new LastModel()).IndexOf(model, slots) : Fill(table.AsSpan(0, slots), model);
         byte[] delta = ArrayPool<byte>.Shared.Rent(bytesMax);
-        Span<int> index = table.AsSpan(0, slots);
-        index.Clear();
-        for (int at = model.Length - Window; at >= 0; at -= Stride)
-        {
-            index[Hash(model[at..]) & (slots - 1)] = at;
-        }
-
         int length = Encode(model, index, target, delta.AsSpan(0, bytesMax));
         byte[]? result = length < 0 ? null : delta[..length];
-        ArrayPool<int>.Shared.Return(table);
+        if (table is not null)
+        {
+            ArrayPool<int>.Shared.Return(table);
+        }
+
         ArrayPool<byte>.Shared.Return(delta);
         return result;
     }
@@ -53,6 +54,18 @@ internal static class Delta
             model.Slice(from, count).CopyTo(target[to..]);
             to += count;
         }
+    }
+
+    /// <summary>Fills an index with the offsets of the model's windows, by their hash, and returns it.</summary>
+    private static Span<int> Fill(Span<int> index, scoped ReadOnlySpan<byte> model)
+    {
+        index.Clear();
+        for (int at = model.Length - Window; at >= 0; at -= Stride)
+        {
+            index[Hash(model[at..]) & (index.Length - 1)] = at;
+        }
+
+        return index;
     }
 
     /// <returns>The length of the delta, or -1 if it does not fit.</returns>
@@ -131,5 +144,26 @@ internal static class Delta
         }
 
         return number | (delta[at++] << shift);
+    }
+
+    /// <summary>A thread's last small model with its index. Indexing is half of a delta's cost, and siblings come in a row.</summary>
+    private sealed class LastModel
+    {
+        public const int BytesMax = 16 << 10;
+        private readonly byte[] _bytes = new byte[BytesMax];
+        private readonly int[] _index = new int[BytesMax / Stride * 2];
+        private int _length;
+
+        public Span<int> IndexOf(scoped ReadOnlySpan<byte> model, int slots)
+        {
+            if (model.SequenceEqual(_bytes.AsSpan(0, _length)))
+            {
+                return _index.AsSpan(0, slots);
+            }
+
+            model.CopyTo(_bytes);
+            _length = model.Length;
+            return Fill(_index.AsSpan(0, slots), model);
+        }
     }
 }

@@ -33,13 +33,32 @@ public sealed class ApiServerHost(ServerOptions options, IEtcdClient etcd, TimeP
     public async Task RunAsync(Action ready, CancellationToken stopping)
     {
         using CancellationTokenSource background = new();
-        await using WebApplication app = BuildWeb(background.Token);
-        await app.StartAsync(CancellationToken.None);
-        Port = new Uri(app.Urls.First()).Port;
-        Task running = Supervisor.RunAsync([_server.RunAsync, new MemoryRelease(time, _server.ForgetOldChanges).RunAsync],
+        TaskCompletionSource listening = new();
+
+        // The caches load while the port is prepared, for which .NET parses all of the system's root certificates.
+        Task running = Supervisor.RunAsync(
+            [ending => _server.RunAsync(listening.Task, ending), new MemoryRelease(time, _server.ForgetOldChanges).RunAsync],
             background.Token);
-        HttpLog.Serving(logs.CreateLogger("Kapell.ApiServer"), $"https://{options.BindAddress}:{options.SecurePort}");
-        ready();
+        try
+        {
+            await using WebApplication app = BuildWeb(background.Token);
+            await app.StartAsync(CancellationToken.None);
+            Port = new Uri(app.Urls.First()).Port;
+            listening.SetResult();
+            HttpLog.Serving(logs.CreateLogger("Kapell.ApiServer"), $"https://{options.BindAddress}:{options.SecurePort}");
+            ready();
+            await ServeAsync(app, running, background, stopping);
+        }
+        catch
+        {
+            await background.CancelAsync();
+            await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // the first error is the one to report
+            throw;
+        }
+    }
+
+    private async Task ServeAsync(WebApplication app, Task running, CancellationTokenSource background, CancellationToken stopping)
+    {
         await running.WaitAsync(stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
         _server.BeginShutdown();
         if (!running.IsCompleted)

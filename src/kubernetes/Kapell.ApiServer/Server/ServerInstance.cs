@@ -60,9 +60,19 @@ internal sealed class ServerInstance(
 
     /// <summary>Runs the background work: watch caches, post-start hooks and compaction.</summary>
     /// <exception cref="Exception">A loop cannot be restarted. The server must not serve any more.</exception>
-    public async Task RunAsync(CancellationToken stopping)
+    public Task RunAsync(CancellationToken stopping) => RunAsync(Task.CompletedTask, stopping);
+
+    /// <inheritdoc cref="RunAsync(CancellationToken)"/>
+    /// <param name="listening">Until this completes, only the caches are loaded: a server that gets no port must write nothing.</param>
+    public async Task RunAsync(Task listening, CancellationToken stopping)
     {
-        List<Func<CancellationToken, Task>> loops = [Restarting("store-mirror", mirror.RunAsync), StartHooksAsync];
+        Func<CancellationToken, Task> OnceListening(Func<CancellationToken, Task> loop) => async ending =>
+        {
+            await listening.WaitAsync(ending);
+            await loop(ending);
+        };
+
+        List<Func<CancellationToken, Task>> loops = [StartHooksAsync];
         if (options.EtcdCompactionInterval > TimeSpan.Zero)
         {
             loops.Add(Restarting("compactor", compactor.RunAsync));
@@ -71,7 +81,7 @@ internal sealed class ServerInstance(
         loops.AddRange(parts.Background.Select(b => Restarting(b.Name, b.Run)));
         using (meter)
         {
-            await Supervisor.RunAllAsync(loops, stopping);
+            await Supervisor.RunAllAsync([Restarting("store-mirror", mirror.RunAsync), .. loops.Select(OnceListening)], stopping);
         }
     }
 

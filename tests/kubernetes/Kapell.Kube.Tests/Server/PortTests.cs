@@ -3,9 +3,12 @@ using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
+using Kapell.ApiServer;
+using Kapell.ApiServer.Http;
 using Kapell.Base;
 using Kapell.Client.Certificates;
 using Kapell.TestKit;
+using Microsoft.Extensions.Logging.Abstractions;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
@@ -36,6 +39,22 @@ public class PortTests
             l => l.Contains("\"CN=alice\"", StringComparison.Ordinal) && l.Contains($"valid until {day}", StringComparison.Ordinal)
             && l.Contains("it has expired", StringComparison.Ordinal));
         Assert.Contains(port.Log.Lines, l => l.Contains("\"CN=mallory\", issued by \"CN=strangers\"", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_server_whose_port_is_taken_ends_and_has_written_nothing()
+    {
+        await using TestPort other = await TestPort.StartAsync();
+        using TestFolder certificates = new();
+        MemoryEtcd store = new();
+        ServerOptions options = new()
+        {
+            EtcdServers = [], BindAddress = "127.0.0.1", SecurePort = other.Address.Port, AdvertiseAddress = "127.0.0.1",
+            CertDir = certificates.Path,
+        };
+        await using ApiServerHost host = new(options, store, TimeProvider.System, 1, NullLoggerFactory.Instance);
+        await Assert.ThrowsAsync<IOException>(() => host.RunAsync(static () => Assert.Fail("it serves"), CancellationToken.None));
+        Assert.Empty(store.Content());
     }
 
     [Fact]
