@@ -63,8 +63,8 @@ show_progress() {
 
 # compile STAMP DOING DONE DOTNET-ARGUMENTS: runs dotnet and reports progress on stderr.
 # STAMP gets the build's start time. On failure it prints the output and returns 1.
-# Analyzers are off, because they would double the time; ./test runs them. All projects share one compiler server, whatever the environment
-# says.
+# Analyzers and the warnings about null are off, because they would more than double the time; ./test compiles again with them. All projects
+# share one compiler server, whatever the environment says.
 compile() {
   local stamp=$1 doing=$2 done=$3 started log ticker
   shift 3
@@ -73,7 +73,8 @@ compile() {
   show_progress "$doing" "$started" "$log" >/dev/null & ticker=$!
   touch "$log.stamp"
   # NuGet's audit asks the package source for known vulnerabilities, and fails without a network.
-  if ! roomy dotnet "$@" -c Release -v m --nologo -tl:off -clp:NoSummary -p:RunAnalyzers=false -p:UseSharedCompilation=true -p:NuGetAudit=false >"$log" 2>&1; then
+  if ! roomy dotnet "$@" -c Release -v m --nologo -tl:off -clp:NoSummary -p:RunAnalyzers=false -p:Features=run-nullable-analysis=never \
+    -p:UseSharedCompilation=true -p:NuGetAudit=false >"$log" 2>&1; then
     kill $ticker; wait $ticker 2>/dev/null || true
     clear_line; echo 'kapell: the build failed:' >&2; grep -vE '^ +(Restored |[^ ]+ -> )' "$log" >&2; rm -f "$log" "$log.stamp"; return 1
   fi
