@@ -221,12 +221,12 @@ public sealed record ResourceDefinition
     /// <summary>Builds a table row from the object and the current time: one cell per column, each a string, long or null.</summary>
     public Func<JsonElement, DateTimeOffset, object?[]>? Row
     {
-        get => RawRow is { } raw ? (o, now) => raw(JsonMarshal.GetRawUtf8Value(o).ToArray(), now) : field;
+        get => RawRow is { } raw ? (o, now) => raw(JsonMarshal.GetRawUtf8Value(o).ToArray(), now, out _) : field;
         init => (field, RawRow) = (value, null);
     }
 
     /// <summary>Builds the row from unparsed JSON. A kind that has a view sets this instead of <see cref="Row"/>.</summary>
-    internal Func<ReadOnlyMemory<byte>, DateTimeOffset, object?[]>? RawRow { get; init; }
+    internal RowPrinter? RawRow { get; init; }
 
     /// <summary>Converts a stored object to this version in place, for example a core Event to events.k8s.io.</summary>
     public Action<JsonObject>? FromStorage { get; init; }

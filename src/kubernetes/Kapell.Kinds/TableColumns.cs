@@ -36,12 +36,16 @@ internal static class TableColumns
         JsonNode.Parse(JsonBytes.Of(Row(definition, obj, now), Write))!.AsArray();
 
     /// <summary>Returns the cells of an unparsed object as a JSON array.</summary>
-    public static byte[] Cells(ResourceDefinition definition, ReadOnlyMemory<byte> json, DateTimeOffset now)
+    /// <param name="metadata">The object's metadata, if printing has found it; otherwise empty.</param>
+    public static byte[] Cells(ResourceDefinition definition, ReadOnlyMemory<byte> json, DateTimeOffset now,
+        out ReadOnlySpan<byte> metadata)
     {
         if (definition.RawRow is { } row)
         {
-            return JsonBytes.Of(row(json, now), Write);
+            return JsonBytes.Of(row(json, now, out metadata), Write);
         }
+
+        metadata = default;
 
         // Only a custom column can show managedFields.
         KubeObject whole = KubeObject.Sharing(json.ToArray());

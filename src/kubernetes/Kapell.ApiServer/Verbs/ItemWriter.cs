@@ -233,7 +233,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
         using PackedJson.Loan loan = packed.Borrow();
         ReadOnlySpan<byte> json = loan.Json.Span;
         to.Write("{\"cells\":"u8);
-        to.Write(TableColumns.Cells(definition, loan.Json, now()));
+        to.Write(TableColumns.Cells(definition, loan.Json, now(), out ReadOnlySpan<byte> metadata));
         if (includeObject == "Object")
         {
             to.Write(",\"object\":"u8);
@@ -242,7 +242,7 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
         else if (includeObject != "None")
         {
             to.Write(",\"object\":"u8);
-            Partial(to, json);
+            Partial(to, metadata.IsEmpty ? MetadataOf(json) : metadata);
         }
 
         to.Write("}"u8);
@@ -251,15 +251,20 @@ internal sealed class ItemWriter(ResourceDefinition definition, OutputFormat for
     private void Partial(IBufferWriter<byte> to, PackedJson packed)
     {
         using PackedJson.Loan loan = packed.Borrow();
-        Partial(to, loan.Json.Span);
+        Partial(to, MetadataOf(loan.Json.Span));
     }
 
-    private void Partial(IBufferWriter<byte> to, ReadOnlySpan<byte> json)
+    private void Partial(IBufferWriter<byte> to, ReadOnlySpan<byte> metadata)
     {
-        RawJson metadata = new(json);
-        metadata.MoveTo("metadata"u8);
         to.Write(PartialHead);
-        to.Write(metadata.Value);
+        to.Write(metadata);
         to.Write("}"u8);
+    }
+
+    private static ReadOnlySpan<byte> MetadataOf(ReadOnlySpan<byte> json)
+    {
+        RawJson member = new(json);
+        member.MoveTo("metadata"u8);
+        return member.Value;
     }
 }

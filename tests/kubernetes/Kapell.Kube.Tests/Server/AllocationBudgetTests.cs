@@ -90,7 +90,7 @@ public sealed class AllocationBudgetTests
     {
         byte[] json = Encoding.UTF8.GetBytes(Pod("p").Replace("nginx", new string('x', 100_000))); // other kinds skip a pod's fields
         ResourceDefinition kind = BuiltinResources.All.First(r => r.Plural == plural);
-        Assert.InRange(BytesOf(() => TableColumns.Cells(kind, json, default)), 1, bytes);
+        Assert.InRange(BytesOf(() => TableColumns.Cells(kind, json, default, out _)), 1, bytes);
     }
 
     [Fact]
