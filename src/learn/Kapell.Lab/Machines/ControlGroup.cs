@@ -20,14 +20,7 @@ internal sealed class ControlGroup(string path)
 
     /// <summary>The roots of the cgroup hierarchies, without symbolic links such as <c>cpu</c> to <c>cpu,cpuacct</c>.</summary>
     /// <remarks>An ordinary user has only a delegated scope, if any, which systemd removes after its last process.</remarks>
-    private static IReadOnlyList<string> Hierarchies { get; } = UserNamespace.Scope is { } scope ? [scope]
-        : !Environment.IsPrivilegedProcess || (UserNamespace.IsEntered && !UserNamespace.IsInNode) ? []
-        : File.ReadAllText("/proc/mounts").Contains($"\nundelegated {Mount} ", StringComparison.Ordinal) ? []
-        : IsVersion2 ? [Mount]
-        : !Directory.Exists(Mount) ? []
-        : [.. Directory.EnumerateDirectories(Mount)
-            .Where(static d => new DirectoryInfo(d).LinkTarget is null && Path.GetFileName(d) != "unified"
-                && File.Exists(Path.Combine(d, "cgroup.procs")))];
+    private static IReadOnlyList<string> Hierarchies { get; } = FindHierarchies();
 
     public IReadOnlyList<string> Folders => [.. Hierarchies.Select(h => Path.Combine(h, path))];
 
@@ -109,6 +102,33 @@ internal sealed class ControlGroup(string path)
         {
             DeleteTree(folder);
         }
+    }
+
+    private static string[] FindHierarchies()
+    {
+        if (UserNamespace.Scope is { } scope)
+        {
+            return [scope];
+        }
+
+        bool isOrdinaryUser = !Environment.IsPrivilegedProcess || (UserNamespace.IsEntered && !UserNamespace.IsInNode);
+        if (isOrdinaryUser || !Directory.Exists(Mount))
+        {
+            return [];
+        }
+
+        if (File.ReadAllText("/proc/mounts").Contains($"\nundelegated {Mount} ", StringComparison.Ordinal))
+        {
+            return [];
+        }
+
+        if (IsVersion2)
+        {
+            return [Mount];
+        }
+
+        return [.. Directory.EnumerateDirectories(Mount).Where(static d =>
+            new DirectoryInfo(d).LinkTarget is null && Path.GetFileName(d) != "unified" && File.Exists(Path.Combine(d, "cgroup.procs")))];
     }
 
     private static bool HasProcesses(string folder) =>
