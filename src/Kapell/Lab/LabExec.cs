@@ -7,6 +7,7 @@ using Kapell.Lab.Facts;
 using Kapell.Lab.Keeper;
 using Kapell.Lab.Processes;
 using Kapell.Node.Runtime;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Lab;
 
@@ -58,7 +59,7 @@ internal static class LabExec
         using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, static signal => signal.Cancel = true);
         try
         {
-            using Process process = Process.Start(start)!; // never null without UseShellExecute
+            using Process process = ChildProcess.Start(start);
             await process.WaitForExitAsync();
             return process.ExitCode;
         }

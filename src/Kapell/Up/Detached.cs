@@ -35,7 +35,7 @@ internal static class Detached
         ProcessStartInfo start = new("/bin/sh", [
             "-c", "log=$1; shift; exec setsid \"$0\" \"$@\" >>\"$log\" 2>&1 </dev/null", Environment.ProcessPath!, log, command, .. own,
         ]);
-        using Process child = Process.Start(start)!;
+        using Process child = ChildProcess.Start(start);
 
         // The terminal's Ctrl-C does not reach another session. A second one ends both processes at once.
         int interrupts = 0;

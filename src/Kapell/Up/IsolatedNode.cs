@@ -60,7 +60,7 @@ internal sealed class IsolatedNode(ClusterLayout layout, TimeProvider time)
         string[] line = [.. UserNamespace.Prefix(ProcessId), .. _machine.Prefix, "env", .. variables, _machine.Program, .. arguments,
             "--data-dir=" + layout.DataDir];
         ProcessStartInfo start = new("setsid", line) { RedirectStandardInput = true, RedirectStandardOutput = capturesOutput };
-        return Process.Start(start)!; // never null without UseShellExecute
+        return ChildProcess.Start(start);
     }
 
     /// <summary>Runs a command of <see cref="Start"/>, and returns its exit code.</summary>

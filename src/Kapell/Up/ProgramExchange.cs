@@ -5,6 +5,7 @@ using System.Runtime.Versioning;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
 using Kapell.Lifecycle;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
@@ -51,7 +52,7 @@ internal static partial class ProgramExchange
             Path.Combine(layout.Logs, "up.log"), layout.DataDir, Environment.ProcessId.ToString(CultureInfo.InvariantCulture), installed,
             order, HasManager() ? "service" : "process", .. command.Skip(1),
         ]);
-        using Process guard = Process.Start(start)!;
+        using Process guard = ChildProcess.Start(start);
     }
 
     /// <summary>True if this process runs in one of Kapell's systemd units, such as packaging/kapell.service.</summary>

@@ -112,7 +112,7 @@ internal sealed class SudoKubeconfig(string user, ClusterOptions options, TextWr
             start.Environment[variable] = value;
         }
 
-        using Process shell = Process.Start(start)!;
+        using Process shell = ChildProcess.Start(start);
         ProcessResult result = await ChildProcess.FinishAsync(shell, "", TimeSpan.FromMinutes(1), stopping);
         return result.ExitCode == 0 ? Path.Combine(folder, "config") : throw new IOException(result.Error.Trim());
     }

@@ -4,6 +4,7 @@ using System.Runtime.Versioning;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
 using Kapell.Node.Runtime;
+using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
@@ -51,7 +52,7 @@ internal static class UpgradeGuard
             ProcessStartInfo start = new("/bin/sh",
                 ["-c", "log=$1; shift; exec setsid \"$0\" \"$@\" >>\"$log\" 2>&1 </dev/null", program, Path.Combine(layout.Logs, "up.log"),
                     .. command]);
-            using Process again = Process.Start(start)!;
+            using Process again = ChildProcess.Start(start);
         }
 
         return 1;

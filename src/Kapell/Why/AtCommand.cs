@@ -51,7 +51,7 @@ internal static partial class AtCommand
                 RedirectStandardOutput = !(Console.IsOutputRedirected && DataFormat().IsMatch(string.Join(' ', args.Skip(own + 1)))),
                 RedirectStandardError = true,
             };
-            using Process kubectl = Process.Start(start)!; // never null without UseShellExecute
+            using Process kubectl = ChildProcess.Start(start);
             await Task.WhenAll(CopyAsync(kubectl.StandardError, errors),
                 start.RedirectStandardOutput ? CopyAsync(kubectl.StandardOutput, output) : Task.CompletedTask);
             await kubectl.WaitForExitAsync();

@@ -146,7 +146,9 @@ public sealed class ExecPlugin(string command)
 
         try
         {
+#pragma warning disable RS0030 // The client package does not depend on Kapell.Storage, and Find returns an absolute path.
             return Process.Start(start)!; // null only with UseShellExecute
+#pragma warning restore RS0030
         }
         catch (Win32Exception e)
         {

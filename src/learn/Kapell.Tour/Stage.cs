@@ -3,6 +3,7 @@ using System.Globalization;
 using Kapell.Etcd.Client;
 using Kapell.Lab.Facts;
 using Kapell.Lab.Keeper;
+using Kapell.Storage;
 using Kapell.Story.Diagnosis;
 
 namespace Kapell.Tour;
@@ -225,6 +226,6 @@ internal sealed class Stage(Wording say, string lab, TextWriter output, TimeProv
         };
         start.Environment[KeeperClient.Variable] = lab;
         start.Environment[LanguageVariable] = say["en", "ko"];
-        return Process.Start(start)!; // never null without UseShellExecute
+        return ChildProcess.Start(start);
     }
 }

@@ -6,10 +6,10 @@ namespace Kapell.Storage;
 /// <summary>The exit code, standard output and standard error of a program that has exited.</summary>
 public readonly record struct ProcessResult(int ExitCode, string Output, string Error);
 
-/// <summary>Runs other programs with their standard streams redirected.</summary>
+/// <summary>Runs other programs.</summary>
 public static class ChildProcess
 {
-    /// <summary>Starts a program. The caller reads its output and disposes it.</summary>
+    /// <summary>Starts a program with its standard streams redirected. The caller reads its output and disposes it.</summary>
     /// <param name="environment">Variables that are added to those of this process.</param>
     /// <param name="directory">The working directory; null for that of this process.</param>
     /// <exception cref="Win32Exception">The program cannot be started.</exception>
@@ -17,7 +17,7 @@ public static class ChildProcess
         string program, IEnumerable<string> arguments, IEnumerable<KeyValuePair<string, string>>? environment = null,
         string? directory = null)
     {
-        ProcessStartInfo start = new(NotInWorkingFolder(program), arguments)
+        ProcessStartInfo start = new(program, arguments)
         {
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
@@ -29,7 +29,17 @@ public static class ChildProcess
             start.Environment[name] = value;
         }
 
+        return Start(start);
+    }
+
+    /// <summary>Starts a program with the caller's choice of streams. A bare name is never a file in the working folder.</summary>
+    /// <exception cref="Win32Exception">The program cannot be started.</exception>
+    public static Process Start(ProcessStartInfo start)
+    {
+        start.FileName = NotInWorkingFolder(start.FileName);
+#pragma warning disable RS0030 // The ban leads all other callers here.
         return Process.Start(start)!; // never null without UseShellExecute
+#pragma warning restore RS0030
     }
 
     /// <summary>Waits without a deadline. Kapell's own code must pass one.</summary>
@@ -38,7 +48,7 @@ public static class ChildProcess
         CollectAsync(process, input, cancellation);
 
     /// <summary>
-    /// Writes the input to a process from <see cref="Start"/>, and waits for its exit. The end of <paramref name="limit"/>, in real time,
+    /// Writes the input to a process with redirected streams, and waits for its exit. The end of <paramref name="limit"/>, in real time,
     /// and cancellation kill the process with its children.
     /// </summary>
     /// <exception cref="TimeoutException">The process has not exited within the limit.</exception>

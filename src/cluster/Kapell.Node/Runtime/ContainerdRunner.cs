@@ -105,7 +105,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
             start.Environment[name] = value;
         }
 
-        using Process process = Process.Start(start)!;
+        using Process process = ChildProcess.Start(start);
         UnsyncedFile.WriteText(PidFile, process.Id.ToString());
         long began = time.GetTimestamp();
         while (!await AnswersAsync(stopping))

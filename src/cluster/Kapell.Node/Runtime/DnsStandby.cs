@@ -30,7 +30,7 @@ internal sealed class DnsStandby(ClusterLayout layout)
         {
             RedirectStandardInput = true, // never written to: EOF starts the standby
         };
-        _shell = Process.Start(start)!;
+        _shell = ChildProcess.Start(start);
         UnsyncedFile.WriteText(PidFile, _shell.Id + "\n");
         End(before);
     }

@@ -46,7 +46,7 @@ internal sealed partial class TrafficAccount
     public static Task<Process> StartWithoutNewPrivilegesAsync(ProcessStartInfo start) => Task.Factory.StartNew(() =>
     {
         Demand(Control(NoNewPrivileges, 1, 0, 0, 0), "prctl");
-        return Process.Start(start)!; // never null without UseShellExecute
+        return ChildProcess.Start(start);
     }, CancellationToken.None, TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously, TaskScheduler.Default);
 
     /// <summary>

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Kapell.Storage;
 
 namespace Kapell.Consul.Commands;
 
@@ -20,7 +21,7 @@ internal static class UserProgram
         start.RedirectStandardInput = input is not null;
         start.Environment[variable.Name] = variable.Value;
         cancellation.ThrowIfCancellationRequested();
-        using Process child = Process.Start(start)!; // never null without UseShellExecute
+        using Process child = ChildProcess.Start(start);
         try
         {
             if (input is not null)

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Text.Json;
 using Kapell.Lab.Facts;
 using Kapell.Lab.Processes;
+using Kapell.Storage;
 
 namespace Kapell.Lab.Keeper;
 
@@ -42,7 +43,7 @@ public static class LabStart
         };
         start.Environment["DOTNET_EnableDiagnostics"] = "0"; // The diagnostic sockets in /tmp would outlive a killed keeper.
         LabFolders.Create(plan.Folder);
-        using Process keeper = Process.Start(start)!; // never null without UseShellExecute
+        using Process keeper = ChildProcess.Start(start);
         ProcessRecord.Write(plan.Folder, KeeperClient.KeeperName, keeper);
         Task<string> errors = keeper.StandardError.ReadToEndAsync(CancellationToken.None);
         await keeper.StandardInput.WriteLineAsync(JsonSerializer.Serialize(plan, LabJson.Default.LabPlan));

@@ -86,7 +86,7 @@ internal sealed class DetachedMachine(string folder, string id, string executabl
                 ["SHARES"] = ofOwnRoot is null ? null : OwnRoot.Shares(ofOwnRoot),
             },
         };
-        using Process outer = Process.Start(start)!; // never null without UseShellExecute
+        using Process outer = ChildProcess.Start(start);
         await UntilAsync(() => outer.HasExited || Read(PathOf("boot.log")).EndsWith(BootScript.Ready, StringComparison.Ordinal), "start",
             cancellation);
         if (outer.HasExited)

@@ -28,10 +28,9 @@ public sealed class LabProcess : IDisposable
         (_folder, _name) = (folder, name);
         _log = new StreamWriter(UnsyncedFile.Append(Path.Combine(folder, name + ".log"))) { AutoFlush = true };
         start.RedirectStandardInput = start.RedirectStandardOutput = start.RedirectStandardError = true;
-        _process = new Process { StartInfo = start };
+        _process = ChildProcess.Start(start);
         _process.OutputDataReceived += (_, line) => Keep(line.Data);
         _process.ErrorDataReceived += (_, line) => Keep(line.Data);
-        _process.Start();
         if (_isRecorded)
         {
             ProcessRecord.Write(folder, name, _process);
