@@ -3,6 +3,8 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cluster;
+using Kapell.Component.Settings;
+using Kapell.Kubelet.Model;
 using Kapell.Machinery;
 using Kapell.Machinery.Settings;
 
@@ -21,7 +23,7 @@ internal sealed class KindFile
           disableDefaultCNI: bool, kubeProxyMode: '|iptables|nftables|ipvs|none', dnsSearch: any}
         kubeadmConfigPatches: [string]
         kubeadmConfigPatchesJSON6902: any
-        containerdConfigPatches: any
+        containerdConfigPatches: [string]
         containerdConfigPatchesJSON6902: any
         nodes:
         - role: '|control-plane|worker'
@@ -33,11 +35,16 @@ internal sealed class KindFile
           kubeadmConfigPatchesJSON6902: any
         """);
 
+    private const int ApiPortInKind = 6443;
+    private const string PullCredentials = "/var/lib/kubelet/config.json";
     private const string Role = "node-role.kubernetes.io/control-plane";
     private readonly SettingsDocument _document;
     private readonly string _workingFolder;
     private readonly KindFlags _flags = new();
     private readonly string _families;
+    private readonly KindMounts _mounts;
+    private readonly List<PortMapping> _ports = [];
+    private long _apiPort; // 0 leaves it to the cluster
 
     /// <param name="workingFolder">The folder that relative paths start from. As in kind, it is not the file's.</param>
     /// <exception cref="FormatException">The file is invalid.</exception>
@@ -46,11 +53,21 @@ internal sealed class KindFile
         (_document, _workingFolder) = (document, workingFolder);
         JsonObject root = document.OfKind("Cluster", "kind.x-k8s.io/v1alpha4").Read(Shape);
         Name = root["name"]?.ToString() is { Length: > 0 } name ? name : "kind";
-        _families = root["networking"].Text("podSubnet").Length > 0 ? "" : root["networking"].Text("ipFamily");
-        ReadNodes([.. root.Items("nodes").OfType<JsonObject>()]);
+        _families = root["networking"].Text("ipFamily");
+        _apiPort = Math.Max(0, root["networking"].Long("apiServerPort"));
+        JsonObject[] nodes = OrderNodes([.. root.Items("nodes").OfType<JsonObject>()]);
+        _mounts = new([.. nodes.Take(1).SelectMany(static server => server.Items("extraMounts")).Select(MappingOf)]);
+        ReadNodes(nodes);
         ReadNetworking(root["networking"] as JsonObject ?? []);
         ReadPatches(root, node: null);
-        Refuse(root, "containerdConfigPatches", "use --registry, --registry-mirror or --containerd-setting");
+        ReadContainerd(root);
+
+        // The mounts come last, because the patches show which of them are for components.
+        foreach ((int number, JsonObject node) in nodes.Index())
+        {
+            node.Items("extraMounts").ToList().ForEach(mount => ReadMount(mount, number));
+        }
+
         Refuse(root, "containerdConfigPatchesJSON6902", "use --containerd-setting");
         _flags.Add("runtime-config", string.Join(',', KindFlags.Pairs(root["runtimeConfig"])));
         if (string.Join(',', KindFlags.Pairs(root["featureGates"])) is { Length: > 0 } gates)
@@ -67,19 +84,31 @@ internal sealed class KindFile
     /// <summary>The fields that have no counterpart, each with its line and the reason.</summary>
     public List<string> Unsupported { get; } = [];
 
+    /// <summary>The fields that act otherwise than in kind, or that a cluster can do without.</summary>
+    public List<string> Warnings { get; } = [];
+
     public static bool Matches(SettingsDocument document) => document.Kind == "Cluster";
 
     /// <summary>True for a cluster from such a file, also at later starts: its server has the role with kind's empty value.</summary>
     public static bool IsSourceOf(ClusterOptions options) => options.NodeLabels.Contains(Role + "=");
 
-    public IEnumerable<string> FlagsFor(NamedCluster cluster) => _families switch
+    /// <param name="typed">The mappings of <c>--port</c>, which replace the file's for the same port of the same node.</param>
+    public IEnumerable<string> FlagsFor(NamedCluster cluster, params PortMapping[] typed)
     {
-        "ipv6" => _flags.All.Append("--cluster-cidr=" + cluster.PodRanges("::")),
-        "dual" => _flags.All.Append("--cluster-cidr=" + cluster.PodRanges("0.0.0.0,::")),
-        _ => _flags.All,
-    };
+        string pods = (_flags.PodRanges, _families) switch
+        {
+            ("", "ipv6") => cluster.PodRanges("::"),
+            ("", "dual") => cluster.PodRanges("0.0.0.0,::"),
+            _ => _flags.PodRanges,
+        };
+        IEnumerable<string> ports = _ports.Where(p => !typed.Any(t => t with { Listen = p.Listen } == p))
+            .Select(static p => $"--port={p.Listen.Address}:{p.Listen.Port}:{p.NodePort}{(p.IsUdp ? "/udp" : "")}@{p.Node}");
+        IEnumerable<string> all = _flags.All($"{cluster.Node(pods.Length > 0 ? pods : "0.0.0.0", 0).Address}").Concat(ports);
+        return pods.Length > 0 ? all.Append("--cluster-cidr=" + pods) : all;
+    }
 
-    private void ReadNodes(JsonObject[] nodes)
+    /// <returns>The server, then the workers.</returns>
+    private JsonObject[] OrderNodes(JsonObject[] nodes)
     {
         JsonObject[] workers = [.. nodes.Where(static n => n.Text("role") == "worker")], servers = [.. nodes.Except(workers)];
         if (nodes.Length > 0 && servers.Length == 0)
@@ -95,9 +124,26 @@ internal sealed class KindFile
             Refuse(further, "a named cluster has one control plane node; kapell lab up --servers 3 has more");
         }
 
-        foreach ((int number, JsonObject node) in servers.Take(1).Concat(workers).Index())
+        return [.. servers.Take(1), .. workers];
+    }
+
+    private void ReadNodes(JsonObject[] nodes)
+    {
+        foreach (JsonNode image in nodes.Select(static n => n["image"]).OfType<JsonNode>().DistinctBy(static i => $"{i}"))
         {
-            Refuse(node, "image", "every node runs this kapell, with its version of Kubernetes");
+            string name = $"{image}".Split('@')[0], version = ReportedVersion.OfProcess().GitVersion;
+            if (name.Contains("kindest/node", StringComparison.Ordinal))
+            {
+                Warn(image, $"the nodes run Kubernetes {version} in place of {name}");
+            }
+            else
+            {
+                Refuse(image, $"the nodes run Kubernetes {version}, and would lack what this image adds to kindest/node");
+            }
+        }
+
+        foreach ((int number, JsonObject node) in nodes.Index())
+        {
             ReadPatches(node, number);
             foreach (string label in KindFlags.Pairs(node["labels"]))
             {
@@ -107,11 +153,6 @@ internal sealed class KindFile
             foreach (JsonObject port in node.Items("extraPortMappings").OfType<JsonObject>())
             {
                 ReadPort(port, number);
-            }
-
-            foreach (JsonObject mount in node.Items("extraMounts").OfType<JsonObject>())
-            {
-                ReadMount(mount, number);
             }
         }
     }
@@ -127,22 +168,52 @@ internal sealed class KindFile
 
         string address = port.Text("listenAddress") is { Length: > 0 } given ? given + ":" : "";
         string ports = $"{Math.Max(0, port.Long("hostPort"))}:{port.Long("containerPort")}";
-        _flags.Add("port", $"{address}{ports}{(protocol == "udp" ? "/udp" : "")}@{node}");
+        PortMapping mapping = PortMapping.Parse($"{address}{ports}{(protocol == "udp" ? "/udp" : "")}", node);
+        if (mapping is not { Node: 0, IsUdp: false, NodePort: ApiPortInKind, Listen.Port: > 0 })
+        {
+            _ports.Add(mapping);
+        }
+        else if (_apiPort == 0 || _apiPort == mapping.Listen.Port)
+        {
+            // The API server has the same port in the node and on the host, where it needs no mapping.
+            _apiPort = mapping.Listen.Port;
+            _flags.Add("tls-san", IPAddress.IsLoopback(mapping.Listen.Address) ? "" : $"{mapping.Listen.Address}");
+        }
+        else
+        {
+            _ports.Add(mapping with { NodePort = (int)_apiPort });
+        }
     }
 
-    private void ReadMount(JsonObject mount, int node)
+    private HostPathMapping MappingOf(JsonObject mount)
     {
         if (mount.Text("hostPath").Length == 0 || mount.Text("containerPath").Length == 0)
         {
             throw new FormatException($"{Where(mount)}: a mount needs hostPath and containerPath");
         }
 
+        string source = Path.GetFullPath(mount.Text("hostPath"), _workingFolder);
+        return new HostPathMapping(source, "/" + mount.Text("containerPath").Trim('/'), mount.Bool("readOnly"));
+    }
+
+    private void ReadMount(JsonObject mount, int node)
+    {
         string[] ofComponents = ["/etc/containerd", "/etc/kubernetes", "/etc/ssl", "/usr/local/share/ca-certificates", "/opt/cni",
             "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet", "/var/local-path-provisioner"];
-        string target = "/" + mount.Text("containerPath").TrimStart('/');
-        if (ofComponents.Any(folder => (target + "/").StartsWith(folder + "/", StringComparison.Ordinal)))
+        HostPathMapping mapping = MappingOf(mount);
+        if (mapping.NodePath == PullCredentials && File.Exists(mapping.Source))
         {
-            Refuse(mount, "containerPath", "a mount reaches the volumes of pods, and not the node's components");
+            _flags.Add("registry-auth", mapping.Source);
+            return;
+        }
+
+        if (ofComponents.Any(folder => KindMounts.Covers(folder, mapping.NodePath)))
+        {
+            if (!_mounts.IsUsed(mapping))
+            {
+                Refuse(mount, "containerPath", "a mount reaches the volumes of pods, and the components whose patches name its files");
+            }
+
             return;
         }
 
@@ -156,18 +227,17 @@ internal sealed class KindFile
             Refuse(mount, "selinuxRelabel", "label the folder with chcon");
         }
 
-        string source = Path.GetFullPath(mount.Text("hostPath"), _workingFolder);
-        _flags.Add("mount", $"{source}:{target}{(mount.Bool("readOnly") ? ":ro" : "")}@{node}");
+        _flags.Add("mount", $"{mapping}@{node}");
     }
 
     private void ReadNetworking(JsonObject networking)
     {
         Refuse(networking, "dnsSearch", "pods get this machine's search domains; use --kubelet-arg resolv-conf=FILE");
-        _flags.Add("cluster-cidr", networking.Text("podSubnet"));
+        _flags.PodRanges = _flags.PodRanges.Length > 0 ? _flags.PodRanges : networking.Text("podSubnet");
         _flags.Add("service-cidr", networking.Text("serviceSubnet"));
-        if (networking.Long("apiServerPort") is > 0 and long port)
+        if (_apiPort > 0)
         {
-            _flags.Add("secure-port", $"{port}");
+            _flags.Add("secure-port", $"{_apiPort}");
         }
 
         string address = networking.Text("apiServerAddress");
@@ -177,9 +247,9 @@ internal sealed class KindFile
         }
 
         // The mode iptables is kind's default, and Services behave the same with nftables.
-        if (networking.Text("kubeProxyMode") == "ipvs")
+        if (networking["kubeProxyMode"] is { } mode && $"{mode}" == "ipvs")
         {
-            Refuse(networking, "kubeProxyMode", "the proxy uses nftables");
+            Warn(mode, "the proxy uses nftables");
         }
 
         (string Part, bool IsOff)[] parts =
@@ -190,18 +260,67 @@ internal sealed class KindFile
     /// <param name="node">Null for the patches of all nodes.</param>
     private void ReadPatches(JsonObject owner, int? node)
     {
-        Refuse(owner, "kubeadmConfigPatchesJSON6902", "there is no kubeadm; use the flags of kapell up");
         foreach (JsonNode text in (owner["kubeadmConfigPatches"] as JsonArray ?? []).OfType<JsonNode>())
         {
             foreach (SettingsDocument patch in SettingsDocument.ParseAll(Where(text), Encoding.UTF8.GetBytes(text.ToString())))
             {
-                if (new KubeadmPatch(patch, node, _flags).Translate() is [_, ..] rest)
+                ReadPatch(text, patch, node);
+            }
+        }
+
+        foreach (JsonObject target in owner.Items("kubeadmConfigPatchesJSON6902"))
+        {
+            // A settings document must be an object.
+            byte[] wrapped = Encoding.UTF8.GetBytes("operations:\n " + target.Text("patch").ReplaceLineEndings("\n "));
+            JsonObject list = SettingsDocument.Parse(Where(target), wrapped).Read(SettingsShape.Of("operations: [any]"));
+            foreach (JsonObject operation in list.Items("operations"))
+            {
+                if (KubeadmPatch.AsMergePatch(target.Text("kind"), operation) is { } merged)
                 {
-                    Refuse(text, $"kapell up has no counterpart of {string.Join(", ", rest)}");
+                    ReadPatch(target, SettingsDocument.Of(Where(target), merged), node);
+                }
+                else
+                {
+                    Refuse(target, $"{operation.Text("op")} {operation.Text("path")}: a patch can only set fields and append to lists");
                 }
             }
         }
     }
+
+    private void ReadPatch(JsonNode place, SettingsDocument document, int? node)
+    {
+        KubeadmPatch patch = new(document, node, _flags, _mounts);
+        Report(place, patch.Translate(), patch.Warnings);
+    }
+
+    private void ReadContainerd(JsonObject root)
+    {
+        foreach (JsonNode text in (root["containerdConfigPatches"] as JsonArray ?? []).OfType<JsonNode>())
+        {
+            ContainerdPatch patch = new(_flags, _mounts);
+            patch.Translate($"{text}");
+            Report(text, patch.Refused, patch.Warnings);
+        }
+
+        bool namesHosts = $"{root["containerdConfigPatches"]}".Contains("config_path", StringComparison.Ordinal);
+        if (!namesHosts && root["nodes"] is { } nodes)
+        {
+            ContainerdPatch mounted = new(_flags, _mounts);
+            mounted.ReadHosts(ContainerdPatch.UsualHosts);
+            Report(nodes, mounted.Refused, mounted.Warnings);
+        }
+    }
+
+    private void Report(JsonNode patch, List<string> refused, List<string> warnings)
+    {
+        warnings.ForEach(warning => Warn(patch, warning));
+        if (refused.Count > 0)
+        {
+            Refuse(patch, $"kapell up has no counterpart of {string.Join(", ", refused)}");
+        }
+    }
+
+    private void Warn(JsonNode value, string warning) => Warnings.Add(VisibleText.Line($"{Where(value)}: {warning}"));
 
     private void Refuse(JsonObject owner, string field, string reason)
     {

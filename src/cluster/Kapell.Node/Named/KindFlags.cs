@@ -5,6 +5,9 @@ namespace Kapell.Node.Named;
 /// <summary>Collects the flags that a kind file stands for.</summary>
 internal sealed class KindFlags
 {
+    /// <summary>Placeholders for the server's address, alone and in a URL. The cluster gets it after the file is read.</summary>
+    public const string ServerAddress = "{server-address}", ServerHost = "{server-host}";
+
     /// <summary>The flags that begin empty, so that a line which has left the file does not live on as a saved flag.</summary>
     private static readonly string[] Replaced =
     [
@@ -18,10 +21,14 @@ internal sealed class KindFlags
 
     public IReadOnlyList<string> ServerTaints { get; set; } = [];
 
-    public IEnumerable<string> All =>
+    /// <summary>The pods' ranges; empty leaves them to the cluster.</summary>
+    public string PodRanges { get; set; } = "";
+
+    public IEnumerable<string> All(string server) =>
     [
         .. Replaced.Select(static name => $"--{name}="), $"--workers={Workers}", $"--node-taint={string.Join(',', ServerTaints)}",
-        .. _added,
+        .. _added.Distinct().Select(flag => flag.Replace(ServerAddress, server, StringComparison.Ordinal)
+            .Replace(ServerHost, server.Contains(':') ? $"[{server}]" : server, StringComparison.Ordinal)),
     ];
 
     /// <summary>Reads a map, or kubeadm's list of names and values, as <c>NAME=VALUE</c>.</summary>

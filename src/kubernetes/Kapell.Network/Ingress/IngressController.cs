@@ -153,8 +153,7 @@ internal sealed class IngressController : IReconciler<string>
     }
 
     private bool IsOurs(KubeObject ingress) => IngressClasses.NameOf(ingress) is { } name
-        && (MoreClasses.Find(name) is not null
-            || _objects.Classes.Get(new("", name))?.Spec.Text("controller") == IngressClasses.Controller);
+        && MoreClasses.Serves(name, _objects.Classes.Get(new("", name))?.Spec.Text("controller"));
 
     private IEnumerable<(KubeObject, string, string)> UnroutedHosts(KubeObject ingress) => ingress.Spec.Items("rules")
         .Select(rule => Tunnel?.WhyNotRouted(rule.Text("host"))).OfType<string>().Select(why => (ingress, "HostNotServed", why));

@@ -18,13 +18,18 @@ internal sealed class IngressClasses(IEnumerable<string> items)
     public const string Help = "More classes that the built-in ingress serves, each with that controller's defaults: nginx, traefik, "
         + "NAME=nginx or NAME=traefik. Remove that controller first.";
 
-    private readonly Dictionary<string, Dialect> _dialects = items.Select(static item => item.Split('='))
+    /// <summary>The item that serves the class nginx until another controller's IngressClass has that name.</summary>
+    public const string NginxUnlessInstalled = "nginx-unless-installed";
+
+    private readonly bool _yieldsNginx = items.FirstOrDefault(static item => Halves(item)[0] == "nginx") == NginxUnlessInstalled;
+
+    private readonly Dictionary<string, Dialect> _dialects = items.Select(Halves)
         .DistinctBy(static halves => halves[0])
         .ToDictionary(static halves => halves[0], static halves => Enum.Parse<Dialect>(halves[^1], ignoreCase: true));
 
     public bool HasTraefik => _dialects.ContainsValue(Dialect.Traefik);
 
-    public static string? FaultOf(string item) => item.Split('=') is ["nginx" or "traefik"] or [not "", "nginx" or "traefik"]
+    public static string? FaultOf(string item) => Halves(item) is ["nginx" or "traefik"] or [not "", "nginx" or "traefik"]
         ? null : "must be nginx, traefik, NAME=nginx or NAME=traefik";
 
     /// <returns>Null if neither the field nor the older annotation names a class.</returns>
@@ -46,4 +51,13 @@ internal sealed class IngressClasses(IEnumerable<string> items)
 
     /// <returns>Null if the flag does not name the class.</returns>
     public Dialect? Find(string? name) => name is not null && _dialects.TryGetValue(name, out Dialect dialect) ? dialect : null;
+
+    /// <param name="controller">The controller in the IngressClass of this name; null without one.</param>
+    public bool Serves(string name, string? controller)
+    {
+        bool hasYielded = _yieldsNginx && name == "nginx" && controller is not null;
+        return controller == Controller || (Find(name) is not null && !hasYielded);
+    }
+
+    private static string[] Halves(string item) => item == NginxUnlessInstalled ? ["nginx"] : item.Split('=');
 }
