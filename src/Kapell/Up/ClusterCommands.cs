@@ -156,8 +156,18 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
 
     private async Task<IDisposable> TakeTurnAsync(string name)
     {
-        await NodeOwner.BecomeAsync(_catalog.Find(name)?.Layout ?? _catalog.RestOf(name), time);
-        return await _catalog.LockAsync(name, time, CancellationToken.None);
+        // The lock comes first, because a first start that holds it may have no node yet. Entering the namespace releases it.
+        IDisposable turn = await _catalog.LockAsync(name, time, Console.Error, CancellationToken.None);
+        try
+        {
+            await NodeOwner.BecomeAsync(_catalog.Find(name)?.Layout ?? _catalog.RestOf(name), time);
+            return turn;
+        }
+        catch
+        {
+            turn.Dispose();
+            throw;
+        }
     }
 
     private void List(SavedStates states)

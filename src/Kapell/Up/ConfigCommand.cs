@@ -5,6 +5,7 @@ using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;
@@ -72,7 +73,13 @@ internal static class ConfigCommand
         try
         {
             IReadOnlyList<SettingValue> next = await NextAsync(["--data-dir=" + layout.DataDir], File.Exists(layout.JoinedFile), time);
-            return next.Where(static s => s.Name is "bind-address" or "metrics-address").Select(WhyNotListenable)
+            if (layout.IsInNode)
+            {
+                return null; // the addresses are the host's
+            }
+
+            return next.Where(static s => s.Name is "bind-address" or "metrics-address")
+                .Where(s => HostAddresses.IsOfHost(s.Text, NamedCluster.In(layout))).Select(WhyNotListenable)
                 .FirstOrDefault(static why => why is not null);
         }
         catch (Exception e) when (e is UpException or FlagException or IOException or UnauthorizedAccessException)

@@ -1,8 +1,11 @@
+using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Settings;
+using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
+using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;
@@ -60,12 +63,6 @@ internal static class InviteCommand
 
         Uri? address = server.Value.Length == 0 ? null : Address(server.Value);
         ClusterLayout layout = new(dataDir.Value);
-        if (layout.IsIsolated)
-        {
-            Console.Error.WriteLine("warning: other machines cannot reach this cluster's isolated nodes; "
-                + "add nodes with --workers, or create a cluster with --isolate=false");
-        }
-
         try
         {
             JsonNode facts = await RunningAsync(layout, stopping);
@@ -84,6 +81,11 @@ internal static class InviteCommand
             JoinCommandLine command =
                 await new Invitation(layout, (int)facts["securePort"]!, Settings(layout, facts),
                     time) { IsForServer = isForServer.Value }.MakeAsync(address, until, stopping);
+            if (Platform.IsLinux && layout.IsIsolated)
+            {
+                remarks.WriteLine(await OpenIsolatedAsync(layout, stopping));
+            }
+
             remarks.WriteLine($"Run this as root on the machine that is to {(isForServer.Value ? "become a server" : "join")}:");
             await remarks.FlushAsync(stopping);
             output.WriteLine(command.Reveal());
@@ -98,6 +100,28 @@ internal static class InviteCommand
             throw new UpException($"{layout.DataDir} is not readable for this user: {e.Message}",
                 $"run: sudo kapell invite --data-dir {layout.DataDir}");
         }
+    }
+
+    /// <summary>Lets other machines reach a cluster's isolated nodes, if its settings allow that.</summary>
+    /// <returns>A remark for the user.</returns>
+    [SupportedOSPlatform("linux")]
+    private static async Task<string> OpenIsolatedAsync(ClusterLayout layout, CancellationToken stopping)
+    {
+        await NodeChoice.RefuseForeignAsync(layout);
+        if (!ClusterLayout.IsRoot || NamedCluster.In(layout) is not { } named)
+        {
+            return "warning: other machines cannot reach an ordinary user's nodes; use --workers, or create the cluster with sudo";
+        }
+
+        ClusterOptions options = UpOptions.AsLastStarted(layout);
+        if (!NodeNetwork.AdmitsGuests(options))
+        {
+            return $"warning: {named.Name} is closed to other machines; start it with --tls-san ADDRESS, and invite again";
+        }
+
+        await new NodeNetwork(named).InviteAsync(options, stopping);
+        return $"The store, kubelets and pod network of {named.Name} are now open to machines that route "
+            + $"{named.NodeRanges("0.0.0.0")} through this one. Add that route on the other machine.";
     }
 
     private static Uri Address(string text) =>
@@ -116,7 +140,7 @@ internal static class InviteCommand
         _ = Directory.GetFiles(layout.DataDir); // throws without access, so that a hidden lock is not taken for none
         if (InstanceLock.Holder(layout) is null)
         {
-            throw new UpException($"no kapell runs on {layout.DataDir}", $"kapell up --data-dir {layout.DataDir}");
+            throw new UpException($"no kapell runs on {layout.DataDir}", $"kapell up {NamedCluster.FlagOf(layout)}");
         }
 
         JsonNode? facts = File.Exists(layout.ReadyFile) ? JsonNode.Parse(await File.ReadAllTextAsync(layout.ReadyFile, stopping)) : null;

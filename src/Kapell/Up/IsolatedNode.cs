@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
-using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Upgrades;
 using Kapell.Lab;
 using Kapell.Lab.Links;
 using Kapell.Lab.Machines;
@@ -27,12 +27,12 @@ internal sealed class IsolatedNode(ClusterLayout layout, TimeProvider time)
     /// <summary>The node's root folder as the host reaches it; null if the node is off.</summary>
     public string? Root => _machine.Root;
 
-    /// <summary>Boots the machine, unless it runs with this program and these shares.</summary>
+    /// <summary>Boots the machine, unless it runs with a program at this path and with these shares.</summary>
     /// <returns>True if the machine is new.</returns>
     public async Task<bool> EnsureAsync(string name, string address, (string Source, string Target)[] shares, CancellationToken stopping)
     {
         // A mounted file keeps its old content when an editor replaces it.
-        string plan = string.Join('\n', [BuildFacts.Version, Environment.ProcessPath,
+        string plan = string.Join('\n', [ProgramTrial.Installed,
             .. shares.Select(static s => $"{s.Source} {(File.Exists(s.Source) ? File.GetLastWriteTimeUtc(s.Source).Ticks : 0)}")]);
         string planFile = Path.Combine(layout.Machine, "plan"), disk = Path.Combine(layout.Machine, "disk");
         if (ProcessId is not null && File.Exists(planFile) && await File.ReadAllTextAsync(planFile, stopping) == plan)
@@ -50,15 +50,16 @@ internal sealed class IsolatedNode(ClusterLayout layout, TimeProvider time)
     }
 
     /// <summary>Starts a <c>kapell</c> command for the cluster in the node, in a session of its own. It dies with this process.</summary>
-    public Process Start(IEnumerable<string> arguments, bool capturesOutput = false)
+    /// <param name="folder">The working folder, which is created in the node.</param>
+    public Process Start(IEnumerable<string> arguments, string folder = "/", bool capturesOutput = false)
     {
         string[] variables =
         [
             $"{ClusterLayout.NodeVariable}={layout.DataDir}", $"{EndWithParent.Variable}=1",
             $"{UserNamespace.Variable}={(ClusterLayout.IsRoot ? 0 : 1)}",
         ];
-        string[] line = [.. UserNamespace.Prefix(ProcessId), .. _machine.Prefix, "env", .. variables, _machine.Program, .. arguments,
-            "--data-dir=" + layout.DataDir];
+        string[] line = [.. UserNamespace.Prefix(ProcessId), .. _machine.Prefix, "sh", "-c", "mkdir -p \"$0\" && cd \"$0\"; exec \"$@\"",
+            folder, "env", .. variables, _machine.Program, .. arguments, "--data-dir=" + layout.DataDir];
         ProcessStartInfo start = new("setsid", line) { RedirectStandardInput = true, RedirectStandardOutput = capturesOutput };
         return ChildProcess.Start(start);
     }

@@ -8,6 +8,7 @@ using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Lifecycle;
 using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
@@ -30,8 +31,15 @@ internal sealed class IsolatedUp(UpOptions options, string pods, Func<Cancellati
     private readonly IsolatedNode _node = new(new(options.Cluster.DataDir), time);
     private readonly ServiceManager _manager = ServiceManager.Take();
     private bool _keepsNode = true; // false from the node's boot until its server is ready
+    private TryProgram? _nextProgram;
 
     public async Task<int> RunAsync()
+    {
+        int code = await RunLockedAsync();
+        return _nextProgram is null ? code : ProgramExchange.Run(_layout, _nextProgram, output);
+    }
+
+    private async Task<int> RunLockedAsync()
     {
         using InstanceLock locked = InstanceLock.Take(_layout);
         if (!ClusterLayout.IsRoot)
@@ -45,6 +53,11 @@ internal sealed class IsolatedUp(UpOptions options, string pods, Func<Cancellati
         {
             await Foreground.RunAsync(async stopping => code = await ServeAsync(stopping));
             return code;
+        }
+        catch (UpException e) when (File.Exists(_layout.ReadyFile))
+        {
+            UnsyncedFile.WriteText(_layout.StopReasonFile, e.Why);
+            throw;
         }
         finally
         {
@@ -69,15 +82,21 @@ internal sealed class IsolatedUp(UpOptions options, string pods, Func<Cancellati
         await using NodePorts ports = new(cluster, _node.Open, time);
         ports.PublishServer();
         ports.Map(topology, named?.WebPorts ?? (MachineCheck.FreePort(HttpWithoutName), MachineCheck.FreePort(HttpsWithoutName)), NodeOf);
+        ports.PublishMetrics(NodeOf(0).Address);
 
         await NodePackages.EnsureAsync(options.Install, withKubectl: true, output, stopping);
         (string, string)[] shares = NodeShares.Prepare(cluster, topology, options.Settings.File);
         _keepsNode = false;
         _keepsNode = !await _node.EnsureAsync(cluster.NodeName, $"{NodeOf(0).Address}", shares, stopping);
         int process = _node.ProcessId ?? throw new UpException("the node has ended", "the same command again");
-        ports.Notes.AddRange(await uplink.ConnectAsync(process, pods, stopping));
+        ports.Notes.AddRange(await uplink.ConnectAsync(process, cluster, pods, stopping));
         ports.Notes.AddRange(NodeShares.Notes(cluster, Path.Combine(_layout.Machine, "disk", "root")));
         ports.AdmitLoopback(new BackupCopies(_layout, time, BackupSource.OpenBucket).Place);
+        if (topology.Workers > 0)
+        {
+            ports.AdmitMirrors(uplink.Address, options.Runtime.Mirrors.Select(static m => m.Url));
+        }
+
         if (Uplink.LoopbackResolver is { } resolver)
         {
             ports.AdmitResolver(uplink.Address, resolver);
@@ -85,7 +104,9 @@ internal sealed class IsolatedUp(UpOptions options, string pods, Func<Cancellati
 
         string ready = $"/proc/{process}/root{ClusterLayout.ReadyFileInNode}";
         File.Delete(ready); // a killed server leaves its ready file behind
-        using Process server = _node.Start(["up", .. TypedFlags()]);
+        File.Delete(_layout.NextProgramFile);
+        File.Delete(_layout.StopReasonFile);
+        using Process server = _node.Start(["up", .. TypedFlags()], Environment.CurrentDirectory);
         try
         {
             while (!File.Exists(ready))
@@ -103,6 +124,7 @@ internal sealed class IsolatedUp(UpOptions options, string pods, Func<Cancellati
                 await (share?.Invoke(stopping) ?? Task.CompletedTask);
             }
 
+            _nextProgram = ProgramExchange.RequestedBy(_layout);
             return server.ExitCode;
         }
         finally
@@ -111,7 +133,7 @@ internal sealed class IsolatedUp(UpOptions options, string pods, Func<Cancellati
         }
     }
 
-    /// <summary>The command line's settings with absolute paths, because the node lacks the working folder.</summary>
+    /// <summary>The command line's settings, without those that only concern the host's process.</summary>
     private IEnumerable<string> TypedFlags() =>
         from setting in options.Settings.Values
         where setting is { From: StartSettings.CommandLine, Name: not ("name" or "detach" or "data-dir") }

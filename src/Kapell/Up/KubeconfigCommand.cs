@@ -121,6 +121,12 @@ internal static class KubeconfigCommand
         CancellationToken stopping)
     {
         int port = (int)facts["securePort"]!; // always in a server's ready file
+        if (layout.IsIsolated && !ClusterLayout.IsRoot)
+        {
+            // No route leads to an ordinary user's node.
+            return [("kapell", "https://" + DualStack.WithPort(HostAddresses.NameOf(UpOptions.AsLastStarted(layout)), port))];
+        }
+
         IReadOnlyList<KnownServer> members = layout.Record.Read().Servers;
         if (members.Count == 0)
         {

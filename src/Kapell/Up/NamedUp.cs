@@ -14,7 +14,8 @@ internal static class NamedUp
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output)
     {
-        FlagSet flags = new UpFlags().All.Set;
+        UpFlags typed = new();
+        FlagSet flags = typed.All.Set;
         flags.Parse(args);
         KindFile? kind = flags.HelpWanted ? null : ReadKindFile(flags, output);
         string? name = flags.WasSet("name") ? flags.ValueOf("name") : kind?.Name;
@@ -31,7 +32,7 @@ internal static class NamedUp
 
         ClusterCommands.RefuseOfRoot(name);
         bool detaches = flags.WasSet("detach") ? flags.ValueOf("detach") == "true" : Platform.IsLinux;
-        using IDisposable? turn = detaches ? await catalog.LockAsync(name, time, CancellationToken.None) : null;
+        using IDisposable? turn = detaches ? await catalog.LockAsync(name, time, Console.Error, CancellationToken.None) : null;
         NamedCluster? existing = catalog.Find(name);
         NamedCluster cluster = existing
             ?? await catalog.CreateAsync(name, [.. ServiceRange.Networks().Select(static n => n.Range)], time, CancellationToken.None);
@@ -43,7 +44,8 @@ internal static class NamedUp
         int code = 0;
         try
         {
-            IEnumerable<string> given = kind is null ? args : [.. kind.FlagsFor(cluster), .. args, "--config="];
+            IEnumerable<string> given = kind is null ? args
+                : [.. kind.FlagsFor(cluster, [.. typed.Development.Topology.Ports]), .. args, "--config="];
             code = await UpCommand.RunAsync(
                 [.. given, $"--name={name}", $"--data-dir={cluster.Layout.DataDir}", .. detaches ? InBackground : []], time, output);
             return code;
@@ -103,6 +105,7 @@ internal static class NamedUp
             output.WriteLine(VisibleText.Entry(message));
         }
 
+        kind.Warnings.ForEach(warning => output.WriteLine("warning: " + warning));
         return kind;
     }
 }

@@ -10,7 +10,7 @@ internal static class NodeOwner
 {
     /// <summary>
     /// For an ordinary user's isolated node, runs the present command again in the node's user namespace, and does not return. Call it
-    /// before the command prints, reads or locks anything.
+    /// before the command prints or reads anything.
     /// </summary>
     /// <exception cref="UpException">The node is another user's.</exception>
     public static async Task BecomeAsync(ClusterLayout layout, TimeProvider time)

@@ -17,10 +17,17 @@ namespace Kapell.Cli.Up;
 internal static partial class ProgramExchange
 {
     /// <summary>
-    /// Replaces the running program. Call it after all components have stopped. It never returns, and throws if the exec fails.
+    /// Replaces the running program. Call it after all components have stopped. It throws if the exec fails.
     /// </summary>
+    /// <returns>Only in a server's isolated node, which leaves the exchange to the host's process: the exit code.</returns>
     public static int Run(ClusterLayout layout, TryProgram next, TextWriter output)
     {
+        if (layout.IsInNode)
+        {
+            UnsyncedFile.WriteText(layout.NextProgramFile, $"{next.Digest} {next.OrderId}");
+            return 0;
+        }
+
         string installed = ProgramTrial.Installed, program = ProgramTrial.OnTrialFor(installed);
         string[] command = File.ReadAllText("/proc/self/cmdline").TrimEnd('\0').Split('\0');
         try
@@ -32,6 +39,7 @@ internal static partial class ProgramExchange
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
+            // An isolated worker sees the host's folder read-only. Its upgrade succeeds, as the server's has installed the program there.
             ProgramTrial.Fail(layout, next.OrderId, $"it cannot be written beside {installed}: {e.Message}");
             program = installed;
         }
@@ -40,6 +48,10 @@ internal static partial class ProgramExchange
         _ = execv(program, [installed, .. command.Skip(1), null]);
         throw new UpException($"{program} cannot be started: error {Marshal.GetLastPInvokeError()}", $"{installed} is started again");
     }
+
+    /// <summary>The exchange that an isolated server has left to the host; null if it has ended for another reason.</summary>
+    public static TryProgram? RequestedBy(ClusterLayout layout) => File.Exists(layout.NextProgramFile)
+        && File.ReadAllText(layout.NextProgramFile).Split(' ') is [var digest, var order] ? new(digest, order) : null;
 
     private static string FormerOf(string program) => program + ".former";
 

@@ -7,7 +7,9 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
+using Kapell.Lab.Processes;
 using Kapell.Lifecycle;
+using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
 using Kapell.Storage.Backups;
@@ -59,6 +61,12 @@ internal static class RestoreCommand
             return 0;
         }
 
+        bool isWhole = !hosted.Value && only.Value.Length == 0 && !dryRun.Value;
+        if (isWhole && flags.WasSet("name") && ClusterCatalog.FindVisible(flags.ValueOf("name")) is null)
+        {
+            return await InNewClusterAsync(flags.ValueOf("name"), () => RunAsync(args, hostedOf, time, output, input), time);
+        }
+
         ClusterLayout layout = new(dataDir.Value);
         await NodeOwner.BecomeAsync(layout, time);
         DateTimeOffset? at = moment.Value.Trim().ToLowerInvariant() switch
@@ -93,11 +101,22 @@ internal static class RestoreCommand
             throw new FlagException("--dry-run needs --only; kapell backup verify FILE tries a whole restore in a scratch folder");
         }
 
+        NamedCluster? named = NamedCluster.In(layout);
         if (Directory.Exists(layout.Etcd) || File.Exists(layout.JoinedFile))
         {
-            throw new UpException($"{layout.DataDir} holds a cluster or a node already",
-                "choose an empty folder with --data-dir, or move the old one away");
+            throw new UpException($"{layout.DataDir} holds a cluster or a node already", named is null
+                ? "choose an empty folder with --data-dir, or move the old one away"
+                : $"choose a new name; or run kapell delete {named.Name}, after saving the backup and its phrase outside that folder");
         }
+
+        if (named is not null && address.Value.Length > 0)
+        {
+            throw new FlagException("--node-ip is not for a named cluster, whose nodes have addresses inside this machine");
+        }
+
+        string nodeName = named is null || flags.WasSet("node-name") ? node.Value : named.NodeName(0);
+        NamedRestore? asNamed = named is null || Directory.Exists(layout.Containerd) ? null : new(named, nodeName);
+        bool takesAllVolumes = isCopy.Value || asNamed is not null;
 
         new VolumesLink(layout).CheckRestore();
         await NodeOwner.BecomeForRestoreAsync();
@@ -105,8 +124,13 @@ internal static class RestoreCommand
         FormatStamp.Check(layout, BuildFacts.Version);
         using InstanceLock locked = InstanceLock.Take(layout);
         MachineCheck.Prepare(layout);
+        if (UserNamespace.IsEntered)
+        {
+            PrivateFile.SetMode(layout.DataDir, DurableFile.Private | UnixFileMode.UserExecute); // as its isolated node's start does
+        }
+
         string file = await BackupSource.FetchAsync(source, layout.DataDir, withLog: at is not null, CancellationToken.None);
-        Dictionary<string, string> own = new() { ["node-name"] = node.Value };
+        Dictionary<string, string> own = new() { ["node-name"] = nodeName };
         if (address.Value.Length > 0)
         {
             own["node-ip"] = address.Value;
@@ -118,7 +142,10 @@ internal static class RestoreCommand
             ClusterState state = ClusterBackup.ReadHead(file, phrase).State;
             BackupFacts facts = null!; // set by BuildAsync
             IReadOnlyList<LocalClaim> claims = [];
-            VolumeRestore files = new(layout.Volumes, new VolumeProgress(time, Console.Error.WriteLine)) { WithOtherNodes = isCopy.Value };
+            VolumeRestore files = new(layout.Volumes, new VolumeProgress(time, Console.Error.WriteLine))
+            {
+                WithOtherNodes = takesAllVolumes,
+            };
             async Task BuildAsync(HostStep step, CancellationToken stopping)
             {
                 if (step is ReplaceIdentity)
@@ -134,15 +161,22 @@ internal static class RestoreCommand
                 ClusterBackup reader = new(layout, time) { AcceptDamage = acceptDamage, Volumes = files };
                 facts = await reader.RestoreAsync(file, phrase, at, own, async (snapshot, changes) =>
                 {
-                    VolumeRelocation volumes = new(layout.Volumes, isCopy.Value)
+                    if (!isCopy.Value && asNamed?.AdoptNodes(snapshot) is [_, ..] lost)
                     {
-                        Node = isCopy.Value ? node.Value : null,
+                        output.WriteLine(VisibleText.Line($"{nodeName} takes the place of {string.Join(", ", lost)}"));
+                    }
+
+                    asNamed?.SaveSettings();
+                    VolumeRelocation volumes = new(layout.Volumes, takesAllVolumes)
+                    {
+                        Node = takesAllVolumes ? nodeName : null,
+                        Sharing = asNamed?.Workers ?? [],
                         Failed = files.Failed,
                     };
                     BackupReplay.Run(snapshot, changes, volumes);
                     if (isCopy.Value)
                     {
-                        foreach (string warning in CopyObjects.Detach(snapshot, node.Value))
+                        foreach (string warning in CopyObjects.Detach(snapshot, nodeName))
                         {
                             output.WriteLine(VisibleText.Line(warning));
                         }
@@ -150,7 +184,8 @@ internal static class RestoreCommand
 
                     claims = BackupReplay.Claims(snapshot);
                     ClusterOptions options = UpOptions.AsLastStarted(layout);
-                    string host = MachineNode.AddressOf(options, PodCidrFiles.Kept(layout));
+                    string pods = PodCidrFiles.Kept(layout);
+                    string host = named is null || pods.Length == 0 ? MachineNode.AddressOf(options, pods) : named.NodeAddresses(pods, 0);
                     await StoreRestore.RunAsync(snapshot, layout.NextEtcd, options.NodeName,
                         "https://" + DualStack.WithPort(host, options.EtcdPeerPort));
                 });
@@ -162,7 +197,7 @@ internal static class RestoreCommand
                 ClusterLayout keys = new(scratch.Path);
                 state.Write(keys, new Dictionary<string, string>());
                 new ClusterPki(keys, time).EnsureStoreClient();
-                ClusterOptions machine = new() { DataDir = layout.DataDir, NodeName = node.Value };
+                ClusterOptions machine = new() { DataDir = layout.DataDir, NodeName = nodeName };
                 await new OperationRunner(machine, time, output.WriteLine)
                 {
                     Members = new StoreMembers(keys, state.PortOf("etcd-port", machine.EtcdPort), time),
@@ -172,11 +207,14 @@ internal static class RestoreCommand
 
             BackupSource.WarnOfGap(facts, at, output);
             files.Report(output);
-            NameClaimsLeftOut(
-                claims.Where(c => c.Node != node.Value || !Path.Exists(Path.Combine(layout.Volumes, c.Volume))), files, output);
+            string[] nodes = [nodeName, .. asNamed?.Workers ?? []];
+            LocalClaim[] leftOut = [.. claims.Where(c => !nodes.Contains(c.Node) || !Path.Exists(Path.Combine(layout.Volumes, c.Volume)))];
+            NameClaimsLeftOut(leftOut, files, output);
+            string ofVolumes = leftOut.Length == 0 ? ", with volumes" : ", without the volumes above";
             output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "
-                + $"{layout.DataDir}{(facts.HasVolumes ? ", with volumes" : "")}, epoch {state.Epoch.Number + 1}\n"
-                + $"  next: kapell up --data-dir {layout.DataDir}");
+                + $"{layout.DataDir}{(facts.HasVolumes ? ofVolumes : "")}, epoch {state.Epoch.Number + 1}\n"
+                + $"  next: kapell up {NamedCluster.FlagOf(layout)}"
+                + (named is null ? "" : "\n  a backup lacks images, --port, --mount and --registry: give those, or kind's file, again"));
             if (at is not null && !File.Exists(file + BackupLog.Ending))
             {
                 output.WriteLine($"  no later change is restored: {Path.GetFileName(file)}{BackupLog.Ending} is not beside the backup");
@@ -203,6 +241,27 @@ internal static class RestoreCommand
         catch (InvalidDataException e)
         {
             throw new UpException($"{source} cannot be restored: {e.Message}", "kapell backup list, on a server, shows others");
+        }
+    }
+
+    /// <summary>Creates a named cluster for a restore. A restore that leaves no store leaves no cluster.</summary>
+    private static async Task<int> InNewClusterAsync(string name, Func<Task<int>> restore, TimeProvider time)
+    {
+        await NodeOwner.BecomeForRestoreAsync();
+        ClusterCatalog catalog = ClusterCatalog.Own;
+        using IDisposable turn = await catalog.LockAsync(name, time, Console.Error, CancellationToken.None);
+        NamedCluster cluster =
+            await catalog.CreateAsync(name, [.. ServiceRange.Networks().Select(static n => n.Range)], time, CancellationToken.None);
+        try
+        {
+            return await restore();
+        }
+        finally
+        {
+            if (!Directory.Exists(cluster.Layout.Etcd))
+            {
+                catalog.Remove(name);
+            }
         }
     }
 

@@ -11,6 +11,7 @@ using Kapell.Cluster.Pki;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Node.Images;
+using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;
@@ -81,7 +82,8 @@ internal static class StatusCommand
         {
             output.WriteLine($"no kapell runs on {layout.DataDir}"
                 + (NodePath.HasPods(layout) ? ", but its containers do; kapell down stops them" : "")
-                + $"\n  next: kapell {(File.Exists(layout.JoinedFile) ? "join" : "up")} --data-dir {layout.DataDir}");
+                + (File.Exists(layout.StopReasonFile) ? $"\n  it has stopped because {File.ReadAllText(layout.StopReasonFile)}" : "")
+                + $"\n  next: kapell {(File.Exists(layout.JoinedFile) ? "join" : "up")} {NamedCluster.FlagOf(layout)}");
             return 3;
         }
 

@@ -56,8 +56,8 @@ internal static class UpCommand
 
         if (layout.IsIsolated && options.FlagOfHost is { } ofHost)
         {
-            throw new FlagException($"--{ofHost} is not for this cluster, whose node is isolated; map its ports with --port, "
-                + "or give the flag at a new cluster's first start");
+            throw new FlagException($"--{ofHost} is not for this cluster, whose node is isolated; "
+                + "give the flag at a new cluster's first start");
         }
 
         (string Why, string Next)? simulated = await NodeChoice.ChooseAsync(options.Cluster.HasNoNode ? NodeChoice.Simulated : options.Node,

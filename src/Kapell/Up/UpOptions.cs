@@ -2,6 +2,7 @@ using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;
@@ -14,9 +15,6 @@ internal sealed record UpOptions
     /// <summary>Flags that are not saved for the next start. The cluster and service CIDRs are saved in their own files.</summary>
     private static readonly string[] Passing =
         ["name", "ignore-unsupported", "detach", "data-dir", "install", "ready-timeout", "cluster-cidr", "service-cidr", "v"];
-
-    private static readonly string[] OfHost =
-        ["node-ip", "virtual-ip", "bind-address", "ingress-addresses", "metrics-address", "ingress-metrics-address"];
 
     /// <summary>A flag that needs the host as the node, mostly for one of its addresses; null if there is none.</summary>
     public string? FlagOfHost =>
@@ -36,6 +34,8 @@ internal sealed record UpOptions
 
     /// <summary>The saved flags that this start reuses, as <c>--name=value</c>.</summary>
     public IReadOnlyList<string> TakenOver => [.. Settings.Saved.SelectMany(static s => s.Text.Split('\n').Select(v => $"--{s.Name}={v}"))];
+
+    private bool HasIsolatedNode => Directory.Exists(new ClusterLayout(Cluster.DataDir).Machine);
 
     /// <summary>
     /// The options of a folder's last start, for the commands that mend a cluster. A mistake in the configuration file, or a missing file
@@ -76,15 +76,24 @@ internal sealed record UpOptions
         settings.Fill(flags.All);
         try
         {
-            NodeFlags.CheckInterface(settings);
             ClusterOptions cluster = flags.Read();
-            flags.Development.Check(new ClusterLayout(cluster.DataDir));
+            ClusterLayout folder = new(cluster.DataDir);
+            if (folder.IsInNode)
+            {
+                cluster = HostAddresses.InNode(cluster, NamedCluster.In(folder));
+            }
+            else
+            {
+                NodeFlags.CheckInterface(settings);
+            }
+
+            flags.Development.Check(folder);
 
             // A folder that was saved or filed may be gone, and that must not keep the cluster down.
             NodeFlags.CheckEach("apply", typed.Set.WasSet("apply") ? [cluster.ApplyFolder] : [],
                 static f => f.Length == 0 || Directory.Exists(f) ? null : "there is no such folder");
             if (cluster.NodeIp.Length + cluster.NodeInterface.Length == 0 && settings.Saved.Count == 0
-                && !Directory.Exists(new ClusterLayout(cluster.DataDir).Etcd) && ServiceRange.DefaultInterface() is { } card)
+                && !Directory.Exists(folder.Etcd) && ServiceRange.DefaultInterface() is { } card)
             {
                 (cluster, settings) = (cluster with { NodeInterface = card },
                     settings.Keeping("node-interface", card, DefaultRoute));
@@ -107,11 +116,15 @@ internal sealed record UpOptions
 
     private bool NeedsHost(SettingValue setting) => setting.Name switch
     {
-        "node-interface" => setting.From != DefaultRoute && !Settings.Saved.Contains(setting),
+        "virtual-ip" => true,
+
+        // A node that is isolated already gets relays on these addresses instead.
+        "node-ip" or "bind-address" or "ingress-addresses" => !HasIsolatedNode,
+        "node-interface" => !HasIsolatedNode && setting.From != DefaultRoute && !Settings.Saved.Contains(setting),
 
         // An ordinary user's isolated data folder is closed to all others.
         "kubeconfig-group" => !ClusterLayout.IsRoot,
         "kubeconfig-mode" => !ClusterLayout.IsRoot && !setting.Text.EndsWith("00", StringComparison.Ordinal),
-        _ => OfHost.Contains(setting.Name),
+        _ => false,
     };
 }

@@ -37,12 +37,7 @@ internal static class UpgradeCommand
         }
 
         ClusterLayout layout = new(dataDir.Value);
-        if (layout.IsIsolated)
-        {
-            throw new UpException("this cluster's nodes are isolated, and cannot replace this machine's program",
-                "kapell down, and kapell up with the new program");
-        }
-
+        await NodeChoice.RefuseForeignAsync(layout);
         JsonNode facts = await InviteCommand.RunningAsync(layout, stopping);
         if (await ConfigCommand.FaultOfNextStartAsync(layout, time) is { } fault)
         {
@@ -80,6 +75,13 @@ internal static class UpgradeCommand
                 throw new UpException($"{file} is not a self-contained kapell that runs on this machine: " +
                     $"{(said.Error + said.Output).Trim().Split('\n')[0]}",
                     "take the program of a release, or what ./native has made of the sources");
+            }
+
+            // An earlier release would start a second containerd on the host, with the files of the node's.
+            if (layout.IsIsolated
+                && !(await HostProcess.RunAsync(alone, ["up", "--help"], stopping)).Output.Contains("--isolate", StringComparison.Ordinal))
+            {
+                throw new UpException($"{file} cannot run isolated nodes, which this cluster has", "create a cluster with that program");
             }
 
             output.WriteLine($"{said.Output.Trim()} takes the place of {VersionCommand.Line}");

@@ -280,7 +280,7 @@ internal sealed class ClusterHost : IAsyncDisposable
                         new ApiServers(_layout).Known.Select(s => client.Config with { Server = new Uri("https://" + s) }), token);
                     break;
                 case InstallProgram when Platform.IsLinux && !_isInstalled: // an interrupted kapell upgrade leaves its order behind
-                    ProgramTrial.InstallRunning();
+                    await ProgramTrial.InstallRunningAsync(_layout, order.Digest, _time, token);
                     _isInstalled = true;
                     break;
                 case TryProgram next:

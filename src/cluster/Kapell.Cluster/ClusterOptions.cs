@@ -122,6 +122,9 @@ internal sealed record ClusterOptions
     /// <summary>True if only this cluster uses the node's address. Ingress and node ports then stay off the machine's others.</summary>
     public bool HasOwnAddress { get; init; }
 
+    /// <summary>True if the ingress also serves the class nginx, until the user installs a controller for it.</summary>
+    public bool StandsInForNginx { get; init; }
+
     /// <summary>The ingress' ports at an own address.</summary>
     public (int Http, int Https) IngressPorts { get; init; } = (80, 443);
 

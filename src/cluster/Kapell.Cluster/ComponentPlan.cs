@@ -4,6 +4,7 @@ using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
 using Kapell.Cluster.Settings;
+using Kapell.Traffic.Annotations;
 
 namespace Kapell.Cluster;
 
@@ -235,7 +236,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     public IReadOnlyList<string> Ingress() =>
         [$"--kubeconfig={Kubeconfig("ingress")}", $"--node-ip={nodeAddress}", .. IngressAddress,
             "--beside-other-servers", $"--beside-load-balancer={(options.Runs("loadbalancer") ? "true" : "false")}",
-            $"--ingress-class={string.Join(',', options.IngressClasses)}", $"--trusted-proxies={string.Join(',', options.TrustedProxies)}",
+            $"--ingress-class={string.Join(',', ServedClasses)}", $"--trusted-proxies={string.Join(',', options.TrustedProxies)}",
             $"--addresses={string.Join(',', options.IngressAddresses)}",
             $"--publish-addresses={string.Join(',', options.IngressPublished)}",
             $"--metrics-address={options.IngressMetricsAddress}", $"--memory={options.IngressMemoryBytes}",
@@ -249,6 +250,9 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     public IReadOnlyList<string> LoadBalancer() =>
         [$"--kubeconfig={Kubeconfig("loadbalancer")}", $"--node-ip={nodeAddress}", "--beside-other-servers",
             .. options.HasOwnAddress ? (string[])[$"--reserved-ports={string.Join(',', OwnPorts.Where(static p => p > 0))}"] : []];
+
+    private IEnumerable<string> ServedClasses =>
+        options.StandsInForNginx ? options.IngressClasses.Append(IngressClasses.NginxUnlessInstalled) : options.IngressClasses;
 
     private string[] IngressAddress => !options.HasOwnAddress ? [$"--bind-address={(options.IsBoundByUser ? Wildcard : Bound)}"]
         : [$"--bind-address={DualStack.Primary(nodeAddress)}", $"--http-port={options.IngressPorts.Http}",

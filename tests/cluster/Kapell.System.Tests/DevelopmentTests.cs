@@ -45,6 +45,12 @@ public sealed class DevelopmentTests
         await using Workstation station = await Workstation.StartAsync(user);
         await station.RunAsync(OwnKubeconfig);
         string before = await station.InventoryAsync();
+        bool canUpgrade = !File.Exists(Programs.Kapell + ".dll"); // an upgrade takes a single file
+        if (canUpgrade)
+        {
+            await station.RunAsync($"install -D '{Programs.Kapell}' installed/kapell");
+        }
+
         await station.RunAsync("""
             mkdir site; echo mounted >site/index.html
             umask 077
@@ -53,14 +59,17 @@ public sealed class DevelopmentTests
             apiVersion: kind.x-k8s.io/v1alpha4
             nodes:
             - role: control-plane
+              image: kindest/node:v1.33.1
               extraPortMappings: [{containerPort: 30080, hostPort: 8080}]
             - role: worker
+              extraPortMappings: [{containerPort: 80, hostPort: 8081}]
               labels: {node-role.kubernetes.io/web: "yes"}
               extraMounts: [{hostPath: site, containerPath: /site, readOnly: true}]
             END
             umask 022
             kapell images import /var/lib/kapell/images/busybox.tar --as app:dev --name kind
             kubectl create service nodeport web --tcp=80 --node-port=30080
+            kubectl create ingress web --class=nginx --rule='/*=web:80'
             kubectl create --validate=false -f - <<END
             apiVersion: v1
             kind: PersistentVolumeClaim
@@ -81,6 +90,17 @@ public sealed class DevelopmentTests
             """);
         await station.UntilAsync("curl -sm 5 localhost:8080/site/", "mounted");
         Assert.Contains("Read-only", await station.RunAsync("kubectl exec web -- touch /www/site/new", exitCode: 1));
+        await station.UntilAsync("curl -sm 5 localhost:8081/site/", "mounted");
+        await station.RunAsync("""
+            echo '{"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "nginx"},
+              "spec": {"controller": "k8s.io/ingress-nginx"}}' | kubectl create --validate=false -f -
+            """);
+        await station.UntilAsync("! curl -fsm 5 localhost:8081/site/", "");
+        if (canUpgrade && user == Workstation.Developer)
+        {
+            await station.RunAsync("cp installed/kapell next; echo >>next; kapell upgrade next --name kind; cmp next installed/kapell");
+            Assert.Equal("0", await station.RunAsync("kubectl get pod web -o jsonpath={..restartCount}"));
+        }
 
         await station.RunAsync("""
             kubectl exec web -- sh -c 'echo saved >/www/data/index.html'
@@ -113,6 +133,11 @@ public sealed class DevelopmentTests
         Assert.Equal("localhost:16002/app:dev", await station.RunAsync("kapell images list --name kind | grep 'app\\|unused'"));
         Assert.Equal("2", await station.RunAsync("kapell images list --name kind | grep -c idle"));
         Assert.Contains("localhost:16002", await station.RunAsync("kubectl -n kube-public get cm local-registry-hosting -o yaml"));
+
+        if (user == Workstation.Developer)
+        {
+            await RestoreAsNewClusterAsync(station);
+        }
 
         const string Foreign = "$KAPELL_CLUSTERS/kind/volumes/foreign";
         await station.RunAsync($"mkdir {Foreign}; mount --bind site {Foreign}", user: Workstation.Root);
@@ -156,8 +181,13 @@ public sealed class DevelopmentTests
             """);
         await station.UntilAsync(call, "closed");
 
-        await station.RunAsync($"{Kubectl} delete networkpolicy closed; kapell down --keep-containers; {Up}");
+        await station.RunAsync($"{Kubectl} delete networkpolicy closed; kill $(grep -sl slirp4netns /proc/[0-9]*/comm | cut -d/ -f3)");
+        await station.UntilAsync("kapell status | grep -o 'stopped because slirp4netns'", "stopped because slirp4netns");
+        await station.RunAsync("ip address add 192.168.7.1 dev lo", user: Workstation.Root);
+        await station.RunAsync($"{Up} --bind-address 192.168.7.1 --metrics-address 192.168.7.1; kapell kubeconfig >printed");
         await station.UntilAsync(Visit, "nginx");
+        await station.RunAsync("grep -q //192.168.7.1:6443 printed; kubectl --kubeconfig printed get nodes");
+        await station.UntilAsync("curl -fsm 5 192.168.7.1:10249/metrics >/dev/null && curl -fsm 5 localhost:10266/metrics >/dev/null", "");
         Assert.Equal("0", await station.RunAsync($"{Kubectl} get pod web -o jsonpath={{..restartCount}}"));
         Assert.Contains("without sudo", await station.RunAsync("kapell down --data-dir .local/share/kapell", 1, Workstation.Root));
 
@@ -187,7 +217,11 @@ public sealed class DevelopmentTests
             nsenter --net=/run/netns/other python3 -m http.server -d site 3000 &>/dev/null &
             """, user: Workstation.Root);
         await station.RunAsync("""
-            kapell up --name dev --registry --port 8000:8000 --port 0.0.0.0:8001:3000 --ready-timeout 5m
+            echo secret,ann,1 >tokens.csv
+            kapell up --name dev --registry --port 8000:8000 --port 0.0.0.0:8001:3000 --ready-timeout 5m \
+              --apiserver-arg token-auth-file=tokens.csv
+            curl -fsk -H 'Authorization: Bearer secret' https://127.0.0.1:16003/api
+            kapell invite --name dev 2>&1 | grep warning
             pod() { kubectl create --validate=false -f - <<END
             apiVersion: v1
             kind: Pod
@@ -211,17 +245,27 @@ public sealed class DevelopmentTests
         }
 
         // The other machine's default route leads here, so its packets for the cluster's ranges arrive too.
-        Assert.Equal("192.168.7.1/8001", await station.RunAsync("""
-            for target in {192.168.7.1,10.160.255.1,10.160.254.100}/{3000,8000,8001,1600{0..8}}; do
+        const string Scan = """
+            for target in {192.168.7.1,10.160.255.1,10.160.254.100}/{3000,8000,8001,10266,1600{0..8}}; do
               nsenter --net=/run/netns/other timeout 5 bash -c ": </dev/tcp/$target && echo $target" 2>/dev/null &
-            done; wait
-            """, user: Workstation.Root));
+            done | LC_ALL=C sort | xargs
+            """;
+        Assert.Equal("192.168.7.1/8001", await station.RunAsync(Scan, user: Workstation.Root));
         Assert.Matches("^40[13]$", await station.RunAsync("""
             curl -sko /dev/null -w '%{http_code}' https://127.0.0.1:16003/api/v1/pods
             for file in .kube/config $KAPELL_CLUSTERS/dev/{kubeconfig,pki/admin.key,etcd/member,isolated-node/disk}; do
               test ! -r $file
             done
             """, user: "nobody"));
+        if (user == Workstation.Root)
+        {
+            const string OfHost = "192.168.7.1/16003 192.168.7.1/8001", Node = "10.160.255.1";
+            await station.RunAsync("kapell down --name dev --keep-containers");
+            await station.RunAsync("kapell up --name dev --tls-san 192.168.7.1 --ready-timeout 5m");
+            await station.UntilAsync(Scan, $"{Node}/16003 {OfHost}");
+            await station.RunAsync("kapell invite --name dev");
+            await station.UntilAsync(Scan, $"{Node}/16003 {Node}/16005 {Node}/16006 {Node}/16007 {OfHost}");
+        }
     }
 
     [Fact(Explicit = true)]
@@ -365,6 +409,24 @@ public sealed class DevelopmentTests
     [Fact(Explicit = true)]
     [Trait(Suite.Name, Suite.Soak)]
     public Task Twenty_rounds_of_create_and_delete_leave_nothing() => RoundsAsync(20);
+
+    /// <summary>Replaces the cluster kind, whose worker has a volume, by its backup.</summary>
+    private static async Task RestoreAsNewClusterAsync(Workstation station)
+    {
+        Assert.Matches(", with volumes, epoch 2\n  next: kapell up --name kind\n.*\n700$", await station.RunAsync("""
+            kapell backup save $PWD/kind.backup --backup-volumes --name kind
+            phrase=$(cat $KAPELL_CLUSTERS/kind/pki/recovery-phrase)
+            kapell delete kind --yes
+            echo wrong | kapell restore kind.backup --name kind || test ! -e $KAPELL_CLUSTERS/kind
+            echo $phrase | kapell restore kind.backup --name kind
+            stat -c %a $KAPELL_CLUSTERS/kind
+            """));
+        await station.RunAsync("""
+            kapell images import /var/lib/kapell/images/busybox.tar --as app:dev --name kind
+            kapell up --name kind --port 8080:30080 --mount $PWD/site:/site --ready-timeout 5m
+            """);
+        await station.UntilAsync("curl -sm 5 localhost:8080/data/", "saved");
+    }
 
     private static async Task RoundsAsync(int rounds)
     {

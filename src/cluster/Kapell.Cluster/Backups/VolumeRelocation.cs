@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Kapell.Cluster.Objects;
 using Kapell.Core.Volumes;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Machinery;
@@ -25,6 +26,9 @@ internal sealed record VolumeRelocation(string Folder, bool MovesAll)
 
     /// <summary>The volumes that belong in the folder, but could not be restored. Another backup can fill them there.</summary>
     public IReadOnlySet<string> Failed { get; init; } = new HashSet<string>();
+
+    /// <summary>The nodes that see the folder at another path, as a named cluster's workers do. Their volumes stay as they are.</summary>
+    public IReadOnlyList<string> Sharing { get; init; } = [];
 
     public bool MayMoveAny => MovesAll || Failed.Count > 0
         || (Directory.Exists(Folder) && Directory.EnumerateFileSystemEntries(Folder).Any());
@@ -56,6 +60,11 @@ internal sealed record VolumeRelocation(string Folder, bool MovesAll)
         string path = volume.Spec.Get("local").Text("path"), moved = Path.Combine(Folder, volume.Name);
         bool isHere = Directory.Exists(moved) || Failed.Contains(volume.Name);
         if (!IsLocalPath(volume) || (path == moved && Node is null) || !(MovesAll || isHere))
+        {
+            return null;
+        }
+
+        if (LocalClaims.Of(volume) is { } claim && Sharing.Contains(claim.Node))
         {
             return null;
         }

@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using System.Text;
+using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Kubelet.Files;
 using Kapell.Storage;
@@ -22,13 +23,23 @@ internal static class ProgramTrial
 
     public static string OnTrialFor(string installed) => installed + Ending;
 
-    /// <summary>Installs the running program, unless it was started as the installed one.</summary>
+    /// <summary>Installs the running program, unless it is the installed one.</summary>
+    /// <param name="digest">The running program's SHA-256.</param>
     [SupportedOSPlatform("linux")]
-    public static void InstallRunning()
+    public static async Task InstallRunningAsync(ClusterLayout layout, string digest, TimeProvider time, CancellationToken stopping)
     {
-        if (Running != Installed)
+        // An isolated node sees the program's folder read-only, so it waits for the guard on the host.
+        TimeSpan patience = layout.IsInNode ? TimeSpan.FromSeconds(30) : TimeSpan.Zero;
+        long began = time.GetTimestamp();
+        while (Running != Installed && !(File.Exists(Installed) && await ProgramFolder.DigestOfAsync(Installed, stopping) == digest))
         {
-            Copy("/proc/self/exe", Installed, like: "/proc/self/exe");
+            if (time.GetElapsedTime(began) >= patience)
+            {
+                Copy("/proc/self/exe", Installed, like: "/proc/self/exe");
+                return;
+            }
+
+            await time.DelayAsync(TimeSpan.FromSeconds(1), stopping);
         }
     }
 

@@ -46,11 +46,12 @@ internal sealed class ClusterCatalog(string folder)
     public NamedCluster? Find(string name) => NamedCluster.In(new ClusterLayout(PathOf(name)));
 
     /// <summary>Makes the commands that start, save, reset or delete one cluster take turns.</summary>
-    public Task<IDisposable> LockAsync(string name, TimeProvider time, CancellationToken stopping)
+    public Task<IDisposable> LockAsync(string name, TimeProvider time, TextWriter remarks, CancellationToken stopping)
     {
         string file = PathOf(name) + ".lock";
         Directory.CreateDirectory(Folder);
-        return LockFile.TakeAsync(file, time, stopping);
+        return LockFile.TakeAsync(file, time, stopping,
+            () => remarks.WriteLine($"waiting for another command that starts, saves, restores or deletes {name}"));
     }
 
     /// <summary>Creates a cluster's folder, with ports and addresses that no other cluster has, running or not.</summary>

@@ -35,6 +35,11 @@ internal sealed record NamedCluster(ClusterLayout Layout, int FirstPort, string 
     public static string ContextOf(ClusterLayout layout) =>
         ContextOf(In(layout)?.Name ?? (layout.DataDir == ClusterLayout.DefaultDataDir ? "default" : layout.Id));
 
+    /// <summary>The flag by which a user names a folder's cluster.</summary>
+    public static string FlagOf(ClusterLayout layout) =>
+        In(layout) is { } named && (layout.IsInNode || ClusterCatalog.FindVisible(named.Name)?.Layout.DataDir == layout.DataDir)
+            ? $"--name {named.Name}" : $"--data-dir {layout.DataDir}";
+
     /// <summary>Reads the record in a folder. The record names its folder, so a copy or a link does not count as the cluster.</summary>
     /// <returns>Null if the folder is not that of a named cluster.</returns>
     /// <exception cref="UpException">The record is damaged.</exception>

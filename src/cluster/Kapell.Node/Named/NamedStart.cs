@@ -29,6 +29,7 @@ internal sealed class NamedStart : IStartExtension, IAsyncDisposable
             NodeIp = cluster.NodeAddresses(pods, 0),
             HasOwnAddress = true,
             IngressPorts = IsOnHost && AreWebPortsWanted() ? cluster.WebPorts : (Http, Https),
+            StandsInForNginx = KindFile.IsSourceOf(options) && !IsOnHost,
             ComponentFlags = [.. options.ComponentFlags, .. _topology.ServerFlags],
         };
         _ports = new NodePorts(Options, inNode: null, time);

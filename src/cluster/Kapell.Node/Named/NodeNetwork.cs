@@ -25,6 +25,19 @@ internal sealed class NodeNetwork(NamedCluster cluster)
 
     private string Table => $"inet {cluster.Layout.NftTable}-nodes";
 
+    private string InvitedFile => Path.Combine(cluster.Layout.Machine, "invited");
+
+    /// <summary>True if the settings let other machines join a named cluster.</summary>
+    public static bool AdmitsGuests(ClusterOptions options) => options.TlsNames.Count > 0 || !options.Runs("cni");
+
+    /// <summary>Opens the ports that other machines need as nodes of an isolated cluster, now and at its later starts.</summary>
+    public async Task InviteAsync(ClusterOptions options, CancellationToken stopping)
+    {
+        DurableFile.WriteText(InvitedFile, "");
+        await HostProcess.MustRunAsync("nft", ["-f", "-"], "run the command in the cluster's network namespace", stopping,
+            input: GuestRules(options) + "\n");
+    }
+
     /// <returns>The problems with other firewalls, each with the next step.</returns>
     public async Task<IReadOnlyList<string>> EnsureAsync(ClusterOptions options, bool hasWorkers, CancellationToken stopping)
     {
@@ -42,11 +55,11 @@ internal sealed class NodeNetwork(NamedCluster cluster)
 
     /// <summary>
     /// Routes the cluster's addresses from the host to its isolated node, and lets that node out by NAT. Only the host and its other
-    /// named clusters can open connections to them.
+    /// named clusters can open connections to them, apart from <see cref="GuestRules"/>.
     /// </summary>
     /// <param name="host">The host's IPv4 address, in one /24 with <paramref name="node"/>.</param>
     /// <returns>See <see cref="EnsureAsync"/>.</returns>
-    public async Task<IReadOnlyList<string>> RouteToAsync(int process, string host, string node, string families,
+    public async Task<IReadOnlyList<string>> RouteToAsync(int process, string host, string node, ClusterOptions options, string families,
         CancellationToken stopping)
     {
         await IpAsync(null, BridgeCommands(), stopping);
@@ -54,6 +67,8 @@ internal sealed class NodeNetwork(NamedCluster cluster)
             add table {{Table}}
             add chain {{Table}} inbound { type filter hook forward priority 0; }
             add rule {{Table}} inbound oifname "{{Bridge}}" ct state established,related accept
+            {{GuestRules(options)}}
+            add rule {{Table}} inbound oifname "{{Bridge}}" ip daddr {{cluster.NodeRanges(node)}} jump guests
             add rule {{Table}} inbound oifname "{{Bridge}}" iifname != "br-k*" reject
             add chain {{Table}} outbound { type nat hook postrouting priority 100; }
             add rule {{Table}} outbound ip saddr {{node}} oifname != "{{Bridge}}" masquerade
@@ -133,7 +148,7 @@ internal sealed class NodeNetwork(NamedCluster cluster)
         ];
 
         // Another CNI's pods come from interfaces whose names are unknown.
-        if (options.TlsNames.Count == 0 && options.Runs("cni") && !layout.IsInNode)
+        if (!AdmitsGuests(options) && !layout.IsInNode)
         {
             string ports = $"{{ {options.SecurePort}, {options.EtcdPort}, {options.EtcdPeerPort}, {options.KubeletPort} }}";
             rules.Add($"add rule {Table} inbound iifname != {own} tcp dport {ports} reject with tcp reset");
@@ -146,6 +161,22 @@ internal sealed class NodeNetwork(NamedCluster cluster)
         }
 
         return string.Join('\n', rules);
+    }
+
+    /// <summary>The host's chain with the nodes' ports that other machines reach.</summary>
+    private string GuestRules(ClusterOptions options)
+    {
+        const int WorkerKubelet = 10250, StandardVxlan = 4789, Geneve = 6081;
+        List<string> open = options.TlsNames.Count > 0 ? [$"tcp dport {options.SecurePort}"] : [];
+        if (AdmitsGuests(options) && File.Exists(InvitedFile))
+        {
+            int[] ports = [options.SecurePort, options.EtcdPort, options.EtcdPeerPort, options.KubeletPort, WorkerKubelet];
+            int[] overlays = options.Runs("cni") ? [VxlanPort] : [VxlanPort, StandardVxlan, Geneve];
+            open = [.. ports.Select(static port => $"tcp dport {port}"), .. overlays.Select(static port => $"udp dport {port}")];
+        }
+
+        return string.Join('\n',
+            [$"add chain {Table} guests", $"flush chain {Table} guests", .. open.Select(port => $"add rule {Table} guests {port} accept")]);
     }
 
     /// <summary>Replaces the table in one transaction.</summary>

@@ -3,6 +3,8 @@ using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using System.Text.RegularExpressions;
 using Kapell.Cluster;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Settings;
 using Kapell.Node.Runtime;
 
 namespace Kapell.Node.Named;
@@ -12,7 +14,7 @@ namespace Kapell.Node.Named;
 internal sealed partial class NodePorts(ClusterOptions options, SocketOpener? inNode, TimeProvider time) : IAsyncDisposable
 {
     public const int Http = 80, Https = 443;
-    private const int Dns = 53, ConsulHttp = 8500, ConsulDns = 8600;
+    private const int Dns = 53, ConsulHttp = 8500, ConsulDns = 8600, ControllerMetrics = 10257, SchedulerMetrics = 10259, ProxyMetrics = 10249;
     private const string Ipv6Addresses = "/proc/net/if_inet6";
     private readonly List<PortForwarder> _forwarders = [];
 
@@ -35,14 +37,28 @@ internal sealed partial class NodePorts(ClusterOptions options, SocketOpener? in
             }
         }
 
-        mappings.ForEach(mapping => Forward(mapping, nodeOf(mapping.Node)));
+        foreach (IPAddress address in inNode is null ? [] : options.IngressAddresses.Select(IPAddress.Parse))
+        {
+            mappings.AddRange(new PortMapping(new(address, Http), Http, IsUdp: false, 0), new(new(address, Https), Https, IsUdp: false, 0));
+        }
+
+        mappings.ForEach(mapping => Forward(mapping, nodeOf(mapping.Node), server: nodeOf(0).Address));
     }
 
-    /// <summary>Opens an isolated server's own ports on the host's loopback, and with <c>--tls-san</c> its API on all addresses.</summary>
+    /// <summary>Opens an isolated server's own ports on the host's loopback, and its API where the settings ask for it.</summary>
     public void PublishServer()
     {
-        IPAddress all = Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any;
-        Publish("--secure-port", options.SecurePort, options.TlsNames.Count > 0 ? all : IPAddress.Loopback);
+        foreach (IPAddress address in PublicAddresses(hasName: options.TlsNames.Count > 0))
+        {
+            Publish("--secure-port", options.SecurePort, address);
+        }
+
+        foreach (IPAddress address in options.HostingImage.Length > 0 ? PublicAddresses(hasName: options.HostingDomain.Length > 0) : [])
+        {
+            Publish("--hosting-port", options.HostingPort, address);
+        }
+
+        Publish("--mirror-port", options.MirrorPort, IPAddress.Loopback);
         Publish("--etcd-port", options.EtcdPort, IPAddress.Loopback);
         Publish("--kubelet-port", options.KubeletPort, IPAddress.Loopback);
         Publish("--registry-port", options.RegistryPort, IPAddress.Loopback);
@@ -59,7 +75,33 @@ internal sealed partial class NodePorts(ClusterOptions options, SocketOpener? in
         }
     }
 
-    /// <summary>Lets an isolated server reach the proxies and registries on the host's loopback that its settings name.</summary>
+    /// <summary>Opens an isolated server's ports for metrics and health checks.</summary>
+    /// <param name="node">The node's own address. A listener on it is only for the cluster.</param>
+    public void PublishMetrics(IPAddress node)
+    {
+        if (IPAddress.TryParse(options.MetricsAddress, out IPAddress? address) && !address.Equals(node))
+        {
+            Array.ForEach([ControllerMetrics, SchedulerMetrics, ProxyMetrics], port => Publish("--metrics-address", port, address));
+        }
+
+        if (options.Runs("ingress") && IPEndPoint.TryParse(options.IngressMetricsAddress ?? "", out IPEndPoint? ingress)
+            && !ingress.Address.Equals(node))
+        {
+            PublishIfFree("ingress-metrics-address", ingress.Port, ingress.Address);
+        }
+
+        foreach (ComponentFlag flag in options.ComponentFlags)
+        {
+            bool namesPort = flag is { Name: "listen-metrics-urls" or "healthz-port" or "read-only-port" }
+                or { Part: "proxy", Name: "healthz-bind-address" };
+            if (namesPort && ushort.TryParse(flag.Value.Split(':')[^1], out ushort port))
+            {
+                PublishIfFree(flag.Name, port, IPAddress.Loopback);
+            }
+        }
+    }
+
+    /// <summary>Lets an isolated server reach the servers on the host's loopback that its settings name.</summary>
     /// <param name="bucket">The place for copies of backups, if any.</param>
     public void AdmitLoopback(Uri? bucket)
     {
@@ -67,13 +109,36 @@ internal sealed partial class NodePorts(ClusterOptions options, SocketOpener? in
             .Where(static v => v.Key != "NO_PROXY").Select(static v => v.Value);
         IEnumerable<string> registries = options.InForce.Where(static s => s.Name.Contains("registry", StringComparison.Ordinal))
             .Select(static s => s.Text);
-        IEnumerable<int> ports = LoopbackPort().Matches(string.Join(' ', [.. proxies, .. registries, bucket?.Authority]))
+        IEnumerable<string> called = options.ComponentFlags.Where(static f => f.Name is "oidc-issuer-url" or "manifest-url")
+            .Select(static f => f.Value);
+        IEnumerable<int> ports = LoopbackPort().Matches(string.Join(' ', [.. proxies, .. registries, .. called, bucket?.Authority]))
             .Select(static found => int.Parse(found.Groups[1].Value)).Where(static port => port <= IPEndPoint.MaxPort);
         foreach (int port in ports.Except([options.RegistryPort]))
         {
             Admit(new(IPAddress.Loopback, port), IPAddress.Loopback, isUdp: false);
         }
+
+        IEnumerable<IPEndPoint> resolvers = options.DnsDomains.Select(static d => IPEndPoint.Parse(d.Split('=', 2)[1]))
+            .Select(static r => r.Port == 0 ? new IPEndPoint(r.Address, Dns) : r).Distinct();
+        foreach (IPEndPoint resolver in resolvers.Where(r => IPAddress.IsLoopback(r.Address) && !(options.Consul && r.Port == ConsulDns)))
+        {
+            Admit(resolver, resolver.Address, isUdp: true);
+            Admit(resolver, resolver.Address, isUdp: false);
+        }
     }
+
+    /// <summary>Lets the workers reach the plain HTTP mirrors on the host's loopback, at an address of the server's node.</summary>
+    public void AdmitMirrors(IPAddress node, IEnumerable<Uri> mirrors)
+    {
+        IEnumerable<int> ports = mirrors.Where(static m => LoopbackMirror().IsMatch(m.AbsoluteUri)).Select(static m => m.Port);
+        foreach (int port in ports.Except([options.RegistryPort]))
+        {
+            Admit(new(node, port), IPAddress.Loopback, isUdp: false);
+        }
+    }
+
+    /// <summary>Rewrites the value of <c>--registry-mirror</c> for a worker; see <see cref="AdmitMirrors"/>.</summary>
+    public static string MirrorsOfWorker(string mirrors, IPAddress node) => LoopbackMirror().Replace(mirrors, $"http://{node}:");
 
     /// <summary>Relays DNS from an address of the node to a server on the host's loopback.</summary>
     public void AdmitResolver(IPAddress node, IPAddress resolver)
@@ -97,6 +162,33 @@ internal sealed partial class NodePorts(ClusterOptions options, SocketOpener? in
     [GeneratedRegex(@"\b(?:localhost|127\.0\.0\.1):([0-9]{1,5})\b")]
     private static partial Regex LoopbackPort();
 
+    [GeneratedRegex(@"http://(localhost|127\.0\.0\.1):")]
+    private static partial Regex LoopbackMirror();
+
+    /// <param name="hasName">True if the settings give the port a name for other machines.</param>
+    private IEnumerable<IPAddress> PublicAddresses(bool hasName)
+    {
+        if (hasName && !options.IsBoundByUser)
+        {
+            return [Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any];
+        }
+
+        return HostAddresses.Of(options).Select(IPAddress.Parse).Union([IPAddress.Loopback]);
+    }
+
+    /// <summary>Opens a port that is the same in most clusters. The first cluster gets it.</summary>
+    private void PublishIfFree(string setting, int port, IPAddress address)
+    {
+        try
+        {
+            Publish(flag: null, port, address);
+        }
+        catch (UpException e)
+        {
+            Notes.Add($"{setting} is open only in the node: {e.Why}");
+        }
+    }
+
     private void Admit(IPEndPoint listen, IPAddress host, bool isUdp) =>
         _forwarders.Add(new PortForwarder(listen, isUdp, [new(host, listen.Port)], time, flag: null, ofListener: inNode));
 
@@ -109,7 +201,7 @@ internal sealed partial class NodePorts(ClusterOptions options, SocketOpener? in
         }
     }
 
-    private void Forward(PortMapping mapping, (string Name, IPAddress Address) node)
+    private void Forward(PortMapping mapping, (string Name, IPAddress Address) node, IPAddress server)
     {
         // A moved ingress comes first, but its port is closed while it has no route.
         int[] ports = mapping switch
@@ -119,6 +211,11 @@ internal sealed partial class NodePorts(ClusterOptions options, SocketOpener? in
             _ => [mapping.NodePort],
         };
         IPEndPoint[] targets = [.. ports.Distinct().Select(port => new IPEndPoint(node.Address, port))];
+        if (inNode is not null && mapping is { Node: > 0, IsUdp: false, NodePort: Http or Https } && KindFile.IsSourceOf(options))
+        {
+            // The file expects an ingress controller on this worker. Until the user installs one, the server's stands in.
+            targets = [.. targets, new(server, mapping.NodePort)];
+        }
 
         // In the server's own network, a wildcard would also cover the node's address, and forward a port to itself.
         IPAddress wanted = mapping.Listen.Address;

@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Settings;
@@ -5,10 +6,12 @@ using Kapell.Cluster.Settings;
 namespace Kapell.Node.Named;
 
 /// <summary>Chooses the host's files that an isolated node gets: the cluster's folders, and the paths that its settings name.</summary>
-internal static class NodeShares
+internal static partial class NodeShares
 {
     /// <summary>The folder below which a server's node has the sources of <c>--mount</c>, where they cover none of its own.</summary>
     public const string MountSources = "/run/lab/mounts";
+
+    private const int SettingsBytesMax = 1 << 20;
 
     /// <summary>The paths in the values of settings, such as the file in <c>--apiserver-arg audit-policy-file=FILE</c>.</summary>
     /// <remarks>Folders directly in the root, and the kernel's file systems, stay the node's own.</remarks>
@@ -16,7 +19,7 @@ internal static class NodeShares
         from setting in settings
         where setting.Name != "mount"
         from word in setting.Text.Split('\n', ',', '=', '"', '@', ':')
-        where word.TrimEnd('/').Split('/') is ["", not ("" or "proc" or "sys" or "dev"), _, ..] || (word is ['/', ..] && File.Exists(word))
+        where IsShareable(word)
         select word;
 
     /// <summary>Says where the host finds the outputs that stay on the node's disk.</summary>
@@ -40,7 +43,7 @@ internal static class NodeShares
         string?[] named =
         [
             .. folders, .. linked, configFile, options.ApplyFolder,
-            .. NamedBy(options.InForce).Except(Outputs(options).Select(o => o.Value)),
+            .. NamedBy(options.InForce).Except(Outputs(options).Select(o => o.Value)), .. Inputs(options),
             Environment.GetEnvironmentVariable("SSL_CERT_FILE"), Environment.GetEnvironmentVariable("SSL_CERT_DIR"),
         ];
         return
@@ -52,7 +55,43 @@ internal static class NodeShares
     }
 
     private static IEnumerable<ComponentFlag> Outputs(ClusterOptions options) => options.ComponentFlags
-        .Where(static flag => flag is { Name: "backup-dir" or "pod-logs-dir" or "audit-log-path", Value: not ("" or "-") });
+        .Where(static flag => flag is { Name: "backup-dir" or "pod-logs-dir" or "audit-log-path", Value: not ("" or "-") })
+        .Select(static flag => flag with { Value = Path.GetFullPath(flag.Value) });
+
+    private static bool IsShareable(string path) =>
+        path.TrimEnd('/').Split('/') is ["", not ("" or "proc" or "sys" or "dev"), _, ..] || (path is ['/', ..] && File.Exists(path));
+
+    /// <summary>
+    /// The paths that components read, also relative ones, and the files that those refer to, such as a webhook's kubeconfig and its
+    /// CA. The server has the same working folder in the node.
+    /// </summary>
+    private static IEnumerable<string> Inputs(ClusterOptions options)
+    {
+        List<string> paths =
+        [
+            .. options.ComponentFlags.Where(static flag => InputFlag().IsMatch(flag.Name))
+                .SelectMany(static flag => flag.Value.Split([',', ':'], StringSplitOptions.RemoveEmptyEntries)).Select(Path.GetFullPath),
+        ];
+        for (int next = 0; next < paths.Count; next++)
+        {
+            if (new FileInfo(paths[next]) is { Exists: true, Length: > 0 and < SettingsBytesMax, DirectoryName: { } folder } file)
+            {
+                paths.AddRange([.. FileReference().Matches(File.ReadAllText(file.FullName))
+                    .Select(found => Path.GetFullPath(found.Groups["path"].Value, folder)).Where(File.Exists).Except(paths)]);
+            }
+        }
+
+        // The data folder is shared whole, and a file that is mounted on its own could not be replaced.
+        return paths.Where(path => IsShareable(path) && !path.StartsWith(options.DataDir + "/", StringComparison.Ordinal));
+    }
+
+    [GeneratedRegex(@"(file|(?<!runtime-)config|conf|cert-key|bin-dir|manifest-path)\z")]
+    private static partial Regex InputFlag();
+
+    [GeneratedRegex("""
+        \b(certificate-authority|client-certificate|client-key|kubeconfig|path|\w+File)"?:[ \t]*["']?(?<path>[^\s"',}\0]+)
+        """)]
+    private static partial Regex FileReference();
 
     /// <summary>The host's folder for an output; a log needs its whole folder to rotate. Empty if the node keeps the output.</summary>
     private static string FolderOf(ComponentFlag output)
@@ -60,6 +99,6 @@ internal static class NodeShares
         string folder = output.Name == "audit-log-path" ? Path.GetDirectoryName(output.Value) ?? "" : output.Value.TrimEnd('/');
         bool isOfNode = folder is "/" or "/tmp" or "/var" or "/var/log"
             || (!ClusterLayout.IsRoot && folder.StartsWith("/var/log/", StringComparison.Ordinal));
-        return Path.IsPathRooted(folder) && !isOfNode ? folder : "";
+        return isOfNode ? "" : folder;
     }
 }

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using System.Runtime.Versioning;
+using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
@@ -19,20 +20,23 @@ internal sealed class Uplink(ClusterLayout layout, NamedCluster? named, TimeProv
     private Process? _slirp;
 
     /// <summary>The node's address, which slirp4netns fixes.</summary>
-    public IPAddress Address => IPAddress.Parse(Network + ".100");
+    public IPAddress Address => AddressOf(named);
 
     /// <summary>The host's first DNS server if it is on loopback, and must be relayed from <see cref="Address"/>; otherwise null.</summary>
     public static IPAddress? LoopbackResolver => ClusterLayout.IsRoot && ResolverLines().FirstOrDefault(IsServer) is { } line
         && IPAddress.TryParse(line["nameserver".Length..].Trim(), out IPAddress? first) && IPAddress.IsLoopback(first) ? first : null;
 
-    private string Network => (named?.Block ?? "10.159") + ".254";
+    private string Network => NetworkOf(named);
 
     private string LogFile => Path.Combine(layout.Machine, "slirp4netns.log");
+
+    /// <inheritdoc cref="Address"/>
+    public static IPAddress AddressOf(NamedCluster? named) => IPAddress.Parse(NetworkOf(named) + ".100");
 
     /// <param name="process">A process of the node.</param>
     /// <param name="pods">The pods' ranges.</param>
     /// <returns>The problems with other firewalls, each with the next step.</returns>
-    public async Task<IReadOnlyList<string>> ConnectAsync(int process, string pods, CancellationToken stopping)
+    public async Task<IReadOnlyList<string>> ConnectAsync(int process, ClusterOptions options, string pods, CancellationToken stopping)
     {
         string? relay = LoopbackResolver is null ? null : $"{Address}";
         string? resolver = ClusterLayout.IsRoot ? relay : Network + ".3";
@@ -41,7 +45,7 @@ internal sealed class Uplink(ClusterLayout layout, NamedCluster? named, TimeProv
             stopping, input: string.Join('\n', lines) + "\n");
         if (ClusterLayout.IsRoot && named is not null)
         {
-            return await new NodeNetwork(named).RouteToAsync(process, Network + ".2", $"{Address}", pods, stopping);
+            return await new NodeNetwork(named).RouteToAsync(process, Network + ".2", $"{Address}", options, pods, stopping);
         }
 
         _slirp = ChildProcess.Start("sh",
@@ -76,9 +80,12 @@ internal sealed class Uplink(ClusterLayout layout, NamedCluster? named, TimeProv
         }
     }
 
+    private static string NetworkOf(NamedCluster? named) => (named?.Block ?? "10.159") + ".254";
+
     private static string[] ResolverLines() => File.Exists("/etc/resolv.conf") ? File.ReadAllLines("/etc/resolv.conf") : [];
 
     private static bool IsServer(string line) => line.StartsWith("nameserver", StringComparison.Ordinal);
 
-    private UpException Ended() => new("slirp4netns, which connects the node to the network, has ended", $"see {LogFile}; then kapell up");
+    private UpException Ended() => new("slirp4netns, which connects the node to the network, has ended",
+        $"see {LogFile}; then kapell up {NamedCluster.FlagOf(layout)}");
 }

@@ -174,6 +174,9 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
         }
     }
 
+    private string InheritedText(SettingValue setting) => setting.Name == "registry-mirror" && cluster.Layout.IsInNode
+        ? NodePorts.MirrorsOfWorker(setting.Text, Uplink.AddressOf(cluster)) : setting.Text;
+
     private string[] FlagsOf(Worker worker) =>
     [
         "--detach", "--install=false", $"--node-name={worker.Name}", $"--node-ip={AddressesOf(worker)}",
@@ -181,7 +184,7 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
         .. Topology.WorkerFlags.Select(static name => $"--{name}="), // drops the values that an earlier start saved
         .. (cluster.Layout.IsInNode ? [] : OwnFolders(worker)).Select(static m => $"--kubelet-arg=host-path-map={m}"),
         .. Options.InForce.Where(static s => Inherited.Contains(s.Name))
-            .SelectMany(static s => s.Text.Split('\n').Select(value => $"--{s.Name}={value}")),
+            .SelectMany(s => InheritedText(s).Split('\n').Select(value => $"--{s.Name}={value}")),
         .. topology.MountsOf(worker.Number).Select((m, index) => m with { Source = MountPoint(machines.DiskInside, m, index) })
             .Select(static m => $"--kubelet-arg=host-path-map={m}"),
         .. topology.ArgumentsOf(worker.Number),

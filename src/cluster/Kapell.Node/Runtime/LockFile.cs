@@ -7,8 +7,9 @@ internal static class LockFile
 {
     private static readonly TimeSpan WaitMax = TimeSpan.FromMinutes(3), Pause = TimeSpan.FromMilliseconds(20);
 
+    /// <param name="waiting">Called once if another process holds the lock.</param>
     /// <exception cref="UpException">The lock is not released in time.</exception>
-    public static async Task<IDisposable> TakeAsync(string path, TimeProvider time, CancellationToken stopping)
+    public static async Task<IDisposable> TakeAsync(string path, TimeProvider time, CancellationToken stopping, Action? waiting = null)
     {
         long began = time.GetTimestamp();
         while (true)
@@ -24,6 +25,8 @@ internal static class LockFile
                     throw new UpException($"another kapell command holds {path}", "wait for it to end, and try again");
                 }
 
+                waiting?.Invoke();
+                waiting = null;
                 await Task.Delay(Pause, time, stopping);
             }
         }

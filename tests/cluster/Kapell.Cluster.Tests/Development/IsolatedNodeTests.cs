@@ -34,6 +34,20 @@ public sealed class IsolatedNodeTests
         Assert.Equal(paths, string.Join('|', NodeShares.NamedBy([new SettingValue(name, text, "a test")])));
 
     [Fact]
+    public void A_node_gets_a_file_with_a_relative_path_and_the_files_that_it_names()
+    {
+        using TestFolder root = new();
+        string[] files = [root.Write("hook/ca.crt", "text"), root.Write("hook/config", "cluster: {certificate-authority: ca.crt}")];
+        root.Write("hook/unrelated", "text");
+        ComponentFlag flag = new("apiserver", "audit-webhook-config-file", Path.GetRelativePath(Environment.CurrentDirectory, files[1]));
+        ClusterOptions options = new() { DataDir = root.PathOf("data"), NodeName = "a", Images = "", ComponentFlags = [flag] };
+
+        IEnumerable<string> shared = NodeShares.Prepare(options, new Topology(0, static _ => []), "").Select(static s => s.Source);
+
+        Assert.Equal(files, shared.Where(path => path.StartsWith(root.PathOf("hook"), StringComparison.Ordinal)));
+    }
+
+    [Fact]
     public void Backups_go_to_the_host_and_a_log_that_stays_in_the_node_is_named()
     {
         using TestFolder root = new();

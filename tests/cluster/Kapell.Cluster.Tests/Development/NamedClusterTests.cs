@@ -160,7 +160,90 @@ public sealed class NamedClusterTests : IDisposable
         Assert.Equal(["tier=web"], nodes.LabelsOf(1));
         Assert.Equal([new PortMapping(new IPEndPoint(IPAddress.Loopback, 5353), 53, IsUdp: true, Node: 1)], nodes.Ports);
         Assert.Equal("/home/site:/site:ro", Assert.Single(nodes.ServerFlags).Value);
-        Assert.Matches(@"^.*nodeRegistration\.name\n.*nodes\[0\]\.image.*\n.*kubeProxyMode.*$", string.Join('\n', kind.Unsupported));
+        Assert.Matches(@"^.*nodes\[0\]\.image.*\n.*nodeRegistration\.name$", string.Join('\n', kind.Unsupported));
+        Assert.Contains("kubeProxyMode", Assert.Single(kind.Warnings));
+        Assert.DoesNotContain("5353", string.Concat(kind.FlagsFor(cluster, PortMapping.Parse("53:53/udp", node: 1))));
+        Assert.Contains("5353", string.Concat(kind.FlagsFor(cluster, PortMapping.Parse("53:53", node: 1))));
+    }
+
+    [Fact]
+    public async Task The_usual_patches_of_kind_act()
+    {
+        string tokens = _folder.Write("auth/tokens.csv", "secret,ann,1\n");
+        _folder.Write("hosts/b.test/hosts.toml", "server = 'https://b.test'\n[host.'https://cache.test']\n  skip_verify = true\n");
+        KindFile kind = new(SettingsDocument.Parse("kind.yaml", """
+            kind: Cluster
+            apiVersion: kind.x-k8s.io/v1alpha4
+            networking: {apiServerPort: 6443}
+            containerdConfigPatches:
+            - |-
+              [plugins."io.containerd.grpc.v1.cri"] # a comment
+                max_concurrent_downloads = 9
+                registry.config_path = "/etc/containerd/certs.d"
+              [plugins."io.containerd.grpc.v1.cri".registry.mirrors]
+                "localhost:5001".endpoint = ["http://kind-registry:5000"]
+                "a.test".endpoint = [
+                  "http://127.0.0.1:30500", # "a node port"
+                  "https://m.test/v2/a",
+                ]
+            kubeadmConfigPatchesJSON6902:
+            - {kind: ClusterConfiguration, patch: "- op: add\n  path: /apiServer/certSANs/-\n  value: docker"}
+            nodes:
+            - image: kindest/node:v1.30.0
+              extraPortMappings: [{containerPort: 6443, hostPort: 6443}]
+              extraMounts:
+              - {hostPath: auth, containerPath: /etc/kubernetes/auth}
+              - {hostPath: hosts, containerPath: /etc/containerd/certs.d}
+              kubeadmConfigPatches:
+              - |
+                kind: ClusterConfiguration
+                scheduler: {extraArgs: {bind-address: 0.0.0.0}}
+                apiServer:
+                  extraArgs: {token-auth-file: /auth/tokens.csv}
+                  extraVolumes: [{name: auth, hostPath: /etc/kubernetes/auth, mountPath: /auth}]
+            """u8), _folder.Path);
+        NamedCluster cluster = await CreateAsync(kind.Name);
+        UpOptions options = Options(cluster, [.. kind.FlagsFor(cluster)]);
+        string server = cluster.Block + ".255.1";
+
+        Assert.Empty(kind.Unsupported);
+        Assert.Matches(@"Kubernetes v1\.\d+.* in place of kindest/node:v1.30.0", Assert.Single(kind.Warnings));
+        Assert.Equal(
+            ["b.test https://cache.test/", "localhost:5001 http://localhost:5001/", $"a.test http://{server}:30500/",
+                "a.test https://m.test/v2/a"],
+            options.Runtime.Mirrors.Select(static m => $"{m.Registry} {m.Url}"));
+        Assert.Equal(["cache.test"], options.Runtime.Unverified);
+        Assert.Equal("9", Assert.Single(options.Runtime.Containerd).Value);
+        Assert.Equal(["docker"], options.Cluster.TlsNames);
+        Assert.Equal((6443, server), (options.Cluster.SecurePort, options.Cluster.MetricsAddress));
+        Assert.Equal(tokens, Assert.Single(options.Cluster.ComponentFlags).Value);
+        Assert.Empty(options.Development.Topology.Ports);
+    }
+
+    [Theory]
+    [InlineData("containerdConfigPatches: ['a = {b = 1}']", "line 1 is no table")]
+    [InlineData("""containerdConfigPatches: ['plugins.cri.registry.configs.a.auth.password = "secret"']""", "--registry-auth")]
+    [InlineData("kubeadmConfigPatchesJSON6902: [{kind: ClusterConfiguration, patch: '[{op: remove, path: /a}]'}]", "remove /a")]
+    [InlineData("nodes: [{extraMounts: [{hostPath: a, containerPath: /etc/kubernetes/a}]}]", "whose patches name its files")]
+    public void A_part_of_a_kind_file_that_cannot_act_is_refused(string field, string reason)
+    {
+        byte[] text = Encoding.UTF8.GetBytes("kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n" + field);
+        string refusal = Assert.Single(new KindFile(SettingsDocument.Parse("kind.yaml", text), _folder.Path).Unsupported);
+
+        Assert.Contains(reason, refusal);
+        Assert.DoesNotContain("secret", refusal);
+    }
+
+    [Fact]
+    public async Task A_command_says_once_that_it_waits_for_another()
+    {
+        using StringWriter said = new();
+        IDisposable first = await Catalog.LockAsync("dev", TimeProvider.System, said, Token);
+        Task<IDisposable> second = Catalog.LockAsync("dev", TimeProvider.System, said, Token);
+        first.Dispose();
+        (await second).Dispose();
+
+        Assert.Matches("^waiting for .* dev$", said.ToString().Trim());
     }
 
     [Theory]

@@ -40,7 +40,12 @@ internal sealed class Workstation : IAsyncDisposable
     private Workstation(string user)
     {
         _user = user;
-        _folder.Write("bin/kapell", $"#!/bin/sh\n[ \"$1\" != up ] || set -- \"$@\" --offline\nexec '{Programs.Kapell}' \"$@\"\n");
+        _folder.Write("bin/kapell", $"""
+            #!/bin/sh
+            [ "$1" != up ] || set -- "$@" --offline
+            [ ! -e ~/installed/kapell ] || exec ~/installed/kapell "$@" # a copy that an upgrade may replace
+            exec '{Programs.Kapell}' "$@"
+            """);
         _folder.Write("bin/sudo", "#!/bin/sh\ncase $1 in -*) shift;; esac\nexec \"$@\"\n");
         _machine = TestProcess.Start("unshare", ["--net", "--mount", "--pid",
             "--fork", "--kill-child", "--mount-proc", "bash", "-c", Boot, _folder.Path, Programs.ImagesFolder, user]);
