@@ -27,6 +27,19 @@ internal sealed class IsolatedNode(ClusterLayout layout, TimeProvider time)
     /// <summary>The node's root folder as the host reaches it; null if the node is off.</summary>
     public string? Root => _machine.Root;
 
+    private string PlanFile => Path.Combine(layout.Machine, "plan");
+
+    /// <summary>The program's path in the node, which has only the folder of the program that has booted it.</summary>
+    private string Program
+    {
+        get
+        {
+            string? booted = File.Exists(PlanFile) ? File.ReadLines(PlanFile).FirstOrDefault(Path.IsPathRooted) : null;
+            return booted is null || booted == ProgramTrial.Installed ? _machine.Program
+                : Path.Join(Path.GetDirectoryName(_machine.Program), Path.GetFileName(booted));
+        }
+    }
+
     /// <summary>Boots the machine, unless it runs with a program at this path and with these shares.</summary>
     /// <returns>True if the machine is new.</returns>
     public async Task<bool> EnsureAsync(string name, string address, (string Source, string Target)[] shares, CancellationToken stopping)
@@ -34,8 +47,8 @@ internal sealed class IsolatedNode(ClusterLayout layout, TimeProvider time)
         // A mounted file keeps its old content when an editor replaces it.
         string plan = string.Join('\n', [ProgramTrial.Installed,
             .. shares.Select(static s => $"{s.Source} {(File.Exists(s.Source) ? File.GetLastWriteTimeUtc(s.Source).Ticks : 0)}")]);
-        string planFile = Path.Combine(layout.Machine, "plan"), disk = Path.Combine(layout.Machine, "disk");
-        if (ProcessId is not null && File.Exists(planFile) && await File.ReadAllTextAsync(planFile, stopping) == plan)
+        string disk = Path.Combine(layout.Machine, "disk");
+        if (ProcessId is not null && File.Exists(PlanFile) && await File.ReadAllTextAsync(PlanFile, stopping) == plan)
         {
             return false;
         }
@@ -43,9 +56,9 @@ internal sealed class IsolatedNode(ClusterLayout layout, TimeProvider time)
         await StopAsync([], TextWriter.Null);
         Directory.CreateDirectory(layout.Machine, DurableFile.Private | UnixFileMode.UserExecute);
         Directory.CreateDirectory(disk);
-        File.Delete(planFile);
+        File.Delete(PlanFile);
         await _machine.BootAsync(name, address, disk, [], hidden: layout.DataDir, shares, stopping);
-        UnsyncedFile.WriteText(planFile, plan);
+        UnsyncedFile.WriteText(PlanFile, plan);
         return true;
     }
 
@@ -59,7 +72,7 @@ internal sealed class IsolatedNode(ClusterLayout layout, TimeProvider time)
             $"{UserNamespace.Variable}={(ClusterLayout.IsRoot ? 0 : 1)}",
         ];
         string[] line = [.. UserNamespace.Prefix(ProcessId), .. _machine.Prefix, "sh", "-c", "mkdir -p \"$0\" && cd \"$0\"; exec \"$@\"",
-            folder, "env", .. variables, _machine.Program, .. arguments, "--data-dir=" + layout.DataDir];
+            folder, "env", .. variables, Program, .. arguments, "--data-dir=" + layout.DataDir];
         ProcessStartInfo start = new("setsid", line) { RedirectStandardInput = true, RedirectStandardOutput = capturesOutput };
         return ChildProcess.Start(start);
     }

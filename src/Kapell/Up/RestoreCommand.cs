@@ -106,7 +106,7 @@ internal static class RestoreCommand
         {
             throw new UpException($"{layout.DataDir} holds a cluster or a node already", named is null
                 ? "choose an empty folder with --data-dir, or move the old one away"
-                : $"choose a new name; or run kapell delete {named.Name}, after saving the backup and its phrase outside that folder");
+                : $"use --copy and a new name; or keep the backup and its phrase elsewhere, and run kapell delete {named.Name}");
         }
 
         if (named is not null && address.Value.Length > 0)
@@ -140,6 +140,11 @@ internal static class RestoreCommand
         {
             file = BackupSource.Choose(file, phrase, at, acceptDamage);
             ClusterState state = ClusterBackup.ReadHead(file, phrase).State;
+            if (!isCopy.Value)
+            {
+                RefuseBesideIsolatedOriginal(state);
+            }
+
             BackupFacts facts = null!; // set by BuildAsync
             IReadOnlyList<LocalClaim> claims = [];
             VolumeRestore files = new(layout.Volumes, new VolumeProgress(time, Console.Error.WriteLine))
@@ -261,6 +266,20 @@ internal static class RestoreCommand
             if (!Directory.Exists(cluster.Layout.Etcd))
             {
                 catalog.Remove(name);
+            }
+        }
+    }
+
+    /// <summary><see cref="Restoration"/> asks the backup's servers, but no route leads to an ordinary user's node.</summary>
+    private static void RefuseBesideIsolatedOriginal(ClusterState state)
+    {
+        foreach (ClusterLayout other in ClusterCatalog.Own.Layouts.Append(new ClusterLayout(ClusterLayout.DefaultDataDir)))
+        {
+            bool runs = other.IsIsolated && File.Exists(other.ReadyFile) && InstanceLock.Holder(other) is not null;
+            if (runs && File.ReadAllText(other.PkiFile("ca.crt")) == state.Files.GetValueOrDefault("pki/ca.crt"))
+            {
+                throw new UpException($"the backup's cluster still runs, in {other.DataDir}, and has newer data than the backup",
+                    "for a second cluster beside it, add --copy; for deleted objects, restore there with --only NAMESPACE");
             }
         }
     }

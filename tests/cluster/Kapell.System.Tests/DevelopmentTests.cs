@@ -99,6 +99,7 @@ public sealed class DevelopmentTests
         if (canUpgrade && user == Workstation.Developer)
         {
             await station.RunAsync("cp installed/kapell next; echo >>next; kapell upgrade next --name kind; cmp next installed/kapell");
+            Assert.Contains("of an isolated node", await station.RunAsync("./next status --name kind || true"));
             Assert.Equal("0", await station.RunAsync("kubectl get pod web -o jsonpath={..restartCount}"));
         }
 
@@ -198,7 +199,7 @@ public sealed class DevelopmentTests
             kapell restore own.backup; mv -T images .local/share/kapell/images; {{Up}}
             """);
         await station.UntilAsync(Visit, "nginx");
-        await station.RunAsync("cp /bin/false test; kapell down --now"); // a project's file must not replace a program
+        await station.RunAsync("cp /bin/false test; cp test setsid; kapell down --now | grep 'pod.* stopped'"); // PATH comes first
         await station.UntilAsync("! grep -sh 'kapell\\|slirp\\|containerd\\|nginx' /proc/[0-9]*/comm", "");
     }
 
@@ -416,8 +417,9 @@ public sealed class DevelopmentTests
         Assert.Matches(", with volumes, epoch 2\n  next: kapell up --name kind\n.*\n700$", await station.RunAsync("""
             kapell backup save $PWD/kind.backup --backup-volumes --name kind
             phrase=$(cat $KAPELL_CLUSTERS/kind/pki/recovery-phrase)
+            echo $phrase | kapell restore kind.backup --name second 2>&1 | grep 'still runs'
+            test ! -e $KAPELL_CLUSTERS/second
             kapell delete kind --yes
-            echo wrong | kapell restore kind.backup --name kind || test ! -e $KAPELL_CLUSTERS/kind
             echo $phrase | kapell restore kind.backup --name kind
             stat -c %a $KAPELL_CLUSTERS/kind
             """));

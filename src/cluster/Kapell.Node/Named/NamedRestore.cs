@@ -38,6 +38,7 @@ internal sealed class NamedRestore(NamedCluster cluster, string server)
         if (File.Exists(cluster.Layout.PodNetworkFile) && Environment.IsPrivilegedProcess && OperatingSystem.IsLinux())
         {
             Directory.CreateDirectory(cluster.Layout.Machine, DurableFile.Private | UnixFileMode.UserExecute);
+            Directory.CreateDirectory(Path.Combine(cluster.Layout.Machine, "disk"));
         }
     }
 }
