@@ -40,7 +40,15 @@ public sealed class DevelopmentTests
     [InlineData(Workstation.Root)]
     [InlineData(Workstation.Developer)]
     [Trait(Suite.Name, Suite.Slow)]
-    public async Task A_cluster_from_a_kind_file_takes_images_is_reset_and_leaves_nothing(string user)
+    public Task A_cluster_from_a_kind_file_takes_images_is_reset_and_leaves_nothing(string user) =>
+        UseKindClusterAsync(user, isReplacedByBackup: false);
+
+    [Fact(Explicit = true)]
+    [Trait(Suite.Name, Suite.Soak)]
+    public Task A_cluster_from_a_kind_file_comes_back_from_its_backup() =>
+        UseKindClusterAsync(Workstation.Developer, isReplacedByBackup: true);
+
+    private static async Task UseKindClusterAsync(string user, bool isReplacedByBackup)
     {
         await using Workstation station = await Workstation.StartAsync(user);
         await station.RunAsync(OwnKubeconfig);
@@ -137,7 +145,12 @@ public sealed class DevelopmentTests
 
         if (user == Workstation.Developer)
         {
-            await RestoreAsNewClusterAsync(station);
+            await RestoreCopyAsync(station);
+        }
+
+        if (isReplacedByBackup)
+        {
+            await ReplaceByBackupAsync(station);
         }
 
         const string Foreign = "$KAPELL_CLUSTERS/kind/volumes/foreign";
@@ -411,19 +424,26 @@ public sealed class DevelopmentTests
     [Trait(Suite.Name, Suite.Soak)]
     public Task Twenty_rounds_of_create_and_delete_leave_nothing() => RoundsAsync(20);
 
-    /// <summary>Replaces the cluster kind, whose worker has a volume, by its backup.</summary>
-    private static async Task RestoreAsNewClusterAsync(Workstation station)
+    private static async Task RestoreCopyAsync(Workstation station)
     {
-        Assert.Matches(", with volumes, epoch 2\n  next: kapell up --name kind\n.*\n700$", await station.RunAsync("""
+        Assert.Matches(", with volumes, epoch 2\n  next: kapell up --name second\n.*\n700\n", await station.RunAsync("""
             kapell backup save $PWD/kind.backup --backup-volumes --name kind
-            phrase=$(cat $KAPELL_CLUSTERS/kind/pki/recovery-phrase)
-            echo $phrase | kapell restore kind.backup --name second 2>&1 | grep 'still runs'
+            cp $KAPELL_CLUSTERS/kind/pki/recovery-phrase phrase
+            kapell restore kind.backup --name second <phrase 2>&1 | grep 'still runs'
             test ! -e $KAPELL_CLUSTERS/second
-            kapell delete kind --yes
-            echo $phrase | kapell restore kind.backup --name kind
-            stat -c %a $KAPELL_CLUSTERS/kind
+            kapell restore kind.backup --name second --copy <phrase
+            stat -c %a $KAPELL_CLUSTERS/second
+            grep saved $KAPELL_CLUSTERS/second/volumes/*/index.html
+            kapell delete second --yes
             """));
+    }
+
+    /// <summary>Each restored node waits 13 s for its predecessor's heartbeat, so only the soak runs this.</summary>
+    private static async Task ReplaceByBackupAsync(Workstation station)
+    {
         await station.RunAsync("""
+            kapell delete kind --yes
+            kapell restore kind.backup --name kind <phrase
             kapell images import /var/lib/kapell/images/busybox.tar --as app:dev --name kind
             kapell up --name kind --port 8080:30080 --mount $PWD/site:/site --ready-timeout 5m
             """);

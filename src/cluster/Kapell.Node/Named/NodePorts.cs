@@ -14,7 +14,8 @@ namespace Kapell.Node.Named;
 internal sealed partial class NodePorts(ClusterOptions options, SocketOpener? inNode, TimeProvider time) : IAsyncDisposable
 {
     public const int Http = 80, Https = 443;
-    private const int Dns = 53, ConsulHttp = 8500, ConsulDns = 8600, ControllerMetrics = 10257, SchedulerMetrics = 10259, ProxyMetrics = 10249;
+    private const int Dns = 53, ConsulHttp = 8500, ConsulDns = 8600;
+    private const int ControllerMetrics = 10257, SchedulerMetrics = 10259, ProxyMetrics = 10249;
     private const string Ipv6Addresses = "/proc/net/if_inet6";
     private readonly List<PortForwarder> _forwarders = [];
 
