@@ -9,10 +9,13 @@ internal static class InsideNode
 {
     public const string Verb = "inside-node", Results = "results";
 
-    /// <param name="args">The rows, the side, the two <see cref="Contenders"/>, and the kubelet's flags.</param>
+    public static bool UsesUp(string rows, int side) => rows == "node" && side == 0;
+
+    /// <param name="args">The rows, the side, the two <see cref="Contenders"/>, Kapell's default runtime, and the kubelet's flags.</param>
     public static async Task<int> RunAsync(string[] args, CancellationToken cancellation)
     {
-        if (args is not [string rows, string number, string kapell, string upstream, .. string[] flags] || !File.Exists("/run/node/booted"))
+        if (args is not [string rows, string number, string kapell, string upstream, string runtime, .. string[] flags]
+            || !File.Exists("/run/node/booted"))
         {
             throw new IOException($"{Verb} would change this machine's network; next: Kapell.Bench kubernetes --rows node");
         }
@@ -21,6 +24,11 @@ internal static class InsideNode
         int side = int.Parse(number, CultureInfo.InvariantCulture);
         List<string> results = [];
         void Report(string row, double figure) => results.Add(string.Create(CultureInfo.InvariantCulture, $"{row}\t{figure}"));
+
+        if (UsesUp(rows, side))
+        {
+            flags = [.. flags, "--container-runtime-endpoint=unix://" + await UpRuntime.StartAsync(kapell, runtime, cancellation)];
+        }
 
         await using ApiSubject api = new(name => programs.CommandOf(0, name), Topology.Plain, cancellation);
         await api.StartAsync();

@@ -5,8 +5,8 @@ using Kapell.Bench.Measuring;
 namespace Kapell.Bench.Node;
 
 /// <summary>
-/// Gives each side a new machine in Linux namespaces, with the containerd and the kubelet's settings of the differential tests, and runs
-/// <see cref="InsideNode"/> there.
+/// Gives each side a new machine in Linux namespaces, with the kubelet's settings of the differential tests, and runs
+/// <see cref="InsideNode"/> there. Upstream's kubelet gets the containerd of those tests, and Kapell's an <see cref="UpRuntime"/>.
 /// </summary>
 internal sealed class NodeRound(Contenders programs, string images, string runtime, CancellationToken cancellation)
 {
@@ -24,8 +24,9 @@ internal sealed class NodeRound(Contenders programs, string images, string runti
         foreach (int side in Comparison.Turns(programs.Sides, round))
         {
             string folder = Directory.CreateTempSubdirectory("kapell-node-").FullName, log = Path.Combine(folder, "node.log");
-            string[] inside = [Environment.ProcessPath!, InsideNode.Verb, rows, $"{side}", Path.GetFullPath(programs.Kapell), upstream];
-            string variable = "OCI_RUNTIME=" + (side == 0 ? runtime : "runc");
+            string[] inside =
+                [Environment.ProcessPath!, InsideNode.Verb, rows, $"{side}", Path.GetFullPath(programs.Kapell), upstream, runtime];
+            string variable = "OWN_CONTAINERD=" + (InsideNode.UsesUp(rows, side) ? "true" : "false");
             string[] boot = ["-C", folder, variable, "bash", Path.GetFullPath(Script), "supervise", Path.GetFullPath(images), .. inside];
 
             // Not disposed: a killed script would leave its machine behind, and it ends by itself with this process.

@@ -1,7 +1,7 @@
 #!/bin/bash
 # node.sh supervise IMAGES KUBELET...: runs containerd and a kubelet in namespaces of their own, with the working directory as their disk.
 # The network has no route out. Everything ends on SIGTERM, or with the parent process. Needs cgroup v1.
-# OCI_RUNTIME names a program that takes the place of runc.
+# With OWN_CONTAINERD=true, the command starts containerd itself.
 set -eu
 stage=$1 images=$2
 shift 2
@@ -67,11 +67,11 @@ boot() {
   ip link add eth0 up type bridge
   ip address add 192.0.2.1/24 dev eth0
   touch booted
-  mkdir /run/oci
-  ln -s "$(command -v "${OCI_RUNTIME:-runc}")" /run/oci/runc
-  PATH=/run/oci:$PATH containerd --config containerd.toml &
-  until ctr version >/dev/null; do sleep 0.2; done
-  for image in pause busybox; do ctr -n k8s.io images import $image.tar; done
+  if [ "${OWN_CONTAINERD:-}" != true ]; then
+    containerd --config containerd.toml &
+    until ctr version >/dev/null; do sleep 0.2; done
+    for image in pause busybox; do ctr -n k8s.io images import $image.tar; done
+  fi
   # The shell stays PID 1, to reap containerd's shims.
   "$@" --config=kubelet.yaml --root-dir=/run/node/kubelet --cert-dir=/run/node/certs --node-ip=192.0.2.1 &
   wait $!
