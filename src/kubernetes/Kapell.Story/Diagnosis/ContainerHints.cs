@@ -14,17 +14,18 @@ internal sealed partial class ContainerHints(KubeObject pod, JsonElement spec, W
     public string For(string evidence, long exitCode)
     {
         bool Says(string words) => evidence.Contains(words, StringComparison.OrdinalIgnoreCase);
+        bool lacksProgram = Says("executable file not found") || Says("` not found in $PATH"); // as runc and crun word it
         List<string> hints = [Shell(evidence)];
         if (Says("exec format error"))
         {
             hints.Add(say["the program is for another processor, or is a script without #!", "다른 프로세서용 프로그램이거나 #!가 없는 스크립트입니다"]);
         }
 
-        if (Says("executable file not found") && spec.Texts("command") is [['-', ..], ..])
+        if (lacksProgram && spec.Texts("command") is [['-', ..], ..])
         {
             hints.Add(say["command replaces the image's entrypoint: options belong in args", "command는 entrypoint를 대체합니다. 옵션은 args에 쓰세요"]);
         }
-        else if (Says("executable file not found") || (exitCode == CommandNotFound && UnknownCommand().IsMatch(evidence)))
+        else if (lacksProgram || (exitCode == CommandNotFound && UnknownCommand().IsMatch(evidence)))
         {
             hints.Add(spec.Items("env").Any(static e => e.Text("name") == "PATH")
                 ? say["the variable PATH replaces the image's PATH, and cannot refer to it", "변수 PATH가 이미지의 PATH를 대체하며 그 값을 참조할 수 없습니다"]
@@ -33,7 +34,7 @@ internal sealed partial class ContainerHints(KubeObject pod, JsonElement spec, W
                 .Where(static f => f.Value.TrimEnd('/').EndsWith("bin", StringComparison.Ordinal))));
         }
 
-        if (Says("executable file not found") && spec.Texts("command") is [[not '-', ..] word, ..] && !word.AsSpan().ContainsAny(' ', '/')
+        if (lacksProgram && spec.Texts("command") is [[not '-', ..] word, ..] && !word.AsSpan().ContainsAny(' ', '/')
             && word is not ("sh" or "bash"))
         {
             hints.Add(say[$"command replaces the image's entrypoint: if {word} is its subcommand, write it in args",

@@ -168,12 +168,14 @@ public sealed class CauseTests : IDisposable
         Assert.Matches("may not read them: pods/log", await _cluster.WhyAsync());
     }
 
-    [Fact]
-    public async Task A_subcommand_belongs_in_the_args_of_the_cron_job()
+    [Theory]
+    [InlineData("executable file not found")]
+    [InlineData("executable file `serve` not found in $PATH")]
+    public async Task A_subcommand_belongs_in_the_args_of_the_cron_job(string message)
     {
         _cluster.Add("Job", "a", "spec: {selector: {matchLabels: {app: a}}}", "batch/v1", Owner("CronJob"));
         _cluster.Add("Pod", "a", "spec: {nodeName: node, containers: [{name: c, command: [serve]}]}, status: {containerStatuses: "
-            + "[{name: c, containerID: c, state: {waiting: {reason: RunContainerError, message: executable file not found}}}]}",
+            + "[{name: c, containerID: c, state: {waiting: {reason: RunContainerError, message: " + message + "}}}]}",
             metadata: Owner("Job"));
         Assert.Matches("write it in args.*edit cronjob/a", await _cluster.WhyAsync("Job"));
     }
