@@ -29,6 +29,9 @@ internal sealed class FleetPod(string ip, SimulationRules rules, DateTimeOffset 
     /// <summary>The API server's version and digest of the status last sent.</summary>
     public ServerStatus? Server { get; set; }
 
+    /// <summary>The resourceVersion of the last status patch if that version needs no further step; otherwise null.</summary>
+    public string? SettledVersion { get; set; }
+
     /// <summary>Whether the pod is terminating and all of its containers have exited.</summary>
     public bool IsGone(DateTimeOffset now) => _stopping && _latest.Values.All(c => !c.IsRunning(now));
 

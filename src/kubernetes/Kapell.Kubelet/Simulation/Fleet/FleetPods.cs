@@ -1,8 +1,10 @@
 using System.Collections.Concurrent;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
+using Kapell.Core.Pods;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Pods;
 using Kapell.Machinery;
@@ -61,6 +63,11 @@ internal sealed class FleetPods : IReconciler<ObjectKey>
             return ReconcileResult.Done;
         }
 
+        if (_pods.TryGetValue(found.Uid, out FleetPod? played) && played.SettledVersion == found.ResourceVersion)
+        {
+            return ReconcileResult.Done;
+        }
+
         Pod pod = new(found);
         DateTimeOffset now = _time.GetUtcNow();
         if (pod.IsTerminal && !pod.IsDeleting)
@@ -68,7 +75,7 @@ internal sealed class FleetPods : IReconciler<ObjectKey>
             return ReconcileResult.Done;
         }
 
-        if (!_pods.TryGetValue(pod.Uid, out FleetPod? played))
+        if (played is null)
         {
             _pods[pod.Uid] = played = Begin(pod, node, now);
         }
@@ -83,6 +90,7 @@ internal sealed class FleetPods : IReconciler<ObjectKey>
                 KubeObject answer = await _client.PatchAsync(Resources.Pods, key, PatchKind.Strategic, patch, RequestOptions.For("status"),
                     cancellation);
                 (played.Sent, played.Server) = (text, ServerStatus.Of(answer, status));
+                played.SettledVersion = next is null && IsSettled(found, answer) ? answer.ResourceVersion : null;
             }
 
             if (pod.IsDeleting && played.IsGone(now))
@@ -100,6 +108,10 @@ internal sealed class FleetPods : IReconciler<ObjectKey>
         return next is { } at ? ReconcileResult.After(at - now + Slack) : ReconcileResult.Done;
     }
 
+    /// <summary>True if the patched pod is ready, and holds no change by another writer that the step before the patch missed.</summary>
+    private static bool IsSettled(KubeObject stepped, KubeObject patched) => patched.IsReady() && !patched.IsDeleting
+        && !patched.Spec.Has("readinessGates") && JsonElement.DeepEquals(stepped.Spec, patched.Spec);
+
     private FleetPod Begin(Pod pod, int node, DateTimeOffset now)
     {
         string before = pod.Object.Status.Text("podIP");
@@ -115,7 +127,8 @@ internal sealed class FleetPods : IReconciler<ObjectKey>
         return played;
     }
 
-    private int NodeOf(KubeObject pod) => _options.NumberOf(pod.Spec.Text("nodeName")) is var number && _members.Has(number) ? number : -1;
+    private int NodeOf(KubeObject pod) =>
+        _options.NumberOf(pod.RawText("spec"u8, "nodeName"u8)) is var number && _members.Has(number) ? number : -1;
 
     private void Look(KubeObject pod)
     {
