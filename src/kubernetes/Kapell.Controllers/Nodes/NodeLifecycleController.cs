@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client;
@@ -37,6 +38,7 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
     private readonly Dictionary<string, KubeObject> _greeted = new(StringComparer.Ordinal); // under _gate
     private readonly Dictionary<string, HashSet<string>> _marked = new(StringComparer.Ordinal); // under _gate; node to uids of pods
     private readonly Dictionary<string, string> _liveRenewals = new(StringComparer.Ordinal); // under _gate; by node
+    private readonly ConcurrentDictionary<string, (KubeObject Node, string Heartbeats)> _healthy = new(StringComparer.Ordinal);
     private long _lookedAt; // under _gate
 
     private NodeLifecycleController(ControllerContext context)
@@ -87,11 +89,24 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
             return ReconcileResult.Done;
         }
 
+        // A ready node with the right taints is not read again until it changes or falls silent.
+        if (_healthy.TryGetValue(key.Name, out (KubeObject Node, string Heartbeats) known) && ReferenceEquals(known.Node, node))
+        {
+            TimeSpan left = _options.NodeMonitorGracePeriod - Silence(node, known.Heartbeats);
+            if (left >= TimeSpan.Zero)
+            {
+                return ReconcileResult.After(left + TimeSpan.FromSeconds(1));
+            }
+        }
+
+        _healthy.TryRemove(key.Name, out _);
         Greet(node);
 
         bool reported = node.Condition("Ready").ValueKind == JsonValueKind.Object;
         TimeSpan grace = reported ? _options.NodeMonitorGracePeriod : _options.NodeStartupGracePeriod;
-        TimeSpan silent = Silence(node);
+        string heartbeats = string.Join('|', node.Status.Items("conditions").Where(static c => c.Text("status") != "Unknown")
+            .Select(static c => c.Text("lastHeartbeatTime")));
+        TimeSpan silent = Silence(node, heartbeats);
         if (silent > grace && SilentStatus(node, _time.GetUtcNow()) is { } status)
         {
             if (await IsRenewedAsync(node, cancellation))
@@ -128,6 +143,10 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
                 ["spec"] = new JsonObject { ["taints"] = taints.Count > 0 ? taints : null },
             };
             await _client.PatchAsync(Resources.Nodes, key, PatchKind.Merge, patch, cancellation);
+        }
+        else if (ObjectConditions.IsReady(node))
+        {
+            _healthy[key.Name] = (node, heartbeats);
         }
 
         return silent <= grace ? ReconcileResult.After(grace - silent + TimeSpan.FromSeconds(1)) : ReconcileResult.Done;
@@ -177,6 +196,7 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
 
     private void Forget(string name)
     {
+        _healthy.TryRemove(name, out _);
         KubeObject? gone;
         lock (_gate)
         {
@@ -225,12 +245,10 @@ internal sealed class NodeLifecycleController : IReconciler<ObjectKey>, IControl
         }
     }
 
-    private TimeSpan Silence(KubeObject node)
+    private TimeSpan Silence(KubeObject node, string heartbeats)
     {
         KubeObject? lease = _leases.Get(new ObjectKey(LeaseNamespace, node.Name));
-        string beat = string.Concat(lease?.Spec.Text("renewTime"), "|",
-            string.Join('|', node.Status.Items("conditions").Where(c => c.Text("status") != "Unknown")
-                .Select(c => c.Text("lastHeartbeatTime"))));
+        string beat = string.Concat(lease?.Spec.Text("renewTime"), "|", heartbeats);
         lock (_gate)
         {
             ForgetSleep();

@@ -76,9 +76,10 @@ internal sealed class ReplicaSetController : IReconciler<ObjectKey>
         IReadOnlySet<string> deleted = _expectations.UnobservedDeletions(key);
         LabelMatch selector = _kind.SelectorOf(rs);
         List<KubeObject> claimed = await _claims.ClaimAsync(rs, selector, p => p.IsActive(), cancellation);
+        claimed.RemoveAll(static p => p.IsFinished());
         // A deleted pod that the cache still shows is not reported as available, or a rollout would count on it.
-        List<KubeObject> pods = [.. claimed.Where(p => p.IsActive() && (mayChange || !deleted.Contains(p.Uid)))];
-        int terminating = claimed.Count(static p => !p.IsFinished()) - pods.Count;
+        List<KubeObject> pods = [.. claimed.Where(p => !p.IsDeleting && (mayChange || !deleted.Contains(p.Uid)))];
+        int terminating = claimed.Count - pods.Count;
         Exception? failure = null;
         (string, string)? condition = null;
         if (mayChange && !rs.IsDeleting)

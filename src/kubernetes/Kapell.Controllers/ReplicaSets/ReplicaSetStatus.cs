@@ -18,8 +18,9 @@ internal static class ReplicaSetStatus
         JsonObject status = rs.Status.Object();
         status["replicas"] = pods.Count;
         status.SetOrRemove("fullyLabeledReplicas", pods.Count(p => template.Matches(p.Labels)));
-        status.SetOrRemove("readyReplicas", pods.Count(p => p.IsReady()));
-        status.SetOrRemove("availableReplicas", pods.Count(p => p.IsAvailable(minReady, now)));
+        int ready = pods.Count(static p => p.IsReady());
+        status.SetOrRemove("readyReplicas", ready);
+        status.SetOrRemove("availableReplicas", minReady == 0 ? ready : pods.Count(p => p.IsAvailable(minReady, now)));
         status.SetOrRemove("observedGeneration", rs.Generation);
         if (failure is { } f && Conditions.Find(status, "ReplicaFailure") is null)
         {
