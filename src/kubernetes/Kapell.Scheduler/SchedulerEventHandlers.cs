@@ -160,9 +160,9 @@ internal sealed class SchedulerEventHandlers(
         {
             queue.Remove(pod.Uid);
             Withdraw(pod.Uid);
-            PodInfo? before = _cache.Find(pod.Uid);
+            PodInfo? before = old is null || _cache.IsAssumed(pod.Uid) ? null : _cache.Find(pod.Uid);
             _cache.SetPod(info);
-            NoticePlaced(old, before, info);
+            NoticePlaced(before, info);
         }
         else if (!profiles.TryGetValue(info.SchedulerName, out PodProfile? profile) || _cache.Contains(pod.Uid))
         {
@@ -188,16 +188,15 @@ internal sealed class SchedulerEventHandlers(
     /// Retries unschedulable pods: a scheduled or relabeled pod can satisfy their affinity, and a resized one frees resources. Other status
     /// updates are ignored.
     /// </summary>
-    /// <param name="old">The previous state from the watch; null for a new pod.</param>
-    /// <param name="before">The pod's previous cache entry, which may be an assumed pod.</param>
+    /// <param name="before">The pod's previous cache entry; null if the watch shows it on a node for the first time.</param>
     /// <param name="pod">The current state.</param>
-    private void NoticePlaced(KubeObject? old, PodInfo? before, PodInfo pod)
+    private void NoticePlaced(PodInfo? before, PodInfo pod)
     {
-        if (old is null || before is null || old.Spec.Text("nodeName").Length == 0)
+        if (before is null)
         {
             queue.Notice(new ClusterChange { Placed = pod }, Now);
         }
-        else if (old.IsDeleting != pod.Object.IsDeleting || !old.Labels.SequenceEqual(pod.Object.Labels)
+        else if (before.KindText != pod.KindText // the previous object may be packed, and reading it would parse it again
             || pod.Requests.MilliCpu < before.Requests.MilliCpu || pod.Requests.Memory < before.Requests.Memory)
         {
             queue.Notice(new ClusterChange { Placed = pod }, Now);

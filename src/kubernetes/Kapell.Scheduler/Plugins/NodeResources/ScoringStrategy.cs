@@ -27,8 +27,9 @@ internal sealed record ScoringStrategy(ScoringKind Kind, IReadOnlyList<(string N
     public long Score(PodInfo pod, NodeInfo node)
     {
         long sum = 0, weights = 0;
-        foreach ((string name, long weight) in Resources)
+        for (int i = 0; i < Resources.Count; i++) // an enumerator would be allocated for each node
         {
+            (string name, long weight) = Resources[i];
             ResourceShare share = ResourceShare.Of(pod, node, name, asRequested: false);
             long score = share.Capacity == 0 ? 0 : Of(share);
             if (share.Capacity > 0 && (score > 0 || Kind != ScoringKind.RequestedToCapacityRatio))
@@ -44,13 +45,12 @@ internal sealed record ScoringStrategy(ScoringKind Kind, IReadOnlyList<(string N
 
     private long Of(ResourceShare share)
     {
-        long used = share.Requested >= share.Capacity ? Percent : PercentOf(share.Requested, share.Capacity);
+        long used = Math.Min(share.Requested, share.Capacity);
         return Kind switch
         {
-            ScoringKind.LeastAllocated => share.Requested > share.Capacity ? 0
-                : PercentOf(share.Capacity - share.Requested, share.Capacity),
-            ScoringKind.MostAllocated => used,
-            _ => OnLine(used),
+            ScoringKind.LeastAllocated => PercentOf(share.Capacity - used, share.Capacity),
+            ScoringKind.MostAllocated => PercentOf(used, share.Capacity),
+            _ => OnLine(PercentOf(used, share.Capacity)),
         };
     }
 
