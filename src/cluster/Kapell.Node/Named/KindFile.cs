@@ -92,7 +92,7 @@ internal sealed class KindFile
     /// <summary>True for a cluster from such a file, also at later starts: its server has the role with kind's empty value.</summary>
     public static bool IsSourceOf(ClusterOptions options) => options.NodeLabels.Contains(Role + "=");
 
-    /// <param name="typed">The mappings of <c>--port</c>, which replace the file's for the same port of the same node.</param>
+    /// <param name="typed">The mappings of <c>--port</c>, which may replace the file's.</param>
     public IEnumerable<string> FlagsFor(NamedCluster cluster, params PortMapping[] typed)
     {
         string pods = (_flags.PodRanges, _families) switch
@@ -101,7 +101,7 @@ internal sealed class KindFile
             ("", "dual") => cluster.PodRanges("0.0.0.0,::"),
             _ => _flags.PodRanges,
         };
-        IEnumerable<string> ports = _ports.Where(p => !typed.Any(t => t with { Listen = p.Listen } == p))
+        IEnumerable<string> ports = _ports.Where(p => !typed.Any(t => t.Replaces(p)))
             .Select(static p => $"--port={p.Listen.Address}:{p.Listen.Port}:{p.NodePort}{(p.IsUdp ? "/udp" : "")}@{p.Node}");
         IEnumerable<string> all = _flags.All($"{cluster.Node(pods.Length > 0 ? pods : "0.0.0.0", 0).Address}").Concat(ports);
         return pods.Length > 0 ? all.Append("--cluster-cidr=" + pods) : all;

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Net;
+using System.Net.Sockets;
 using System.Text.RegularExpressions;
 using Kapell.Base;
 
@@ -23,6 +24,24 @@ internal sealed partial record PortMapping(IPEndPoint Listen, int NodePort, bool
         }
 
         return new PortMapping(new IPEndPoint(listen, port), target, parts["protocol"].Value == "udp", node);
+    }
+
+    /// <summary>True if the other mapping leads to the same place, and its port is this one's, taken, or only for root.</summary>
+    public bool Replaces(PortMapping other) =>
+        this with { Listen = other.Listen } == other && (Listen.Equals(other.Listen) || !other.CanOpen());
+
+    private bool CanOpen()
+    {
+        try
+        {
+            using Socket probe = new(Listen.AddressFamily, IsUdp ? SocketType.Dgram : SocketType.Stream, ProtocolType.Unspecified);
+            probe.Bind(Listen);
+            return true;
+        }
+        catch (SocketException)
+        {
+            return false;
+        }
     }
 
     [GeneratedRegex(@"^((?<address>.+):)?(?<port>[0-9]+):(?<target>[0-9]+)(/(?<protocol>tcp|udp))?\z")]

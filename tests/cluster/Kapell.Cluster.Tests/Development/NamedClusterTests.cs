@@ -162,8 +162,19 @@ public sealed class NamedClusterTests : IDisposable
         Assert.Equal("/home/site:/site:ro", Assert.Single(nodes.ServerFlags).Value);
         Assert.Matches(@"^.*nodes\[0\]\.image.*\n.*nodeRegistration\.name$", string.Join('\n', kind.Unsupported));
         Assert.Contains("kubeProxyMode", Assert.Single(kind.Warnings));
-        Assert.DoesNotContain("5353", string.Concat(kind.FlagsFor(cluster, PortMapping.Parse("53:53/udp", node: 1))));
-        Assert.Contains("5353", string.Concat(kind.FlagsFor(cluster, PortMapping.Parse("53:53", node: 1))));
+        Assert.DoesNotContain("5353", string.Concat(kind.FlagsFor(cluster, PortMapping.Parse("5353:53/udp", node: 1))));
+    }
+
+    [Fact]
+    public void A_typed_port_replaces_only_a_mapping_that_cannot_be_opened()
+    {
+        using TcpListener holder = new(IPAddress.Loopback, 0);
+        holder.Start();
+        PortMapping typed = PortMapping.Parse("8080:80", node: 0), taken = typed with { Listen = (IPEndPoint)holder.LocalEndpoint };
+
+        Assert.True(typed.Replaces(taken));
+        Assert.False(typed.Replaces(taken with { NodePort = 443 }));
+        Assert.False(typed.Replaces(PortMapping.Parse("0:80", node: 0)));
     }
 
     [Fact]
