@@ -219,7 +219,7 @@ internal static class RestoreCommand
             output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "
                 + $"{layout.DataDir}{(facts.HasVolumes ? ofVolumes : "")}, epoch {state.Epoch.Number + 1}\n"
                 + $"  next: kapell up {NamedCluster.FlagOf(layout)}"
-                + (named is null ? "" : "\n  a backup lacks images, --port, --mount and --registry: give those, or kind's file, again"));
+                + (named is null ? "" : "\n  give the images again, and kind's file or --port, --mount, --registry and --tls-san"));
             if (at is not null && !File.Exists(file + BackupLog.Ending))
             {
                 output.WriteLine($"  no later change is restored: {Path.GetFileName(file)}{BackupLog.Ending} is not beside the backup");

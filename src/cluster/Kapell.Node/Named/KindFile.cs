@@ -175,9 +175,16 @@ internal sealed class KindFile
         }
         else if (_apiPort == 0 || _apiPort == mapping.Listen.Port)
         {
-            // The API server has the same port in the node and on the host, where it needs no mapping.
+            // The API server has the same port in the node and on the host, where loopback needs no mapping.
             _apiPort = mapping.Listen.Port;
-            _flags.Add("tls-san", IPAddress.IsLoopback(mapping.Listen.Address) ? "" : $"{mapping.Listen.Address}");
+            if (NodePorts.IsWildcard(mapping.Listen.Address))
+            {
+                _flags.Add("tls-san", $"{mapping.Listen.Address}"); // opens it on all addresses
+            }
+            else if (!IPAddress.IsLoopback(mapping.Listen.Address))
+            {
+                _ports.Add(mapping with { NodePort = mapping.Listen.Port });
+            }
         }
         else
         {

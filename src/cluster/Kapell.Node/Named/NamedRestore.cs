@@ -34,6 +34,10 @@ internal sealed class NamedRestore(NamedCluster cluster, string server)
             flags[flag] = $"{port}";
         }
 
+        // These name the original's machines, and would open this one's ports to the network.
+        flags.Remove("virtual-ip");
+        flags.Remove("tls-san");
+        flags.Remove("hosting-domain");
         saved.Write(flags);
         if (File.Exists(cluster.Layout.PodNetworkFile) && Environment.IsPrivilegedProcess && OperatingSystem.IsLinux())
         {

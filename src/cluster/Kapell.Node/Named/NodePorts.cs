@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using System.Text.RegularExpressions;
+using Kapell.Base;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Settings;
@@ -38,8 +39,10 @@ internal sealed partial class NodePorts(ClusterOptions options, SocketOpener? in
             }
         }
 
-        foreach (IPAddress address in inNode is null ? [] : options.IngressAddresses.Select(IPAddress.Parse))
+        foreach (string text in inNode is null ? [] : options.IngressAddresses)
         {
+            IPAddress address = IPAddress.TryParse(text, out IPAddress? parsed) ? parsed
+                : throw new FlagException($"--ingress-addresses: {text} is no IP address");
             mappings.AddRange(new PortMapping(new(address, Http), Http, IsUdp: false, 0), new(new(address, Https), Https, IsUdp: false, 0));
         }
 

@@ -97,7 +97,9 @@ internal static partial class NodeShares
     private static string FolderOf(ComponentFlag output)
     {
         string folder = output.Name == "audit-log-path" ? Path.GetDirectoryName(output.Value) ?? "" : output.Value.TrimEnd('/');
+        string home = Environment.GetFolderPath(Environment.SpecialFolder.UserProfile);
         bool isOfNode = folder is "/" or "/tmp" or "/var" or "/var/log"
+            || (output.Name == "audit-log-path" && KindMounts.Covers(folder, home)) // a log is no reason to share the user's keys
             || (!ClusterLayout.IsRoot && folder.StartsWith("/var/log/", StringComparison.Ordinal));
         return isOfNode ? "" : folder;
     }

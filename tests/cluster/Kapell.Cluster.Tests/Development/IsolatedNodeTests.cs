@@ -48,6 +48,17 @@ public sealed class IsolatedNodeTests
     }
 
     [Fact]
+    public void An_audit_log_in_the_home_folder_does_not_share_that_folder()
+    {
+        using TestFolder root = new();
+        string home = Environment.GetFolderPath(Environment.SpecialFolder.UserProfile);
+        ComponentFlag flag = new("apiserver", "audit-log-path", home + "/audit.log");
+        ClusterOptions options = new() { DataDir = root.PathOf("data"), NodeName = "a", Images = root.Path, ComponentFlags = [flag] };
+
+        Assert.DoesNotContain((home, home), NodeShares.Prepare(options, new Topology(0, static _ => []), ""));
+    }
+
+    [Fact]
     public void Backups_go_to_the_host_and_a_log_that_stays_in_the_node_is_named()
     {
         using TestFolder root = new();

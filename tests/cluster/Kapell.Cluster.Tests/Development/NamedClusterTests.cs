@@ -166,6 +166,21 @@ public sealed class NamedClusterTests : IDisposable
     }
 
     [Fact]
+    public async Task A_mapping_of_the_api_server_to_one_address_opens_no_other()
+    {
+        KindFile kind = new(SettingsDocument.Parse("kind.yaml", """
+            kind: Cluster
+            apiVersion: kind.x-k8s.io/v1alpha4
+            nodes: [{extraPortMappings: [{containerPort: 6443, hostPort: 7443, listenAddress: 192.0.2.5}]}]
+            """u8), _folder.Path);
+        NamedCluster cluster = await CreateAsync(kind.Name);
+        UpOptions options = Options(cluster, [.. kind.FlagsFor(cluster)]);
+
+        Assert.Empty(options.Cluster.TlsNames);
+        Assert.Equal([PortMapping.Parse("192.0.2.5:7443:7443", node: 0)], options.Development.Topology.Ports);
+    }
+
+    [Fact]
     public void A_typed_port_replaces_only_a_mapping_that_cannot_be_opened()
     {
         using TcpListener holder = new(IPAddress.Loopback, 0);
