@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
 using Kapell.Base;
@@ -66,6 +67,7 @@ internal static class UpgradeCommand
         string folder = Directory.CreateTempSubdirectory("kapell-upgrade-").FullName;
         try
         {
+            using PosixSignalRegistration interrupted = PosixSignalRegistration.Create(PosixSignal.SIGINT, _ => FolderTree.Delete(folder));
             string alone = Path.Combine(folder, "kapell");
             UnsyncedFile.Copy(file, alone);
             PrivateFile.SetMode(alone, UnixFileMode.UserRead | UnixFileMode.UserExecute);

@@ -434,7 +434,7 @@ public sealed class DevelopmentTests
             kapell restore kind.backup --name second --copy <phrase
             stat -c %a $KAPELL_CLUSTERS/second
             grep saved $KAPELL_CLUSTERS/second/volumes/*/index.html
-            kapell delete second --yes
+            mkdir tmp; TMPDIR=$PWD/tmp kapell delete second --yes; rmdir tmp
             """));
     }
 

@@ -34,7 +34,15 @@ internal static partial class NodeShares
         string[] folders = [options.DataDir, options.Images, options.LocalVolumesDir, .. Outputs(options).Select(FolderOf)];
         foreach (string missing in folders.Concat(mounted).Where(static path => path.Length > 0 && !Path.Exists(path)))
         {
-            Directory.CreateDirectory(missing);
+            try
+            {
+                Directory.CreateDirectory(missing);
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException && mounted.Contains(missing))
+            {
+                throw new UpException($"the source {missing} of a mount does not exist, and cannot be created: {e.Message}",
+                    "correct it in --mount, or in extraMounts of kind's file");
+            }
         }
 
         // Links in the data folder may put its parts on other disks.

@@ -45,7 +45,7 @@ internal sealed class PortForwarder : IAsyncDisposable
         {
             _listener.Dispose();
             string other = flag is null ? "" : $", or choose another with {flag}";
-            other += flag == "--port" ? ", which replaces a mapping of the same node port in kind's file" : "";
+            other += flag == "--port" ? " PORT:NODEPORT[@WORKER], which also replaces this mapping of kind's file" : "";
             if (e.SocketErrorCode == SocketError.AccessDenied && listen.Port < 1024)
             {
                 throw new UpException($"only root may open port {listen.Port}",

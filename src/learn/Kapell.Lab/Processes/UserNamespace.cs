@@ -54,9 +54,22 @@ internal static partial class UserNamespace
         }
 
         Console.Out.Flush();
+        DeleteDiagnosticFiles();
         IEnumerable<string> variables = Environment.GetEnvironmentVariables().Cast<DictionaryEntry>().Select(v => $"{v.Key}={v.Value}");
         _ = execvpe(program, [.. prefix, Environment.ProcessPath, .. arguments, null], [.. variables, null]);
         throw new LabException($"{program} cannot be started: {Marshal.GetLastPInvokeErrorMessage()}", "install util-linux");
+    }
+
+    /// <summary>.NET deletes these at an exit, but not at an exec. Their names have this process's ID and start time.</summary>
+    private static void DeleteDiagnosticFiles()
+    {
+        const int StartTimeAfterName = 20; // proc_pid_stat(5)
+        string own = $"{Environment.ProcessId}-{File.ReadAllText("/proc/self/stat").Split(')')[^1].Split(' ')[StartTimeAfterName]}";
+        string[] names = [$"dotnet-diagnostic-{own}-socket", $"clr-debug-pipe-{own}-in", $"clr-debug-pipe-{own}-out"];
+        foreach (string file in names.Select(static name => Path.Combine(Path.GetTempPath(), name)).Where(File.Exists))
+        {
+            File.Delete(file);
+        }
     }
 
     /// <returns>No words without cgroup v2, or if the user's systemd does not answer.</returns>

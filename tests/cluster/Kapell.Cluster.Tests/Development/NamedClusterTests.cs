@@ -181,6 +181,16 @@ public sealed class NamedClusterTests : IDisposable
     }
 
     [Fact]
+    public async Task A_mount_whose_source_cannot_be_created_is_named()
+    {
+        string source = _folder.Write("file", "") + "/below";
+        UpOptions options = Options(await CreateAsync("dev"), [$"--mount={source}:/site", "--images=" + _folder.Path]);
+
+        UpException refusal = Assert.Throws<UpException>(() => NodeShares.Prepare(options.Cluster, options.Development.Topology, ""));
+        Assert.StartsWith($"the source {source} of a mount", refusal.Why);
+    }
+
+    [Fact]
     public void A_typed_port_replaces_only_a_mapping_that_cannot_be_opened()
     {
         using TcpListener holder = new(IPAddress.Loopback, 0);
