@@ -34,7 +34,7 @@ internal sealed class NamedRestore(NamedCluster cluster, string server)
             flags[flag] = $"{port}";
         }
 
-        // These name the original's machines, and would open this one's ports to the network.
+        // The following flags name the original cluster's addresses, and would open this machine's ports to the network.
         flags.Remove("virtual-ip");
         flags.Remove("tls-san");
         flags.Remove("hosting-domain");

@@ -49,7 +49,7 @@ internal sealed class SharedPoller : ISocketPoller, IThreadPoolWorkItem
         Span<byte> events = stackalloc byte[EventsMax * Native.EventBytes];
         while (true)
         {
-            // While nobody polls, somebody drains, so the timer runs.
+            // A thread that stops polling in order to drain sets the timer, whose tick wakes a spare thread here.
             while (!Polling.TryEnter())
             {
                 Standby.Wait(events);
