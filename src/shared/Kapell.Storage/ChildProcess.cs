@@ -113,7 +113,9 @@ public static class ChildProcess
             return program;
         }
 
-        string[] folders = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator);
+        // .NET looks beside this process's program first, which is how a lab finds kapell itself.
+        string path = Environment.GetEnvironmentVariable("PATH") ?? "";
+        string[] folders = [Path.GetDirectoryName(Environment.ProcessPath) ?? "", .. path.Split(Path.PathSeparator)];
         return folders.Where(Path.IsPathRooted).Select(folder => Path.Combine(folder, program)).FirstOrDefault(File.Exists)
             ?? throw new Win32Exception($"{program} is not in PATH");
     }
