@@ -85,7 +85,7 @@ spec:
           grep -q '^host all all all' /data/pg/pg_hba.conf || echo 'host all all all scram-sha-256' >> /data/pg/pg_hba.conf
           exec postgres -D /data/pg -c 'listen_addresses=*' -c unix_socket_directories=/tmp
         ports: [{containerPort: 5432}]
-        readinessProbe: {exec: {command: [psql, -h, /tmp, -U, shop, -d, postgres, -c, SELECT 1]}, periodSeconds: 2}
+        readinessProbe: {exec: {command: [psql, -h, /tmp, -U, shop, -d, postgres, -c, SELECT 1]}, periodSeconds: 2, timeoutSeconds: 10}
         volumeMounts:
         - {name: data, mountPath: /data}
         - {name: password, mountPath: /secret}
@@ -122,7 +122,7 @@ spec:
         - name: PASSWORD
           valueFrom: {secretKeyRef: {name: db, key: password}}
         ports: [{containerPort: 8080}]
-        readinessProbe: {httpGet: {path: /ready, port: 8080}, periodSeconds: 2}
+        readinessProbe: {httpGet: {path: /ready, port: 8080}, periodSeconds: 2, timeoutSeconds: 10}
         lifecycle:
           # Delay SIGTERM: requests still arrive for a moment, until the pod is removed from the service's endpoints.
           preStop: {exec: {command: [sleep, "5"]}}

@@ -4,6 +4,7 @@ import os
 import signal
 import socket
 import sys
+import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import psycopg2
@@ -12,6 +13,16 @@ import redis
 
 def connect():
     return psycopg2.connect(host="db", dbname="postgres", user="shop", password=os.environ["PASSWORD"], connect_timeout=3)
+
+
+def wait_for_database():
+    # An exit would also retry, but the kubelet's back-off grows to minutes while the database starts.
+    while True:
+        try:
+            return connect()
+        except psycopg2.OperationalError as error:
+            print("waiting for the database:", error, flush=True)
+            time.sleep(2)
 
 
 class Shop(BaseHTTPRequestHandler):
@@ -47,12 +58,12 @@ class Shop(BaseHTTPRequestHandler):
         pass
 
 
-with connect() as first, first.cursor() as table:
+# PID 1 of a container has no default signal handlers, so it would ignore SIGTERM.
+signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+with wait_for_database() as first, first.cursor() as table:
     table.execute("SELECT pg_advisory_xact_lock(1)")
     table.execute("CREATE TABLE IF NOT EXISTS orders (id serial PRIMARY KEY, item text NOT NULL)")
 
-# PID 1 of a container has no default signal handlers, so it would ignore SIGTERM.
-signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
 if socket.has_dualstack_ipv6():
     ThreadingHTTPServer.address_family = socket.AF_INET6  # also accepts IPv4
 ThreadingHTTPServer(("", 8080), Shop).serve_forever()

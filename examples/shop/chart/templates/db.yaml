@@ -33,7 +33,7 @@ spec:
           grep -q '^host all all all' /data/pg/pg_hba.conf || echo 'host all all all scram-sha-256' >> /data/pg/pg_hba.conf
           exec postgres -D /data/pg -c 'listen_addresses=*' -c unix_socket_directories=/tmp
         ports: [{containerPort: 5432}]
-        readinessProbe: {exec: {command: [psql, -h, /tmp, -U, shop, -d, postgres, -c, SELECT 1]}, periodSeconds: 2}
+        readinessProbe: {exec: {command: [psql, -h, /tmp, -U, shop, -d, postgres, -c, SELECT 1]}, periodSeconds: 2, timeoutSeconds: 10}
         volumeMounts:
         - {name: data, mountPath: /data}
         - {name: password, mountPath: /secret}

@@ -22,7 +22,7 @@ spec:
         - name: PASSWORD
           valueFrom: {secretKeyRef: {name: db, key: password}}
         ports: [{containerPort: 8080}]
-        readinessProbe: {httpGet: {path: /ready, port: 8080}, periodSeconds: 2}
+        readinessProbe: {httpGet: {path: /ready, port: 8080}, periodSeconds: 2, timeoutSeconds: 10}
         lifecycle:
           # Delay SIGTERM: requests still arrive for a moment, until the pod is removed from the service's endpoints.
           preStop: {exec: {command: [sleep, "5"]}}
