@@ -3,7 +3,7 @@ using System.Text.Json;
 namespace Kapell.SchemaGen;
 
 /// <summary>
-/// Writes the C# source of the views: a read-only struct for each type that is reachable from <see cref="Kinds"/>. A property names its
+/// Writes the C# source of the views: a struct for each type that is reachable from <see cref="Kinds"/>. A property names its
 /// field by the position in the schema, so the views are valid only with the schema of the same run.
 /// </summary>
 /// <param name="types">The types that <see cref="SchemaWriter"/> has written.</param>
@@ -17,7 +17,8 @@ internal sealed class ViewWriter(JsonElement types, TextWriter source)
 
         // Other kinds and annotations embed these parts.
         "io.k8s.api.core.v1.Container", "io.k8s.api.core.v1.NodeSelector", "io.k8s.api.core.v1.Toleration", "io.k8s.api.core.v1.Taint",
-        "io.k8s.api.core.v1.ResourceRequirements", "io.k8s.api.core.v1.AppArmorProfile",
+        "io.k8s.api.core.v1.ResourceRequirements", "io.k8s.api.core.v1.AppArmorProfile", "io.k8s.api.core.v1.PodSpec",
+        "io.k8s.api.core.v1.Volume", "io.k8s.api.core.v1.PersistentVolumeClaimSpec",
     ];
 
     private readonly List<string> _reached = [.. Kinds];

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Machinery;
+using Kapell.Machinery.Schemas;
 using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds;
@@ -31,32 +32,35 @@ internal static class Quantities
     /// <summary>
     /// Writes each quantity of a resource list as upstream's encoder does: <c>0.5</c> is <c>500m</c>, <c>1024Mi</c> is <c>1Gi</c>.
     /// </summary>
+    public static void Canonicalize(MapView list)
+    {
+        foreach (JsonView amount in list.Json)
+        {
+            Canonicalize(new TextView(amount));
+        }
+    }
+
+    /// <inheritdoc cref="Canonicalize(MapView)"/>
     public static void Canonicalize(JsonObject? list)
     {
-        for (int i = 0; i < list?.Count; i++)
+        if (list is not null)
         {
-            CanonicalizeField(list, list.GetAt(i).Key);
+            IndexedObject.Edit(list, ValueSchema.AnyJson, static indexed => Canonicalize(new MapView(indexed.Root)));
         }
     }
 
-    public static void CanonicalizeField(JsonObject? o, string name)
+    public static void Canonicalize(TextView amount)
     {
         // An invalid quantity is left unchanged; decoding or validation reports it.
-        if (TextOf(o?[name]) is { } text && Quantity.TryParse(text, out Quantity value))
+        if (Of(amount.Json) is { } value)
         {
-            string canonical = value.ToCanonicalString();
-            if (o![name].AsText() != canonical)
-            {
-                o[name] = canonical;
-            }
+            amount.Set(value.ToCanonicalString());
         }
     }
 
-    public static void CanonicalizeRequirements(JsonObject? resources)
-    {
-        Canonicalize(resources.Object("requests"));
-        Canonicalize(resources.Object("limits"));
-    }
+    /// <returns>Null if the value is absent or no quantity.</returns>
+    public static Quantity? Of(JsonView amount) =>
+        (amount.AsText()?.Trim() ?? TextOf(amount.ToNode())) is { } text && Quantity.TryParse(text, out Quantity value) ? value : null;
 
     private static string? TextOf(JsonNode? node) =>
         node is null ? null : node.AsText()?.Trim()

@@ -2,9 +2,12 @@ using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
+using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Registry.CustomResources;
 using Kapell.Kinds;
 using Kapell.Machinery;
+using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Registry;
 
@@ -89,6 +92,9 @@ public sealed record ResourceDefinition
     /// <summary>The type of a custom resource, used instead of the embedded schema; null for built-in resources.</summary>
     public CustomType? Custom { get; init; }
 
+    /// <summary>The schema by which the objects are indexed.</summary>
+    internal ValueSchema Schema => (Custom?.Typed ?? BuiltinSchemas.Set.Find(SchemaName) ?? IndexedObjects.AnyKind).OpenValue;
+
     /// <summary>
     /// The key prefix below <c>/registry/</c>, the same as upstream's: <c>pods</c>, <c>services/specs</c>, <c>minions</c>.
     /// </summary>
@@ -104,21 +110,42 @@ public sealed record ResourceDefinition
     public TimeSpan? TimeToLive { get; init; }
 
     /// <summary>Fills absent fields with upstream's defaults. Idempotent; also run on objects read for a patch.</summary>
-    public Action<JsonObject>? Default { get; init; }
+    public Action<JsonObject>? Default
+    {
+        get => SetDefaults is { } set ? tree => IndexedObject.Edit(tree, Schema, set) : null;
+        init => SetDefaults = value is null ? null : obj => value(obj.EditTree());
+    }
+
+    /// <summary><see cref="Default"/> for a kind that has a view.</summary>
+    internal Action<IndexedObject>? SetDefaults { get; init; }
 
     /// <summary>Prepares a new object: clears the status and sets <c>metadata.generation</c> to 1 where the kind has one.</summary>
-    public Action<JsonObject, RequestFacts>? PrepareForCreate { get; init; }
+    public Action<JsonObject, RequestFacts>? PrepareForCreate
+    {
+        get => BeforeCreate is { } prepare ? (tree, facts) => IndexedObject.Edit(tree, Schema, obj => prepare(obj, facts)) : null;
+        init => BeforeCreate = value is null ? null : (obj, facts) => value(obj.EditTree(), facts);
+    }
+
+    /// <summary><see cref="PrepareForCreate"/> for a kind that has a view.</summary>
+    internal Action<IndexedObject, RequestFacts>? BeforeCreate { get; init; }
 
     /// <summary>True if <see cref="PrepareForCreate"/> copies the object's name into other fields.</summary>
     public bool RepeatsName { get; init; }
 
     /// <summary>Prepares an update, given (new, old): restores the status and raises the generation if the spec changed.</summary>
-    public Action<JsonObject, JsonObject, RequestFacts>? PrepareForUpdate { get; init; }
+    public Action<JsonObject, JsonObject, RequestFacts>? PrepareForUpdate
+    {
+        get => IndexedObjects.ForTrees(BeforeUpdate, Schema);
+        init => BeforeUpdate = value is null ? null : (updated, old, facts) => value(updated.EditTree(), old.Tree, facts);
+    }
+
+    /// <summary><see cref="PrepareForUpdate"/> for a kind that has a view.</summary>
+    internal Action<IndexedObject, IndexedObject, RequestFacts>? BeforeUpdate { get; init; }
 
     /// <summary>Validates an object on create and on update.</summary>
     public Func<JsonObject, List<FieldError>>? Validate
     {
-        get => IndexedObject.ForTree(Check);
+        get => IndexedObjects.ForTree(Check, Schema);
         init => Check = value is null ? null : obj => value(obj.Tree);
     }
 
@@ -128,7 +155,7 @@ public sealed record ResourceDefinition
     /// <summary>Additional validation on create; runs after <see cref="Validate"/>.</summary>
     public Func<JsonObject, List<FieldError>>? ValidateCreate
     {
-        get => IndexedObject.ForTree(CheckCreate);
+        get => IndexedObjects.ForTree(CheckCreate, Schema);
         init => CheckCreate = value is null ? null : obj => value(obj.Tree);
     }
 
@@ -138,7 +165,7 @@ public sealed record ResourceDefinition
     /// <summary>Checks immutability and transition rules, given (new, old); runs after <see cref="Validate"/>.</summary>
     public Func<JsonObject, JsonObject, List<FieldError>>? ValidateUpdate
     {
-        get => IndexedObject.ForTrees(CheckUpdate);
+        get => IndexedObjects.ForTrees(CheckUpdate, Schema);
         init => CheckUpdate = value is null ? null : (updated, old) => value(updated.Tree, old.Tree);
     }
 
@@ -149,12 +176,12 @@ public sealed record ResourceDefinition
     /// The rules of <see cref="Validate"/> and <see cref="ValidateUpdate"/> that read metadata, given (new, old). If set, an update with
     /// the stored spec gets only these and the stored status; <see cref="PrepareForUpdate"/> must have no more to do for such an update.
     /// </summary>
-    internal Func<JsonObject, JsonObject, List<FieldError>>? ValidateMetadataUpdate { get; init; }
+    internal Func<IndexedObject, IndexedObject, List<FieldError>>? ValidateMetadataUpdate { get; init; }
 
     /// <summary>Returns warnings about a valid object, which are sent as <c>Warning: 299</c> headers.</summary>
     public Func<JsonObject, List<string>>? Warnings
     {
-        get => IndexedObject.ForTree(Warn);
+        get => IndexedObjects.ForTree(Warn, Schema);
         init => Warn = value is null ? null : obj => value(obj.Tree);
     }
 
@@ -177,7 +204,14 @@ public sealed record ResourceDefinition
     /// deletion.
     /// </summary>
     /// <remarks>Kubernetes: k8s.io/apiserver/pkg/registry/rest CheckGracefulDelete</remarks>
-    public Func<JsonObject, long?, long>? GracePeriodSeconds { get; init; }
+    public Func<JsonObject, long?, long>? GracePeriodSeconds
+    {
+        get => GraceOf is { } grace ? (tree, asked) => IndexedObjects.ForTree(obj => grace(obj, asked), Schema)!(tree) : null;
+        init => GraceOf = value is null ? null : (obj, asked) => value(obj.Tree, asked);
+    }
+
+    /// <summary><see cref="GracePeriodSeconds"/> for a kind that has a view.</summary>
+    internal Func<IndexedObject, long?, long>? GraceOf { get; init; }
 
     /// <summary>Changes the object when it is marked for deletion (a namespace's phase).</summary>
     public Action<JsonObject>? PrepareForDelete { get; init; }
@@ -260,12 +294,19 @@ public sealed record SubresourceDefinition
     public required IReadOnlyList<string> Verbs { get; init; }
 
     /// <summary>Prepares an update, given (new, old): restores every field that this subresource may not change.</summary>
-    public Action<JsonObject, JsonObject, RequestFacts>? PrepareForUpdate { get; init; }
+    public Action<JsonObject, JsonObject, RequestFacts>? PrepareForUpdate
+    {
+        get => IndexedObjects.ForTrees(BeforeUpdate, Schema);
+        init => BeforeUpdate = value is null ? null : (updated, old, facts) => value(updated.EditTree(), old.Tree, facts);
+    }
+
+    /// <summary><see cref="PrepareForUpdate"/> for a kind that has a view.</summary>
+    internal Action<IndexedObject, IndexedObject, RequestFacts>? BeforeUpdate { get; init; }
 
     /// <summary>Validates an update through this subresource, given (new, old).</summary>
     public Func<JsonObject, JsonObject, List<FieldError>>? ValidateUpdate
     {
-        get => IndexedObject.ForTrees(CheckUpdate);
+        get => IndexedObjects.ForTrees(CheckUpdate, Schema);
         init => CheckUpdate = value is null ? null : (updated, old) => value(updated.Tree, old.Tree);
     }
 
@@ -282,7 +323,7 @@ public sealed record SubresourceDefinition
     public Action<JsonObject, JsonObject>? Merge { get; init; }
 
     /// <summary>Does what upstream's conversion does to a request, before the owners of its fields are recorded.</summary>
-    internal Action<JsonObject>? Convert { get; init; }
+    internal Action<IndexedObject>? Convert { get; init; }
 
     /// <summary>The parent's field that a Scale's <c>spec.replicas</c> stands for.</summary>
     internal string ReplicasPath { get; init; } = "spec.replicas";
@@ -292,4 +333,6 @@ public sealed record SubresourceDefinition
 
     /// <summary>The fields of the metadata that <see cref="PrepareForUpdate"/> restores, so that no writer owns them.</summary>
     internal IReadOnlyList<string> KeptMetadata { get; init; } = [];
+
+    private ValueSchema Schema => (BuiltinSchemas.Set.Find(Kind) ?? IndexedObjects.AnyKind).OpenValue;
 }

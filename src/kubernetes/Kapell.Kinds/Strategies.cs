@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds;
 
@@ -58,6 +59,22 @@ internal static class Strategies
         KeepGeneration(updated, old);
     }
 
+    /// <inheritdoc cref="UpdateStatus"/>
+    public static void KeepSpec(IndexedObject updated, IndexedObject old, RequestFacts facts)
+    {
+        updated.Root.TakeFrom("spec", old.Root);
+        CountGeneration(updated, old, same: true);
+    }
+
+    /// <inheritdoc cref="CountGeneration(JsonObject, JsonObject, bool)"/>
+    public static void CountGeneration(IndexedObject updated, IndexedObject old, bool same)
+    {
+        if (old.Metadata.Generation + (same ? 0 : 1) is > 0 and long now)
+        {
+            updated.Metadata.Generation.Set(now);
+        }
+    }
+
     public static void KeepGeneration(JsonObject updated, JsonObject old)
     {
         if (old.Object("metadata").Has("generation"))
@@ -94,7 +111,7 @@ internal static class Strategies
             Name = "status",
             Kind = kind.Value,
             Verbs = GetPatchUpdate,
-            PrepareForUpdate = prepare ?? UpdateStatus,
+            BeforeUpdate = prepare is null ? KeepSpec : (updated, old, facts) => prepare(updated.EditTree(), old.Tree, facts),
             ValidateUpdate = validate,
         };
 

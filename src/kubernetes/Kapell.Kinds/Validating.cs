@@ -134,10 +134,10 @@ internal static class Validating
     }
 
     /// <summary>Parses an annotation that holds JSON. Returns null if it is absent, empty or reported as invalid.</summary>
-    public static T? JsonAnnotation<T>(List<FieldError> errors, FieldPath path, JsonObject? annotations, string key)
+    public static T? JsonAnnotation<T>(List<FieldError> errors, FieldPath path, string key, string? text)
         where T : JsonNode
     {
-        if (annotations.Text(key) is not { Length: > 0 } text)
+        if (string.IsNullOrEmpty(text))
         {
             return null;
         }

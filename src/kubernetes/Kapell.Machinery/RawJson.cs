@@ -33,6 +33,11 @@ internal ref struct RawJson
 
     public int ValueStart { get; private set; }
 
+    /// <summary>The length of the current member's name as it is written, with its quotes.</summary>
+    public readonly int NameLength => _nameEnd - Start;
+
+    public readonly bool IsNameEscaped => _isNameEscaped;
+
     /// <summary>The offset after the current value.</summary>
     public int End => _end >= 0 ? _end : _end = EndOf(_json, ValueStart);
 

@@ -16,7 +16,7 @@ internal sealed class AlwaysPullImages : IAdmission
     /// <summary>Includes the ephemeralcontainers subresource, because ephemeral containers name images too.</summary>
     public bool Handles(AdmissionRequest request) =>
         request.Operation is AdmissionOperation.Create or AdmissionOperation.Update && AdmissionErrors.Is(request, "", "pods")
-        && request.Subresource is "" or "ephemeralcontainers" && request.Object is not null;
+        && request.Subresource is "" or "ephemeralcontainers" && request.New is not null;
 
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {

@@ -1,6 +1,8 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Admission;
 
@@ -14,33 +16,23 @@ internal sealed class DefaultTolerationSeconds((long NotReady, long Unreachable)
 
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        JsonObject spec = request.Object!.ObjectOrNew("spec");
-        foreach ((string key, long tolerated) in ((string, long)[])
-            [("node.kubernetes.io/not-ready", seconds.NotReady), ("node.kubernetes.io/unreachable", seconds.Unreachable)])
-        {
-            JsonArray tolerations = spec.Array("tolerations") ?? [];
-            if (tolerations.Any(t => Covers(t, key)))
-            {
-                continue;
-            }
-
-            if (spec.Array("tolerations") is null)
-            {
-                spec["tolerations"] = tolerations;
-            }
-
-            tolerations.Add((JsonNode)new JsonObject
-            {
-                ["key"] = key, ["operator"] = "Exists", ["effect"] = "NoExecute", ["tolerationSeconds"] = tolerated,
-            });
-        }
-
+        ListView<TolerationView> tolerations = request.New!.As<PodView>().Spec.Tolerations;
+        Tolerate(tolerations, "node.kubernetes.io/not-ready", seconds.NotReady);
+        Tolerate(tolerations, "node.kubernetes.io/unreachable", seconds.Unreachable);
         return ValueTask.CompletedTask;
     }
 
     public ValueTask ValidateAsync(AdmissionRequest request, CancellationToken cancellation) => ValueTask.CompletedTask;
 
-    private static bool Covers(JsonNode? toleration, string key) =>
-        (toleration.Text("key") == key || toleration.Text("key").Length == 0)
-        && (toleration.Text("effect") == "NoExecute" || toleration.Text("effect").Length == 0);
+    private static void Tolerate(ListView<TolerationView> tolerations, string key, long seconds)
+    {
+        if (!tolerations.Find(t => (t.Key == key || t.Key.IsEmpty) && (t.Effect == "NoExecute" || t.Effect.IsEmpty)).Exists)
+        {
+            TolerationView added = tolerations.Add();
+            added.Key.Set(key);
+            added.Operator.Set("Exists");
+            added.Effect.Set("NoExecute");
+            added.TolerationSeconds.Set(seconds);
+        }
+    }
 }

@@ -1,4 +1,5 @@
 using Kapell.ApiServer.Http;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
@@ -10,15 +11,13 @@ namespace Kapell.ApiServer.Admission;
 /// <remarks>Kubernetes drops the field while the gate GenericWorkload is off.</remarks>
 internal sealed class DropSchedulingGroup : IAdmission
 {
-    private const string Field = "schedulingGroup";
-
     public bool Handles(AdmissionRequest request) => AdmissionErrors.IsPod(request);
 
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        if (!request.OldObject.Object("spec").Has(Field))
+        if (request.Old?.As<PodView>().Spec.SchedulingGroup.Exists != true)
         {
-            request.Object.Object("spec")?.Remove(Field);
+            request.New?.As<PodView>().Spec.SchedulingGroup.Json.Remove();
         }
 
         return ValueTask.CompletedTask;

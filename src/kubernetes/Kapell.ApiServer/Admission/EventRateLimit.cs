@@ -35,7 +35,7 @@ internal sealed class EventRateLimit : IAdmission
     }
 
     public bool Handles(AdmissionRequest request) =>
-        request.Operation is AdmissionOperation.Create or AdmissionOperation.Update && !request.DryRun && request.Object is not null
+        request.Operation is AdmissionOperation.Create or AdmissionOperation.Update && !request.DryRun && request.New is not null
         && (AdmissionErrors.Is(request, "", "events") || AdmissionErrors.Is(request, "events.k8s.io", "events"));
 
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation) => ValueTask.CompletedTask;

@@ -12,7 +12,7 @@ internal sealed class LimitRanger(Func<string, IEnumerable<KubeObject>> rangesOf
     private const string Note = "kubernetes.io/limit-ranger";
 
     public bool Handles(AdmissionRequest request) =>
-        request.Subresource is "" or "resize" && request.Object is not null
+        request.Subresource is "" or "resize" && request.New is not null
             && request.Operation is AdmissionOperation.Create or AdmissionOperation.Update
         && request.Resource.Group.Length == 0 && request.Resource.Resource is "pods" or "persistentvolumeclaims"
         && rangesOf(request.Namespace).Any();

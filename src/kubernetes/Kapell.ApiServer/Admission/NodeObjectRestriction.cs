@@ -1,7 +1,9 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Base;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Admission;
 
@@ -28,22 +30,20 @@ internal static class NodeObjectRestriction
             throw AdmissionErrors.Forbidden(request, $"node {quoted} is not allowed to modify node {GoQuote.Of(name)}");
         }
 
-        JsonObject? metadata = request.Object.Object("metadata");
-        JsonObject? before = request.OldObject.Object("metadata");
-        string[] changed = [.. Changed(metadata.Object("labels"), before.Object("labels")).Where(IsForbidden)
-            .Order(StringComparer.Ordinal)];
+        NodeView now = request.New?.As<NodeView>() ?? default, before = request.Old?.As<NodeView>() ?? default;
+        string[] changed = [.. Changed(now.Metadata.Labels, before.Metadata.Labels).Where(IsForbidden).Order(StringComparer.Ordinal)];
         if (request.Operation == AdmissionOperation.Create)
         {
-            Demand(request, request.Object.Object("spec")?["configSource"] is null,
+            Demand(request, !now.Spec.ConfigSource.Json.Exists,
                 $"node {quoted} is not allowed to create pods with a non-nil configSource");
             Demand(request, changed.Length == 0, $"node {quoted} is not allowed to set the following labels: {string.Join(", ", changed)}");
         }
 
         if (request.Operation == AdmissionOperation.Update)
         {
-            Demand(request, JsonNode.DeepEquals(before?["ownerReferences"], metadata?["ownerReferences"]),
+            Demand(request, now.Metadata.OwnerReferences.Json.DeepEquals(before.Metadata.OwnerReferences),
                 $"node {quoted} is not allowed to modify ownerReferences");
-            Demand(request, JsonNode.DeepEquals(request.OldObject.Object("spec")?["taints"], request.Object.Object("spec")?["taints"]),
+            Demand(request, now.Spec.Taints.Json.DeepEquals(before.Spec.Taints),
                 $"node {quoted} is not allowed to modify taints");
             Demand(request, changed.Length == 0, $"is not allowed to modify labels: {string.Join(", ", changed)}");
         }
@@ -57,9 +57,8 @@ internal static class NodeObjectRestriction
         }
     }
 
-    private static IEnumerable<string> Changed(JsonObject? now, JsonObject? before) =>
-        (now ?? []).Select(p => p.Key).Concat((before ?? []).Select(p => p.Key)).Distinct()
-            .Where(k => !JsonNode.DeepEquals(now?[k], before?[k]));
+    private static IEnumerable<string> Changed(MapView now, MapView before) => now.Json.DeepEquals(before) ? []
+        : now.Keys().Union(before.Keys()).Where(key => !now.Json.Field(key).DeepEquals(before.Json.Field(key)));
 
     /// <summary>True for labels under kubernetes.io and k8s.io, except those that a kubelet may set on its own node.</summary>
     private static bool IsForbidden(string key)

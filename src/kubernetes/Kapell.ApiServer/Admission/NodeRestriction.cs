@@ -5,6 +5,7 @@ using Kapell.ApiServer.Authorization;
 using Kapell.ApiServer.Http;
 using Kapell.Base;
 using Kapell.Core.Pods;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
@@ -88,16 +89,14 @@ internal sealed class NodeRestriction(IObjectLookup objects, IAuthorizer access)
                     request, $"unexpected operation {GoQuote.Of(request.Operation.ToString().ToUpperInvariant())}, node {quoted} can only "
                         + $"create and delete mirror pods");
             case "status":
-                Demand(request, request.OldObject.Object("spec").Text("nodeName") == node,
+                PodView now = request.New!.As<PodView>(), before = request.Old!.As<PodView>();
+                Demand(request, before.Spec.NodeName == node,
                     $"node {quoted} can only update pod status for pods with spec.nodeName set to itself");
-                Demand(request, JsonNode.DeepEquals(request.OldObject.Object("metadata")?["labels"],
-                    request.Object.Object("metadata")?["labels"]),
+                Demand(request, now.Metadata.Labels.Json.DeepEquals(before.Metadata.Labels),
                     $"node {quoted} cannot update labels through pod status");
-                Demand(request, JsonNode.DeepEquals(request.OldObject.Object("status")?["resourceClaimStatuses"],
-                    request.Object.Object("status")?["resourceClaimStatuses"]),
+                Demand(request, now.Status.ResourceClaimStatuses.Json.DeepEquals(before.Status.ResourceClaimStatuses),
                     $"node {quoted} cannot update resource claim statuses");
-                Demand(request, JsonNode.DeepEquals(request.OldObject.Object("status")?["extendedResourceClaimStatus"],
-                    request.Object.Object("status")?["extendedResourceClaimStatus"]),
+                Demand(request, now.Status.ExtendedResourceClaimStatus.Json.DeepEquals(before.Status.ExtendedResourceClaimStatus),
                     $"node {quoted} cannot update extended resource claim status");
                 break;
             case "eviction":
@@ -147,8 +146,8 @@ internal sealed class NodeRestriction(IObjectLookup objects, IAuthorizer access)
 
     private async ValueTask<bool> IsOwnAsync(string node, AdmissionRequest request, CancellationToken cancellation)
     {
-        KubeObject pod = request is { Subresource: "", OldObject: { } old }
-            ? KubeObject.From(old)
+        KubeObject pod = request is { Subresource: "", Old: { } old }
+            ? new KubeObject(old.Bytes)
             : await objects.FindAsync("", "pods", new ObjectKey(request.Namespace, request.Name), cancellation)
                 ?? throw new StatusException(Status.NotFound(request.Resource, request.Name));
         return RawJson.Text(pod.Utf8, "spec"u8, "nodeName"u8) == node;

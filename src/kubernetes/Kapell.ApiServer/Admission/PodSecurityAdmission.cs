@@ -3,7 +3,10 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Authentication;
 using Kapell.ApiServer.Http;
 using Kapell.Core.PodSecurity;
+using Kapell.Kinds.Pods;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Admission;
 
@@ -47,12 +50,12 @@ internal sealed class PodSecurityAdmission(IObjectLookup objects, Func<string, I
         KubeObject? space = await objects.FindAsync("", "namespaces", new ObjectKey("", request.Namespace), cancellation);
         NamespacePolicy policy = NamespacePolicy.Of(space?.Labels ?? new Dictionary<string, string>(), settings.Defaults, []);
         bool isPod = AdmissionErrors.Is(request, "", "pods");
-        if (policy.IsPrivileged || (isPod && request.OldObject is { } old && !IsSignificant(request.Object!, old)))
+        if (policy.IsPrivileged || (isPod && request.Old is { } old && !IsSignificant(request.New!, old)))
         {
             return;
         }
 
-        KubeObject obj = KubeObject.From(request.Object!);
+        KubeObject obj = new(request.New!.Bytes);
         JsonElement holder = isPod ? obj.Root : obj.Root.Get(Templates[KeyOf(request)]);
         PodShape pod = new(holder.Get("metadata"), holder.Get("spec"));
         if (settings.ExemptionOf(request.Namespace, request.User.Name, pod.Spec.Text("runtimeClassName")) is { Length: > 0 } exemption)
@@ -89,11 +92,11 @@ internal sealed class PodSecurityAdmission(IObjectLookup objects, Func<string, I
             : null;
 
     /// <summary>True if a pod update needs a new check, which is only when containers or their images changed.</summary>
-    private static bool IsSignificant(JsonObject pod, JsonObject old)
+    private static bool IsSignificant(IndexedObject pod, IndexedObject old)
     {
-        static IEnumerable<(string List, string Name, string Image)> Of(JsonObject pod) =>
-            new[] { "containers", "initContainers", "ephemeralContainers" }
-            .SelectMany(list => pod.Object("spec").Items(list).Select(c => (list, c.Text("name"), c.Text("image"))));
+        static List<string> Of(IndexedObject pod) =>
+            PodContainers.Of(pod.As<PodView>().Spec).ConvertAll(static c => $"{c.Json.Path} {c.Name} {c.Image}");
+
         return !Of(pod).SequenceEqual(Of(old));
     }
 

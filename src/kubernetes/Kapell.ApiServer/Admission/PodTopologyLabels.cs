@@ -1,4 +1,6 @@
 using Kapell.ApiServer.Http;
+using Kapell.Kinds;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
@@ -16,7 +18,7 @@ internal sealed class PodTopologyLabels(Func<string, KubeObject?> nodes) : IAdmi
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
         // The labels of a Binding are copied to its pod.
-        string name = AdmissionErrors.IsPod(request) ? request.Object.Object("spec").Text("nodeName")
+        string name = AdmissionErrors.IsPod(request) ? request.New!.As<PodView>().Spec.NodeName
             : request.Object.Object("target").Text("name");
         if (name.Length > 0 && nodes(name) is { } node)
         {
@@ -24,7 +26,7 @@ internal sealed class PodTopologyLabels(Func<string, KubeObject?> nodes) : IAdmi
             {
                 if (node.Labels.TryGetValue(label, out string? value))
                 {
-                    request.Object!.ObjectOrNew("metadata").ObjectOrNew("labels")[label] = value;
+                    request.New!.Metadata.Labels.Set(label, value);
                 }
             }
         }

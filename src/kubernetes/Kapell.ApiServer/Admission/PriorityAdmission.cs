@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Admission;
 
@@ -25,14 +26,14 @@ internal sealed class PriorityAdmission(Func<IEnumerable<KubeObject>> classes,
             return;
         }
 
-        JsonObject spec = request.Object!.ObjectOrNew("spec");
+        JsonView spec = request.New!.Root.FieldOrNull("spec").EnsureObject(); // of a pod or a PodGroup
         if (request.Operation == AdmissionOperation.Update)
         {
-            KeepOld(spec, request.OldObject.Object("spec"));
+            KeepOld(spec, request.Old?.Root.Field("spec") ?? default);
             return;
         }
 
-        string name = spec.Text("priorityClassName");
+        string name = spec.Field("priorityClassName").AsText() ?? "";
         long priority = 0;
         string preemption = PreemptionDefault;
         KubeObject? chosen;
@@ -43,7 +44,7 @@ internal sealed class PriorityAdmission(Func<IEnumerable<KubeObject>> classes,
             chosen = classes().Where(c => c.Root.Bool("globalDefault")).MinBy(c => c.Root.Long("value"));
             if (chosen is not null)
             {
-                spec["priorityClassName"] = chosen.Name;
+                spec.FieldOrNull("priorityClassName").Set(chosen.Name);
             }
         }
         else
@@ -59,7 +60,7 @@ internal sealed class PriorityAdmission(Func<IEnumerable<KubeObject>> classes,
         }
 
         bool isGroup = request.Definition.Plural == "podgroups";
-        if (spec["priority"].AsLong() is { } given && given != priority)
+        if (spec.Field("priority").AsLong() is { } given && given != priority)
         {
             throw AdmissionErrors.Forbidden(request, isGroup
                 ? $"priority set in the pod group ({given}) must match the priority computed ({priority}) based on the priority class "
@@ -68,20 +69,20 @@ internal sealed class PriorityAdmission(Func<IEnumerable<KubeObject>> classes,
                     + $"computed {priority} from the given PriorityClass name");
         }
 
-        spec["priority"] = priority;
+        spec.FieldOrNull("priority").Set(priority);
         if (isGroup)
         {
             return;
         }
 
-        if (spec["preemptionPolicy"].AsText() is { } policy && policy != preemption)
+        if (spec.Field("preemptionPolicy").AsText() is { } policy && policy != preemption)
         {
             throw AdmissionErrors.Forbidden(
                 request, $"the string value of PreemptionPolicy ({policy}) must not be provided in pod spec; priority admission controller "
                     + $"computed {preemption} from the given PriorityClass name");
         }
 
-        spec["preemptionPolicy"] = preemption;
+        spec.FieldOrNull("preemptionPolicy").Set(preemption);
     }
 
     public ValueTask ValidateAsync(AdmissionRequest request, CancellationToken cancellation)
@@ -102,16 +103,14 @@ internal sealed class PriorityAdmission(Func<IEnumerable<KubeObject>> classes,
         return ValueTask.CompletedTask;
     }
 
-    private static void KeepOld(JsonObject spec, JsonObject? old)
+    private static void KeepOld(JsonView spec, JsonView old)
     {
-        if (spec["priority"] is null && old?["priority"] is { } priority)
+        foreach (string name in (ReadOnlySpan<string>)["priority", "preemptionPolicy"])
         {
-            spec["priority"] = priority.DeepClone();
-        }
-
-        if (spec["preemptionPolicy"] is null && old?["preemptionPolicy"] is { } policy)
-        {
-            spec["preemptionPolicy"] = policy.DeepClone();
+            if (!spec.Field(name).Exists)
+            {
+                spec.TakeFrom(name, old);
+            }
         }
     }
 }

@@ -5,7 +5,9 @@ using Kapell.ApiServer.Registry;
 using Kapell.Core.Pods;
 using Kapell.Core.Quotas;
 using Kapell.Kinds;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Admission;
 
@@ -21,7 +23,7 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
 
     public bool Handles(AdmissionRequest request) =>
         request.Namespace.Length > 0 && request.Subresource is "" or "resize"
-            && request.Operation is AdmissionOperation.Create or AdmissionOperation.Update && request.Object is not null;
+            && request.Operation is AdmissionOperation.Create or AdmissionOperation.Update && request.New is not null;
 
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation) => ValueTask.CompletedTask;
 
@@ -33,8 +35,8 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
             return;
         }
 
-        KubeObject wanted = KubeObject.From(request.Object!);
-        KubeObject? old = request.OldObject is { } stored ? KubeObject.From(stored) : null;
+        KubeObject wanted = new(request.New!.Bytes);
+        KubeObject? old = request.Old is { } stored ? new KubeObject(stored.Bytes) : null;
         Dictionary<string, Quantity> usage = QuotaUsage.Of(request.Resource, wanted, time.GetUtcNow()).ToDictionary(StringComparer.Ordinal);
         if (request.Operation == AdmissionOperation.Create && AdmissionErrors.Is(request, "resource.k8s.io", "resourceclaims"))
         {
@@ -63,10 +65,10 @@ internal sealed class ResourceQuotaAdmission(Func<string, IEnumerable<KubeObject
 
     private static bool MayUseMore(AdmissionRequest request)
     {
-        static bool IsTerminating(JsonObject? pod) => pod.Object("spec").Has("activeDeadlineSeconds");
+        static bool IsTerminating(IndexedObject? pod) => pod?.As<PodView>().Spec.ActiveDeadlineSeconds.Exists == true;
         return request.Operation == AdmissionOperation.Create || (request.Resource.Group, request.Resource.Resource) switch
         {
-            ("", "pods") => request.Subresource == "resize" || IsTerminating(request.Object) != IsTerminating(request.OldObject),
+            ("", "pods") => request.Subresource == "resize" || IsTerminating(request.New) != IsTerminating(request.Old),
             ("", "services" or "persistentvolumeclaims") => true,
             _ => false,
         };

@@ -1,8 +1,10 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 using Kapell.Machinery.Decoding;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Admission;
 
@@ -14,12 +16,12 @@ internal sealed class RuntimeClassAdmission(Func<ObjectKey, CancellationToken, V
 
     public async ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        JsonObject spec = request.Object!.ObjectOrNew("spec");
-        if (await ClassAsync(request, spec, cancellation) is not { } runtime)
+        if (await ClassAsync(request, cancellation) is not { } runtime)
         {
             return;
         }
 
+        JsonObject spec = request.Object!.ObjectOrNew("spec");
         JsonElement overhead = runtime.Root.Get("overhead", "podFixed");
         if (overhead.ValueKind == JsonValueKind.Object)
         {
@@ -42,10 +44,10 @@ internal sealed class RuntimeClassAdmission(Func<ObjectKey, CancellationToken, V
 
     public async ValueTask ValidateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        JsonObject spec = request.Object!.ObjectOrNew("spec");
-        KubeObject? runtime = await ClassAsync(request, spec, cancellation);
+        PodSpecView spec = request.New!.As<PodView>().Spec;
+        KubeObject? runtime = await ClassAsync(request, cancellation);
         bool expected = runtime?.Root.Get("overhead", "podFixed").ValueKind == JsonValueKind.Object;
-        if (!expected && (spec.Object("overhead") is { Count: > 0 } || Respelled.EmptyFieldsOf(spec).Contains("overhead")))
+        if (!expected && (spec.Overhead.Json.HasChildren || spec.Json.EmptyFields.Contains("overhead")))
         {
             throw AdmissionErrors.Forbidden(request, runtime is null
                 ? "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead"
@@ -88,9 +90,9 @@ internal sealed class RuntimeClassAdmission(Func<ObjectKey, CancellationToken, V
         }
     }
 
-    private async ValueTask<KubeObject?> ClassAsync(AdmissionRequest request, JsonObject spec, CancellationToken cancellation)
+    private async ValueTask<KubeObject?> ClassAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        string name = spec.Text("runtimeClassName");
+        string name = request.New!.As<PodView>().Spec.RuntimeClassName;
         if (name.Length == 0)
         {
             return null;

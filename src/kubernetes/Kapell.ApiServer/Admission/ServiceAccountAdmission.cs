@@ -1,8 +1,11 @@
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Authentication;
 using Kapell.ApiServer.Http;
 using Kapell.Base;
 using Kapell.Core.Pods;
+using Kapell.Kinds.Pods;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
@@ -14,9 +17,14 @@ internal sealed class ServiceAccountAdmission(IObjectLookup objects, ulong seed)
     private const string MountPath = "/var/run/secrets/kubernetes.io/serviceaccount";
     private const string VolumePrefix = "kube-api-access-";
     private const string NameLetters = "bcdfghjklmnpqrstvwxz2456789";
-    private const int TokenSeconds = 3607;
 
     private readonly Prng _random = new(seed);
+
+    private static ReadOnlySpan<byte> TokenProjection =>
+        """{"sources":[{"serviceAccountToken":{"expirationSeconds":3607,"path":"token"}},"""u8
+        + """{"configMap":{"name":"kube-root-ca.crt","items":[{"key":"ca.crt","path":"ca.crt"}]}},"""u8
+        + """{"downwardAPI":{"items":[{"path":"namespace","fieldRef":{"apiVersion":"v1","fieldPath":"metadata.namespace"}}]}}"""u8
+        + """],"defaultMode":420}"""u8;
 
     public bool Handles(AdmissionRequest request) => AdmissionErrors.Is(request, "", "pods") && (request.Subresource.Length == 0
         ? request.Operation == AdmissionOperation.Create
@@ -24,49 +32,41 @@ internal sealed class ServiceAccountAdmission(IObjectLookup objects, ulong seed)
 
     public async ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        JsonObject pod = request.Object!;
-        if (request.Subresource.Length > 0 || IsMirror(pod))
+        if (request.Subresource.Length > 0 || PodAnnotations.IsMirror(request.New!))
         {
             return;
         }
 
-        JsonObject spec = pod.ObjectOrNew("spec");
-        if (spec.Text("serviceAccountName").Length == 0)
-        {
-            spec["serviceAccountName"] = "default";
-        }
+        PodSpecView spec = request.New!.As<PodView>().Spec;
+        spec.ServiceAccountName.DefaultIfEmpty("default");
 
         // Keep the deprecated field serviceAccount in sync, as upstream's conversion of core/v1 PodSpec does.
-        spec["serviceAccount"] = spec.Text("serviceAccountName");
-        KubeObject account = await AccountAsync(request, spec, cancellation);
-        if (WantsToken(spec, account))
+        spec.ServiceAccount.Json.Take(spec.ServiceAccountName);
+        KubeObject account = await AccountAsync(request, cancellation);
+        if (spec.AutomountServiceAccountToken.OrNull ?? account.Root.Bool("automountServiceAccountToken", absent: true))
         {
             MountToken(spec);
         }
 
-        if (spec.Array("imagePullSecrets") is not { Count: > 0 } && account.Root.Items("imagePullSecrets").Any())
+        if (spec.ImagePullSecrets.IsEmpty)
         {
-            spec["imagePullSecrets"] = new JsonArray(
-                [.. account.Root.Items("imagePullSecrets").Select(s => (JsonNode)new JsonObject { ["name"] = s.Text("name") })]);
+            foreach (JsonElement secret in account.Root.Items("imagePullSecrets"))
+            {
+                spec.ImagePullSecrets.Add().Name.Set(secret.Text("name"));
+            }
         }
     }
 
     public async ValueTask ValidateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        JsonObject pod = request.Object!;
-        JsonObject spec = pod.ObjectOrNew("spec");
-        if (IsMirror(pod))
+        if (PodAnnotations.IsMirror(request.New!))
         {
-            RefuseMirror(request, pod);
+            RefuseMirror(request, request.Object!);
             return;
         }
 
-        KubeObject account = await AccountAsync(request, spec, cancellation);
-        MountableSecrets.Check(request, account);
+        MountableSecrets.Check(request, await AccountAsync(request, cancellation));
     }
-
-    private static bool IsMirror(JsonObject pod) =>
-        pod.Object("metadata").Object("annotations") is { } annotations && annotations.ContainsKey(MirrorPods.Annotation);
 
     private static void RefuseMirror(AdmissionRequest request, JsonObject pod)
     {
@@ -88,90 +88,37 @@ internal sealed class ServiceAccountAdmission(IObjectLookup objects, ulong seed)
         }
     }
 
-    private async ValueTask<KubeObject> AccountAsync(AdmissionRequest request, JsonObject spec, CancellationToken cancellation)
+    private async ValueTask<KubeObject> AccountAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        string name = spec.Text("serviceAccountName");
+        string name = request.New!.As<PodView>().Spec.ServiceAccountName;
         return await objects.FindAsync("", "serviceaccounts", new ObjectKey(request.Namespace, name), cancellation)
             ?? throw AdmissionErrors.Forbidden(
                 request, $"error looking up service account {request.Namespace}/{name}: serviceaccount \"{name}\" not found");
     }
 
-    private static bool WantsToken(JsonObject spec, KubeObject account)
+    private void MountToken(PodSpecView spec)
     {
-        if (spec["automountServiceAccountToken"].AsBool() is { } own)
-        {
-            return own;
-        }
-
-        return account.Root.Bool("automountServiceAccountToken", absent: true);
-    }
-
-    private void MountToken(JsonObject spec)
-    {
-        string volume = (spec.Array("volumes") ?? []).Select(v => v.Text("name"))
-            .FirstOrDefault(n => n.StartsWith(VolumePrefix, StringComparison.Ordinal)) ?? "";
-        bool isNew = volume.Length == 0;
-        volume = isNew ? VolumePrefix + Suffix() : volume;
+        VolumeView volume = spec.Volumes.Find(static v => v.Name.Text.StartsWith(VolumePrefix, StringComparison.Ordinal));
+        string name = volume.Exists ? volume.Name : VolumePrefix + Suffix();
         bool mounted = false;
-        foreach (string list in (string[])["initContainers", "containers"])
+        foreach (ContainerView container in PodContainers.Permanent(spec))
         {
-            foreach (JsonObject container in (spec.Array(list) ?? []).OfType<JsonObject>())
+            if (!container.VolumeMounts.Find(static m => m.MountPath == MountPath).Exists)
             {
-                if (container.Array("volumeMounts") is { } there && there.Any(m => m.Text("mountPath") == MountPath))
-                {
-                    continue;
-                }
-
                 mounted = true;
-                JsonObject mount = new() { ["name"] = volume, ["readOnly"] = true, ["mountPath"] = MountPath };
-                AppendTo(container, "volumeMounts", mount);
+                VolumeMountView mount = container.VolumeMounts.Add();
+                mount.Name.Set(name);
+                mount.ReadOnly.Default(true);
+                mount.MountPath.Set(MountPath);
             }
         }
 
-        if (mounted && isNew)
+        if (mounted && !volume.Exists)
         {
-            AppendTo(spec, "volumes", TokenVolume(volume));
+            volume = spec.Volumes.Add();
+            volume.Name.Set(name);
+            volume.Projected.Json.SetJson(TokenProjection);
         }
-    }
-
-    private static JsonObject TokenVolume(string name) => new()
-    {
-        ["name"] = name,
-        ["projected"] = new JsonObject
-        {
-            ["sources"] = new JsonArray(
-                new JsonObject { ["serviceAccountToken"] = new JsonObject { ["expirationSeconds"] = TokenSeconds, ["path"] = "token" } },
-                new JsonObject
-                {
-                    ["configMap"] = new JsonObject
-                    {
-                        ["name"] = "kube-root-ca.crt",
-                        ["items"] = new JsonArray(new JsonObject { ["key"] = "ca.crt", ["path"] = "ca.crt" }),
-                    },
-                },
-                new JsonObject
-                {
-                    ["downwardAPI"] = new JsonObject
-                    {
-                        ["items"] = new JsonArray(new JsonObject
-                        {
-                            ["path"] = "namespace", ["fieldRef"] = new JsonObject { ["apiVersion"] = "v1",
-                                ["fieldPath"] = "metadata.namespace" },
-                        }),
-                    },
-                }),
-            ["defaultMode"] = 420,
-        },
-    };
-
-    private static void AppendTo(JsonObject holder, string name, JsonObject item)
-    {
-        if (holder.Array(name) is not { } list)
-        {
-            holder[name] = list = [];
-        }
-
-        list.Add((JsonNode)item);
     }
 
     private string Suffix()

@@ -1,6 +1,8 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Admission;
 
@@ -15,15 +17,12 @@ internal sealed class TaintNodesByCondition : IAdmission
 
     public ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {
-        JsonObject spec = request.Object!.ObjectOrNew("spec");
-        if (spec.Array("taints") is not { } taints)
+        ListView<TaintView> taints = request.New!.As<NodeView>().Spec.Taints;
+        if (!taints.Find(static t => t.Key == NotReady && t.Effect == "NoSchedule").Exists)
         {
-            spec["taints"] = taints = [];
-        }
-
-        if (!taints.Any(t => t.Text("key") == NotReady && t.Text("effect") == "NoSchedule"))
-        {
-            taints.Add((JsonNode)new JsonObject { ["key"] = NotReady, ["effect"] = "NoSchedule" });
+            TaintView added = taints.Add();
+            added.Key.Set(NotReady);
+            added.Effect.Set("NoSchedule");
         }
 
         return ValueTask.CompletedTask;

@@ -35,7 +35,7 @@ internal sealed class DiscoveryDocuments
                 StorageHash(d)));
             foreach (SubresourceDefinition sub in d.Subresources)
             {
-                if (sub.PrepareForUpdate is not null || sub.View is not null || served.Contains((d.GroupResource, sub.Name)))
+                if (sub.BeforeUpdate is not null || sub.View is not null || served.Contains((d.GroupResource, sub.Name)))
                 {
                     list.Add(new Entry(d.Plural + "/" + sub.Name, "", d.Namespaced, sub.Kind, sub.Verbs, [], []));
                 }

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Http;
 
@@ -24,6 +25,11 @@ public enum AdmissionOperation
 /// <summary>A request as admission plugins see it. <see cref="Object"/> may be changed only in the mutating phase.</summary>
 public sealed class AdmissionRequest
 {
+    private readonly Lock _lock = new(); // several webhooks may ask for the trees at once
+    private readonly JsonObject? _oldTree;
+    private JsonObject? _newTree;
+    private IndexedObject? _new;
+
     /// <summary>The operation to be admitted.</summary>
     public required AdmissionOperation Operation { get; init; }
 
@@ -40,10 +46,42 @@ public sealed class AdmissionRequest
     public required string Name { get; init; }
 
     /// <summary>The new object; null on delete.</summary>
-    public JsonObject? Object { get; set; }
+    public JsonObject? Object
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _new?.EditTree() ?? _newTree;
+            }
+        }
+
+        set => (_new, _newTree) = (null, value);
+    }
 
     /// <summary>The stored object, which must not be modified; null on create.</summary>
-    public JsonObject? OldObject { get; init; }
+    public JsonObject? OldObject
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _oldTree ?? Old?.Tree;
+            }
+        }
+
+        init => _oldTree = value;
+    }
+
+    /// <summary>The new object for views, which cost no tree. Reading <see cref="Object"/> ends them.</summary>
+    internal IndexedObject? New
+    {
+        get => _new ??= _newTree is null ? null : new IndexedObject(_newTree, Definition.Schema);
+        init => _new = value;
+    }
+
+    /// <summary>The stored object for views.</summary>
+    internal IndexedObject? Old { get => field ??= _oldTree is null ? null : new IndexedObject(_oldTree, Definition.Schema); init; }
 
     /// <summary>The user who makes the request, after impersonation.</summary>
     public required UserInfo User { get; init; }

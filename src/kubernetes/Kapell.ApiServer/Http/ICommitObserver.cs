@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Http;
 
@@ -8,5 +9,5 @@ internal interface ICommitObserver
 {
     /// <summary>Must not throw, because the write has succeeded: failures go into <paramref name="warnings"/>.</summary>
     /// <param name="after">Null if the object was removed.</param>
-    Task CommittedAsync(ResourceDefinition resource, JsonObject before, JsonObject? after, List<string> warnings);
+    Task CommittedAsync(ResourceDefinition resource, IndexedObject before, IndexedObject? after, List<string> warnings);
 }

@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Http;
 
@@ -68,8 +69,11 @@ public interface IObjectStore
     IAsyncEnumerable<ObjectEvent> WatchAsync(ResourceDefinition resource, string ns, string resourceVersion, CancellationToken cancel);
 
     /// <summary>Updates an object as <see cref="UpdateAsync"/> does, without a tree of it.</summary>
-    /// <param name="edit">Returns the object's JSON, opened by <see cref="EncodedNode"/> and changed; or null to store nothing.</param>
+    /// <param name="edit">Changes the object through its views. Returns false to store nothing.</param>
     internal Task<KubeObject> EditAsync(ResourceDefinition resource, ObjectKey key, Preconditions? preconditions,
-        Func<byte[], JsonObject?> edit, CancellationToken cancel) =>
-        UpdateAsync(resource, key, preconditions, current => edit(JsonBytes.Of(current))?.DeepClone().AsObject(), cancel);
+        Func<IndexedObject, bool> edit, CancellationToken cancel) => UpdateAsync(resource, key, preconditions, current =>
+        {
+            using IndexedObject obj = new(current, resource.Schema);
+            return edit(obj) ? obj.Tree : null;
+        }, cancel);
 }

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.ServiceAllocation;
 
@@ -50,14 +51,14 @@ internal sealed class ServiceAdmission(ServiceAllocator allocator) : IAdmission,
 
     public ValueTask ValidateAsync(AdmissionRequest request, CancellationToken cancellation) => ValueTask.CompletedTask;
 
-    public async Task CommittedAsync(ResourceDefinition resource, JsonObject before, JsonObject? after, List<string> warnings)
+    public async Task CommittedAsync(ResourceDefinition resource, IndexedObject before, IndexedObject? after, List<string> warnings)
     {
         if (resource is not { Group: "", Plural: "services" })
         {
             return;
         }
 
-        foreach (Allocation free in allocator.HeldBy(before).Except(after is null ? [] : allocator.HeldBy(after)))
+        foreach (Allocation free in allocator.HeldBy(before.Tree).Except(after is null ? [] : allocator.HeldBy(after.Tree)))
         {
             try
             {

@@ -8,6 +8,7 @@ using Kapell.ApiServer.Storage.Encryption;
 using Kapell.Etcd.Client;
 using Kapell.Kinds;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 using Kapell.Storage.Memory;
 
 namespace Kapell.ApiServer.Storage;
@@ -126,14 +127,13 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         }
     }
 
-    /// <param name="encoded">The <see cref="IndexedObject.Encoded"/> form of the object, if the caller has it.</param>
     /// <exception cref="StatusException">409: the object already exists.</exception>
-    public async Task<StoredObject> CreateAsync(ResourceDefinition definition, string ns, string name, JsonObject obj,
-        CancellationToken cancellation, byte[]? encoded = null)
+    public async Task<StoredObject> CreateAsync(ResourceDefinition definition, string ns, string name, IndexedObject obj,
+        CancellationToken cancellation)
     {
         string key = KeyOf(ns, name);
         byte[] fullKey = Bytes(PrefixOf(definition) + key);
-        byte[] value = await EncodeAsync(definition, obj, encoded, cancellation);
+        byte[] value = await EncodeAsync(definition, obj, cancellation);
         byte[]? dropped = NoteWrite(definition, key, value);
         EtcdTxnResult result = await PutAsync(definition, fullKey, value, 0, [], "create", cancellation);
         return result.Succeeded
@@ -146,22 +146,16 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
     /// returns the current object.
     /// </summary>
     public async Task<(StoredObject? Written, StoredObject? Found)> ReplaceAsync(
-        ResourceDefinition definition, string ns, string name, JsonObject obj, long expected, CancellationToken cancellation,
-        byte[]? encoded = null)
+        ResourceDefinition definition, string ns, string name, IndexedObject obj, long expected, CancellationToken cancellation)
     {
         if (Renewals is not null && await Renewals.CoalesceAsync(definition, ns, name, obj, expected, cancellation) is { } unchanged)
         {
             return (unchanged, null);
         }
 
-        if (Renewals?.Concerns(definition, ns, name) == true)
-        {
-            encoded = null; // the Lease's duration may have been extended
-        }
-
         string key = KeyOf(ns, name);
         byte[] fullKey = Bytes(PrefixOf(definition) + key);
-        byte[] value = await EncodeAsync(definition, obj, encoded, cancellation);
+        byte[] value = await EncodeAsync(definition, obj, cancellation);
         byte[]? dropped = NoteWrite(definition, key, value);
         EtcdTxnResult result = await PutAsync(definition, fullKey, value, expected, [new EtcdGet(new EtcdRange(fullKey))], "update",
             cancellation);
@@ -341,26 +335,23 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         return stored;
     }
 
-    private async ValueTask<byte[]> EncodeAsync(ResourceDefinition definition, JsonObject obj, byte[]? encoded,
-        CancellationToken cancellation)
+    private async ValueTask<byte[]> EncodeAsync(ResourceDefinition definition, IndexedObject obj, CancellationToken cancellation)
     {
-        JsonObject stored = obj;
+        IndexedObject stored = obj;
         if (definition.Custom?.Conversion is { } how && how.StoredApiVersion != definition.GroupVersionKind.ApiVersion)
         {
-            stored = (await Converter!.ConvertAsync(definition, how, [obj], how.StoredApiVersion, cancellation))[0];
+            List<JsonObject> converted =
+                await Converter!.ConvertAsync(definition, how, [obj.EditTree()], how.StoredApiVersion, cancellation);
+            stored = new IndexedObject(converted[0], IndexedObjects.AnyKind.OpenValue);
         }
         else if (definition.ToStorage is { } convert)
         {
-            stored = obj.DeepClone().AsObject();
-            convert(stored);
+            stored = new IndexedObject(obj.Pack(), IndexedObjects.AnyKind.OpenValue);
+            convert(stored.EditTree());
         }
 
-        if (stored["metadata"] is not JsonObject)
-        {
-            throw new StatusException(Status.InternalError("an object without metadata cannot be stored"));
-        }
-
-        return encoded is not null && ReferenceEquals(stored, obj) ? encoded : IndexedObject.Encode(stored);
+        return stored.Root.Field("metadata"u8).IsObject ? StoredObject.ValueOf(stored)
+            : throw new StatusException(Status.InternalError("an object without metadata cannot be stored"));
     }
 
     private async Task<EtcdTxnResult> PutAsync(

@@ -2,7 +2,9 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Etcd.Client;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Storage;
 
@@ -32,8 +34,6 @@ internal sealed class LeaderRenewals(EtcdStorage storage, string address, TimePr
         ["kube-controller-manager"] = new() { Contested = time.GetTimestamp() },
     };
 
-    public bool Concerns(ResourceDefinition definition, string ns, string name) => Find(definition, ns, name) is not null;
-
     /// <summary>Call it before a client's GET reads the object. A leader reads its Lease only after a failure.</summary>
     public void NoteRead(ResourceDefinition definition, string ns, string name)
     {
@@ -46,7 +46,7 @@ internal sealed class LeaderRenewals(EtcdStorage storage, string address, TimePr
     /// <summary>Returns the stored Lease if the update need not be written. Otherwise it may raise the update's duration.</summary>
     /// <param name="expected">The revision that the update replaces.</param>
     public async ValueTask<StoredObject?> CoalesceAsync(
-        ResourceDefinition definition, string ns, string name, JsonObject update, long expected, CancellationToken cancellation)
+        ResourceDefinition definition, string ns, string name, IndexedObject update, long expected, CancellationToken cancellation)
     {
         if (Find(definition, ns, name) is not { } lease || IsContested(lease))
         {
@@ -54,9 +54,9 @@ internal sealed class LeaderRenewals(EtcdStorage storage, string address, TimePr
         }
 
         StoredObject? stored = await storage.GetAsync(definition, ns, name, cancellation);
-        long asked = KubeObject.From(update).Spec.Long(Duration);
+        long asked = update.As<LeaseView>().Spec.LeaseDurationSeconds;
         if (stored?.Revision != expected || asked is < DurationSecondsMin or > int.MaxValue - SkippedSeconds
-            || !JsonNode.DeepEquals(WithoutTimes(stored.ToNode()), WithoutTimes(update.DeepClone()))
+            || !JsonNode.DeepEquals(WithoutTimes(stored.ToNode()), WithoutTimes(update.Root.ToNode()!))
             || !await IsOnlyServerAsync(cancellation))
         {
             Contest(lease);
@@ -81,7 +81,7 @@ internal sealed class LeaderRenewals(EtcdStorage storage, string address, TimePr
             lease.Written = (time.GetTimestamp(), expected);
         }
 
-        update["spec"]![Duration] = asked + SkippedSeconds;
+        update.As<LeaseView>().Spec.LeaseDurationSeconds.Set(asked + SkippedSeconds);
         return null;
     }
 

@@ -4,6 +4,7 @@ using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.Etcd.Client;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Storage;
 
@@ -65,7 +66,8 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
         metadata["creationTimestamp"] ??= KubeTime.Format(time.GetUtcNow());
         metadata.Remove("resourceVersion");
         string ns = resource.Namespaced ? metadata.Text("namespace") : "";
-        return (await storage.CreateAsync(resource, ns, metadata.Text("name"), obj, cancellation)).ViewFor(resource).ToKubeObject();
+        StoredObject created = await storage.CreateAsync(resource, ns, metadata.Text("name"), new(obj, resource.Schema), cancellation);
+        return created.ViewFor(resource).ToKubeObject();
     }
 
     public Task<KubeObject> UpdateAsync(
@@ -74,12 +76,12 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
         ReplaceAsync(resource, key, current => Changed(resource, current, preconditions, change), cancellation);
 
     Task<KubeObject> IObjectStore.EditAsync(ResourceDefinition resource, ObjectKey key, Preconditions? preconditions,
-        Func<byte[], JsonObject?> edit, CancellationToken cancellation) =>
+        Func<IndexedObject, bool> edit, CancellationToken cancellation) =>
         ReplaceAsync(resource, key, current => Edited(resource, current, preconditions, edit), cancellation);
 
     /// <param name="change">Returns the object to store; null if nothing changes.</param>
     private async Task<KubeObject> ReplaceAsync(
-        ResourceDefinition resource, ObjectKey key, Func<StoredObject, JsonObject?> change, CancellationToken cancellation)
+        ResourceDefinition resource, ObjectKey key, Func<StoredObject, IndexedObject?> change, CancellationToken cancellation)
     {
         // The cached object may be stale. Only a write proves it current; a refusal or a no-op is decided again on the stored one.
         StoredObject? cached = resource.Custom is null ? mirror.Checked(resource)?.Get(EtcdStorage.KeyOf(key.Namespace, key.Name)) : null;
@@ -91,7 +93,7 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
                 throw new StatusException(Status.NotFound(resource.GroupResource, key.Name));
             }
 
-            JsonObject? changed = null;
+            IndexedObject? changed = null;
             try
             {
                 changed = change(current);
@@ -200,32 +202,28 @@ internal sealed class ObjectStore(EtcdStorage storage, StoreMirror mirror, TimeP
     }
 
     /// <returns>The object to store; null if nothing changes.</returns>
-    private static JsonObject? Changed(ResourceDefinition resource, StoredObject current, Preconditions? preconditions,
+    private static IndexedObject? Changed(ResourceDefinition resource, StoredObject current, Preconditions? preconditions,
         Func<JsonObject, JsonObject?> change)
     {
         StoredObject view = current.ViewFor(resource);
         Check(resource, view, preconditions);
         JsonObject old = view.ToNode();
         JsonObject? changed = change(old.DeepClone().AsObject());
-        StoredZeros.DropFromUpdate(resource, current, changed ?? []);
+        IndexedObject next = new(changed ?? [], resource.Schema);
+        StoredZeros.DropFromUpdate(resource, current, next);
 
         // Most changes are in the status, and the metadata are the most expensive part to compare.
         return changed is null || (JsonNode.DeepEquals(changed["status"], old["status"]) && JsonNode.DeepEquals(changed, old)) ? null
-            : changed;
+            : next;
     }
 
-    private static JsonObject? Edited(ResourceDefinition resource, StoredObject current, Preconditions? preconditions,
-        Func<byte[], JsonObject?> edit)
+    private static IndexedObject? Edited(ResourceDefinition resource, StoredObject current, Preconditions? preconditions,
+        Func<IndexedObject, bool> edit)
     {
         StoredObject view = current.ViewFor(resource);
         Check(resource, view, preconditions);
-        JsonObject? edited = edit(view.Json);
-        if (edited is not null)
-        {
-            EncodedNode.Open(edited, "metadata"); // the storage removes the resourceVersion
-        }
-
-        return edited;
+        IndexedObject obj = view.Index(resource);
+        return edit(obj) ? obj : null;
     }
 
     private static StatusException Conflict(ResourceDefinition resource, StoredObject current, string why) =>

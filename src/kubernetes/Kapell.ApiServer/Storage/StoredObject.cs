@@ -4,7 +4,9 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
+using Kapell.Kinds;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Storage;
 
@@ -264,6 +266,18 @@ internal sealed class StoredObject
         && Json.AsSpan().SequenceEqual(other.Json) && WithZeros.AsSpan().SequenceEqual(other.WithZeros);
 
     public JsonObject ToNode() => JsonBytes.ParseObject(Json);
+
+    public IndexedObject Index(ResourceDefinition definition) => new(Json, definition.Schema);
+
+    /// <summary>Returns a change of this object that is not stored, and so has the same resourceVersion.</summary>
+    public StoredObject Preview(IndexedObject changed) => Read(Key, ValueOf(changed), Revision);
+
+    /// <summary>Removes an object's resourceVersion, and returns its bytes for the store. Its views end.</summary>
+    public static byte[] ValueOf(IndexedObject obj)
+    {
+        obj.Metadata.ResourceVersion.Json.Remove();
+        return obj.Pack();
+    }
 
     public KubeObject ToKubeObject() => KubeObject.Sharing(Packed, Namespace, Name);
 

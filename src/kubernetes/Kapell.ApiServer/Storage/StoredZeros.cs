@@ -5,6 +5,7 @@ using Kapell.ApiServer.Registry;
 using Kapell.Machinery;
 using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Storage;
 
@@ -46,11 +47,11 @@ internal static class StoredZeros
     /// Drops the zeros that the server's own code has put into an update. Otherwise it would never equal the object as it is read, and a
     /// controller that writes after each change would never rest.
     /// </summary>
-    public static void DropFromUpdate(ResourceDefinition resource, StoredObject current, JsonObject next)
+    public static void DropFromUpdate(ResourceDefinition resource, StoredObject current, IndexedObject next)
     {
         if (current.WithZeros is not null)
         {
-            ZeroFields.Drop(next, BuiltinSchemas.Set.Get(resource.SchemaName).OpenValue);
+            ZeroFields.Drop(next.EditTree(), resource.Schema);
         }
     }
 
@@ -58,17 +59,17 @@ internal static class StoredZeros
     /// Returns the object to store for an update. An unchanged template keeps its stored zeros, because a server of an earlier release
     /// compares them: during a rolling upgrade, and after a rollback.
     /// </summary>
-    public static JsonObject Kept(StoredObject current, JsonObject next)
+    public static IndexedObject Kept(StoredObject current, IndexedObject next)
     {
         static JsonObject? Owner(JsonObject o) => o.Object("spec") ?? o.Object("data", "spec");
-        if (current.WithZeros is not { } written || Owner(next)?["template"] is not { } template
+        if (current.WithZeros is not { } written || Owner(next.Tree)?["template"] is not { } template
             || !JsonNode.DeepEquals(template, Owner(current.ToNode())?["template"]))
         {
             return next;
         }
 
-        JsonObject kept = next.DeepClone().AsObject();
-        Owner(kept)!.TakeFrom("template", Owner(JsonBytes.ParseObject(written))!);
+        IndexedObject kept = next.Copy();
+        Owner(kept.EditTree())!.TakeFrom("template", Owner(JsonBytes.ParseObject(written))!);
         return kept;
     }
 }

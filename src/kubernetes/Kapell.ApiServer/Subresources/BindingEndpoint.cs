@@ -41,7 +41,7 @@ internal sealed class BindingEndpoint(IObjectStore store, ResourceDefinition pod
             throw new StatusException(Status.BadRequest("name in URL does not match name in Binding object"));
         }
 
-        ObjectMeta.EnsureNamespace(metadata, pods, info.Namespace);
+        metadata["namespace"] = ObjectMeta.NamespaceOf(metadata.Text("namespace"), info.Namespace);
         string uid = metadata.Text("uid");
         string version = metadata.Text("resourceVersion");
         Preconditions? preconditions = uid.Length + version.Length == 0
@@ -58,19 +58,17 @@ internal sealed class BindingEndpoint(IObjectStore store, ResourceDefinition pod
         Validate(name, request.Object.ObjectOrNew("target"));
         await admission.ValidateAsync(request, cancellation);
         context.AddWarnings(request.Warnings);
-        await store.EditAsync(pods, new ObjectKey(info.Namespace, name), preconditions, json =>
+        await store.EditAsync(pods, new ObjectKey(info.Namespace, name), preconditions, pod =>
         {
-            JsonObject pod = Assign(json, name, request.Object.ObjectOrNew("target").Text("name"), request.Object.ObjectOrNew("metadata"));
-            return dryRun ? null : pod;
+            Assign(pod.As<PodView>(), name, request.Object.ObjectOrNew("target").Text("name"), request.Object.ObjectOrNew("metadata"));
+            return !dryRun;
         }, cancellation);
         await EndpointJson.WriteSuccessAsync(context, cancellation);
     }
 
-    private JsonObject Assign(byte[] json, string name, string node, JsonObject bindingMetadata)
+    private void Assign(PodView pod, string name, string node, JsonObject bindingMetadata)
     {
         GroupResource resource = new("", "pods/binding");
-        using JsonIndex index = new(json, PodView.Schema);
-        PodView pod = PodView.Of(index.Root);
         if (!pod.Metadata.DeletionTimestamp.IsEmpty)
         {
             throw new StatusException(Status.Conflict(resource, name, $"pod {name} is being deleted, cannot be assigned to a host"));
@@ -86,39 +84,27 @@ internal sealed class BindingEndpoint(IObjectStore store, ResourceDefinition pod
             throw new StatusException(Status.Conflict(resource, name, $"pod {name} has non-empty .spec.schedulingGates"));
         }
 
-        JsonObject bound = EncodedNode.Open(json);
-        EncodedNode.Open(bound, "spec")["nodeName"] = node;
-        foreach (string map in (string[])["annotations", "labels"])
+        pod.Spec.NodeName.Set(node);
+        foreach ((string key, string value) in bindingMetadata.TextMap("annotations"))
         {
-            foreach ((string key, JsonNode? value) in bindingMetadata.Object(map) ?? [])
-            {
-                EncodedNode.Open(EncodedNode.Open(bound, "metadata"), map)[key] = value?.DeepClone();
-            }
+            pod.Metadata.Annotations.Set(key, value);
         }
 
-        JsonObject status = EncodedNode.Open(bound, "status");
-        status.Remove("nominatedNodeName");
-        MarkScheduled(status);
-        return bound;
+        foreach ((string key, string value) in bindingMetadata.TextMap("labels"))
+        {
+            pod.Metadata.Labels.Set(key, value);
+        }
+
+        pod.Status.NominatedNodeName.Json.Remove();
+        MarkScheduled(pod.Status.Conditions);
     }
 
-    private void MarkScheduled(JsonObject status)
+    private void MarkScheduled(ListView<PodConditionView> conditions)
     {
-        JsonArray conditions = status["conditions"]?.DeepClone() as JsonArray ?? [];
-        status["conditions"] = conditions;
-        JsonObject? there = conditions.OfType<JsonObject>().FirstOrDefault(c => c.Text("type") == "PodScheduled");
-        string since = there is not null && there.Text("status") == "True" ? there.Text("lastTransitionTime")
-            : KubeTime.Format(time.GetUtcNow());
-        JsonObject condition = new() { ["type"] = "PodScheduled", ["status"] = "True", ["lastProbeTime"] = null,
-            ["lastTransitionTime"] = since };
-        if (there is null)
-        {
-            conditions.Add((JsonNode)condition);
-        }
-        else
-        {
-            conditions[conditions.IndexOf(there)] = condition;
-        }
+        PodConditionView there = conditions.Find(static c => c.Type == "PodScheduled"), scheduled = there.Exists ? there : conditions.Add();
+        string since = there.Status == "True" ? there.LastTransitionTime : KubeTime.Format(time.GetUtcNow());
+        scheduled.Json.SetJson("""{"type":"PodScheduled","status":"True","lastProbeTime":null}"""u8);
+        scheduled.LastTransitionTime.Set(since);
     }
 
     private static void Validate(string name, JsonObject target)

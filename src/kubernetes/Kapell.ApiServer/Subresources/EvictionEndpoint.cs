@@ -5,6 +5,7 @@ using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Verbs;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Subresources;
@@ -36,7 +37,7 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
             throw new StatusException(Status.BadRequest("name in URL does not match name in Eviction object"));
         }
 
-        ObjectMeta.EnsureNamespace(eviction.ObjectOrNew("metadata"), pods, info.Namespace);
+        eviction.ObjectOrNew("metadata")["namespace"] = ObjectMeta.NamespaceOf(eviction["metadata"].Text("namespace"), info.Namespace);
         JsonObject options = eviction.Object("deleteOptions") ?? [];
         options.Remove("kind"); // the field gives the type
         if (options.Bool(Unsafe))
@@ -199,7 +200,7 @@ internal sealed class EvictionEndpoint(IObjectStore store, ResourceDefinition po
                 DisruptionTarget.Mark(pod, "EvictionByEvictionAPI", "Eviction API: evicting", time.GetUtcNow());
             }
 
-            plan = Deletion.Decide(pods, pod, options, time.GetUtcNow());
+            IndexedObject.Edit(pod, pods.Schema, indexed => plan = Deletion.Decide(pods, indexed, options, time.GetUtcNow()));
             return plan == Deletion.Plan.Remove ? null : pod;
         }, cancellation);
         if (healthier is null && plan == Deletion.Plan.Remove)

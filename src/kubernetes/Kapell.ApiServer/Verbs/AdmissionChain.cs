@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Verbs;
 
@@ -31,7 +32,7 @@ internal sealed class AdmissionChain(List<IAdmission> plugins)
     }
 
     /// <summary>Tells the plugins about a stored update, or about a removal if <paramref name="after"/> is null.</summary>
-    public async Task CommitAsync(VerbRequest request, JsonObject before, JsonObject? after)
+    public async Task CommitAsync(VerbRequest request, IndexedObject before, IndexedObject? after)
     {
         foreach (ICommitObserver observer in _observers ??= [.. plugins.OfType<ICommitObserver>()])
         {

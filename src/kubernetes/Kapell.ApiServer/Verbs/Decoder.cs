@@ -3,10 +3,12 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Registry.CustomResources;
+using Kapell.Kinds;
 using Kapell.Machinery;
 using Kapell.Machinery.Apply;
 using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Verbs;
 
@@ -22,18 +24,18 @@ internal sealed class Decoder(SchemaSet schemas)
 
     /// <summary>Decodes a whole object of a resource, built in or custom.</summary>
     /// <exception cref="StatusException">400 in upstream's words.</exception>
-    public JsonObject Object(byte[] json, ResourceDefinition definition, VerbRequest request)
+    public IndexedObject Object(byte[] json, ResourceDefinition definition, VerbRequest request)
     {
         if (definition.Custom is not { } custom)
         {
-            return Object(json, definition.GroupVersionKind, schemas.Find(definition.SchemaName), request, FieldsText.EncodedIfCanonical);
+            return Object(json, definition.GroupVersionKind, schemas.Find(definition.SchemaName), request);
         }
 
         CheckKind(json, definition.GroupVersionKind);
         JsonObject obj = custom.Read(RequestBodies.ParseObject(json), out List<string> strict);
         strict.AddRange(DuplicateFields.In(json));
         Judge(strict, request, () => ObjectDecoder.StrictFailure(obj, custom.Typed, strict));
-        return obj;
+        return new IndexedObject(obj, definition.Schema);
     }
 
     private static void Judge(List<string> strict, VerbRequest request, Func<StatusException> failure)
@@ -59,20 +61,20 @@ internal sealed class Decoder(SchemaSet schemas)
 
     /// <summary>Decodes a whole object.</summary>
     /// <exception cref="StatusException">400 in upstream's words.</exception>
-    public JsonObject Object(byte[] json, GroupVersionKind expected, TypeSchema? schema, VerbRequest request, FieldsReader? fields = null)
+    public IndexedObject Object(byte[] json, GroupVersionKind expected, TypeSchema? schema, VerbRequest request)
     {
         if (schema is null)
         {
             CheckKind(json, expected);
-            return RequestBodies.ParseObject(json);
+            return new IndexedObject(RequestBodies.ParseObject(json), IndexedObjects.AnyKind.OpenValue);
         }
 
         // A wrong kind is reported before any other fault. A faultless body has its kind in the result, and needs no second pass.
-        JsonObject obj;
+        IndexedObject obj;
         List<string> strict;
         try
         {
-            ObjectDecoder.Decode(json, schema, keepsZeros: false, out obj, out strict, fields);
+            obj = ObjectDecoder.Index(json, schema, out strict, fields: FieldsText.IsCanonical);
         }
         catch (StatusException)
         {
@@ -80,12 +82,13 @@ internal sealed class Decoder(SchemaSet schemas)
             throw;
         }
 
-        if (strict.Count > 0 || Mismatch(obj.Text("apiVersion"), obj.Text("kind"), expected) is not null)
+        (string apiVersion, string kind) = KindOf(obj);
+        if (strict.Count > 0 || Mismatch(apiVersion, kind, expected) is not null)
         {
             CheckKind(json, expected);
         }
 
-        Judge(strict, request, () => ObjectDecoder.StrictFailure(obj, schema, strict));
+        Judge(strict, request, () => ObjectDecoder.StrictFailure(obj.Tree, schema, strict));
         return obj;
     }
 
@@ -97,17 +100,16 @@ internal sealed class Decoder(SchemaSet schemas)
         CheckKind(json, expected);
         CustomType? custom = request.Subresource?.View is null ? request.Definition.Custom : null;
         List<string> strict;
-        JsonObject config;
         if (custom is null)
         {
-            ObjectDecoder.Decode(json, schema, out config, out strict);
+            ObjectDecoder.Index(json, schema, out strict).Dispose();
 
             // A definition's status subresource is a struct without fields, which upstream's apply takes for a free-form object.
             strict.RemoveAll(static error => error.Contains("].subresources.status.", StringComparison.Ordinal));
         }
         else
         {
-            config = custom.Read(RequestBodies.ParseObject(json), out strict);
+            custom.Read(RequestBodies.ParseObject(json), out strict);
             strict.AddRange(DuplicateFields.In(json));
         }
 
@@ -118,8 +120,9 @@ internal sealed class Decoder(SchemaSet schemas)
         ];
         if (unknown.Length == 0)
         {
+            JsonObject config = RequestBodies.ParseObject(json);
             Judge(strict, request, () => ObjectDecoder.StrictFailure(config, schema, strict));
-            return RequestBodies.ParseObject(json);
+            return config;
         }
 
         string all = unknown.Length == 1 ? unknown[0] : "errors:\n" + string.Join('\n', unknown.Select(static u => "  " + u));
@@ -137,24 +140,25 @@ internal sealed class Decoder(SchemaSet schemas)
     /// </param>
     /// <param name="ofPatch">The strict decoding errors of the patch itself.</param>
     /// <exception cref="StatusException">422 about the field <c>patch</c>, as upstream.</exception>
-    public JsonObject Patched(JsonObject raw, TypeSchema? schema, VerbRequest request, Func<string> shown, IReadOnlyList<string> ofPatch)
+    public IndexedObject Patched(
+        IndexedObject raw, TypeSchema? schema, VerbRequest request, Func<string> shown, IReadOnlyList<string> ofPatch)
     {
         if (schema is null)
         {
             return raw;
         }
 
-        JsonObject obj;
+        IndexedObject obj;
         List<string> strict;
         try
         {
             if (request.Subresource?.View is null && request.Definition.Custom is { } custom)
             {
-                obj = custom.Read(raw, out strict);
+                obj = new IndexedObject(custom.Read(raw.EditTree(), out strict), schema.OpenValue);
             }
             else
             {
-                ObjectDecoder.Decode(raw, schema, out obj, out strict);
+                obj = ObjectDecoder.Index(raw.Pack(), schema, out strict, fields: FieldsText.IsCanonical);
             }
         }
         catch (StatusException e) when (e.Status.Code == 400)
@@ -171,10 +175,10 @@ internal sealed class Decoder(SchemaSet schemas)
 
     /// <summary>Checks that a patch has not changed the apiVersion or kind.</summary>
     /// <exception cref="StatusException">422 in upstream's words.</exception>
-    public void CheckPatchedKind(JsonObject patched, VerbRequest request, Func<string> shown)
+    public void CheckPatchedKind(IndexedObject patched, VerbRequest request, Func<string> shown)
     {
         GroupVersionKind expected = request.Definition.GroupVersionKind;
-        (string apiVersion, string kind) = (patched.Text("apiVersion"), patched.Text("kind"));
+        (string apiVersion, string kind) = KindOf(patched);
         if (Mismatch(apiVersion, kind, expected) is not { } mismatch)
         {
             return;
@@ -185,6 +189,9 @@ internal sealed class Decoder(SchemaSet schemas)
                 ? FieldError.Invalid(FieldPath.New("apiVersion"), apiVersion, "must be " + expected.ApiVersion)
                 : FieldError.Invalid(FieldPath.New("kind"), kind, "must be " + expected.Kind)]));
     }
+
+    private static (string ApiVersion, string Kind) KindOf(IndexedObject obj) =>
+        (obj.Root.Field("apiVersion"u8).AsText() ?? "", obj.Root.Field("kind"u8).AsText() ?? "");
 
     private static StatusException InvalidPatch(string shown, string why) => new(Status.Invalid(
         new GroupKind("", ""), "", [FieldError.Invalid(FieldPath.New("patch"), shown, why)]));

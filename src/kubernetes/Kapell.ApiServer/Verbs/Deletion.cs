@@ -2,7 +2,10 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
+using Kapell.Kinds;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Verbs;
 
@@ -38,12 +41,12 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
             }
 
             StoredObject view = current.ViewFor(definition);
-            JsonObject obj = view.ToNode();
+            IndexedObject obj = view.Index(definition);
             Plan plan;
             try
             {
                 CheckPreconditions(definition, view, obj, options.Preconditions);
-                string uid = ObjectMeta.Of(obj).Text("uid");
+                string uid = obj.Metadata.Uid.Text;
                 await (uid == admittedUid ? Task.CompletedTask : AdmitAsync(request, obj, options));
                 admittedUid = current == cached ? null : uid;
                 plan = Decide(definition, obj, options, request.Now);
@@ -65,7 +68,7 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
 
             if (plan == Plan.Nothing || (plan == Plan.Mark && request.DryRun))
             {
-                return new Outcome(plan == Plan.Nothing ? view : Preview(current, obj), false);
+                return new Outcome(plan == Plan.Nothing ? view : current.Preview(obj), false);
             }
 
             if (plan == Plan.Remove && request.DryRun)
@@ -86,6 +89,7 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
                 continue;
             }
 
+            obj.Pack();
             (long revision, StoredObject? other) =
                 await storage.RemoveAsync(definition, request.Namespace, request.Name, current.Revision, request.Cancel);
             if (revision > 0)
@@ -98,7 +102,7 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
         }
     }
 
-    private async Task AdmitAsync(VerbRequest request, JsonObject obj, DeleteOptions options)
+    private async Task AdmitAsync(VerbRequest request, IndexedObject obj, DeleteOptions options)
     {
         AdmissionRequest admitted = request.Admission(AdmissionOperation.Delete, request.Name, null, obj);
         admitted.Options = options.ToJson();
@@ -131,14 +135,14 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
     /// <summary>
     /// Decides what a delete does. For <see cref="Plan.Mark"/>, <paramref name="obj"/> is changed to the state to be stored.
     /// </summary>
-    internal static Plan Decide(ResourceDefinition definition, JsonObject obj, DeleteOptions options, DateTimeOffset now)
+    internal static Plan Decide(ResourceDefinition definition, IndexedObject obj, DeleteOptions options, DateTimeOffset now)
     {
-        JsonObject metadata = ObjectMeta.Of(obj);
-        bool deleting = metadata["deletionTimestamp"] is not null;
+        ObjectMetaView metadata = obj.Metadata;
+        bool deleting = metadata.DeletionTimestamp.Exists;
         bool shortened = false;
-        if (definition.GracePeriodSeconds is { } graceOf && deleting && metadata.LongOrNull("deletionGracePeriodSeconds") > 0)
+        if (definition.GraceOf is not null && deleting && metadata.DeletionGracePeriodSeconds.OrNull > 0)
         {
-            long old = metadata.Long("deletionGracePeriodSeconds");
+            long old = metadata.DeletionGracePeriodSeconds.Value;
             long? asked = options.GracePeriodSeconds is < 0 ? 1 : options.GracePeriodSeconds;
             if (asked is null || asked >= old)
             {
@@ -150,9 +154,9 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
         }
 
         bool finalizersChanged = UpdateFinalizers(metadata, options, definition.OrphansDependents);
-        bool held = ObjectMeta.Finalizers(metadata).Count > 0 || definition.HoldsDeletion?.Invoke(obj) == true;
-        long grace = deleting ? metadata.Long("deletionGracePeriodSeconds")
-            : definition.GracePeriodSeconds?.Invoke(obj, options.GracePeriodSeconds is < 0 ? 1 : options.GracePeriodSeconds) ?? 0;
+        bool held = !metadata.Finalizers.IsEmpty || definition.HoldsDeletion?.Invoke(obj.Tree) == true;
+        long grace = deleting ? metadata.DeletionGracePeriodSeconds.Value
+            : definition.GraceOf?.Invoke(obj, options.GracePeriodSeconds is < 0 ? 1 : options.GracePeriodSeconds) ?? 0;
         if (grace == 0 && !held)
         {
             return Plan.Remove;
@@ -160,23 +164,23 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
 
         if (!deleting)
         {
-            metadata["deletionTimestamp"] = KubeTime.Format(now.PlusSeconds(grace));
-            metadata["deletionGracePeriodSeconds"] = grace;
-            if (metadata.LongOrNull("generation") > 0)
+            metadata.DeletionTimestamp.Set(KubeTime.Format(now.PlusSeconds(grace)));
+            metadata.DeletionGracePeriodSeconds.Set(grace);
+            if (metadata.Generation.OrNull > 0)
             {
-                metadata["generation"] = metadata.LongOrNull("generation") + 1;
+                metadata.Generation.Set(metadata.Generation + 1);
             }
 
-            definition.PrepareForDelete?.Invoke(obj);
+            definition.PrepareForDelete?.Invoke(obj.EditTree());
             return Plan.Mark;
         }
 
         return shortened || finalizersChanged ? Plan.Mark : Plan.Nothing;
     }
 
-    private static void Shorten(JsonObject metadata, long old, long asked, DateTimeOffset now)
+    private static void Shorten(ObjectMetaView metadata, long old, long asked, DateTimeOffset now)
     {
-        _ = KubeTime.TryParse(metadata.Text("deletionTimestamp"), out DateTimeOffset deadline);
+        _ = KubeTime.TryParse(metadata.DeletionTimestamp.Text, out DateTimeOffset deadline);
         DateTimeOffset moved = deadline.PlusSeconds(asked - old);
         if (moved < now)
         {
@@ -184,13 +188,13 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
             asked = asked == 0 ? 0 : 1;
         }
 
-        metadata["deletionTimestamp"] = KubeTime.Format(moved);
-        metadata["deletionGracePeriodSeconds"] = asked;
+        metadata.DeletionTimestamp.Set(KubeTime.Format(moved));
+        metadata.DeletionGracePeriodSeconds.Set(asked);
     }
 
     /// <summary>Sets the orphan and foregroundDeletion finalizers according to the propagation policy; true if they changed.</summary>
     /// <remarks>Kubernetes: apiserver/pkg/registry/generic/registry/store.go deletionFinalizersForGarbageCollection</remarks>
-    private static bool UpdateFinalizers(JsonObject metadata, DeleteOptions options, bool orphansDependents)
+    private static bool UpdateFinalizers(ObjectMetaView metadata, DeleteOptions options, bool orphansDependents)
     {
         List<string> finalizers = ObjectMeta.Finalizers(metadata);
         bool hasOrphan = finalizers.Contains(ObjectMeta.OrphanFinalizer);
@@ -230,16 +234,10 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
         return true;
     }
 
-    private static StoredObject Preview(StoredObject current, JsonObject obj)
-    {
-        ObjectMeta.Of(obj).Remove("resourceVersion");
-        return StoredObject.Read(current.Key, JsonBytes.Of(obj), current.Revision);
-    }
-
-    private static void CheckPreconditions(ResourceDefinition definition, StoredObject current, JsonObject obj,
+    private static void CheckPreconditions(ResourceDefinition definition, StoredObject current, IndexedObject obj,
         Preconditions? preconditions)
     {
-        string uid = ObjectMeta.Of(obj).Text("uid");
+        string uid = obj.Metadata.Uid.Text;
         GroupResource resource = new(definition.Group, definition.Kind);
         if (preconditions?.Uid is { } wantedUid && wantedUid != uid)
         {

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using System.Text.Json.Nodes;
 using Kapell.Machinery.Apply;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Verbs;
 
@@ -14,7 +15,7 @@ internal sealed class FieldOwnership(SchemaSet schemas)
     private static readonly FieldFilter OfSigningRequest = FieldFilter.Except("spec", "status");
 
     /// <summary>Records the request's field manager as the owner of the fields that differ between the old and the new object.</summary>
-    public void OnWrite(VerbRequest request, UpdateBase? old, JsonObject next)
+    public void OnWrite(VerbRequest request, IndexedObject? old, IndexedObject next)
     {
         if (request.FieldsAreTracked || (request.Definition.Custom?.Typed ?? schemas.Find(request.Definition.SchemaName)) is not { } schema)
         {
@@ -23,19 +24,18 @@ internal sealed class FieldOwnership(SchemaSet schemas)
 
         if (old is not null && request.Subresource is { View: { } view } sub && schemas.Find(sub.Kind) is { } scaleSchema)
         {
-            ScaleOwners owners = ScaleOwnersOf(request, next, schema);
+            ScaleOwners owners = ScaleOwnersOf(request, next.EditTree(), schema);
             JsonObject before = view(old.Tree);
-            JsonObject after = view(next);
+            JsonObject after = view(next.Tree);
             owners.CopyTo(before);
             ManagedFields.OnUpdate(before, after, request.FieldManager, sub.Kind.ApiVersion, sub.Name, request.Now, scaleSchema);
             owners.TakeFrom(after);
             return;
         }
 
-        ManagedFields.OnUpdate(
-            old?.Tree, next, request.FieldManager, request.Definition.GroupVersionKind.ApiVersion, request.SubresourceName, request.Now,
-            schema, FilterOf(request, schema), old is null ? null : request.Versions, old?.View ?? default,
-            encodes: request.Definition.Custom is null);
+        string apiVersion = request.Definition.GroupVersionKind.ApiVersion;
+        ManagerId self = ManagerId.Of(request.FieldManager, applied: false, apiVersion, request.SubresourceName);
+        ManagedFields.OnUpdate(old, next, self, request.Now, FilterOf(request, schema), old is null ? null : request.Versions);
     }
 
     public static ScaleOwners ScaleOwnersOf(VerbRequest request, JsonObject parent, TypeSchema schema) =>

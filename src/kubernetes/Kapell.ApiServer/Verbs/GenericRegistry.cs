@@ -6,8 +6,10 @@ using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
 using Kapell.Kinds;
 using Kapell.Kinds.Resources;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 using Kapell.Machinery.Decoding;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Verbs;
 
@@ -21,18 +23,17 @@ internal sealed class GenericRegistry(
     private static readonly FieldPath MetadataPath = FieldPath.New("metadata");
 
     /// <summary>
-    /// Computes the desired object from the stored one (null if absent). May run several times, each with a private copy.
+    /// Computes the desired object from the stored one (null if absent). May run several times, and must not change the stored one.
     /// </summary>
-    public delegate JsonObject Produce(JsonObject? current);
+    public delegate IndexedObject Produce(IndexedObject? current);
 
     /// <param name="request">The request. If it has a <c>Name</c> (create by PUT), the object's name must match.</param>
     /// <param name="obj">The decoded and defaulted object, which this method modifies.</param>
-    public async Task<StoredObject> CreateAsync(VerbRequest request, JsonObject obj)
+    public async Task<StoredObject> CreateAsync(VerbRequest request, IndexedObject obj)
     {
         ResourceDefinition definition = request.Definition;
-        JsonObject metadata = ObjectMeta.Of(obj);
-        obj["apiVersion"] = definition.GroupVersionKind.ApiVersion;
-        obj["kind"] = definition.Kind;
+        ObjectMetaView metadata = obj.Metadata;
+        ObjectMeta.SetKind(obj, definition);
         ObjectMeta.WipeSystemFields(metadata);
         ObjectMeta.EnsureNamespace(metadata, definition, request.Namespace);
         request.Warn(ObjectMeta.DropOwnersSaidTwice(metadata));
@@ -42,7 +43,7 @@ internal sealed class GenericRegistry(
         }
 
         ownership.OnWrite(request, null, obj);
-        AdmissionRequest admitted = request.Admission(AdmissionOperation.Create, metadata.Text("name"), obj, null);
+        AdmissionRequest admitted = request.Admission(AdmissionOperation.Create, metadata.Name.Text, obj, null);
         try
         {
             return await CreateAdmittedAsync(request, admitted);
@@ -82,8 +83,8 @@ internal sealed class GenericRegistry(
                     throw new StatusException(Status.NotFound(definition.GroupResource, request.Name));
                 }
 
-                JsonObject wanted = produce(null);
-                if (request.FieldsAreTracked && ObjectMeta.Of(wanted).Text("uid") is { Length: > 0 } uid)
+                IndexedObject wanted = produce(null);
+                if (request.FieldsAreTracked && wanted.Metadata.Uid.Text is { Length: > 0 } uid)
                 {
                     // An apply with a UID targets an existing object; creating one would resurrect a deleted object.
                     throw new StatusException(Status.Conflict(definition.GroupResource, request.Name,
@@ -156,15 +157,16 @@ internal sealed class GenericRegistry(
         }
     }
 
-    private async Task<(StoredObject? Done, StoredObject? Found)> WriteAsync(VerbRequest request, StoredObject current, Update update)
+    private async Task<(StoredObject? Done, StoredObject? Found)> WriteAsync(
+        VerbRequest request, StoredObject current, AdmissionRequest admitted)
     {
-        (JsonObject next, byte[]? encoded, AdmissionRequest admitted) = update;
+        IndexedObject next = admitted.New!;
         ResourceDefinition definition = request.Definition;
         try
         {
             if (request.DryRun)
             {
-                return (Preview(current, next), null);
+                return (current.Preview(next), null);
             }
 
             if (IsFinished(definition, next))
@@ -173,13 +175,13 @@ internal sealed class GenericRegistry(
                 // Kubernetes: apiserver/pkg/registry/generic/registry/store.go deleteWithoutFinalizers
                 (long revision, StoredObject? other) =
                     await storage.RemoveAsync(definition, request.Namespace, request.Name, current.Revision, request.Cancel);
-                await (revision > 0 ? admission.CommitAsync(request, admitted.OldObject!, null) : AdmissionChain.UndoAsync(admitted));
-                return revision > 0 ? (Preview(current, next).At(revision), null) : (null, other);
+                await (revision > 0 ? admission.CommitAsync(request, admitted.Old!, null) : AdmissionChain.UndoAsync(admitted));
+                return revision > 0 ? (current.Preview(next).At(revision), null) : (null, other);
             }
 
             (StoredObject? written, StoredObject? found) = await storage.ReplaceAsync(
-                definition, request.Namespace, request.Name, StoredZeros.Kept(current, next), current.Revision, request.Cancel, encoded);
-            await (written is null ? AdmissionChain.UndoAsync(admitted) : admission.CommitAsync(request, admitted.OldObject!, next));
+                definition, request.Namespace, request.Name, StoredZeros.Kept(current, next), current.Revision, request.Cancel);
+            await (written is null ? AdmissionChain.UndoAsync(admitted) : admission.CommitAsync(request, admitted.Old!, next));
 
             return (written, found);
         }
@@ -191,31 +193,30 @@ internal sealed class GenericRegistry(
     }
 
     /// <summary>Computes the object that an update asks for, with the owners of its fields.</summary>
-    private JsonObject Wanted(VerbRequest request, UpdateBase old, long revision, Produce produce)
+    private IndexedObject Wanted(VerbRequest request, IndexedObject old, long revision, Produce produce)
     {
         ResourceDefinition definition = request.Definition;
-        JsonObject next = produce(old.Tree.DeepClone().AsObject()); // the copy of an unread node shares its parsed document
-        JsonObject metadata = ObjectMeta.Of(next);
-        JsonObject oldMetadata = ObjectMeta.Of(old.Tree);
+        IndexedObject next = produce(old);
+        ObjectMetaView metadata = next.Metadata;
+        ObjectMetaView oldMetadata = old.Metadata;
         CheckName(request, metadata);
-        next["apiVersion"] = definition.GroupVersionKind.ApiVersion;
-        next["kind"] = definition.Kind;
+        ObjectMeta.SetKind(next, definition);
         ObjectMeta.EnsureNamespace(metadata, definition, request.Namespace);
         CheckVersion(request, metadata, revision);
         ObjectMeta.CarryOver(metadata, oldMetadata);
-        if (metadata.Text("uid") != oldMetadata.Text("uid"))
+        if (metadata.Uid.Text != oldMetadata.Uid.Text)
         {
             // The UID is a precondition only in a PUT. A patch is refused here, because some strategies restore the metadata.
             if (request.IsPatch)
             {
                 throw new StatusException(Status.Invalid(definition.GroupVersionKind.GroupKind, request.Name,
-                    [FieldError.Invalid(MetadataPath.Child("uid"), metadata.Text("uid"), "field is immutable")]));
+                    [FieldError.Invalid(MetadataPath.Child("uid"), metadata.Uid.Text, "field is immutable")]));
             }
 
             string key = $"{storage.Prefix}{definition.StorageKey}/{EtcdStorage.KeyOf(request.Namespace, request.Name)}";
             throw new StatusException(Status.Conflict(definition.GroupResource, request.Name,
                 $"StorageError: invalid object, Code: 4, Key: {key}, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in "
-                    + $"precondition: {metadata.Text("uid")}, UID in object meta: {oldMetadata.Text("uid")}"));
+                    + $"precondition: {metadata.Uid.Text}, UID in object meta: {oldMetadata.Uid.Text}"));
         }
 
         if (!request.IsPatch)
@@ -225,37 +226,36 @@ internal sealed class GenericRegistry(
 
         request.Subresource?.Convert?.Invoke(next);
         ownership.OnWrite(request, old, next);
-        request.Warn(ObjectMeta.DropOwnersSaidTwice(metadata)); // the manager of a patch owns its duplicates
+        request.Warn(ObjectMeta.DropOwnersSaidTwice(next.Metadata)); // the manager of a patch owns its duplicates
         return next;
     }
 
-    /// <summary>Runs admission and validation for an update. Returns the object to store, or null if the update is a no-op.</summary>
+    /// <summary>Runs admission and validation for an update. Returns null if the update is a no-op.</summary>
     /// <param name="current">The stored object in the request's version.</param>
     /// <param name="stored">The stored object in its storage version.</param>
-    private async Task<Update?> PrepareUpdateAsync(VerbRequest request, StoredObject current, StoredObject stored, Produce produce)
+    private async Task<AdmissionRequest?> PrepareUpdateAsync(
+        VerbRequest request, StoredObject current, StoredObject stored, Produce produce)
     {
         ResourceDefinition definition = request.Definition;
-        using UpdateBase before = new(definition, current);
-        JsonObject old = before.Tree;
+        IndexedObject old = current.Index(definition);
         ResourceSet resources = served();
         request.Versions = resources.OtherVersionsOf(definition).Any() ? new ManagerVersions(request, resources, storage.Converter!) : null;
-        JsonObject Compute() => Wanted(request, before, current.Revision, produce);
-        JsonObject next = request.Versions is { } versions ? await versions.RunAsync(Compute) : Compute();
-        JsonObject oldMetadata = ObjectMeta.Of(old);
+        IndexedObject Compute() => Wanted(request, old, current.Revision, produce);
+        IndexedObject next = request.Versions is { } versions ? await versions.RunAsync(Compute) : Compute();
+        ObjectMetaView oldMetadata = old.Metadata;
         AdmissionRequest admitted = request.Admission(AdmissionOperation.Update, request.Name, next, old);
         try
         {
             await admission.MutateAsync(admitted, request.Cancel);
-            next = admitted.Object!;
-            bool keepsSpec = ApplyStrategy(request, next, before);
-            using IndexedObject indexed = new(next);
-            List<FieldError> errors = keepsSpec && HasValidMetadata(request, next, old) ? [] : NewFaults(request, indexed, before.Indexed);
+            next = admitted.New!;
+            bool keepsSpec = ApplyStrategy(request, next, old);
+            List<FieldError> errors = keepsSpec && HasValidMetadata(request, next, old) ? [] : NewFaults(request, next, old);
             if (request.Subresource is null or { View: not null })
             {
-                request.Warnings.AddRange(MetadataWarnings.Of(definition, ObjectMeta.Of(next), oldMetadata).Except(request.Warnings));
-                bool sameSpec = oldMetadata.LongOrNull("generation") > 0
-                    && ObjectMeta.Of(next).LongOrNull("generation") == oldMetadata.LongOrNull("generation");
-                request.Warnings.AddRange(sameSpec || definition.Warn is null ? [] : definition.Warn(indexed).Except(request.Warnings));
+                request.Warnings.AddRange(MetadataWarnings.Of(definition, next.Metadata, oldMetadata).Except(request.Warnings));
+                bool sameSpec = oldMetadata.Generation.OrNull > 0
+                    && next.Metadata.Generation.OrNull == oldMetadata.Generation.OrNull;
+                request.Warnings.AddRange(sameSpec || definition.Warn is null ? [] : definition.Warn(next).Except(request.Warnings));
             }
 
             if (errors.Count > 0)
@@ -266,22 +266,22 @@ internal sealed class GenericRegistry(
             await admission.ValidateAsync(admitted, request.Cancel);
             admitted.Warnings.ForEach(request.Warn);
             StoredZeros.DropFromUpdate(definition, stored, next);
-            byte[]? encoded = stored.WithZeros is null ? indexed.Encoded : null;
 
             // An unchanged object keeps its form, as in a storage migration; but not in an apply, whose result tools compare.
-            bool isUnchanged = before.IsSameAs(next);
-            if ((request.FieldsAreTracked || !isUnchanged) && AddNulls(definition, next))
+            bool isUnchanged = !request.FieldsAreTracked && NoOpUpdate.Is(next, old);
+            if (!isUnchanged && (AddNulls(definition, next) || request.FieldsAreTracked))
             {
-                isUnchanged = before.IsSameAs(next);
-                encoded = null;
+                isUnchanged = NoOpUpdate.Is(next, old);
             }
 
+            old.Pack();
             if (isUnchanged && !stored.IsStale && !IsFinished(definition, next) && !IsOfOldVersion(definition, stored))
             {
+                next.Pack();
                 return null;
             }
 
-            return new Update(next, encoded, admitted);
+            return admitted;
         }
         catch
         {
@@ -295,13 +295,13 @@ internal sealed class GenericRegistry(
     /// spare what is stored.
     /// </summary>
     /// <returns>True if only the metadata is left to validate.</returns>
-    private static bool ApplyStrategy(VerbRequest request, JsonObject next, UpdateBase before)
+    private static bool ApplyStrategy(VerbRequest request, IndexedObject next, IndexedObject old)
     {
-        JsonObject old = before.Tree;
-        ObjectMeta.Copy(ObjectMeta.Of(next), ObjectMeta.Of(old), "generation");
-        if (request is { Subresource: null, Definition.ValidateMetadataUpdate: not null } && before.HasSpecOf(next))
+        next.Metadata.Generation.Json.Take(old.Metadata.Generation);
+        if (request is { Subresource: null, Definition.ValidateMetadataUpdate: not null }
+            && old.Root.Field("spec"u8) is { Exists: true } spec && spec.DeepEquals(next.Root.Field("spec"u8)))
         {
-            next.TakeFrom("status", old);
+            next.Root.TakeFrom("status", old.Root);
             return true;
         }
 
@@ -310,20 +310,21 @@ internal sealed class GenericRegistry(
         return false;
     }
 
-    private static bool HasValidMetadata(VerbRequest request, JsonObject next, JsonObject old) =>
+    private static bool HasValidMetadata(VerbRequest request, IndexedObject next, IndexedObject old) =>
         MetadataFaults(request, next, old).Count == 0 && request.Definition.ValidateMetadataUpdate!(next, old).Count == 0;
 
-    private static List<FieldError> MetadataFaults(VerbRequest request, JsonObject next, JsonObject old)
+    private static List<FieldError> MetadataFaults(VerbRequest request, IndexedObject next, IndexedObject old)
     {
-        List<FieldError> errors = ObjectMetaValidation.ValidateUpdate(ObjectMeta.Of(next), ObjectMeta.Of(old), MetadataPath);
-        ObjectMeta.ChangedGenerateName(errors, ObjectMeta.Of(next), ObjectMeta.Of(old), request);
-        ObjectMeta.KubeFinalizers(errors, ObjectMeta.Of(next), request.Definition);
+        // Ratcheting excuses the faults of unchanged values, which it finds by validating the stored object against itself.
+        List<FieldError> errors = ObjectMetaValidation.ValidateUpdate(next.Metadata, old.Metadata, checksUnchanged: next == old);
+        ObjectMeta.ChangedGenerateName(errors, next.Metadata, old.Metadata, request);
+        ObjectMeta.KubeFinalizers(errors, next.Metadata, request.Definition);
         return errors;
     }
 
     private static List<FieldError> Faults(VerbRequest request, IndexedObject next, IndexedObject old)
     {
-        List<FieldError> errors = MetadataFaults(request, next.Tree, old.Tree);
+        List<FieldError> errors = MetadataFaults(request, next, old);
         errors.AddRange(request.Subresource?.CheckUpdate?.Invoke(next, old) ?? []);
 
         // A view such as scale writes into the parent's spec, so the parent's validation applies.
@@ -340,71 +341,75 @@ internal sealed class GenericRegistry(
     {
         if (request.Definition.Custom is null)
         {
-            return ValidationRatcheting.Validate(next, old, (a, b) => Faults(request, a, b), request.Definition.Default, request.Warn);
+            return ValidationRatcheting.Validate(next, old, (a, b) => Faults(request, a, b), request.Definition.SetDefaults, request.Warn);
         }
 
         // A custom resource ratchets its own errors, except those of transition rules.
         List<FieldError> errors = Faults(request, next, old);
         return errors.Count == 0 ? errors
-            : ValidationRatcheting.Subtract(errors, next.Tree, MetadataFaults(request, old.Tree, old.Tree), old.Tree);
+            : ValidationRatcheting.Subtract(errors, next.Tree, MetadataFaults(request, old, old), old.Tree);
     }
 
     /// <summary>Validates a view such as Scale by its own rules, before the parent is validated, as upstream's ScaleREST does.</summary>
-    private static void ValidateView(VerbRequest request, JsonObject next)
+    private static void ValidateView(VerbRequest request, IndexedObject next)
     {
-        if (request.Subresource is { View: { } view, ValidateView: { } validate } sub && validate(view(next)) is { Count: > 0 } errors)
+        if (request.Subresource is { View: { } view, ValidateView: { } validate } sub
+            && validate(view(next.Tree)) is { Count: > 0 } errors)
         {
             throw new StatusException(Status.Invalid(sub.Kind.GroupKind, request.Name, errors));
         }
     }
 
-    private static void PrepareForUpdate(VerbRequest request, JsonObject next, JsonObject old)
+    private static void PrepareForUpdate(VerbRequest request, IndexedObject next, IndexedObject old)
     {
         new Normalization(old).Apply(request.Definition, next, request.SubresourceName);
         if (request.Subresource is { } sub)
         {
-            sub.PrepareForUpdate?.Invoke(next, old, request.Facts);
+            sub.BeforeUpdate?.Invoke(next, old, request.Facts);
             return;
         }
 
-        request.Definition.PrepareForUpdate?.Invoke(next, old, request.Facts);
+        request.Definition.BeforeUpdate?.Invoke(next, old, request.Facts);
     }
 
     private async Task<StoredObject> CreateAdmittedAsync(VerbRequest request, AdmissionRequest admitted)
     {
         ResourceDefinition definition = request.Definition;
         await admission.MutateAsync(admitted, request.Cancel);
-        JsonObject obj = admitted.Object!;
+        IndexedObject obj = admitted.New!;
         new Normalization(stored: null).Apply(definition, obj, subresource: "");
-        JsonObject metadata = ObjectMeta.Of(obj);
-        metadata["uid"] = Uuids.Next();
-        metadata["creationTimestamp"] = KubeTime.Format(request.Now);
-        string generateName = metadata.Text("generateName");
-        bool generated = metadata.Text("name").Length == 0 && generateName.Length > 0;
-        JsonObject? unnamed = generated && definition.RepeatsName ? obj.DeepClone().AsObject() : null;
+        ObjectMetaView metadata = obj.Metadata;
+        metadata.Uid.Set(Uuids.Next());
+        metadata.CreationTimestamp.Set(KubeTime.Format(request.Now));
+        string generateName = metadata.GenerateName.Text;
+        bool generated = metadata.Name.Text.Length == 0 && generateName.Length > 0;
+        IndexedObject? unnamed = generated && definition.RepeatsName ? obj.Copy() : null;
         for (int attempt = 1; ; attempt++)
         {
             if (attempt > 1 && unnamed is not null)
             {
-                obj = unnamed.DeepClone().AsObject();
-                metadata = ObjectMeta.Of(obj);
+                obj = unnamed.Copy();
             }
 
             if (generated)
             {
-                metadata["name"] = ObjectMeta.GenerateName(generateName, randomBelow);
+                obj.Metadata.Name.Set(ObjectMeta.GenerateName(generateName, randomBelow));
             }
 
             if (attempt == 1 || unnamed is not null)
             {
-                definition.PrepareForCreate?.Invoke(obj, request.Facts);
+                definition.BeforeCreate?.Invoke(obj, request.Facts);
             }
 
-            string name = metadata.Text("name");
-            byte[]? encoded = attempt == 1 ? await ValidateNewAsync(request, admitted, obj, name) : null;
+            string name = obj.Metadata.Name;
+            if (attempt == 1)
+            {
+                await ValidateNewAsync(request, admitted, obj, name);
+            }
+
             try
             {
-                return await StoreNewAsync(request, obj, encoded, name);
+                return await StoreNewAsync(request, obj, name);
             }
             catch (StatusException e) when (e.IsAlreadyExists && generated)
             {
@@ -420,76 +425,66 @@ internal sealed class GenericRegistry(
         }
     }
 
-    /// <returns>The object's bytes, if its validation has encoded it.</returns>
-    private async ValueTask<byte[]?> ValidateNewAsync(VerbRequest request, AdmissionRequest admitted, JsonObject obj, string name)
+    private async ValueTask ValidateNewAsync(VerbRequest request, AdmissionRequest admitted, IndexedObject obj, string name)
     {
         ResourceDefinition definition = request.Definition;
         List<FieldError> errors =
-            ObjectMetaValidation.Validate(ObjectMeta.Of(obj), definition.Namespaced, ObjectMeta.NameCheckOf(definition), MetadataPath);
-        ObjectMeta.KubeFinalizers(errors, ObjectMeta.Of(obj), definition);
-        using IndexedObject indexed = new(obj);
-        errors.AddRange(definition.Check?.Invoke(indexed) ?? []);
-        errors.AddRange(definition.CheckCreate?.Invoke(indexed) ?? []);
+            ObjectMetaValidation.Validate(obj.Metadata, definition.Namespaced, ObjectMeta.NameCheckOf(definition));
+        ObjectMeta.KubeFinalizers(errors, obj.Metadata, definition);
+        errors.AddRange(definition.Check?.Invoke(obj) ?? []);
+        errors.AddRange(definition.CheckCreate?.Invoke(obj) ?? []);
         if (errors.Count > 0)
         {
             throw new StatusException(Status.Invalid(definition.GroupVersionKind.GroupKind, name, errors));
         }
 
-        request.Warnings.AddRange(MetadataWarnings.Of(definition, ObjectMeta.Of(obj), null));
-        request.Warnings.AddRange(definition.Warn?.Invoke(indexed) ?? []);
+        request.Warnings.AddRange(MetadataWarnings.Of(definition, obj.Metadata, default));
+        request.Warnings.AddRange(definition.Warn?.Invoke(obj) ?? []);
         await admission.ValidateAsync(admitted, request.Cancel);
         admitted.Warnings.ForEach(request.Warn);
-        return indexed.Encoded;
     }
 
-    private async Task<StoredObject> StoreNewAsync(VerbRequest request, JsonObject obj, byte[]? encoded, string name)
+    private async Task<StoredObject> StoreNewAsync(VerbRequest request, IndexedObject obj, string name)
     {
         ResourceDefinition definition = request.Definition;
-        encoded = AddNulls(definition, obj) ? null : encoded;
+        AddNulls(definition, obj);
         if (!request.DryRun)
         {
             // Upstream checks this in its storage layer: after validation and admission, and not in a dry run.
-            if (ObjectMeta.Of(obj).Text("resourceVersion") is not ("" or "0"))
+            if (obj.Metadata.ResourceVersion.Text is not ("" or "0"))
             {
                 throw new StatusException(
                     new Status { Code = 500, Reason = "", Message = "resourceVersion should not be set on objects to be created" });
             }
 
-            return (await storage.CreateAsync(definition, request.Namespace, name, obj, request.Cancel, encoded)).ViewFor(definition);
+            return (await storage.CreateAsync(definition, request.Namespace, name, obj, request.Cancel)).ViewFor(definition);
         }
 
         return await storage.GetAsync(definition, request.Namespace, name, request.Cancel) is null
-            ? StoredObject.Unstored(EtcdStorage.KeyOf(request.Namespace, name), JsonBytes.Of(obj))
+            ? StoredObject.Unstored(EtcdStorage.KeyOf(request.Namespace, name), obj.Pack())
             : throw new StatusException(Status.AlreadyExists(definition.GroupResource, name));
     }
 
     /// <returns>False if the object stays as it is.</returns>
-    private static bool AddNulls(ResourceDefinition definition, JsonObject obj) =>
-        definition.Custom is null && BuiltinSchemas.Set.Find(definition.SchemaName) is { } schema && NullFields.Add(obj, schema);
-
-    private static StoredObject Preview(StoredObject current, JsonObject next)
-    {
-        ObjectMeta.Of(next).Remove("resourceVersion");
-        return StoredObject.Read(current.Key, JsonBytes.Of(next), current.Revision);
-    }
+    private static bool AddNulls(ResourceDefinition definition, IndexedObject obj) => definition.Custom is null && NullFields.Add(obj.Root);
 
     /// <summary>
     /// True if a custom resource is stored in an outdated version. Storage migration relies on a no-op update rewriting it.
     /// </summary>
     private static bool IsOfOldVersion(ResourceDefinition definition, StoredObject stored) =>
-        definition.Custom is { } custom && stored.ToNode().Text("apiVersion") != custom.StoredApiVersion;
+        definition.Custom is { } custom && RawJson.Text(RawJson.From(stored.Json, "apiVersion"u8)) != custom.StoredApiVersion;
 
     /// <summary>True if the object is marked for deletion, and has no grace period or finalizer left.</summary>
-    private static bool IsFinished(ResourceDefinition definition, JsonObject obj)
+    private static bool IsFinished(ResourceDefinition definition, IndexedObject obj)
     {
-        JsonObject metadata = ObjectMeta.Of(obj);
-        return metadata["deletionTimestamp"] is not null && ObjectMeta.Finalizers(metadata).Count == 0
-            && metadata.LongOrNull("deletionGracePeriodSeconds") == 0 && definition.HoldsDeletion?.Invoke(obj) != true;
+        ObjectMetaView metadata = obj.Metadata;
+        return metadata.DeletionTimestamp.Exists && metadata.Finalizers.IsEmpty
+            && metadata.DeletionGracePeriodSeconds.OrNull == 0 && definition.HoldsDeletion?.Invoke(obj.Tree) != true;
     }
 
-    private static void CheckName(VerbRequest request, JsonObject metadata)
+    private static void CheckName(VerbRequest request, ObjectMetaView metadata)
     {
-        string name = metadata.Text("name");
+        string name = metadata.Name.Text;
         if (name.Length == 0)
         {
             throw new StatusException(
@@ -502,7 +497,7 @@ internal sealed class GenericRegistry(
                 Status.BadRequest($"the name of the object ({name}) does not match the name on the URL ({request.Name})"));
         }
 
-        string ns = metadata.Text("namespace");
+        string ns = metadata.Namespace.Text;
         if (request.Definition.Namespaced && ns.Length > 0 && ns != request.Namespace)
         {
             throw new StatusException(
@@ -510,9 +505,9 @@ internal sealed class GenericRegistry(
         }
     }
 
-    private static void CheckVersion(VerbRequest request, JsonObject metadata, long revision)
+    private static void CheckVersion(VerbRequest request, ObjectMetaView metadata, long revision)
     {
-        string version = metadata.Text("resourceVersion");
+        string version = metadata.ResourceVersion.Text;
         if (version.Length == 0 || version == "0")
         {
             if (!request.Definition.UnconditionalUpdate
@@ -524,7 +519,7 @@ internal sealed class GenericRegistry(
                     [FieldError.Invalid(MetadataPath.Child("resourceVersion"), 0L, "must be specified for an update")]));
             }
 
-            metadata["resourceVersion"] = revision.ToString();
+            metadata.ResourceVersion.Set(revision.ToString());
             return;
         }
 
@@ -533,8 +528,4 @@ internal sealed class GenericRegistry(
             throw new StatusException(Status.ObjectModified(request.Definition.GroupResource, request.Name));
         }
     }
-
-    /// <summary>An admitted and valid update.</summary>
-    /// <param name="Encoded">The bytes of <paramref name="Next"/>, if its validation has encoded it.</param>
-    private sealed record Update(JsonObject Next, byte[]? Encoded, AdmissionRequest Admitted);
 }

@@ -7,6 +7,7 @@ using Kapell.Machinery;
 using Kapell.Machinery.Apply;
 using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Verbs;
 
@@ -48,7 +49,7 @@ internal sealed class ManagerVersions(VerbRequest request, ResourceSet served, V
     }
 
     /// <summary>Runs a computation that cannot wait, and again after each conversion for which it needs the webhook.</summary>
-    public async ValueTask<JsonObject> RunAsync(Func<JsonObject> compute)
+    public async ValueTask<IndexedObject> RunAsync(Func<IndexedObject> compute)
     {
         for (int calls = 0; calls <= CallsMax; calls++)
         {

@@ -1,7 +1,10 @@
+using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Verbs;
 
@@ -9,53 +12,44 @@ namespace Kapell.ApiServer.Verbs;
 /// <remarks>Kubernetes: apiserver/pkg/registry/rest meta.go, create.go, update.go</remarks>
 internal static class ObjectMeta
 {
-    private static readonly string[] OwnerFields = ["uid", "apiVersion", "kind", "name", "controller", "blockOwnerDeletion"];
-
     public const string OrphanFinalizer = "orphan";
     public const string ForegroundFinalizer = "foregroundDeletion";
     private const int NameMax = 63;
     private const int SuffixLength = 5;
 
-    public static JsonObject Of(JsonObject obj)
+    /// <summary>Removes the fields that a client must not set on create.</summary>
+    public static void WipeSystemFields(ObjectMetaView metadata)
     {
-        if (obj["metadata"] is JsonObject metadata)
-        {
-            return metadata;
-        }
-
-        JsonObject made = [];
-        obj["metadata"] = made;
-        return made;
+        metadata.CreationTimestamp.Json.Remove();
+        metadata.Uid.Json.Remove();
+        metadata.DeletionTimestamp.Json.Remove();
+        metadata.DeletionGracePeriodSeconds.Json.Remove();
+        metadata.SelfLink.Json.Remove();
     }
 
-    /// <summary>Removes the fields that a client must not set on create.</summary>
-    public static void WipeSystemFields(JsonObject metadata)
+    public static void SetKind(IndexedObject obj, ResourceDefinition definition)
     {
-        foreach (string field in (ReadOnlySpan<string>)["creationTimestamp", "uid", "deletionTimestamp", "deletionGracePeriodSeconds",
-            "selfLink"])
-        {
-            metadata.Remove(field);
-        }
+        obj.Root.FieldOrNull("apiVersion").Set(definition.GroupVersionKind.ApiVersion);
+        obj.Root.FieldOrNull("kind").Set(definition.Kind);
     }
 
     /// <exception cref="StatusException">400: the body's namespace differs from the URL's.</exception>
-    public static void EnsureNamespace(JsonObject metadata, ResourceDefinition definition, string requested)
+    public static void EnsureNamespace(ObjectMetaView metadata, ResourceDefinition definition, string requested)
     {
-        string own = metadata.Text("namespace");
-        if (!definition.Namespaced)
+        if (definition.Namespaced)
         {
-            metadata.Remove("namespace");
-            return;
+            metadata.Namespace.Set(NamespaceOf(metadata.Namespace, requested));
         }
-
-        if (own.Length > 0 && own != requested)
+        else
         {
-            throw new StatusException(
-                Status.BadRequest("the namespace of the provided object does not match the namespace sent on the request"));
+            metadata.Namespace.Json.Remove();
         }
-
-        metadata["namespace"] = requested;
     }
+
+    /// <inheritdoc cref="EnsureNamespace"/>
+    public static string NamespaceOf(string own, string requested) => own.Length == 0 || own == requested ? requested
+        : throw new StatusException(
+            Status.BadRequest("the namespace of the provided object does not match the namespace sent on the request"));
 
     public static string GenerateName(string prefix, Func<int, int> below)
     {
@@ -73,37 +67,21 @@ internal static class ObjectMeta
 
     /// <summary>Copies the immutable metadata fields from the stored object, so that an update may omit them.</summary>
     /// <remarks>Kubernetes: apimachinery/pkg/api/validation ValidateObjectMetaAccessorUpdate</remarks>
-    public static void CarryOver(JsonObject metadata, JsonObject old)
+    public static void CarryOver(ObjectMetaView metadata, ObjectMetaView old)
     {
-        if (metadata.Text("uid").Length == 0)
+        if (metadata.Uid.IsEmpty)
         {
-            Copy(metadata, old, "uid");
+            metadata.Uid.Json.Take(old.Uid);
         }
 
-        Copy(metadata, old, "creationTimestamp");
-        if (old["deletionTimestamp"] is not null)
+        metadata.CreationTimestamp.Json.Take(old.CreationTimestamp);
+        if (old.DeletionTimestamp.Exists)
         {
-            Copy(metadata, old, "deletionTimestamp");
+            metadata.DeletionTimestamp.Json.Take(old.DeletionTimestamp);
         }
 
-        if (metadata["deletionGracePeriodSeconds"] is null)
-        {
-            Copy(metadata, old, "deletionGracePeriodSeconds");
-        }
-
-        metadata.Remove("selfLink");
-    }
-
-    public static void Copy(JsonObject to, JsonObject from, string field)
-    {
-        if (from[field] is { } value)
-        {
-            to[field] = value.DeepClone();
-        }
-        else
-        {
-            to.Remove(field);
-        }
+        metadata.DeletionGracePeriodSeconds.Json.Default(old.DeletionGracePeriodSeconds);
+        metadata.SelfLink.Json.Remove();
     }
 
     public static NameCheck NameCheckOf(ResourceDefinition definition) => definition.NameRule switch
@@ -114,29 +92,20 @@ internal static class ObjectMeta
         _ => NameChecks.Dns1123Subdomain,
     };
 
-    public static List<string> Finalizers(JsonObject metadata) =>
-        (metadata["finalizers"] as JsonArray)?.Select(f => f.AsText() ?? "").ToList() ?? [];
+    public static List<string> Finalizers(ObjectMetaView metadata) => [.. metadata.Finalizers];
 
-    public static void SetFinalizers(JsonObject metadata, IReadOnlyList<string> finalizers)
+    public static void SetFinalizers(ObjectMetaView metadata, IReadOnlyList<string> finalizers)
     {
-        if (finalizers.Count == 0)
-        {
-            metadata.Remove("finalizers");
-            return;
-        }
-
-        JsonArray array = [];
+        metadata.Finalizers.Json.Remove();
         foreach (string finalizer in finalizers)
         {
-            array.Add((JsonNode)JsonValue.Create(finalizer));
+            metadata.Finalizers.Add().Set(finalizer);
         }
-
-        metadata["finalizers"] = array;
     }
 
     /// <summary>Checks that the finalizers of a built-in kind are domain-qualified or standard.</summary>
     /// <remarks>Kubernetes: pkg/apis/core/validation validateKubeFinalizerName</remarks>
-    public static void KubeFinalizers(List<FieldError> errors, JsonObject metadata, ResourceDefinition definition)
+    public static void KubeFinalizers(List<FieldError> errors, ObjectMetaView metadata, ResourceDefinition definition)
     {
         // As upstream, these kinds accept any qualified name.
         if (definition is { Custom: not null } or { Group: "", Kind: "Event" } || definition.Group is "apiextensions.k8s.io"
@@ -157,10 +126,10 @@ internal static class ObjectMeta
     }
 
     /// <summary>Validates a generateName that an update sets.</summary>
-    public static void ChangedGenerateName(List<FieldError> errors, JsonObject metadata, JsonObject old, VerbRequest request)
+    public static void ChangedGenerateName(List<FieldError> errors, ObjectMetaView metadata, ObjectMetaView old, VerbRequest request)
     {
-        string prefix = metadata.Text("generateName");
-        if (prefix.Length == 0 || prefix == old.Text("generateName"))
+        string prefix = metadata.GenerateName;
+        if (prefix.Length == 0 || old.GenerateName == prefix)
         {
             return;
         }
@@ -177,26 +146,27 @@ internal static class ObjectMeta
 
     /// <summary>Removes duplicate owner references; returns upstream's warning, or null if there were none.</summary>
     /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers dedupOwnerReferences</remarks>
-    public static string? DropOwnersSaidTwice(JsonObject metadata)
+    public static string? DropOwnersSaidTwice(ObjectMetaView metadata)
     {
-        if (metadata["ownerReferences"] is not JsonArray { Count: > 1 } owners)
+        if (!metadata.OwnerReferences.Json.FirstItem.NextItem.IsIndexed)
         {
             return null;
         }
 
-        List<JsonNode?> kept = [];
+        List<JsonView> kept = [];
         List<string> dropped = [];
         HashSet<string> seen = new(StringComparer.Ordinal);
-        foreach (JsonNode? owner in owners)
+        foreach (OwnerReferenceView owner in metadata.OwnerReferences)
         {
             // Compare by all fields of an owner reference, in a fixed order.
-            if (seen.Add(string.Join('\n', OwnerFields.Select(f => (owner as JsonObject)?[f]?.ToJsonString()))))
+            JsonView[] fields = [owner.Uid, owner.ApiVersion, owner.Kind, owner.Name, owner.Controller, owner.BlockOwnerDeletion];
+            if (seen.Add(string.Join('\n', Array.ConvertAll(fields, static f => Encoding.UTF8.GetString(f.Bytes)))))
             {
                 kept.Add(owner);
             }
             else
             {
-                dropped.Add((owner as JsonObject).Text("uid"));
+                dropped.Add(owner.Uid);
             }
         }
 
@@ -205,7 +175,7 @@ internal static class ObjectMeta
             return null;
         }
 
-        metadata["ownerReferences"] = new JsonArray([.. kept.Select(k => k?.DeepClone())]);
+        metadata.OwnerReferences.Json.SetItems(kept);
         return ".metadata.ownerReferences contains duplicate entries; API server dedups owner references in 1.20+, and may reject such "
             + "requests as early as 1.24; please fix your requests; duplicate UID(s) observed: " + string.Join(", ", dropped);
     }

@@ -1,18 +1,24 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
+using Kapell.Kinds;
 using Kapell.Machinery;
 using Kapell.Machinery.Apply;
 using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Patches;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Verbs;
 
 /// <summary>A checked patch, which can be applied again after a conflict.</summary>
 /// <param name="Config">The configuration of a server-side apply; null for other patch types.</param>
 /// <param name="Strict">The strict decoding errors of the patch itself.</param>
-internal sealed record Patch(PatchType Type, byte[] Body, bool Force, JsonObject? Config, IReadOnlyList<string> Strict);
+internal sealed record Patch(PatchType Type, byte[] Body, bool Force, JsonObject? Config, IReadOnlyList<string> Strict)
+{
+    /// <summary>The parsed body of a merge patch, until an attempt has used it up.</summary>
+    public JsonIndex? Parsed { get; set; }
+}
 
 /// <summary>Applies a patch to the stored object, then decodes and defaults the result.</summary>
 /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/patch.go</remarks>
@@ -20,6 +26,12 @@ internal sealed class PatchEngine(Decoder decoder)
 {
     public Patch Prepare(VerbRequest request, PatchType type, byte[] body, bool force)
     {
+        if (type is PatchType.Merge or PatchType.Strategic
+            && PatchBody.Index(body, out bool hasDuplicates) is { Root.IsObject: true } parsed && !hasDuplicates)
+        {
+            return new Patch(type, body, force, null, []) { Parsed = parsed };
+        }
+
         if (type != PatchType.Apply)
         {
             string prefix = type == PatchType.Json ? "json patch " : "";
@@ -38,13 +50,13 @@ internal sealed class PatchEngine(Decoder decoder)
         return new Patch(type, body, force, decoder.Applied(json, kind, schema, request), []);
     }
 
-    public JsonObject Produce(VerbRequest request, Patch patch, JsonObject? current)
+    public IndexedObject Produce(VerbRequest request, Patch patch, IndexedObject? current)
     {
         ResourceDefinition definition = request.Definition;
         SubresourceDefinition? sub = request.Subresource;
         if (patch.Config is { } config)
         {
-            return ProduceApplied(request, patch, config, current);
+            return ProduceApplied(request, patch, config, current?.Copy().EditTree());
         }
 
         if (current is null)
@@ -52,61 +64,59 @@ internal sealed class PatchEngine(Decoder decoder)
             throw new StatusException(Status.NotFound(definition.GroupResource, request.Name));
         }
 
+        bool isCustom = definition.Custom is not null;
+        TypeSchema? schema = Target(request).Schema;
+        IndexedObject document = current.Copy();
         if (sub?.View is { } view && sub.Merge is { } merge)
         {
-            TypeSchema? viewSchema = decoder.SchemaOf(sub.Kind);
-            JsonObject applied = Apply(patch, view(current), viewSchema, definition.Custom is not null);
-            merge(current, decoder.Patched(applied, viewSchema, request, () => Shown(patch, applied), patch.Strict));
-            return current;
+            IndexedObject applied = Apply(patch, new(view(current.Tree), (schema ?? IndexedObjects.AnyKind).OpenValue), schema, isCustom);
+            merge(document.EditTree(), decoder.Patched(applied, schema, request, () => Shown(patch, applied), patch.Strict).EditTree());
+            return document;
         }
 
-        TypeSchema? schema = decoder.SchemaOf(definition);
-        bool isCustom = definition.Custom is not null;
-        current["apiVersion"] = definition.GroupVersionKind.ApiVersion; // a custom resource may be stored in a version that was removed
-        current["kind"] = definition.Kind;
-        JsonObject document = Apply(patch, current, schema, isCustom);
+        ObjectMeta.SetKind(document, definition); // a custom resource may be stored in a version that was removed
+        document = Apply(patch, document, schema, isCustom);
         if (patch.Type != PatchType.Strategic) // upstream ignores the kind in a strategic merge patch
         {
             decoder.CheckPatchedKind(document, request, () => Shown(patch, document));
         }
 
-        // The largest parts were decoded when they were stored. Unless the patch may touch them, a placeholder is decoded instead.
-        JsonNode? spec = !isCustom && Spares(patch, "\"spec\""u8) ? Exchange(document, "spec", new JsonObject()) : null;
-        JsonNode? managers = !isCustom && Spares(patch, "managedFields"u8)
-            ? Exchange(document.Object("metadata"), "managedFields", new JsonArray(new JsonObject())) : null;
-        JsonObject Whole(JsonObject part)
+        // The largest parts were decoded when they were stored. Unless the patch has touched them, a placeholder is decoded instead.
+        List<JsonView> spared = isCustom || patch.Type == PatchType.Json ? [] : Spare(document.Root, current.Root);
+        IndexedObject Whole(IndexedObject part)
         {
-            Exchange(part, "spec", spec);
-            Exchange(part.Object("metadata"), "managedFields", managers);
+            spared.ForEach(stored => stored.In(part.Root).SetJson(stored.Bytes));
             return part;
         }
 
-        JsonObject patched = Whole(decoder.Patched(document, schema, request, () => Shown(patch, Whole(document)), patch.Strict));
+        IndexedObject patched = Whole(decoder.Patched(document, schema, request, () => Shown(patch, Whole(document)), patch.Strict));
         if (sub is not { NeedsDefaults: false })
         {
-            definition.Default?.Invoke(patched);
+            definition.SetDefaults?.Invoke(patched);
         }
 
         return patched;
     }
 
-    /// <summary>True if a merge patch certainly lacks the name, also in an escaped form.</summary>
-    private static bool Spares(Patch patch, ReadOnlySpan<byte> name) =>
-        patch.Type != PatchType.Json && patch.Body.AsSpan().IndexOf(name) < 0 && patch.Body.AsSpan().IndexOf("\\u"u8) < 0;
-
-    /// <summary>Replaces a field if it exists and the value is not null, and returns its former value.</summary>
-    private static JsonNode? Exchange(JsonObject? owner, string name, JsonNode? value)
+    /// <summary>Replaces the large parts that still have their stored bytes by placeholders, and returns the stored parts.</summary>
+    private static List<JsonView> Spare(JsonView document, JsonView current)
     {
-        JsonNode? former = owner?[name];
-        if (former is not null && value is not null)
+        List<JsonView> spared = [];
+        foreach (JsonView stored in (ReadOnlySpan<JsonView>)
+            [current.Field("spec"u8), current.Field("status"u8), ManagerEntries.ListOf(current)])
         {
-            owner![name] = value;
+            bool isTyped = stored is { IsObject: true, Schema.Kind: ValueKind.Object } or { IsList: true, Schema.Kind: ValueKind.List };
+            if (isTyped && stored.In(document) is { IsEdited: false } part && part.Bytes.SequenceEqual(stored.Bytes))
+            {
+                part.SetJson(part.IsList ? "[{}]"u8 : "{}"u8);
+                spared.Add(stored);
+            }
         }
 
-        return former;
+        return spared;
     }
 
-    private JsonObject ProduceApplied(VerbRequest request, Patch patch, JsonObject config, JsonObject? current)
+    private IndexedObject ProduceApplied(VerbRequest request, Patch patch, JsonObject config, JsonObject? current)
     {
         ResourceDefinition definition = request.Definition;
         (GroupVersionKind kind, TypeSchema? schema) = Target(request);
@@ -123,25 +133,31 @@ internal sealed class PatchEngine(Decoder decoder)
             scale = ApplyTo(scale);
             merge(current, scale);
             owners.TakeFrom(scale);
-            return current;
+            return new IndexedObject(current, definition.Schema);
         }
 
         JsonObject result = ApplyTo(current);
 
         // The configuration's nulls, zeros and spellings have decided the ownership. Decoding turns them into the stored form.
-        JsonNode? managers = Exchange(result.Object("metadata"), "managedFields", new JsonArray());
+        JsonNode? managers = null;
+        result.Object("metadata")?.Remove("managedFields", out managers);
+        IndexedObject decoded = new(result, definition.Schema);
         if (definition.Custom is { } custom)
         {
             custom.ReadApplied(result);
         }
         else
         {
-            ObjectDecoder.Decode(result, schema!, out result, out _);
-            definition.Default?.Invoke(result);
+            decoded = ObjectDecoder.Index(decoded.Bytes, schema!, out _);
+            definition.SetDefaults?.Invoke(decoded);
         }
 
-        Exchange(result.Object("metadata"), "managedFields", managers);
-        return result;
+        if (managers is not null)
+        {
+            decoded.Metadata.ManagedFields.Json.SetJson(JsonBytes.Of(managers));
+        }
+
+        return decoded;
 
         JsonObject ApplyTo(JsonObject? live) => ServerSideApply.Apply(live, config, request.FieldManager, patch.Force, kind.ApiVersion,
             request.SubresourceName, request.Now, schema!, FieldOwnership.FilterOf(request, schema!),
@@ -203,23 +219,34 @@ internal sealed class PatchEngine(Decoder decoder)
         }
     }
 
-    private static string Shown(Patch patch, JsonObject document) => patch.Type == PatchType.Strategic
+    private static string Shown(Patch patch, IndexedObject document) => patch.Type == PatchType.Strategic
         ? GoText.OfJson(patch.Body)
-        : System.Text.Encoding.UTF8.GetString(JsonBytes.Of(document));
+        : System.Text.Encoding.UTF8.GetString(document.Bytes);
 
     private (GroupVersionKind Kind, TypeSchema? Schema) Target(VerbRequest request) => request.Subresource is { View: not null } sub
         ? (sub.Kind, decoder.SchemaOf(sub.Kind))
         : (request.Definition.GroupVersionKind, decoder.SchemaOf(request.Definition));
 
-    private static JsonObject Apply(Patch patch, JsonObject target, TypeSchema? schema, bool custom = false) => patch.Type switch
+    private static IndexedObject Apply(Patch patch, IndexedObject target, TypeSchema? schema, bool isCustom)
     {
-        PatchType.Json => ApplyOperations(target, patch.Body),
-        PatchType.Merge => MergePatch.Apply(target, patch.Body),
-        PatchType.Strategic when schema is not null && !custom => StrategicMergePatch.Apply(target, patch.Body, schema),
-        _ => throw new StatusException(Status.UnsupportedMediaType(
-            "the body of the request was in an unknown format - accepted media types include: application/json-patch+json, "
-                + "application/merge-patch+json, application/apply-patch+yaml")),
-    };
+        if (patch.Type == PatchType.Json)
+        {
+            return new IndexedObject(ApplyOperations(target.EditTree(), patch.Body), (schema ?? IndexedObjects.AnyKind).OpenValue);
+        }
+
+        if (patch.Type == PatchType.Strategic && (schema is null || isCustom))
+        {
+            throw new StatusException(Status.UnsupportedMediaType(
+                "the body of the request was in an unknown format - accepted media types include: application/json-patch+json, "
+                    + "application/merge-patch+json, application/apply-patch+yaml"));
+        }
+
+        using JsonIndex changes = patch.Parsed ?? PatchBody.Object(patch.Body);
+        patch.Parsed = null;
+        Action<JsonView, JsonView> edit = patch.Type == PatchType.Merge ? MergePatch.Edit : StrategicMergePatch.Edit;
+        edit(target.Root, changes.Root);
+        return target;
+    }
 
     /// <summary>Applies a JSON patch. A failed operation gets a generic message, because upstream only logs the details.</summary>
     /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/patch.go applyJSPatch</remarks>

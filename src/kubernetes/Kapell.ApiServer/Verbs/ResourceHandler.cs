@@ -2,7 +2,9 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
+using Kapell.Kinds;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 using Microsoft.AspNetCore.Http;
 
 namespace Kapell.ApiServer.Verbs;
@@ -102,8 +104,8 @@ internal sealed class ResourceHandler(
         ItemWriter writer = Writer(context, request.Definition, out OutputFormat format);
         byte[] json = await ReadJsonAsync(context, request);
         ResourceDefinition definition = request.Definition;
-        JsonObject obj = decoder.Object(json, definition, request);
-        definition.Default?.Invoke(obj);
+        IndexedObject obj = decoder.Object(json, definition, request);
+        definition.SetDefaults?.Invoke(obj);
         StoredObject created = await registry.CreateAsync(request, obj);
         await AnswerAsync(context, request, 201, writer.One(created), format);
     }
@@ -114,21 +116,22 @@ internal sealed class ResourceHandler(
         byte[] json = await ReadJsonAsync(context, request);
         ResourceDefinition definition = request.Definition;
         SubresourceDefinition? sub = request.Subresource;
-        JsonObject Decode() => sub?.View is null
+        IndexedObject Decode() => sub?.View is null
             ? decoder.Object(json, definition, request)
             : decoder.Object(json, sub.Kind, decoder.SchemaOf(sub.Kind), request);
-        JsonObject? unused = Decode();
+        IndexedObject? unused = Decode();
         (StoredObject updated, bool created) = await registry.UpdateAsync(request, definition.CreateOnUpdate && sub is null, current =>
         {
-            (JsonObject body, unused) = (unused ?? Decode(), null); // each attempt changes its body
+            (IndexedObject body, unused) = (unused ?? Decode(), null); // each attempt changes its body
             if (sub?.Merge is { } merge && current is not null)
             {
                 CheckViewName(request, body);
-                merge(current, body);
-                return current;
+                IndexedObject parent = current.Copy();
+                merge(parent.EditTree(), body.EditTree());
+                return parent;
             }
 
-            definition.Default?.Invoke(body);
+            definition.SetDefaults?.Invoke(body);
             return body;
         });
         await AnswerAsync(context, request, created ? 201 : 200, Shown(request, updated, writer), format);
@@ -237,7 +240,7 @@ internal sealed class ResourceHandler(
         Status status = new()
         {
             Code = 200, Reason = "", Message = "", Name = deleted.Name, Group = definition.Group, Kind = definition.Plural,
-            Uid = deleted.ToKubeObject().Uid,
+            Uid = deleted.Outline.Text("metadata"u8, "uid"u8),
         };
         JsonObject json = status.ToJson();
         json.Remove("code");
@@ -247,9 +250,9 @@ internal sealed class ResourceHandler(
     private ReadOnlyMemory<byte> Shown(VerbRequest request, StoredObject updated, ItemWriter writer) =>
         request.Subresource?.View is { } show ? JsonBytes.Of(show(updated.ToNode())) : writer.One(updated);
 
-    private static void CheckViewName(VerbRequest request, JsonObject view)
+    private static void CheckViewName(VerbRequest request, IndexedObject view)
     {
-        string name = ObjectMeta.Of(view).Text("name");
+        string name = view.Metadata.Name;
         if (name != request.Name)
         {
             throw new StatusException(Status.BadRequest(name.Length == 0

@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Kapell.Kinds;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Verbs;
 
@@ -16,7 +17,7 @@ internal static partial class ValidationRatcheting
     /// <param name="setDefaults">Sets the kind's defaults, some of which an older server may not have set.</param>
     /// <param name="warn">Receives the excused errors of a pod template, since a rollout deletes pods that it cannot replace.</param>
     public static List<FieldError> Validate(IndexedObject next, IndexedObject old,
-        Func<IndexedObject, IndexedObject, List<FieldError>> validate, Action<JsonObject>? setDefaults, Action<string> warn)
+        Func<IndexedObject, IndexedObject, List<FieldError>> validate, Action<IndexedObject>? setDefaults, Action<string> warn)
     {
         List<FieldError> errors = validate(next, old);
         if (errors.Count == 0)
@@ -24,17 +25,16 @@ internal static partial class ValidationRatcheting
             return errors;
         }
 
-        JsonObject defaulted = old.Tree.DeepClone().AsObject();
-        setDefaults?.Invoke(defaulted);
-        using IndexedObject stored = new(defaulted);
-        if (!JsonNode.DeepEquals(defaulted, old.Tree))
+        using IndexedObject stored = old.Copy();
+        setDefaults?.Invoke(stored);
+        if (!stored.Root.DeepEquals(old.Root))
         {
             // A default that the stored object lacks does not count as a change of an immutable field.
             HashSet<string> paths = [.. validate(next, stored).Select(static e => e.Path.ToString())];
             errors.RemoveAll(e => !paths.Contains(e.Path.ToString()));
         }
 
-        List<FieldError> added = Subtract(errors, next.Tree, validate(stored, stored), defaulted);
+        List<FieldError> added = Subtract(errors, next.Tree, validate(stored, stored), stored.Tree);
         foreach (FieldError excused in errors.Except(added))
         {
             if (excused.Path.ToString().Contains("spec.template.", StringComparison.Ordinal))

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Verbs;
 
@@ -67,10 +68,10 @@ internal sealed class VerbRequest
 
     public RequestFacts Facts => new(Namespace, User.Name, Now) { User = User, NewUid = static () => Guid.NewGuid().ToString() };
 
-    public AdmissionRequest Admission(AdmissionOperation operation, string name, JsonObject? obj, JsonObject? old) => new()
+    public AdmissionRequest Admission(AdmissionOperation operation, string name, IndexedObject? obj, IndexedObject? old) => new()
     {
         Operation = operation, Definition = Definition, Subresource = SubresourceName, Namespace = Namespace, Name = name,
-        Object = obj, OldObject = old, User = User, DryRun = DryRun, AuditAnnotations = AuditAnnotations, IsPatch = IsPatch,
+        New = obj, Old = old, User = User, DryRun = DryRun, AuditAnnotations = AuditAnnotations, IsPatch = IsPatch,
         UrlLacksName = UrlLacksName, Options = Options,
     };
 }

@@ -1,7 +1,8 @@
-using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds.Pods;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources;
 
@@ -12,9 +13,9 @@ namespace Kapell.Kinds.Resources;
 /// Unlike a default, normalization spares a value that the stored object has at the same place. Rewriting that would roll a template out,
 /// or count as a change of an immutable field.
 /// </remarks>
-internal sealed class Normalization(JsonObject? stored)
+internal sealed class Normalization(IndexedObject? stored)
 {
-    public void Apply(ResourceDefinition definition, JsonObject o, string subresource)
+    public void Apply(ResourceDefinition definition, IndexedObject o, string subresource)
     {
         if (definition.Custom is not null)
         {
@@ -23,7 +24,7 @@ internal sealed class Normalization(JsonObject? stored)
 
         if (subresource == "status")
         {
-            Status(definition.Kind, o.Object("status"));
+            Status(definition.Kind, o.Root.Field("status"));
         }
         else
         {
@@ -31,31 +32,31 @@ internal sealed class Normalization(JsonObject? stored)
         }
     }
 
-    private void Spec(string kind, JsonObject o)
+    private void Spec(string kind, IndexedObject o)
     {
-        JsonObject? spec = o.Object("spec");
+        JsonView spec = o.Root.Field("spec");
         switch (kind)
         {
             case "Pod":
                 Pod(spec);
                 break;
             case "PodTemplate":
-                Pod(o.Object("template", "spec"));
+                Pod(o.Root.Field("template").Field("spec"));
                 break;
-            case "ReplicaSet" when o.Object("metadata").Items("ownerReferences").Any(static r => r.Text("kind") == "Deployment"):
+            case "ReplicaSet" when o.Metadata.OwnerReferences.Find(static r => r.Kind == "Deployment").Exists:
                 // A Deployment recognizes its ReplicaSet by the template, so the copy must stay exact.
                 break;
             case "Deployment" or "ReplicaSet" or "DaemonSet" or "StatefulSet" or "ReplicationController" or "Job":
-                Pod(spec.Object("template", "spec"));
-                foreach (JsonObject claim in spec.Items("volumeClaimTemplates"))
+                Pod(spec.Field("template").Field("spec"));
+                foreach (JsonView claim in spec.Field("volumeClaimTemplates"))
                 {
-                    Resources(claim.Object("spec"));
-                    Status("PersistentVolumeClaim", claim.Object("status"));
+                    Resources(claim.Field("spec"));
+                    Status("PersistentVolumeClaim", claim.Field("status"));
                 }
 
                 break;
             case "CronJob":
-                Pod(spec.Object("jobTemplate", "spec", "template", "spec"));
+                Pod(spec.Field("jobTemplate").Field("spec").Field("template").Field("spec"));
                 break;
             case "PersistentVolumeClaim":
                 Resources(spec);
@@ -64,30 +65,27 @@ internal sealed class Normalization(JsonObject? stored)
                 Round(spec, "capacity", "hard");
                 break;
             case "LimitRange":
-                foreach (JsonObject limit in spec.Items("limits"))
+                foreach (JsonView limit in spec.Field("limits"))
                 {
                     Round(limit, "max", "min", "default", "defaultRequest", "maxLimitRequestRatio");
                 }
 
                 break;
             case "Node":
-                Status(kind, o.Object("status")); // A node is created with its status.
+                Status(kind, o.Root.Field("status")); // A node is created with its status.
                 break;
         }
     }
 
-    private void Status(string kind, JsonObject? status)
+    private void Status(string kind, JsonView status)
     {
         switch (kind)
         {
             case "Node":
-                Drop(status, "config");
+                NodeStatusView node = new(status);
+                Drop(node.Config);
                 Round(status, "capacity", "allocatable");
-                if (status?["capacity"] is { } capacity)
-                {
-                    status["allocatable"] ??= capacity.DeepClone();
-                }
-
+                node.Allocatable.Json.Default(node.Capacity);
                 break;
             case "PersistentVolumeClaim":
                 Round(status, "capacity", "allocatedResources");
@@ -98,7 +96,7 @@ internal sealed class Normalization(JsonObject? stored)
             case "Pod":
                 foreach (string list in (ReadOnlySpan<string>)["containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses"])
                 {
-                    foreach (JsonObject container in status.Items(list))
+                    foreach (JsonView container in status.Field(list))
                     {
                         Resources(container);
                         Round(container, "allocatedResources");
@@ -109,61 +107,49 @@ internal sealed class Normalization(JsonObject? stored)
         }
     }
 
-    private void Pod(JsonObject? spec)
+    private void Pod(JsonView json)
     {
-        if (spec is null)
-        {
-            return;
-        }
-
+        PodSpecView spec = PodSpecView.Of(json);
         DisabledPodFields.Clear(spec, Drop);
         Resources(spec);
-        Round(spec, "overhead");
-        foreach (JsonObject container in PodContainers.Of(spec))
+        Round(spec.Overhead);
+        PodContainers.Edit(spec, container => Resources(container));
+        foreach (VolumeView volume in spec.Volumes)
         {
-            Resources(container);
-        }
-
-        foreach (JsonObject volume in spec.Items("volumes"))
-        {
-            Resources(volume.Object("ephemeral", "volumeClaimTemplate", "spec"));
+            Resources(volume.Ephemeral.VolumeClaimTemplate.Spec);
         }
     }
 
-    private void Resources(JsonObject? holder) => Round(holder.Object("resources"), "requests", "limits");
+    private void Resources(JsonView holder) => Round(holder.Field("resources"u8), "requests", "limits");
 
-    private void Round(JsonObject? holder, params ReadOnlySpan<string> lists)
+    private void Round(JsonView holder, params ReadOnlySpan<string> lists)
     {
-        foreach (string name in lists)
+        foreach (string name in holder.IsObject ? lists : [])
         {
-            JsonObject? list = holder.Object(name);
-            for (int i = 0; i < list?.Count; i++)
+            Round(new MapView(holder.Field(name)));
+        }
+    }
+
+    private void Round(MapView list)
+    {
+        foreach (JsonView value in list.Json)
+        {
+            // In canonical form, only these suffixes are finer than a thousandth.
+            if (value.Bytes is [.., (byte)'u' or (byte)'n', (byte)'"'] or [.., (byte)'e', (byte)'-', _, (byte)'"'] && !IsStored(value)
+                && Quantities.Of(value) is { MilliValue: > long.MinValue and < long.MaxValue } amount)
             {
-                // In canonical form, only these suffixes are finer than a thousandth.
-                JsonNode? value = list[i];
-                if (value.AsText() is ([.., 'u' or 'n'] or [.., 'e', '-', _]) and string text && !IsStored(value!)
-                    && Quantity.TryParse(text, out Quantity amount) && amount.MilliValue is > long.MinValue and < long.MaxValue)
-                {
-                    list[i] = Quantity.FromMilliValue(amount.MilliValue, amount.Format).ToString();
-                }
+                value.Set(Quantity.FromMilliValue(amount.MilliValue, amount.Format).ToString());
             }
         }
     }
 
-    private void Drop(JsonObject? holder, string name)
+    private void Drop(JsonView value)
     {
-        if (holder?[name] is { } value && !IsStored(value))
+        if (value.Exists && !IsStored(value))
         {
-            holder.Remove(name);
+            value.Remove();
         }
     }
 
-    private bool IsStored(JsonNode value) => value.SameAs(StoredAt(value));
-
-    private JsonNode? StoredAt(JsonNode node) => node.Parent switch
-    {
-        null => stored,
-        JsonArray list => (StoredAt(list) as JsonArray)?.ElementAtOrDefault(node.GetElementIndex()),
-        JsonNode parent => (StoredAt(parent) as JsonObject)?[node.GetPropertyName()],
-    };
+    private bool IsStored(JsonView value) => stored is not null && value.SameAs(value.In(stored.Root));
 }

@@ -1,5 +1,5 @@
+using System.Runtime.InteropServices;
 using System.Text.Json.Nodes;
-using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Schemas;
 using Kapell.Machinery.Views;
 
@@ -9,21 +9,17 @@ namespace Kapell.Machinery.Apply;
 /// <remarks>Kubernetes: sigs.k8s.io/structured-merge-diff/typed Compare</remarks>
 internal sealed class Comparison
 {
-    private static readonly JsonObject NoFields = [];
     private readonly List<string> _path = [];
     private readonly FieldFilter _filter;
-    private readonly FieldSet? _applied;
+    private FieldSet? _applied; // at the present path
 
+    /// <param name="before">An object with the schema of <paramref name="after"/>.</param>
     /// <param name="applied">The paths of <paramref name="after"/> that an apply has set. The rest is read in <see cref="GoForm"/>.</param>
-    /// <param name="stored">The bytes of <paramref name="before"/>, if known. A value that equals its bytes is not walked.</param>
-    public Comparison(JsonObject before, JsonObject after, TypedPlace root, FieldFilter filter, FieldSet? applied = null,
-        JsonView stored = default)
+    public Comparison(JsonView before, JsonView after, FieldFilter filter, FieldSet? applied = null)
     {
         _filter = filter;
         _applied = applied;
-
-        // A respelled object can differ from the stored one although their JSON is equal.
-        CompareFields(before, after, root, Respelled.Contains(after) ? default : stored);
+        CompareFields(before, after, new TypedPlace(after.Schema, null));
     }
 
     /// <summary>The added and the modified paths. An added list or object is a path itself, beside its contents.</summary>
@@ -37,158 +33,167 @@ internal sealed class Comparison
     /// <summary>True if an item of a keyed list has none of its keys, so that no path names it.</summary>
     public bool HasKeylessItem { get; private set; }
 
-    private bool IsApplied => _applied?.Has(_path) == true;
+    private bool IsApplied => _applied is { Member: true };
 
-    /// <summary>True if a value is known to be unchanged. An object is left to the walk, which asks for each of its fields.</summary>
-    private static bool IsAsStored(Slot after, TypedPlace place, JsonView stored) =>
-        after.IsPresent && place.Value.Kind != ValueKind.Object && stored.DeepEquals(after.Value) && !MayLackKey(place.Field!);
+    public static Comparison Of(JsonObject before, JsonObject after, ValueSchema schema, FieldFilter filter, FieldSet? applied = null)
+    {
+        using IndexedObject old = new(before, schema), now = new(after, schema);
+        return new Comparison(old.Root, now.Root, filter, applied);
+    }
 
     /// <summary>True for the few built-in lists that can set <see cref="HasKeylessItem"/>, as an unchanged item does too.</summary>
     private static bool MayLackKey(FieldSchema list) =>
         list.ListMapKeys is [string key] && list.Value.Items?.Type?.Field(key) is { IsAlwaysWritten: false, DefaultJson: "" };
 
-    private void Compare(Slot before, Slot after, TypedPlace place, JsonView stored = default)
+    /// <summary>Returns a list's items by their path elements. Several may share one, such as two variables of one name.</summary>
+    private static Dictionary<string, List<JsonView>> Keyed(JsonView list, TypedPlace place)
     {
-        if ((!before.IsPresent && !after.IsPresent) || _filter.Skips(_path) || IsAsStored(after, place, stored))
+        Dictionary<string, List<JsonView>> items = [];
+        foreach (JsonView item in list.IsList ? list : default)
+        {
+            (CollectionsMarshal.GetValueRefOrAddDefault(items, PathElements.OfItem(item, place.Field!), out _) ??= new(1)).Add(item);
+        }
+
+        return items;
+    }
+
+    /// <summary>True if a value need not be walked. An object in a field is walked, because it may hold a keyless item.</summary>
+    private bool IsUnchanged(JsonView before, JsonView after, TypedPlace place) =>
+        (place.Field is null || place.Value.Kind != ValueKind.Object) && before.IsIndexed && before.Bytes.SequenceEqual(after.Bytes)
+        && !after.IsRespelled && !(after.IsList && place.Field is { } list && MayLackKey(list));
+
+    /// <param name="isField">For each side, true if the value is a field of an object that exists.</param>
+    private void CompareAt(string element, JsonView before, JsonView after, TypedPlace place, (bool Before, bool After) isField = default)
+    {
+        FieldSet? outer = _applied;
+        _applied = outer?.Child(element);
+        _path.Add(element);
+        if (!_filter.Skips(_path) && (_applied is not null || !IsUnchanged(before, after, place)))
+        {
+            Compare(isField.Before ? GoForm.Of(before, place.Field) : before,
+                isField.After && !IsApplied ? GoForm.Of(after, place.Field) : after, place);
+        }
+
+        _path.RemoveAt(_path.Count - 1);
+        _applied = outer;
+    }
+
+    private void Compare(JsonView before, JsonView after, TypedPlace place)
+    {
+        if (!before.IsIndexed && !after.IsIndexed)
         {
             return;
         }
 
-        TypedShape shape = place.ShapeOf(after.IsPresent ? after.Value : before.Value);
-        CompareAs(shape, before, after, place, stored);
-        if (!before.IsPresent)
+        TypedShape shape = place.ShapeOf(after.IsIndexed ? after : before);
+        CompareAs(shape, before, after, place);
+        if (!before.IsIndexed)
         {
             Changed.Insert(_path);
         }
-        else if (!after.IsPresent)
+        else if (!after.IsIndexed)
         {
             Removed.Insert(_path);
         }
-        else if (place.ShapeOf(before.Value) != shape)
+        else if (place.ShapeOf(before) != shape)
         {
             // A free-form value has changed its type.
-            CompareAs(place.ShapeOf(before.Value), before, after, place, stored);
+            CompareAs(place.ShapeOf(before), before, after, place);
         }
     }
 
-    private void CompareAs(TypedShape shape, Slot before, Slot after, TypedPlace place, JsonView stored)
+    private void CompareAs(TypedShape shape, JsonView before, JsonView after, TypedPlace place)
     {
-        if (shape == TypedShape.Leaf || (!place.HasChildren(before.Value) && !place.HasChildren(after.Value)))
+        if (shape == TypedShape.Leaf || (!place.HasChildren(before) && !place.HasChildren(after)))
         {
-            if (before.IsPresent && after.IsPresent && !GoForm.AreEqual(before.Value, after.Value, place.Value, IsApplied))
+            if (before.IsIndexed && after.IsIndexed && !GoForm.AreEqual(before, after, place.Value, IsApplied))
             {
                 Changed.Insert(_path);
             }
         }
         else if (shape == TypedShape.Items)
         {
-            CompareItems(place.Items(before.Value), place.Items(after.Value), place.Item);
+            CompareItems(Keyed(before, place), Keyed(after, place), place.Item);
         }
         else
         {
-            CompareFields(before.Value as JsonObject, after.Value as JsonObject, place, stored);
+            CompareFields(before.IsObject ? before : default, after.IsObject ? after : default, place);
         }
     }
 
-    private void CompareFields(JsonObject? before, JsonObject? after, TypedPlace place, JsonView stored)
+    private void CompareFields(JsonView before, JsonView after, TypedPlace place)
     {
-        void CompareField(string name, Slot old, Slot now)
-        {
-            TypedPlace child = place.Child(name);
-            _path.Add(child.Field is { } field && field.Name == name ? field.PathElement : PathElements.Field(name));
-            old = before is null ? old : GoForm.Of(old, child.Field);
-            now = after is null || IsApplied ? now : GoForm.Of(now, child.Field);
-            Compare(old, now, child, stored.Field(name));
-            _path.RemoveAt(_path.Count - 1);
-        }
+        (bool, bool) exist = (before.IsIndexed, after.IsIndexed);
+        void CompareField(FieldSchema? field, string name, JsonView old, JsonView now) =>
+            CompareAt(field?.PathElement ?? PathElements.Field(name), old, now,
+                field is null ? place.Child(name) : new TypedPlace(field.Value, field), exist);
 
-        foreach ((string name, JsonNode? value) in after ?? NoFields)
+        foreach (JsonView member in after)
         {
-            CompareField(name, Slot.In(before, name), Slot.Of(value));
-        }
-
-        foreach ((string name, JsonNode? value) in before ?? NoFields)
-        {
-            if (after?.ContainsKey(name) != true)
+            // Most members are unchanged strings, and need no name.
+            JsonView old = before.FieldLike(member);
+            if (member.IsObject || member.IsList || !member.Exists || !old.Bytes.SequenceEqual(member.Bytes))
             {
-                CompareField(name, Slot.Of(value), Slot.Absent);
+                CompareField(member.Declaration, member.Name, old, member);
             }
         }
 
-        if (before is not null && after is not null)
+        foreach (JsonView member in before)
+        {
+            if (!after.FieldLike(member).IsIndexed)
+            {
+                CompareField(member.Declaration, member.Name, member, default);
+            }
+        }
+
+        if (before.IsIndexed == after.IsIndexed)
         {
             return;
         }
 
         foreach (FieldSchema field in place.Value.Type?.AlwaysWritten ?? [])
         {
-            if ((before ?? after)?.ContainsKey(field.Name) == false)
+            if (!(before.IsIndexed ? before : after).Field(field.Name).IsIndexed)
             {
-                CompareField(field.Name, Slot.Absent, Slot.Absent);
+                CompareField(field, field.Name, default, default);
             }
         }
     }
 
-    private void CompareItems(List<KeyedItem> before, List<KeyedItem> after, TypedPlace place)
+    private void CompareItems(Dictionary<string, List<JsonView>> before, Dictionary<string, List<JsonView>> after, TypedPlace place)
     {
-        Dictionary<string, JsonNode?> old = new(before.Count);
-        bool hasDuplicates = false;
-        foreach (KeyedItem item in before)
+        HasKeylessItem |= after.ContainsKey(PathElements.NoKeys);
+        foreach ((string element, List<JsonView> items) in after)
         {
-            hasDuplicates |= item.IsDuplicate;
-            if (!item.IsDuplicate)
-            {
-                old.Add(item.Element, item.Value);
-            }
+            CompareKey(element, before.Remove(element, out List<JsonView>? old) ? old : [], items, place);
         }
 
-        foreach (KeyedItem item in after)
+        foreach ((string element, List<JsonView> items) in before)
         {
-            HasKeylessItem |= item.Element == PathElements.NoKeys;
-            hasDuplicates |= item.IsDuplicate;
-            if (!item.IsDuplicate)
-            {
-                bool wasPresent = old.Remove(item.Element, out JsonNode? former);
-                CompareItem(item.Element, new Slot(wasPresent, former), Slot.Of(item.Value), place);
-            }
-        }
-
-        foreach ((string element, JsonNode? value) in old)
-        {
-            CompareItem(element, Slot.Of(value), Slot.Absent, place);
-        }
-
-        if (hasDuplicates)
-        {
-            CompareDuplicates(Duplicates(before), Duplicates(after), place);
+            CompareKey(element, items, [], place);
         }
     }
 
-    private void CompareItem(string element, Slot before, Slot after, TypedPlace place)
+    /// <summary>Compares the items of one key. If there are several, they are one leaf together.</summary>
+    private void CompareKey(string element, List<JsonView> before, List<JsonView> after, TypedPlace place)
     {
-        _path.Add(element);
-        Compare(before, after, place);
-        _path.RemoveAt(_path.Count - 1);
-    }
-
-    /// <summary>Compares the items that share a key, such as two environment variables of one name. Together they are one leaf.</summary>
-    private void CompareDuplicates(ILookup<string, JsonNode?> before, ILookup<string, JsonNode?> after, TypedPlace place)
-    {
-        foreach (IGrouping<string, JsonNode?> gone in before.Where(items => !after.Contains(items.Key)))
+        CompareAt(element, before is [JsonView old] ? old : default, after is [JsonView now] ? now : default, place);
+        if (after.Count > 1)
         {
-            Removed.Insert([.. _path, gone.Key]);
-        }
-
-        foreach (IGrouping<string, JsonNode?> items in after)
-        {
-            JsonNode?[] old = [.. before[items.Key]];
-            if (old.Length != items.Count() || !old.Zip(items).All(p => GoForm.AreEqual(p.First, p.Second, place.Value, isApplied: false)))
+            bool areEqual = before.Count == after.Count;
+            for (int i = 0; areEqual && i < after.Count; i++)
             {
-                Changed.Insert([.. _path, items.Key]);
+                areEqual = GoForm.AreEqual(before[i], after[i], place.Value, isApplied: false);
+            }
+
+            if (!areEqual)
+            {
+                Changed.Insert([.. _path, element]);
             }
         }
+        else if (before.Count > 1)
+        {
+            Removed.Insert([.. _path, element]);
+        }
     }
-
-    private static ILookup<string, JsonNode?> Duplicates(List<KeyedItem> items) =>
-        items.Where(static item => item.IsDuplicate).ToLookup(static item => item.Element, static item => item.Value);
 }

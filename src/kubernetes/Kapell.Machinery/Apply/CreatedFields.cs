@@ -1,6 +1,6 @@
-using System.Text.Json;
-using System.Text.Json.Nodes;
+using System.Buffers;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Machinery.Apply;
 
@@ -13,15 +13,21 @@ internal static class CreatedFields
     private const int RecentMax = 128, OutlineBytesMax = 8 << 10;
     private static readonly Known?[] Recent = new Known?[RecentMax]; // by hash; a collision replaces the entry
 
+    [ThreadStatic]
+    private static ArrayBufferWriter<byte>? _outline;
+
     /// <returns>Null if the creator owns nothing, or the object cannot be tracked.</returns>
-    public static FieldsText? Of(JsonObject created, TypeSchema schema, FieldFilter filter)
+    public static FieldsText? Of(JsonView created, FieldFilter filter)
     {
-        byte[] outline = JsonBytes.Of<JsonNode?>(created, WriteOutline);
-        if (outline.Length > OutlineBytesMax)
+        ArrayBufferWriter<byte> buffer = _outline ??= new();
+        buffer.ResetWrittenCount();
+        if (!TryWriteOutline(created, buffer))
         {
-            return Compute(created, schema, filter);
+            return Compute(created, filter);
         }
 
+        ReadOnlySpan<byte> outline = buffer.WrittenSpan;
+        ValueSchema schema = created.Schema;
         HashCode hash = default;
         hash.AddBytes(outline);
         ref Known? slot = ref Recent[(uint)hash.ToHashCode() % RecentMax];
@@ -30,14 +36,14 @@ internal static class CreatedFields
             return known.Fields;
         }
 
-        FieldsText? fields = Compute(created, schema, filter);
-        slot = new Known(schema, filter, outline, fields);
+        FieldsText? fields = Compute(created, filter);
+        slot = new Known(schema, filter, outline.ToArray(), fields);
         return fields;
     }
 
-    private static FieldsText? Compute(JsonObject created, TypeSchema schema, FieldFilter filter)
+    private static FieldsText? Compute(JsonView created, FieldFilter filter)
     {
-        Comparison comparison = new([], created, new TypedPlace(schema.OpenValue, null), filter);
+        Comparison comparison = new(GoForm.Nothing, created, filter);
         FieldSet owned = comparison.Changed.Difference(ManagedFields.Stripped);
         return comparison.HasKeylessItem || owned.IsEmpty ? null : FieldsText.Of(owned.ToJson());
     }
@@ -46,32 +52,33 @@ internal static class CreatedFields
     /// Writes a value with a dash instead of most strings. Lists are kept, because their strings may be keys of items. Zeros are kept,
     /// because a field that Go always writes has no owner while it is zero.
     /// </summary>
-    private static void WriteOutline(JsonNode? node, Utf8JsonWriter writer)
+    /// <returns>False if the outline is too long.</returns>
+    private static bool TryWriteOutline(JsonView value, ArrayBufferWriter<byte> outline)
     {
-        if (node is JsonObject fields)
+        if (!value.IsObject)
         {
-            writer.WriteStartObject();
-            foreach ((string name, JsonNode? value) in fields)
-            {
-                writer.WritePropertyName(name);
-                WriteOutline(value, writer);
-            }
+            ReadOnlySpan<byte> json = value.Bytes;
+            return TryWrite(json is [(byte)'"', _, _, ..] and not [_, (byte)'0', _] ? "-"u8 : json, outline);
+        }
 
-            writer.WriteEndObject();
-        }
-        else if (node is null)
+        outline.Write("{"u8);
+        foreach (JsonView member in value)
         {
-            writer.WriteNullValue();
+            if (!TryWrite(member.QuotedName, outline) || !TryWriteOutline(member, outline))
+            {
+                return false;
+            }
         }
-        else if (node.AsText() is null or "" or "0")
-        {
-            node.WriteTo(writer);
-        }
-        else
-        {
-            writer.WriteStringValue("-"u8);
-        }
+
+        return TryWrite("}"u8, outline);
     }
 
-    private sealed record Known(TypeSchema Schema, FieldFilter Filter, byte[] Outline, FieldsText? Fields);
+    private static bool TryWrite(ReadOnlySpan<byte> bytes, ArrayBufferWriter<byte> outline)
+    {
+        bool fits = outline.WrittenCount + bytes.Length <= OutlineBytesMax;
+        outline.Write(fits ? bytes : default);
+        return fits;
+    }
+
+    private sealed record Known(ValueSchema Schema, FieldFilter Filter, byte[] Outline, FieldsText? Fields);
 }

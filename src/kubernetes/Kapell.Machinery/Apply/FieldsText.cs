@@ -1,5 +1,3 @@
-using System.Text.Json.Nodes;
-
 namespace Kapell.Machinery.Apply;
 
 /// <summary>
@@ -20,7 +18,7 @@ internal sealed class FieldsText
     /// <summary>The text that the server writes for the same fields. Only for a well-formed text.</summary>
     public FieldsText Canonical => field ??= Of(Set!.ToJson());
 
-    private KubeObject Elements => field ??= new KubeObject(_json);
+    public ReadOnlySpan<byte> Json => _json;
 
     /// <param name="json">A valid JSON object, which is copied unless it is a recent one.</param>
     public static FieldsText Of(ReadOnlySpan<byte> json)
@@ -36,11 +34,7 @@ internal sealed class FieldsText
         return slot is { } known && known._json.AsSpan().SequenceEqual(json) ? known : slot = new FieldsText(json);
     }
 
-    /// <summary>Returns an <see cref="EncodedNode"/> if a valid JSON object is a text as the server writes it; otherwise null.</summary>
-    public static JsonNode? EncodedIfCanonical(ReadOnlySpan<byte> json) =>
-        json.Length <= SharedBytesMax && Of(json) is { Set: not null } text && json.SequenceEqual(text.Canonical._json)
-            ? text.ToNode(isEncoded: true) : null;
-
-    /// <param name="isEncoded">True for an <see cref="EncodedNode"/>.</param>
-    public JsonNode ToNode(bool isEncoded) => isEncoded ? EncodedNode.Of(_json) : JsonObject.Create(Elements.Root)!;
+    /// <summary>True if a valid JSON object is a text as the server writes it.</summary>
+    public static bool IsCanonical(ReadOnlySpan<byte> json) =>
+        json.Length <= SharedBytesMax && Of(json) is { Set: not null } text && json.SequenceEqual(text.Canonical._json);
 }

@@ -1,19 +1,8 @@
-using System.Text.Json.Nodes;
 using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Machinery.Apply;
-
-/// <summary>A value that may be absent, which server-side apply tells from null.</summary>
-internal readonly record struct Slot(bool IsPresent, JsonNode? Value)
-{
-    public static Slot Absent => default;
-
-    public static Slot Of(JsonNode? value) => new(true, value);
-
-    public static Slot In(JsonObject? parent, string name) =>
-        parent is not null && parent.TryGetPropertyValue(name, out JsonNode? value) ? Of(value) : Absent;
-}
 
 /// <summary>
 /// Reads an object of a built-in kind as upstream's Go type would serialize it, because ownership is computed on that form. The stored JSON
@@ -21,72 +10,82 @@ internal readonly record struct Slot(bool IsPresent, JsonNode? Value)
 /// </summary>
 internal static class GoForm
 {
-    // Shared between threads, and never changed or attached to a parent.
-    private static readonly JsonNode NoFields = new JsonObject(), NoText = "", NoNumber = 0L, NoQuantity = "0", False = false;
+    // Shared between threads. The first search below indexes all of it, and nothing edits it.
+    private static readonly JsonView Zeros = new JsonIndex(
+        """{"object":{},"text":"","number":0,"quantity":"0","flag":false,"pointer":null}"""u8.ToArray(), ValueSchema.AnyJson).Root;
+
+    private static readonly JsonView NoFields = Zeros.Field("object"), NoText = Zeros.Field("text"), NoNumber = Zeros.Field("number"),
+        NoQuantity = Zeros.Field("quantity"), False = Zeros.Field("flag"), Null = Zeros.Field("pointer");
+
+    /// <summary>An empty object, with which a new one is compared.</summary>
+    public static JsonView Nothing => NoFields;
 
     /// <summary>Returns a field's value in an object that exists.</summary>
-    public static Slot Of(Slot stored, FieldSchema? field)
+    public static JsonView Of(JsonView stored, FieldSchema? field)
     {
         if (field is null or { Wire: null, AlwaysThere: false })
         {
             return stored;
         }
 
-        bool isUnset = field.Value.Kind is ValueKind.List or ValueKind.Map ? TypedPlace.IsEmpty(stored.Value) : stored.Value is null;
-        if (!isUnset)
+        bool isCollection = field.Value.Kind is ValueKind.List or ValueKind.Map && (stored.IsList || stored.IsObject);
+        if (isCollection ? stored.HasChildren : stored.Exists)
         {
             return stored;
         }
 
-        return field.IsAlwaysWritten ? Slot.Of(Zero(field)) : Slot.Absent;
+        return field.IsAlwaysWritten ? Zero(field) : default;
     }
 
     /// <summary>Compares two values deeply.</summary>
     /// <param name="isApplied">True if <paramref name="other"/> is from an apply configuration, which counts as it was written.</param>
-    public static bool AreEqual(JsonNode? stored, JsonNode? other, ValueSchema schema, bool isApplied)
+    public static bool AreEqual(JsonView stored, JsonView other, ValueSchema schema, bool isApplied)
     {
-        if (stored is JsonObject left && other is JsonObject right && (schema.Type is { IsCustom: false } || schema.Kind == ValueKind.Map))
+        if (stored.IsObject && other.IsObject && (schema.Type is { IsCustom: false } || schema.Kind == ValueKind.Map))
         {
-            return HaveEqualFields(left, right, schema, isApplied);
+            return HaveEqualFields(stored, other, schema, isApplied);
         }
 
-        if (stored is not JsonArray first || other is not JsonArray second || schema.Items is not { } items)
+        if (!stored.IsList || !other.IsList || schema.Items is not { } items)
         {
-            return JsonNode.DeepEquals(stored, other);
+            return stored.DeepEquals(other);
         }
 
-        bool areEqual = first.Count == second.Count;
-        for (int i = 0; areEqual && i < first.Count; i++)
+        JsonView twin = other.FirstItem;
+        foreach (JsonView item in stored)
         {
             // Upstream compares two lists of a Go type with reflect.DeepEqual.
-            areEqual = AreEqual(first[i], second[i], items, isApplied) && !Respelled.Contains(second[i]);
+            if (!twin.IsIndexed || twin.IsRespelled || !AreEqual(item, twin, items, isApplied))
+            {
+                return false;
+            }
+
+            twin = twin.NextItem;
         }
 
-        return areEqual;
+        return !twin.IsIndexed;
     }
 
-    private static bool HaveEqualFields(JsonObject stored, JsonObject other, ValueSchema schema, bool isApplied)
+    private static bool HaveEqualFields(JsonView stored, JsonView other, ValueSchema schema, bool isApplied)
     {
-        bool IsEqual(string name)
+        bool IsEqual(JsonView left, JsonView right, FieldSchema? field)
         {
-            FieldSchema? field = schema.Type?.Field(name);
-            Slot left = Of(Slot.In(stored, name), field);
-            Slot right = isApplied ? Slot.In(other, name) : Of(Slot.In(other, name), field);
-            return left.IsPresent == right.IsPresent
-                && AreEqual(left.Value, right.Value, field?.Value ?? schema.Items ?? ValueSchema.AnyJson, isApplied);
+            (left, right) = (Of(left, field), isApplied ? right : Of(right, field));
+            return left.IsIndexed == right.IsIndexed
+                && AreEqual(left, right, field?.Value ?? schema.Items ?? ValueSchema.AnyJson, isApplied);
         }
 
-        foreach ((string name, _) in other)
+        foreach (JsonView member in other)
         {
-            if (!IsEqual(name))
+            if (!IsEqual(stored.FieldLike(member), member, member.Declaration))
             {
                 return false;
             }
         }
 
-        foreach ((string name, _) in stored)
+        foreach (JsonView member in stored)
         {
-            if (!other.ContainsKey(name) && !IsEqual(name))
+            if (!other.FieldLike(member).IsIndexed && !IsEqual(member, default, member.Declaration))
             {
                 return false;
             }
@@ -95,16 +94,16 @@ internal static class GoForm
         return !isApplied || HasAll(other, schema.Type?.AlwaysWritten ?? []);
     }
 
-    private static bool HasAll(JsonObject value, FieldSchema[] fields) => Array.TrueForAll(fields, f => value.ContainsKey(f.Name));
+    private static bool HasAll(JsonView value, FieldSchema[] fields) => Array.TrueForAll(fields, f => value.Field(f.Name).IsIndexed);
 
-    private static JsonNode? Zero(FieldSchema field) => field.Value.Kind switch
+    private static JsonView Zero(FieldSchema field) => field.Value.Kind switch
     {
-        _ when field.Wire is { ByPointer: true } => null,
+        _ when field.Wire is { ByPointer: true } => Null,
         ValueKind.Object => NoFields,
         ValueKind.Text => NoText,
         ValueKind.Int32 or ValueKind.Int64 or ValueKind.Double or ValueKind.IntOrString => NoNumber,
         ValueKind.Quantity => NoQuantity,
         ValueKind.Boolean => False,
-        _ => null,
+        _ => Null,
     };
 }

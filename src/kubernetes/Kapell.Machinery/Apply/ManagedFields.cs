@@ -21,60 +21,47 @@ public static class ManagedFields
     /// update that changes nothing leaves the list, times included, as it was.
     /// </summary>
     public static void OnUpdate(
-        JsonObject? old, JsonObject @new, string manager, string apiVersion, string subresource, DateTimeOffset now, TypeSchema schema) =>
-        OnUpdate(old, @new, manager, apiVersion, subresource, now, schema, UsualFilter(subresource, schema));
-
-    /// <param name="stored">The bytes of <paramref name="old"/>, if known, which only save work.</param>
-    /// <param name="encodes">True to leave each fieldsV1 as an <see cref="EncodedNode"/>; see <see cref="Expand"/>.</param>
-    internal static void OnUpdate(JsonObject? old, JsonObject @new, string manager, string apiVersion, string subresource,
-        DateTimeOffset now, TypeSchema schema, FieldFilter filter, IOtherVersions? versions = null, JsonView stored = default,
-        bool encodes = false)
+        JsonObject? old, JsonObject @new, string manager, string apiVersion, string subresource, DateTimeOffset now, TypeSchema schema)
     {
+        using IndexedObject? before = old is null ? null : new(old, schema.OpenValue);
         ManagerId self = ManagerId.Of(manager, false, apiVersion, subresource);
-        JsonObject? metadata = @new.Object("metadata");
-        if (old is null && !schema.IsCustom && metadata?.ContainsKey("managedFields") == false)
+        IndexedObject.Edit(@new, schema.OpenValue, next => OnUpdate(before, next, self, now, UsualFilter(subresource, schema)));
+    }
+
+    internal static void OnUpdate(
+        IndexedObject? old, IndexedObject next, ManagerId self, DateTimeOffset now, FieldFilter filter, IOtherVersions? versions = null)
+    {
+        JsonView root = next.Root, metadata = root.Field("metadata"u8);
+        bool isCustom = root.Schema.Type!.IsCustom;
+        if (old is null && !isCustom && metadata.IsObject && !ManagerEntries.ListOf(root).IsIndexed)
         {
-            if (CreatedFields.Of(@new, schema, filter) is { } fields)
+            if (CreatedFields.Of(root, filter) is { } fields)
             {
-                JsonObject entry = ManagerEntries.Item(self, apiVersion, KubeTime.Format(now), fields.ToNode(encodes));
-                metadata["managedFields"] = new JsonArray(entry);
+                metadata.FieldOrNull("managedFields").SetJson(ManagerEntries.OfCreator(self, KubeTime.Format(now), fields));
             }
 
             return;
         }
 
-        ManagerEntries entries = ManagerEntries.Decode(old, @new, subresource, schema, stored);
-        if (old is not null && entries.All.Count == 0)
+        // An existing object without managedFields stays untracked until its first apply.
+        ManagerEntries entries = ManagerEntries.Decode(old?.Root ?? default, root, self.Subresource);
+        if (old is null || entries.All.Count > 0)
         {
-            // An existing object without managedFields stays untracked until its first apply.
-            metadata?.Remove("managedFields");
-            return;
+            TypedPlace place = new(root.Schema, null);
+            entries.Versions = versions;
+            WholeValueOwners.Expand(entries, isCustom ? old?.Tree : null, place);
+            Update(entries, old, next, self, now, filter);
+            WholeValueOwners.Exempt(entries, isCustom ? next.Tree : null, place);
         }
 
-        TypedPlace root = new(schema.OpenValue, null);
-        entries.Versions = versions;
-        WholeValueOwners.Expand(entries, old, root);
-        Update(entries, old ?? [], @new, self, apiVersion, now, schema, filter, stored);
-        WholeValueOwners.Exempt(entries, @new, root);
-        entries.WriteTo(@new, encodes);
+        entries.WriteTo(root);
     }
 
-    /// <summary>Turns each encoded fieldsV1 into a tree, for code that may read any part of the object.</summary>
-    internal static void Expand(JsonObject? obj)
+    internal static void Update(
+        ManagerEntries entries, IndexedObject? old, IndexedObject next, ManagerId self, DateTimeOffset now, FieldFilter filter)
     {
-        foreach (JsonObject entry in obj.Object("metadata").Items("managedFields"))
-        {
-            if (EncodedNode.BytesOf(entry["fieldsV1"]).Span is { IsEmpty: false } json)
-            {
-                entry["fieldsV1"] = FieldsText.Of(json).ToNode(isEncoded: false);
-            }
-        }
-    }
-
-    internal static void Update(ManagerEntries entries, JsonObject old, JsonObject @new, ManagerId self, string apiVersion,
-        DateTimeOffset now, TypeSchema schema, FieldFilter filter, JsonView stored = default)
-    {
-        Comparison comparison = new(old, @new, new TypedPlace(schema.OpenValue, null), filter, stored: stored);
+        string apiVersion = self.ApiVersion;
+        Comparison comparison = new(old?.Root ?? GoForm.Nothing, next.Root, filter);
         if (comparison.HasKeylessItem)
         {
             entries.All.Clear(); // as upstream, the object becomes untracked
@@ -87,7 +74,7 @@ public static class ManagedFields
         // Most updates change only the values of their manager's own fields, whose set then stays the same object.
         ManagerEntry? own = entries.All.GetValueOrDefault(self);
         bool keepsSet = own is not null && own.Set.Covers(taken) && !own.Set.Overlaps(lost.Difference(taken));
-        entries.TakeFromOthers(new VersionedChange(old, @new, apiVersion, comparison, filter, entries.Versions), keepsSet ? self : null);
+        entries.TakeFromOthers(new VersionedChange(old, next, apiVersion, comparison, filter, entries.Versions), keepsSet ? self : null);
         if (!taken.IsEmpty)
         {
             FieldSet set = keepsSet ? own!.Set : entries.All.GetValueOrDefault(self)?.Set.Union(taken) ?? taken;

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Machinery.Schemas;
 using Kapell.Machinery.Views;
@@ -47,70 +48,46 @@ internal sealed class ManagerEntries
     /// Reads the entries from the request's object, or from the live object if they are absent or malformed, so that clients unaware of
     /// managedFields do not erase them. An empty list or entry resets them. Requests to a subresource cannot set them.
     /// </summary>
-    public static ManagerEntries Decode(JsonObject? live, JsonObject requested, string subresource, TypeSchema schema, JsonView stored)
+    public static ManagerEntries Decode(JsonView live, JsonView requested, string subresource)
     {
-        JsonArray? liveList = live.Object("metadata").Array("managedFields");
-        JsonView storedList = stored.Field("metadata").Field("managedFields");
-        if (subresource.Length > 0)
-        {
-            return Read(liveList, schema, storedList) ?? new ManagerEntries();
-        }
-
-        JsonArray? list = requested.Object("metadata").Array("managedFields");
-        if (list is [] or [JsonObject { Count: 0 }])
+        JsonView list = subresource.Length > 0 ? default : ListOf(requested);
+        if (list.Bytes.SequenceEqual("[]"u8) || list.Bytes.SequenceEqual("[{}]"u8))
         {
             return new ManagerEntries();
         }
 
-        ManagerEntries? read = Read(list, schema);
-        return read is null || read.All.Count == 0 ? Read(liveList, schema, storedList) ?? new ManagerEntries() : read;
+        TypeSchema schema = requested.Schema.Type!;
+        return Read(list, schema) is { All.Count: > 0 } read ? read : Read(ListOf(live), schema) ?? new ManagerEntries();
     }
 
-    /// <summary>Parses a managedFields list; null if an entry is malformed.</summary>
-    /// <param name="stored">The bytes of the list, if known, from which each fieldsV1 is taken instead of being encoded again.</param>
-    public static ManagerEntries? Read(JsonArray? list, TypeSchema schema, JsonView stored = default)
+    /// <summary>Reads the entries of a tree; none if one is malformed.</summary>
+    public static ManagerEntries Of(JsonObject? obj, TypeSchema schema)
     {
-        ManagerEntries entries = new();
-        JsonView item = stored.FirstItem;
-        foreach (JsonNode? node in list ?? [])
-        {
-            JsonView fields = item.Field("fieldsV1");
-            item = item.NextItem;
-            string operation = node.Text("operation");
-            string apiVersion = node.Text("apiVersion");
-            ReadOnlySpan<byte> json = fields.IsObject ? fields.Bytes : EncodedNode.BytesOf((node as JsonObject)?["fieldsV1"]).Span;
-            json = json.IsEmpty ? JsonBytes.Of(node.Object("fieldsV1") ?? []) : json;
-            FieldsText? shared = schema.IsCustom ? null : FieldsText.Of(json); // WholeValueOwners changes the sets of custom resources
-            if (operation is not ("Apply" or "Update") || apiVersion.Length == 0 || node.Text("fieldsType") != "FieldsV1"
-                || (shared is null ? FieldSet.FromJson(json) : shared.Set) is not { } set)
-            {
-                return null;
-            }
-
-            ManagerId id = ManagerId.Of(node.Text("manager"), operation == "Apply", apiVersion, node.Text("subresource"));
-            string time = node.Text("time");
-            entries.All[id] = new ManagerEntry(apiVersion, time.Length == 0 ? null : time, set) { Read = shared };
-        }
-
-        return entries;
+        using JsonIndex metadata = new(JsonBytes.Of(obj.Object("metadata") ?? []), schema.Field("metadata")?.Value ?? ValueSchema.AnyJson);
+        return Read(metadata.Root.Field("managedFields"), schema) ?? new ManagerEntries();
     }
+
+    public static JsonView ListOf(JsonView obj) => obj.Field("metadata"u8).Field("managedFields"u8);
 
     /// <summary>Writes managedFields into the object in upstream's order, or removes the field when no entry is left.</summary>
-    /// <param name="encodes">True to write each fieldsV1 as an <see cref="EncodedNode"/>.</param>
-    public void WriteTo(JsonObject obj, bool encodes = false)
+    public void WriteTo(JsonView obj)
     {
-        JsonArray list = [];
-        KeyValuePair<ManagerId, ManagerEntry>[] sorted = [.. All];
-        Array.Sort(sorted, InUpstreamsOrder);
-        foreach ((ManagerId id, ManagerEntry entry) in sorted)
+        if (All.Count > 0)
         {
-            FieldsText fields = entry.Read is { } read && read.Set == entry.Set ? read.Canonical : FieldsText.Of(entry.Set.ToJson());
-            list.Add((JsonNode)Item(id, entry.ApiVersion, entry.Time, fields.ToNode(encodes)));
+            obj.FieldOrNull("metadata").FieldOrNull("managedFields").SetJson(ToJson());
         }
-
-        if (list.Count > 0)
+        else
         {
-            obj.ObjectOrNew("metadata")["managedFields"] = list;
+            ListOf(obj).Remove();
+        }
+    }
+
+    /// <inheritdoc cref="WriteTo(JsonView)"/>
+    public void WriteTo(JsonObject obj)
+    {
+        if (All.Count > 0)
+        {
+            obj.ObjectOrNew("metadata")["managedFields"] = JsonNode.Parse(ToJson(), documentOptions: new() { MaxDepth = JsonDepth.Inner });
         }
         else
         {
@@ -118,29 +95,14 @@ internal sealed class ManagerEntries
         }
     }
 
-    /// <summary>Returns one item of managedFields.</summary>
-    public static JsonObject Item(ManagerId id, string apiVersion, string? time, JsonNode fields)
-    {
-        JsonObject item = new()
+    /// <summary>Returns the managedFields of a new object.</summary>
+    public static byte[] OfCreator(ManagerId creator, string time, FieldsText fields) =>
+        JsonBytes.Of((creator, time, fields), static (entry, writer) =>
         {
-            ["manager"] = id.Manager,
-            ["operation"] = id.Applied ? "Apply" : "Update",
-            ["apiVersion"] = apiVersion,
-        };
-        if (time is not null)
-        {
-            item["time"] = time;
-        }
-
-        item["fieldsType"] = "FieldsV1";
-        item["fieldsV1"] = fields;
-        if (id.Subresource.Length > 0)
-        {
-            item["subresource"] = id.Subresource;
-        }
-
-        return item;
-    }
+            writer.WriteStartArray();
+            Write(writer, entry.creator, entry.creator.ApiVersion, entry.time, entry.fields);
+            writer.WriteEndArray();
+        });
 
     /// <summary>Returns, for each other manager, the changed paths that it owns.</summary>
     public List<(ManagerId Manager, FieldSet Set)> ConflictsWith(VersionedChange change, ManagerId self) =>
@@ -204,6 +166,71 @@ internal sealed class ManagerEntries
             count -= versions.Add(entry.ApiVersion) && old is null ? 0 : 1;
             All[bucket] = entry with { Set = old is null ? entry.Set : entry.Set.Union(old.Set) };
         }
+    }
+
+    /// <summary>Parses a managedFields list; null if an entry is malformed.</summary>
+    private static ManagerEntries? Read(JsonView list, TypeSchema schema)
+    {
+        ManagerEntries entries = new();
+        foreach (JsonView item in list.IsList ? list : default)
+        {
+            TextView Text(ReadOnlySpan<byte> name) => new(item.Field(name));
+
+            TextView operation = Text("operation"u8), time = Text("time"u8);
+            string apiVersion = Text("apiVersion"u8);
+            ReadOnlySpan<byte> json = item.Field("fieldsV1"u8) is { IsObject: true } fields ? fields.Bytes : "{}"u8;
+            FieldsText? shared = schema.IsCustom ? null : FieldsText.Of(json); // WholeValueOwners changes the sets of custom resources
+            if ((operation != "Update" && operation != "Apply") || apiVersion.Length == 0 || Text("fieldsType"u8) != "FieldsV1"
+                || (shared is null ? FieldSet.FromJson(json) : shared.Set) is not { } set)
+            {
+                return null;
+            }
+
+            ManagerId id = ManagerId.Of(Text("manager"u8), operation == "Apply", apiVersion, Text("subresource"u8));
+            entries.All[id] = new ManagerEntry(apiVersion, time.IsEmpty ? null : time.Text, set) { Read = shared };
+        }
+
+        return entries;
+    }
+
+    private byte[] ToJson()
+    {
+        KeyValuePair<ManagerId, ManagerEntry>[] sorted = [.. All];
+        Array.Sort(sorted, InUpstreamsOrder);
+        FieldsText[] texts = Array.ConvertAll(sorted, static e =>
+            e.Value.Read is { } read && read.Set == e.Value.Set ? read.Canonical : FieldsText.Of(e.Value.Set.ToJson()));
+        return JsonBytes.Of(sorted, (entries, writer) =>
+        {
+            writer.WriteStartArray();
+            for (int i = 0; i < entries.Length; i++)
+            {
+                Write(writer, entries[i].Key, entries[i].Value.ApiVersion, entries[i].Value.Time, texts[i]);
+            }
+
+            writer.WriteEndArray();
+        });
+    }
+
+    private static void Write(Utf8JsonWriter writer, ManagerId id, string apiVersion, string? time, FieldsText fields)
+    {
+        writer.WriteStartObject();
+        writer.WriteString("manager"u8, id.Manager);
+        writer.WriteString("operation"u8, id.Applied ? "Apply"u8 : "Update"u8);
+        writer.WriteString("apiVersion"u8, apiVersion);
+        if (time is not null)
+        {
+            writer.WriteString("time"u8, time);
+        }
+
+        writer.WriteString("fieldsType"u8, "FieldsV1"u8);
+        writer.WritePropertyName("fieldsV1"u8);
+        writer.WriteRawValue(fields.Json, skipInputValidation: true);
+        if (id.Subresource.Length > 0)
+        {
+            writer.WriteString("subresource"u8, id.Subresource);
+        }
+
+        writer.WriteEndObject();
     }
 
     private static int InUpstreamsOrder(KeyValuePair<ManagerId, ManagerEntry> a, KeyValuePair<ManagerId, ManagerEntry> b)

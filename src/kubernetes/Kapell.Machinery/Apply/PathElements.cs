@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Machinery.Apply;
 
@@ -24,28 +25,36 @@ internal static class PathElements
             return "v:" + Text(item);
         }
 
-        if (list.ListMapKeys is [string only] && (item as JsonObject)?[only].AsText() is { } text && IsPlain(only) && IsPlain(text))
+        if (list.ListMapKeys is [string only] && OfPlainKey(only, (item as JsonObject)?[only].AsText()) is { } element)
         {
-            return $"k:{{\"{only}\":\"{text}\"}}";
+            return element;
         }
 
         JsonObject key = [];
         foreach (string name in list.ListMapKeys.Order(StringComparer.Ordinal))
         {
-            Slot value = Slot.In(item as JsonObject, name);
-            if (!value.IsPresent && list.Value.Items?.Type?.Field(name) is { } field)
+            FieldSchema? field = list.Value.Items?.Type?.Field(name);
+            if (item is JsonObject fields && fields.TryGetPropertyValue(name, out JsonNode? value))
             {
-                value = field.DefaultJson.Length > 0 ? Slot.Of(JsonNode.Parse(field.DefaultJson)) : GoForm.Of(value, field);
+                key[name] = value?.DeepClone();
             }
-
-            if (value.IsPresent)
+            else if (field is { DefaultJson.Length: > 0 })
             {
-                key[name] = value.Value?.DeepClone();
+                key[name] = JsonNode.Parse(field.DefaultJson);
+            }
+            else if (GoForm.Of(default, field) is { IsIndexed: true } zero)
+            {
+                key[name] = zero.ToNode();
             }
         }
 
         return "k:" + Text(key);
     }
+
+    /// <inheritdoc cref="OfItem(JsonNode, FieldSchema)"/>
+    public static string OfItem(JsonView item, FieldSchema list) =>
+        (list is { ListType: ListType.Map, ListMapKeys: [string only] } ? OfPlainKey(only, item.Field(only).AsText()) : null)
+        ?? OfItem(item.ToNode(), list);
 
     /// <summary>Returns the canonical form of a FieldsV1 path element; null if it is malformed.</summary>
     public static string? Normalize(string element)
@@ -99,6 +108,9 @@ internal static class PathElements
 
         return text.ToString();
     }
+
+    private static string? OfPlainKey(string name, string? text) =>
+        text is not null && IsPlain(name) && IsPlain(text) ? $"k:{{\"{name}\":\"{text}\"}}" : null;
 
     /// <summary>True if JSON writes the text without escapes.</summary>
     private static bool IsPlain(ReadOnlySpan<char> text) => !text.ContainsAnyExceptInRange('#', '~') && !text.Contains('\\');

@@ -11,7 +11,7 @@ internal sealed class ScaleOwners(JsonObject parent, TypeSchema schema, string a
     private const string ScaleVersion = "autoscaling/v1";
     private static readonly FieldSet InScale = FieldSet.Of("spec.replicas");
     private readonly FieldSet _inParent = FieldSet.Of(replicasPath);
-    private readonly ManagerEntries _entries = Read(parent, schema);
+    private readonly ManagerEntries _entries = ManagerEntries.Of(parent, schema);
 
     public void CopyTo(JsonObject scale)
     {
@@ -27,7 +27,8 @@ internal sealed class ScaleOwners(JsonObject parent, TypeSchema schema, string a
     /// <summary>Writes the owners of the changed Scale into the parent.</summary>
     public void TakeFrom(JsonObject scale)
     {
-        Dictionary<ManagerId, ManagerEntry> owners = Read(scale, schema).All.Where(static e => e.Value.Set.Covers(InScale)).ToDictionary();
+        Dictionary<ManagerId, ManagerEntry> owners =
+            ManagerEntries.Of(scale, schema).All.Where(static e => e.Value.Set.Covers(InScale)).ToDictionary();
         foreach ((ManagerId id, ManagerEntry entry) in _entries.All.Where(e => e.Value.Set.Covers(_inParent)).ToArray())
         {
             if (!owners.Remove(InVersion(id, ScaleVersion)))
@@ -45,7 +46,4 @@ internal sealed class ScaleOwners(JsonObject parent, TypeSchema schema, string a
     }
 
     private static ManagerId InVersion(ManagerId id, string version) => ManagerId.Of(id.Manager, id.Applied, version, id.Subresource);
-
-    private static ManagerEntries Read(JsonObject obj, TypeSchema schema) =>
-        ManagerEntries.Read(obj.Object("metadata").Array("managedFields"), schema) ?? new ManagerEntries();
 }

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Machinery.Apply;
 
@@ -43,12 +44,13 @@ public static class ServerSideApply
         TypedPlace root = new(schema.OpenValue, null);
         Check(config, root, FieldPath.Root, config, apiVersion);
         JsonObject before = ManagedFields.WithoutManagedFields(live);
-        ManagerEntries entries = ManagerEntries.Read(live.Object("metadata").Array("managedFields"), schema) ?? new ManagerEntries();
+        ManagerEntries entries = ManagerEntries.Of(live, schema);
         if (live is not null && entries.All.Count == 0)
         {
             // The object has no managedFields yet: assign its existing fields to the manager "before-first-apply".
             ManagerId first = ManagerId.Of("before-first-apply", false, apiVersion, subresource);
-            ManagedFields.Update(entries, [], before, first, apiVersion, now, schema, filter);
+            using IndexedObject untracked = new(before, root.Value);
+            ManagedFields.Update(entries, null, untracked, first, now, filter);
         }
 
         entries.Versions = versions;
@@ -141,7 +143,7 @@ public static class ServerSideApply
             return conflicts;
         }
 
-        Comparison since = new(applied, live, root, FieldFilter.All);
+        Comparison since = Comparison.Of(applied, live, root.Value, FieldFilter.All);
         FieldSet allowed = TypedWalks.ToFieldSet(applied, root).Difference(since.Changed).Difference(since.Removed);
         return [.. conflicts.Select(c => (c.Manager, Set: c.Set.Difference(allowed))).Where(c => !c.Set.IsEmpty)];
     }
@@ -199,7 +201,8 @@ public static class ServerSideApply
         }
 
         public VersionedChange Compare(JsonObject result) =>
-            new(live, result, apiVersion, new Comparison(live, result, _root, filter, _claimed), filter, entries.Versions);
+            new(new IndexedObject(live, _root.Value), new IndexedObject(result, _root.Value), apiVersion,
+                Comparison.Of(live, result, _root.Value, filter, _claimed), filter, entries.Versions);
 
         public List<(ManagerId Manager, FieldSet Set)> Conflicts(VersionedChange change) => entries.ConflictsWith(change, self);
 

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Machinery.Apply;
 
@@ -49,6 +50,10 @@ internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field
         _ => TypedShape.Leaf,
     };
 
+    /// <inheritdoc cref="ShapeOf(JsonNode)"/>
+    public TypedShape ShapeOf(JsonView value) =>
+        !value.Exists || (Shape == TypedShape.Fields ? value.IsObject : value.IsList) ? Shape : TypedShape.Leaf;
+
     /// <summary>True for an object or list that is not empty in <see cref="GoForm"/>.</summary>
     public bool HasChildren(JsonNode? value) => value switch
     {
@@ -56,6 +61,9 @@ internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field
         JsonArray items => items.Count > 0,
         _ => false,
     };
+
+    /// <inheritdoc cref="HasChildren(JsonNode)"/>
+    public bool HasChildren(JsonView value) => value.HasChildren || (value.IsObject && Value.Type is { AlwaysWritten.Length: > 0 });
 
     public TypedPlace Child(string name)
     {
@@ -89,7 +97,4 @@ internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field
 
         return items;
     }
-
-    public static bool IsEmpty(JsonNode? node) =>
-        node switch { null => true, JsonObject o => o.Count == 0, JsonArray a => a.Count == 0, _ => false };
 }

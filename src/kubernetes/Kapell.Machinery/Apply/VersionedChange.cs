@@ -1,4 +1,4 @@
-using System.Text.Json.Nodes;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Machinery.Apply;
 
@@ -6,7 +6,7 @@ namespace Kapell.Machinery.Apply;
 /// <param name="own">The comparison in <paramref name="apiVersion"/>, the version of both objects.</param>
 /// <remarks>Kubernetes: sigs.k8s.io/structured-merge-diff/merge Updater.update</remarks>
 internal sealed class VersionedChange(
-    JsonObject before, JsonObject after, string apiVersion, Comparison own, FieldFilter filter, IOtherVersions? versions)
+    IndexedObject? before, IndexedObject after, string apiVersion, Comparison own, FieldFilter filter, IOtherVersions? versions)
 {
     private Dictionary<string, Comparison>? _others;
 
@@ -20,8 +20,8 @@ internal sealed class VersionedChange(
         _others ??= [];
         if (!_others.TryGetValue(version, out Comparison? other))
         {
-            other = new Comparison(versions.Convert(before, apiVersion, version), versions.Convert(after, apiVersion, version),
-                new TypedPlace(schema.OpenValue, null), filter);
+            other = Comparison.Of(versions.Convert(before?.Tree ?? [], apiVersion, version),
+                versions.Convert(after.Tree, apiVersion, version), schema.OpenValue, filter);
             _others[version] = other;
         }
 

@@ -23,7 +23,7 @@ internal static class WholeValueOwners
         });
 
     /// <summary>Exempts the leaves of entries that are about to be written from later migration.</summary>
-    public static void Exempt(ManagerEntries entries, JsonObject result, TypedPlace root)
+    public static void Exempt(ManagerEntries entries, JsonObject? result, TypedPlace root)
     {
         if (root.Value.Type is not { IsCustom: true })
         {

@@ -1,5 +1,5 @@
-using System.Text.Json.Nodes;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Machinery.Decoding;
 
@@ -11,49 +11,39 @@ internal static class NullFields
 {
     /// <summary>Changes an object that is about to be stored. Metadata and status stay as they are.</summary>
     /// <returns>True if a null was set.</returns>
-    public static bool Add(JsonObject value, TypeSchema type)
+    public static bool Add(JsonView value)
     {
         // Pod templates are hashed and compared, also by earlier releases, so a change could roll them out. Definitions are large.
-        if (type.GoName is "PodSpec" or "CustomResourceDefinitionSpec")
+        if (value is { IsObject: true, Schema: { Kind: ValueKind.Object, Type.GoName: not ("PodSpec" or "CustomResourceDefinitionSpec") } })
         {
-            return false;
+            return AddFields(value);
         }
 
         bool added = false;
-        foreach (FieldSchema field in type.AlwaysWritten)
+        foreach (JsonView item in value is { IsList: true, Schema.Items.Kind: ValueKind.Object } ? value : default)
         {
-            bool isNullable = field.Value.Kind == ValueKind.List || field.Wire is { ByPointer: true };
-            if (isNullable && value[field.Name] is null or JsonArray { Count: 0 })
-            {
-                value[field.Name] = null;
-                added = true;
-            }
-        }
-
-        foreach ((string name, JsonNode? child) in value)
-        {
-            if (child is not JsonValue && name is not ("metadata" or "status") && type.Field(name) is { } field)
-            {
-                added |= AddBelow(child, field.Value);
-            }
+            added |= Add(item);
         }
 
         return added;
     }
 
-    private static bool AddBelow(JsonNode? value, ValueSchema schema)
+    private static bool AddFields(JsonView value)
     {
         bool added = false;
-        if (value is JsonObject fields && schema is { Kind: ValueKind.Object, Type: { } type })
+        foreach (FieldSchema field in value.Schema.Type!.AlwaysWritten)
         {
-            added = Add(fields, type);
-        }
-        else if (value is JsonArray list && schema.Items is { Kind: ValueKind.Object } items)
-        {
-            foreach (JsonNode? item in list)
+            bool isNullable = field.Value.Kind == ValueKind.List || field.Wire is { ByPointer: true };
+            if (isNullable && value.Field(field.Name) is { IsIndexed: false } or { IsList: true, HasChildren: false })
             {
-                added |= AddBelow(item, items);
+                value.FieldOrNull(field.Name).SetJson("null"u8);
+                added = true;
             }
+        }
+
+        foreach (JsonView child in value)
+        {
+            added |= child.Declaration is { Name: not ("metadata" or "status") } && Add(child);
         }
 
         return added;

@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Machinery.Decoding;
 
@@ -38,8 +39,15 @@ public static class ObjectDecoder
         Decode(utf8, schema, keepsZeros: false, out obj, out strictErrors);
 
     internal static void Decode(
-        ReadOnlyMemory<byte> utf8, TypeSchema schema, bool keepsZeros, out JsonObject obj, out List<string> strictErrors,
-        FieldsReader? readFields = null)
+        ReadOnlyMemory<byte> utf8, TypeSchema schema, bool keepsZeros, out JsonObject obj, out List<string> strictErrors)
+    {
+        using IndexedObject decoded = Index(utf8, schema, out strictErrors, keepsZeros);
+        obj = decoded.Tree;
+    }
+
+    /// <summary>Decodes without building a tree. The bytes must not change while the result is in use.</summary>
+    internal static IndexedObject Index(
+        ReadOnlyMemory<byte> utf8, TypeSchema schema, out List<string> strictErrors, bool keepsZeros = false, FieldsCheck? fields = null)
     {
         if (utf8.Length > BytesMax)
         {
@@ -47,8 +55,8 @@ public static class ObjectDecoder
         }
 
         string kind = schema.Kind?.Kind ?? schema.GoName;
-        DecodingRun run = new(keepsZeros, utf8, readFields);
-        JsonNode? node;
+        JsonIndex index = new(utf8, schema);
+        DecodingRun run = new(index, utf8, keepsZeros, fields);
         try
         {
             Utf8JsonReader reader = new(utf8.Span, new JsonReaderOptions { MaxDepth = DepthMax });
@@ -59,7 +67,11 @@ public static class ObjectDecoder
                     utf8.Span);
             }
 
-            node = run.Value(ref reader, schema.OpenValue, required: true);
+            if (!run.Value(ref reader, JsonIndex.RootEntry))
+            {
+                index.Root.EnsureObject();
+            }
+
             _ = reader.Read();
         }
         catch (JsonException e)
@@ -71,12 +83,10 @@ public static class ObjectDecoder
             throw Unrecognized(kind, "a string is not valid UTF-8", utf8.Span);
         }
 
-        obj = node as JsonObject ?? [];
-        strictErrors = run.StrictErrors;
-        if (run.Fault is not null)
-        {
-            throw new StatusException(Status.BadRequest(CannotBeHandled(obj, schema, run.Fault)));
-        }
+        IndexedObject decoded = new(index);
+        strictErrors = run.Faults.Strict;
+        return run.Faults.First is not { } fault ? decoded
+            : throw new StatusException(Status.BadRequest(CannotBeHandled(decoded.Tree, schema, fault)));
     }
 
     /// <summary>

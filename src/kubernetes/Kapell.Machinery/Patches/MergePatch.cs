@@ -1,4 +1,6 @@
 using System.Text.Json.Nodes;
+using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Machinery.Patches;
 
@@ -8,31 +10,14 @@ public static class MergePatch
 {
     /// <summary>Returns a patched copy of the target. A patch that is not an object replaces the target.</summary>
     /// <param name="target">A parsed document, so that the parser's depth limit also bounds the recursion here.</param>
-    public static JsonNode? Apply(JsonNode? target, JsonNode? patch)
-    {
-        if (patch is not JsonObject changes)
-        {
-            return patch?.DeepClone();
-        }
-
-        JsonObject result = target is JsonObject ? (JsonObject)target.DeepClone() : [];
-        Merge(result, changes);
-        return result;
-    }
+    public static JsonNode? Apply(JsonNode? target, JsonNode? patch) => patch is not JsonObject ? patch?.DeepClone()
+        : PatchBody.ApplyToCopy(target as JsonObject ?? [], new(JsonBytes.Of(patch), ValueSchema.AnyJson), ValueSchema.AnyJson, Merge);
 
     /// <summary>Parses a UTF-8 merge patch and returns a patched copy of the target.</summary>
     /// <exception cref="StatusException">BadRequest: the patch is not a JSON object.</exception>
     /// <remarks>Like upstream and unlike the RFC, it also drops the null fields of objects inside lists.</remarks>
-    public static JsonObject Apply(JsonObject target, ReadOnlyMemory<byte> patch)
-    {
-        JsonNode changes = PatchBody.Object(patch);
-        if (patch.Span.IndexOf("null"u8) >= 0)
-        {
-            DropNullFields(changes, isInList: false);
-        }
-
-        return (JsonObject)Apply(target, changes)!;
-    }
+    public static JsonObject Apply(JsonObject target, ReadOnlyMemory<byte> patch) =>
+        PatchBody.ApplyToCopy(target, PatchBody.Object(patch), ValueSchema.AnyJson, Edit);
 
     /// <summary>
     /// Returns the smallest patch that turns <paramref name="from"/> into <paramref name="to"/>. A merge patch cannot set a field to null.
@@ -68,49 +53,41 @@ public static class MergePatch
         return patch;
     }
 
-    private static void DropNullFields(JsonNode? node, bool isInList)
+    /// <summary>Patches an object in place, as upstream does. The patch is used up.</summary>
+    internal static void Edit(JsonView target, JsonView patch)
     {
-        if (node is JsonArray list)
-        {
-            foreach (JsonNode? item in list)
-            {
-                DropNullFields(item, isInList: true);
-            }
-        }
-        else if (node is JsonObject fields)
-        {
-            foreach ((string name, JsonNode? value) in fields.ToArray())
-            {
-                if (value is null && isInList)
-                {
-                    fields.Remove(name);
-                }
+        DropNullFields(patch, isInList: false);
+        Merge(target, patch);
+    }
 
-                DropNullFields(value, isInList);
+    private static void DropNullFields(JsonView value, bool isInList)
+    {
+        foreach (JsonView child in value)
+        {
+            if (isInList && value.IsObject && !child.Exists)
+            {
+                child.Remove();
             }
+
+            DropNullFields(child, isInList || value.IsList);
         }
     }
 
-    private static void Merge(JsonObject target, JsonObject patch)
+    private static void Merge(JsonView target, JsonView patch)
     {
-        foreach ((string name, JsonNode? value) in patch)
+        foreach (JsonView change in patch)
         {
-            if (value is null)
+            if (!change.Exists)
             {
-                target.Remove(name);
+                target.FieldLike(change).Remove();
             }
-            else if (value is JsonObject changes)
+            else if (change.IsObject)
             {
-                if (target[name] is not JsonObject inner)
-                {
-                    target[name] = inner = [];
-                }
-
-                Merge(inner, changes);
+                Merge(target.FieldOrNull(change.Name).EnsureObject(), change);
             }
             else
             {
-                target[name] = value.DeepClone();
+                target.FieldOrNull(change.Name).SetJson(change.Bytes);
             }
         }
     }

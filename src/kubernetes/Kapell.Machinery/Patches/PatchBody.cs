@@ -1,5 +1,8 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Machinery.Decoding;
+using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Machinery.Patches;
 
@@ -7,61 +10,48 @@ namespace Kapell.Machinery.Patches;
 internal static class PatchBody
 {
     /// <exception cref="StatusException">BadRequest: not a JSON object.</exception>
-    public static JsonObject Object(ReadOnlyMemory<byte> utf8) =>
-        Parse(utf8, "invalid JSON document") as JsonObject ?? throw Bad("invalid JSON document");
+    public static JsonIndex Object(ReadOnlyMemory<byte> utf8) =>
+        Index(utf8, out _) is { Root.IsObject: true } patch ? patch : throw Bad("invalid JSON document");
 
     public static JsonNode? Parse(ReadOnlyMemory<byte> utf8, string words)
     {
-        if (utf8.Length > Decoding.ObjectDecoder.BytesMax)
+        using JsonIndex patch = Index(utf8, out _) ?? throw Bad(words);
+        return patch.Root.ToNode();
+    }
+
+    /// <returns>Null if the body is not JSON, or has a string that is not valid Unicode.</returns>
+    public static JsonIndex? Index(ReadOnlyMemory<byte> utf8, out bool hasDuplicates)
+    {
+        if (utf8.Length > ObjectDecoder.BytesMax)
         {
-            throw new StatusException(Status.TooLarge($"Request entity too large: limit is {Decoding.ObjectDecoder.BytesMax}"));
+            throw new StatusException(Status.TooLarge($"Request entity too large: limit is {ObjectDecoder.BytesMax}"));
         }
 
+        JsonIndex index = new(utf8, ValueSchema.AnyJson);
+        DecodingRun run = new(index, utf8, keepsZeros: true, isCanonical: null);
         try
         {
-            using JsonDocument document = JsonDocument.Parse(utf8, new JsonDocumentOptions { MaxDepth = Decoding.ObjectDecoder.DepthMax });
-            return Copy(document.RootElement);
+            Utf8JsonReader reader = new(utf8.Span, new JsonReaderOptions { MaxDepth = ObjectDecoder.DepthMax });
+            reader.Read();
+            run.Value(ref reader, JsonIndex.RootEntry);
+            reader.Read();
+            hasDuplicates = run.Faults.Strict.Count > 0;
+            return index;
         }
-        catch (JsonException)
+        catch (Exception e) when (e is JsonException or InvalidOperationException)
         {
-            throw Bad(words);
+            hasDuplicates = false;
+            return null;
         }
-        catch (InvalidOperationException)
-        {
-            // A string or property name is not valid Unicode.
-            throw Bad(words);
-        }
+    }
+
+    /// <summary>Returns a patched copy of a tree, and disposes of the patch.</summary>
+    public static JsonObject ApplyToCopy(JsonObject target, JsonIndex patch, ValueSchema schema, Action<JsonView, JsonView> apply)
+    {
+        using JsonIndex changes = patch, copy = new(JsonBytes.Of(target), schema);
+        apply(copy.Root, changes.Root);
+        return copy.Root.ToObject()!;
     }
 
     public static StatusException Bad(string words) => new(Status.BadRequest(words));
-
-    // JsonNode.Parse is lazy and throws on duplicate names when first touched; this copy takes the last, as Go does.
-    private static JsonNode? Copy(JsonElement element)
-    {
-        switch (element.ValueKind)
-        {
-            case JsonValueKind.Object:
-                JsonObject result = [];
-                foreach (JsonProperty property in element.EnumerateObject())
-                {
-                    result[property.Name] = Copy(property.Value);
-                }
-
-                return result;
-            case JsonValueKind.Array:
-                JsonArray list = [];
-                foreach (JsonElement item in element.EnumerateArray())
-                {
-                    list.Add(Copy(item));
-                }
-
-                return list;
-            case JsonValueKind.String:
-                return JsonValue.Create(element.GetString());
-            case JsonValueKind.Null:
-                return null;
-            default:
-                return JsonValue.Create(element.Clone());
-        }
-    }
 }

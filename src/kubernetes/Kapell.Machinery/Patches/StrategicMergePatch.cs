@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Machinery.Patches;
 
@@ -22,144 +23,116 @@ public static class StrategicMergePatch
     /// <summary>Parses a UTF-8 strategic merge patch and returns a patched copy of the target.</summary>
     /// <exception cref="StatusException">BadRequest: the patch is not an object or has an invalid directive.</exception>
     public static JsonObject Apply(JsonObject target, ReadOnlyMemory<byte> patch, TypeSchema schema) =>
-        Merge((JsonObject)target.DeepClone(), PatchBody.Object(patch), schema.OpenValue);
+        PatchBody.ApplyToCopy(target, PatchBody.Object(patch), schema.OpenValue, Edit);
 
     /// <summary>Returns a patched copy of the target; neither input is modified.</summary>
     public static JsonObject Apply(JsonObject target, JsonObject patch, TypeSchema schema) =>
-        Merge((JsonObject)target.DeepClone(), (JsonObject)patch.DeepClone(), schema.OpenValue);
+        PatchBody.ApplyToCopy(target, new(JsonBytes.Of(patch), ValueSchema.AnyJson), schema.OpenValue, Edit);
 
-    /// <param name="original">A private copy, modified in place. The result may be this object or the patch.</param>
-    private static JsonObject Merge(JsonObject original, JsonObject patch, ValueSchema schema)
+    /// <summary>Patches an object in place, by its index's schema. The patch is used up.</summary>
+    internal static void Edit(JsonView original, JsonView patch)
     {
-        if (patch.TryGetPropertyValue(Directive, out JsonNode? directive))
+        if (patch.Field(Directive) is { IsIndexed: true } marker)
         {
-            patch.Remove(Directive);
-            return directive.AsText() switch
+            JsonNode? directive = marker.ToNode();
+            marker.Remove();
+            original.SetJson(directive.AsText() switch
             {
-                "replace" => patch,
-                "delete" => [],
+                "replace" => patch.Bytes,
+                "delete" => "{}"u8,
                 _ => throw UnknownDirective(directive, patch),
-            };
+            });
+            return;
         }
 
         ApplyRetainKeys(original, patch);
-        ApplyElementOrders(original, patch, schema);
-        KeyValuePair<string, JsonNode?>[] changes = [.. patch];
-        patch.Clear(); // detaches the values
-        foreach ((string name, JsonNode? value) in changes)
+        ApplyElementOrders(original, patch);
+        foreach (JsonView change in patch)
         {
-            if (name.StartsWith(DeletePrefix, StringComparison.Ordinal))
+            if (NameAfter(DeletePrefix, change) is { } list)
             {
-                DeleteFromList(original, name[DeletePrefix.Length..], value);
-            }
-            else if (value is null)
-            {
-                original.Remove(name);
+                DeleteFromList(original.Field(list), change);
             }
             else
             {
-                MergeField(original, name, value, Part(schema, name));
+                MergeField(original, change);
             }
         }
-
-        return original;
     }
 
-    private static void MergeField(JsonObject original, string name, JsonNode value, FieldPart field)
+    private static void MergeField(JsonView original, JsonView change)
     {
-        JsonNode? old = original[name];
-        if (old is JsonObject o && value is JsonObject changes)
+        JsonView old = original.FieldLike(change);
+        bool areObjects = old.IsObject && change.IsObject, areLists = old.IsList && change.IsList;
+        if (areObjects && old.Declaration?.PatchStrategy.Contains("replace") != true)
         {
-            original.Remove(name);
-            original[name] = field.Schema?.PatchStrategy.Contains("replace") == true ? changes : Merge(o, changes, field.Value);
+            Edit(old, change);
         }
-        else if (old is JsonArray a && value is JsonArray list)
+        else if (areLists && old.Declaration is { Merges: true })
         {
-            original.Remove(name);
-            original[name] = field.Schema?.Merges == true ? MergeList(a, list, field) : list;
+            MergeList(old, change);
         }
-        else if (Clean(value, out JsonNode? clean))
+        else if (areObjects || areLists || (change.Exists && Clean(change)))
         {
-            original[name] = clean;
+            (old.IsIndexed ? old : original.FieldOrNull(change.Name)).SetJson(change.Bytes);
         }
         else
         {
-            original.Remove(name);
+            old.Remove();
         }
     }
 
-    private static JsonArray MergeList(JsonArray original, JsonArray patch, FieldPart field)
+    private static void MergeList(JsonView original, JsonView patch)
     {
-        if (original.Count == 0 && patch.Count == 0)
+        if (!AreOfObjects(original, patch))
         {
-            return original;
+            List<MergeItem> present = MergeItem.All(original, ""), added = MergeItem.All(patch, "");
+            MergeItem.Arrange(original, present.Concat(added).DistinctBy(static item => item.Key), added, present);
+            return;
         }
 
-        List<JsonNode?> before = Drain(original);
-        List<JsonNode?> changes = Drain(patch);
-        if (!OfObjects(before, changes))
-        {
-            List<JsonNode?> union = [];
-            foreach (JsonNode? item in before.Concat(changes))
-            {
-                if (!union.Exists(u => JsonNode.DeepEquals(u, item)))
-                {
-                    union.Add(item);
-                }
-            }
-
-            return Ordered(union, changes, before, "");
-        }
-
-        string key = field.Schema!.PatchMergeKey;
+        string key = original.Declaration!.PatchMergeKey;
         if (key.Length == 0)
         {
-            throw PatchBody.Bad($"cannot merge lists without merge key for {field.Value.Items?.Type?.GoName}");
+            throw PatchBody.Bad($"cannot merge lists without merge key for {original.Schema.Items?.Type?.GoName}");
         }
 
-        (List<JsonNode?> kept, changes) = ApplyItemDirectives(before, changes, key);
-        List<JsonNode?> order = [.. kept];
-        foreach (JsonNode? change in changes)
+        (List<MergeItem> kept, List<MergeItem> changes) = ApplyItemDirectives(MergeItem.All(original, key), MergeItem.All(patch, key), key);
+        List<MergeItem> merged = [.. kept];
+        Dictionary<string, int> places = MergeItem.PlacesIn(kept);
+        foreach (MergeItem change in changes)
         {
-            int at = kept.FindIndex(k => SameKey(k, change, key));
-            if (at >= 0)
+            if (places.TryAdd(change.Key!, merged.Count))
             {
-                JsonObject merged = Merge((JsonObject)kept[at]!, (JsonObject)change!.DeepClone(), field.Value.Items!);
-                kept[at] = merged;
-                if (at < order.Count)
-                {
-                    order[at] = merged;
-                }
+                merged.Add(change with { Value = original.Add(change.Value.Bytes) });
             }
             else
             {
-                kept.Add(change);
+                Edit(merged[places[change.Key!]].Value, change.Value);
             }
         }
 
-        return Ordered(kept, changes, order, key);
+        MergeItem.Arrange(original, merged, changes, kept);
     }
 
-    private static (List<JsonNode?> Kept, List<JsonNode?> Changes) ApplyItemDirectives(List<JsonNode?> before, List<JsonNode?> patch,
-        string key)
+    private static (List<MergeItem> Kept, List<MergeItem> Changes) ApplyItemDirectives(
+        List<MergeItem> before, List<MergeItem> patch, string key)
     {
-        List<JsonNode?> changes = [];
+        List<MergeItem> changes = [];
+        HashSet<string?> deleted = [];
         bool replace = false;
-        foreach (JsonNode? node in patch)
+        foreach (MergeItem item in patch)
         {
-            JsonObject item = (JsonObject)node!;
-            if (!item.ContainsKey(Directive))
+            JsonView directive = item.Value.Field(Directive);
+            switch (directive.AsText())
             {
-                RequireKey(item, key);
-                changes.Add(item);
-                continue;
-            }
-
-            switch (item[Directive].AsText())
-            {
+                case null when !directive.IsIndexed:
+                    RequireKey(item, key);
+                    changes.Add(item);
+                    break;
                 case "delete":
                     RequireKey(item, key);
-                    before = before.FindAll(b => !SameKey(b, item, key));
+                    deleted.Add(item.Key);
                     break;
                 case "replace":
                     replace = true;
@@ -167,254 +140,181 @@ public static class StrategicMergePatch
                 case "merge":
                     throw PatchBody.Bad("merging lists cannot yet be specified in the patch");
                 default:
-                    throw UnknownDirective(item[Directive], item);
+                    throw UnknownDirective(directive.ToNode(), item.Value);
             }
         }
 
-        return replace ? (changes, []) : (before, changes);
+        return replace ? (changes, []) : (before.FindAll(item => !deleted.Contains(item.Key)), changes);
     }
 
-    // Items in the patch take the patch's order, the rest keep the server's; both are interleaved by their old positions.
-    // Kubernetes: k8s.io/apimachinery/pkg/util/strategicpatch mergeSortedSlice
-    private static JsonArray Ordered(List<JsonNode?> merged, List<JsonNode?> patchOrder, List<JsonNode?> serverOrder, string key)
+    private static void ApplyElementOrders(JsonView original, JsonView patch)
     {
-        int IndexIn(List<JsonNode?> list, JsonNode? item) =>
-            list.FindIndex(l => key.Length == 0 ? JsonNode.DeepEquals(l, item) : SameKey(l, item, key));
-
-        List<JsonNode?> mine = [.. merged.Where(m => IndexIn(patchOrder, m) >= 0).OrderBy(m => IndexIn(patchOrder, m))];
-        List<JsonNode?> others = [.. merged.Where(m => IndexIn(patchOrder, m) < 0).OrderBy(m => (uint)IndexIn(serverOrder, m))];
-        JsonArray result = [];
-        int other = 0;
-        foreach (JsonNode? item in mine)
+        List<string>? lists = null;
+        foreach (JsonView member in patch)
         {
-            int place = IndexIn(serverOrder, item);
-            while (place >= 0 && other < others.Count && IndexIn(serverOrder, others[other]) is >= 0 and var before && before < place)
+            if (NameAfter(OrderPrefix, member) is { } name)
             {
-                result.Add(others[other++]);
+                (lists ??= []).Add(name);
             }
-
-            result.Add(item);
         }
 
-        while (other < others.Count)
+        for (int i = 0; i < lists?.Count; i++)
         {
-            result.Add(others[other++]);
-        }
-
-        return result;
-    }
-
-    private static void ApplyElementOrders(JsonObject original, JsonObject patch, ValueSchema schema)
-    {
-        foreach (string directive in patch.Select(p => p.Key).Where(k => k.StartsWith(OrderPrefix, StringComparison.Ordinal)).ToArray())
-        {
-            string name = directive[OrderPrefix.Length..];
-            if (Take(patch, directive) is not JsonArray orderList)
-            {
-                throw PatchBody.Bad(BadOrder);
-            }
-
-            List<JsonNode?> order = Drain(orderList);
-            JsonArray? old = ListOrNone(original, name);
-            JsonArray? changes = ListOrNone(patch, name);
-            patch.Remove(name);
-            FieldPart field = Part(schema, name);
-            string key = field.Schema?.PatchMergeKey ?? "";
-            if (changes is not null)
-            {
-                CheckOrder(changes, order, key);
-            }
-
-            if (old is null && changes is null)
-            {
-                continue;
-            }
-
-            original.Remove(name);
-            List<JsonNode?> server = old is null ? [] : [.. old.Select(o => o?.DeepClone())];
-            JsonArray merged = old is null
-                ? Clean(changes!, out JsonNode? clean) ? (JsonArray)clean! : []
-                : changes is null ? old
-                : field.Schema?.Merges == true ? MergeList(old, changes, field) : changes;
-            if (key.Length > 0)
-            {
-                foreach (JsonNode? item in merged.Concat(order))
-                {
-                    RequireKey(item as JsonObject ?? throw PatchBody.Bad("expected a map, but received a list item of another kind"), key);
-                }
-            }
-
-            original[name] = Ordered(Drain(merged), order, server, key);
+            JsonView order = patch.Field(OrderPrefix + lists[i]), changes = patch.Field(lists[i]);
+            ApplyElementOrder(original, lists[i], order.IsList ? order : throw PatchBody.Bad(BadOrder), changes);
+            order.Remove();
+            changes.Remove();
         }
     }
 
-    // Every item in the patch, except deletions, must appear in the $setElementOrder list in the same order.
-    private static void CheckOrder(JsonArray changes, List<JsonNode?> order, string key)
+    private static void ApplyElementOrder(JsonView original, string name, JsonView directive, JsonView changes)
     {
-        if (order.Count == 0 || changes.Count == 0)
+        JsonView list = original.Field(name);
+        if (list is { Exists: true, IsList: false } || changes is { Exists: true, IsList: false })
+        {
+            throw PatchBody.Bad("expected a list, but received another kind");
+        }
+
+        if (!list.Exists && !changes.Exists)
         {
             return;
         }
 
-        int at = 0;
-        foreach (JsonNode? item in changes)
+        list = original.FieldOrNull(name);
+        string key = list.Declaration?.PatchMergeKey ?? "";
+        List<MergeItem> order = MergeItem.All(directive, key), server = MergeItem.All(list, key);
+        if (changes.Exists)
         {
-            if (item is JsonObject o && o.ContainsKey(Directive))
+            CheckOrder(changes, order, key);
+            MergeField(original, changes);
+        }
+
+        List<MergeItem> merged = MergeItem.All(list, key);
+        foreach (MergeItem item in key.Length > 0 ? merged.Concat(order) : [])
+        {
+            RequireKey(item.Value.IsObject ? item : throw PatchBody.Bad("expected a map, but received a list item of another kind"), key);
+        }
+
+        MergeItem.Arrange(list, merged, order, server);
+    }
+
+    // Every item in the patch, except deletions, must appear in the $setElementOrder list in the same order.
+    private static void CheckOrder(JsonView changes, List<MergeItem> order, string key)
+    {
+        int at = 0;
+        foreach (MergeItem item in order.Count == 0 ? [] : MergeItem.All(changes, key))
+        {
+            if (item.Value.Field(Directive).IsIndexed)
             {
                 continue;
             }
 
-            if (key.Length > 0)
-            {
-                RequireKey(item as JsonObject ?? throw PatchBody.Bad(BadOrder), key);
-            }
-
-            while (at < order.Count && !(key.Length == 0 ? JsonNode.DeepEquals(order[at], item) : SameKey(order[at], item, key)))
+            RequireKey(key.Length == 0 || item.Value.IsObject ? item : throw PatchBody.Bad(BadOrder), key);
+            while (at < order.Count && order[at].Key != item.Key)
             {
                 at++;
             }
 
             if (at++ >= order.Count)
             {
-                throw PatchBody.Bad($"The order in patch list:\n{changes.ToJsonString()}\n doesn't match $setElementOrder "
-                    + $"list:\n[{string.Join(' ', order)}]\n");
+                throw PatchBody.Bad($"The order in patch list:\n{changes.ToNode()!.ToJsonString()}\n doesn't match $setElementOrder "
+                    + $"list:\n[{string.Join(' ', order.Select(static o => o.Value.ToNode()))}]\n");
             }
         }
     }
 
-    private static void ApplyRetainKeys(JsonObject original, JsonObject patch)
+    private static void ApplyRetainKeys(JsonView original, JsonView patch)
     {
-        if (!patch.ContainsKey(RetainKeys))
+        if (patch.Field(RetainKeys) is not { IsIndexed: true } list)
         {
             return;
         }
 
-        if (Take(patch, RetainKeys) is not JsonArray list)
+        HashSet<string> kept = [];
+        foreach (JsonView name in list.IsList ? list : throw PatchBody.Bad(BadRetain))
         {
-            throw PatchBody.Bad(BadRetain);
+            kept.Add(name.AsText() ?? "");
         }
 
-        HashSet<string> kept = [.. list.Select(n => n.AsText() ?? "")];
-        foreach ((string name, JsonNode? value) in patch)
+        list.Remove();
+        foreach (JsonView change in patch)
         {
-            bool directive = name.StartsWith(DeletePrefix, StringComparison.Ordinal)
-                || name.StartsWith(OrderPrefix, StringComparison.Ordinal);
-            if (value is not null && !directive && !kept.Contains(name))
+            if (change.Exists && !IsDirective(change) && !kept.Contains(change.Name))
             {
                 throw PatchBody.Bad(BadRetain);
             }
         }
 
-        foreach (string name in original.Select(p => p.Key).Where(k => !kept.Contains(k)).ToArray())
+        foreach (JsonView field in original)
         {
-            original.Remove(name);
+            if (!kept.Contains(field.Name))
+            {
+                field.Remove();
+            }
         }
     }
 
-    private static void DeleteFromList(JsonObject original, string name, JsonNode? value)
+    private static void DeleteFromList(JsonView list, JsonView values)
     {
-        if (value is not JsonArray gone)
+        Dictionary<string, int> gone =
+            MergeItem.PlacesIn(MergeItem.All(values.IsList ? values : throw PatchBody.Bad("invalid patch format of primitive list"), ""));
+        foreach (MergeItem item in MergeItem.All(list, "").Where(item => gone.ContainsKey(item.Key!)))
         {
-            throw PatchBody.Bad("invalid patch format of primitive list");
-        }
-
-        if (original[name] is JsonArray list)
-        {
-            original[name] = new JsonArray([.. Drain(list).Where(item => !gone.Any(g => JsonNode.DeepEquals(g, item)))]);
+            item.Value.Remove();
         }
     }
 
-    // Strips directives and nulls from a newly added value, and drops objects that carry $patch.
-    private static bool Clean(JsonNode? value, out JsonNode? clean)
+    /// <summary>Strips directives and nulls from a newly added value.</summary>
+    /// <returns>False for an object that carries $patch, which is dropped.</returns>
+    private static bool Clean(JsonView value)
     {
-        clean = value;
-        if (value is JsonObject o)
+        if (value.IsObject && value.Field(Directive).IsIndexed)
         {
-            if (o.ContainsKey(Directive))
-            {
-                return false;
-            }
-
-            for (int i = o.Count - 1; i >= 0; i--)
-            {
-                (string name, JsonNode? inner) = o.GetAt(i);
-                bool directive = name == RetainKeys || name.StartsWith(DeletePrefix, StringComparison.Ordinal)
-                    || name.StartsWith(OrderPrefix, StringComparison.Ordinal);
-                if (inner is null || directive || !Clean(inner, out JsonNode? kept))
-                {
-                    o.Remove(name);
-                }
-                else if (!ReferenceEquals(kept, inner))
-                {
-                    o[name] = kept;
-                }
-            }
+            return false;
         }
-        else if (value is JsonArray a)
+
+        foreach (JsonView child in value)
         {
-            clean = new JsonArray([.. Drain(a).Select(item => (Keep: Clean(item, out JsonNode? kept), kept)).Where(x => x.Keep)
-                .Select(x => x.kept)]);
+            if ((value.IsObject && (!child.Exists || IsDirective(child))) || !Clean(child))
+            {
+                child.Remove();
+            }
         }
 
         return true;
     }
 
-    private static bool OfObjects(List<JsonNode?> a, List<JsonNode?> b)
+    private static bool AreOfObjects(params ReadOnlySpan<JsonView> lists)
     {
         bool objects = false;
         bool others = false;
-        foreach (JsonNode? item in a.Concat(b))
+        foreach (JsonView list in lists)
         {
-            if (item is JsonArray)
+            foreach (JsonView item in list)
             {
-                throw PatchBody.Bad("lists of lists are not supported");
+                objects |= item.IsList ? throw PatchBody.Bad("lists of lists are not supported") : item.IsObject;
+                others |= !item.IsObject;
             }
-
-            objects |= item is JsonObject;
-            others |= item is not JsonObject;
         }
 
         return objects && others ? throw PatchBody.Bad("list element types are not identical") : objects;
     }
 
-    private static void RequireKey(JsonObject item, string key)
+    private static void RequireKey(MergeItem item, string key)
     {
-        if (!item.ContainsKey(key))
+        if (item.Key is null)
         {
-            throw PatchBody.Bad($"map: {GoText.Of(item)} does not contain declared merge key: {key}");
+            throw PatchBody.Bad($"map: {GoText.Of(item.Value.ToNode())} does not contain declared merge key: {key}");
         }
     }
 
-    private static bool SameKey(JsonNode? a, JsonNode? b, string key) =>
-        a is JsonObject x && b is JsonObject y && x.TryGetPropertyValue(key, out JsonNode? left)
-            && y.TryGetPropertyValue(key, out JsonNode? right)
-        && JsonNode.DeepEquals(left, right);
+    /// <returns>Null if the member's name lacks the directive's prefix.</returns>
+    private static string? NameAfter(string prefix, JsonView member) =>
+        member.QuotedName[1] == '$' && member.Name.StartsWith(prefix, StringComparison.Ordinal) ? member.Name[prefix.Length..] : null;
 
-    private static StatusException UnknownDirective(JsonNode? directive, JsonObject patch) =>
-        PatchBody.Bad($"unknown patch type: {GoText.Of(directive)} in map: {GoText.Of(patch)}");
+    private static bool IsDirective(JsonView member) =>
+        NameAfter(RetainKeys, member) == "" || NameAfter(DeletePrefix, member) is not null || NameAfter(OrderPrefix, member) is not null;
 
-    private static JsonArray? ListOrNone(JsonObject parent, string name) =>
-        parent[name] switch { null => null, JsonArray a => a, _ => throw PatchBody.Bad("expected a list, but received another kind") };
-
-    private static FieldPart Part(ValueSchema schema, string name)
-    {
-        FieldSchema? field = schema.Type?.Field(name);
-        return new FieldPart(field, field?.Value ?? (schema.Kind == ValueKind.Map ? schema.Items! : ValueSchema.AnyJson));
-    }
-
-    private static JsonNode? Take(JsonObject parent, string name)
-    {
-        JsonNode? value = parent[name];
-        parent.Remove(name);
-        return value;
-    }
-
-    private static List<JsonNode?> Drain(JsonArray array)
-    {
-        List<JsonNode?> items = [.. array];
-        array.Clear();
-        return items;
-    }
-
-    private readonly record struct FieldPart(FieldSchema? Schema, ValueSchema Value);
+    private static StatusException UnknownDirective(JsonNode? directive, JsonView patch) =>
+        PatchBody.Bad($"unknown patch type: {GoText.Of(directive)} in map: {GoText.Of(patch.ToNode())}");
 }

@@ -54,6 +54,11 @@ public sealed record FieldSchema
     /// <summary>The fields that identify an item in a list of type map (<c>x-kubernetes-list-map-keys</c>).</summary>
     public IReadOnlyList<string> ListMapKeys { get; init; } = [];
 
+    /// <summary>The position of a list's one key in its items, if Go writes that string even when it is empty.</summary>
+    internal int? KeyShownIfEmpty =>
+        ListMapKeys is [string key] && Value.Items?.Type is { } item && item.IndexOf(key) is >= 0 and int position
+        && item.FieldSpan[position] is { Wire.ZeroShown: true, Value.Kind: ValueKind.Text } ? position : null;
+
     /// <summary>True for an object or map that server-side apply owns and replaces as a whole.</summary>
     public bool Atomic { get; init; }
 

@@ -72,6 +72,12 @@ public sealed class TypeSchema
     /// <returns>The index in <see cref="Fields"/> of the field with this UTF-8 name; -1 if the type lacks it.</returns>
     internal int IndexOf(ReadOnlySpan<byte> name)
     {
+        const int SearchedMax = 64; // a custom resource may declare thousands of fields
+        if (_fields.Length > SearchedMax)
+        {
+            return IndexOf(Encoding.UTF8.GetString(name));
+        }
+
         (byte[], byte, int)[][] byLength = ByLength;
         byte wanted = name.IsEmpty ? default : name[0];
         foreach ((byte[] known, byte first, int index) in name.Length < byLength.Length ? byLength[name.Length] : [])

@@ -1,47 +1,103 @@
 using System.Buffers;
+using System.Text;
 using Kapell.Machinery.Schemas;
 
 namespace Kapell.Machinery.Views;
 
 /// <summary>
-/// The positions of an object's fields in its JSON, so that a view finds a field without parsing. Not thread-safe. The index is pooled,
-/// and its views throw once it is disposed.
+/// The positions of an object's values in its JSON, so that a view finds a field without parsing. Not thread-safe, not even for reading.
+/// The index is pooled, and its views throw once it is disposed.
 /// </summary>
 /// <remarks>
-/// One pass indexes an object with the objects in its fields. A list is skipped until its first use, so that managedFields and a node's
-/// images cost little. Fields that the schema lacks have no entry, but stay in the bytes.
+/// One pass indexes an object with the objects in its fields. A list or map is skipped until its first use, so that managedFields and a
+/// node's images cost little. Fields that the schema lacks are found only by name.
 /// </remarks>
-internal sealed class JsonIndex : IDisposable
+internal sealed partial class JsonIndex : IDisposable
 {
     /// <summary>The entry of every value that does not exist. It has no bytes and no children.</summary>
     public const int Absent = 0;
 
-    private const int RootEntry = 1, InitialEntries = 256, PooledEntriesMax = 16_384;
+    /// <summary>The position of a map's key, or of a field that the schema lacks.</summary>
+    public const int Undeclared = -1;
+
+    public const int RootEntry = 1;
+    private const int InitialEntries = 256, PooledEntriesMax = 16_384;
+
+    /// <summary>Up to so many members are searched one by one.</summary>
+    private const int SearchedMax = 32;
+
     private readonly ReadOnlyMemory<byte> _json;
     private readonly FieldPath _path;
     private Entry[] _entries = ArrayPool<Entry>.Shared.Rent(InitialEntries);
     private int _count;
+    private Dictionary<int, Dictionary<string, int>>? _tables; // the members of larger objects
 
     /// <param name="json">A valid JSON object (<see cref="RawJson.Validate"/>), which must not change before the index is disposed.</param>
     /// <param name="path">The object's place in a larger one, for error messages.</param>
     public JsonIndex(ReadOnlyMemory<byte> json, TypeSchema type, FieldPath? path = null)
+        : this(json, type.OpenValue, path)
     {
-        _json = json.TrimStart(" \t\r\n"u8);
+    }
+
+    public JsonIndex(ReadOnlyMemory<byte> json, ValueSchema schema, FieldPath? path = null)
+    {
+        _json = json;
         _path = path ?? FieldPath.Root;
-        Add(null, Absent, 0, 0);
-        AddChildren(_json.Span, Add(type.OpenValue, Absent, 0, 0));
+        _entries[Absent] = new Entry { Schema = ValueSchema.AnyJson, State = State.Open };
+        _entries[RootEntry] = new Entry { Schema = schema };
+        _count = RootEntry + 1;
+        int start = json.Length - json.Span.TrimStart(" \t\r\n"u8).Length;
+        if (start < json.Length)
+        {
+            Keep(RootEntry, start, json.Length - start);
+        }
+    }
+
+    [Flags]
+    private enum State : byte
+    {
+        Open = 1, // its children have entries
+        Dirty = 2, // its bytes are outdated, and are joined from its children at their next use
+        Edited = 4,
+        Replaced = 8,
+        Removed = 16,
+        Retyped = 32,
+        Respelled = 64,
+        EscapedName = 128,
     }
 
     public JsonView Root => new(this, RootEntry);
 
-    public ReadOnlySpan<byte> BytesOf(int entry) => _json.Span.Slice(_entries[entry].Start, _entries[entry].Length);
+    public ReadOnlySpan<byte> BytesOf(int entry)
+    {
+        if (Is(entry, State.Dirty))
+        {
+            Write(entry);
+        }
 
-    public TypeSchema? TypeOf(int entry) => _entries[entry].Schema?.Type;
+        return Slice(_entries[entry].Start, _entries[entry].Length);
+    }
+
+    /// <summary>The first byte of a value, which tells its kind; zero if it is absent.</summary>
+    public byte LeadOf(int entry) => _entries[entry].Lead;
+
+    public ValueSchema SchemaOf(int entry) => _entries[entry].Schema;
+
+    public int ParentOf(int entry) => _entries[entry].Parent;
+
+    public int PositionOf(int entry) => _entries[entry].Position;
+
+    public bool IsRemoved(int entry) => Is(entry, State.Removed);
 
     /// <param name="field">An index into the <see cref="TypeSchema.Fields"/> of the entry's type.</param>
     public int FieldOf(int entry, int field)
     {
-        int child = (_entries[entry].Fields & BitOf(field)) == 0 ? Absent : _entries[entry].FirstChild;
+        int child = FirstChildOf(entry);
+        if ((_entries[entry].Fields & BitOf(field)) == 0)
+        {
+            return Absent;
+        }
+
         while (child != Absent && _entries[child].Position != field)
         {
             child = _entries[child].Next;
@@ -50,11 +106,30 @@ internal sealed class JsonIndex : IDisposable
         return child;
     }
 
+    public int MemberOf(int entry, ReadOnlySpan<byte> name)
+    {
+        int child = LeadOf(entry) == '{' ? FirstChildOf(entry) : Absent;
+        for (int searched = 0; child != Absent; child = After(child))
+        {
+            if (++searched > SearchedMax || Is(child, State.EscapedName))
+            {
+                return TableOf(entry).GetValueOrDefault(Encoding.UTF8.GetString(name));
+            }
+
+            if (_entries[child].NameLength == name.Length + 2 && QuotedNameOf(child)[1..^1].SequenceEqual(name))
+            {
+                break;
+            }
+        }
+
+        return child;
+    }
+
     public int FirstChildOf(int entry)
     {
-        if (_entries[entry] is { FirstChild: Absent, Schema.Kind: ValueKind.List } && BytesOf(entry) is [(byte)'[', ..])
+        if (!Is(entry, State.Open) && LeadOf(entry) is (byte)'{' or (byte)'[')
         {
-            AddChildren(_json.Span, entry);
+            AddChildren(BytesOf(entry), entry);
         }
 
         return _entries[entry].FirstChild;
@@ -62,96 +137,111 @@ internal sealed class JsonIndex : IDisposable
 
     public int After(int entry) => _entries[entry].Next;
 
-    /// <summary>Indexes an object again as another type, and returns the new entry. It has the same path.</summary>
+    /// <summary>Returns a read-only entry that shows an object's present bytes as another type. It has the same path.</summary>
     public int Retype(int entry, TypeSchema type)
     {
-        Entry known = _entries[entry];
-        int added = Add(type.OpenValue, known.Parent, known.Position, known.Start);
-        AddChildren(_json.Span, added);
-        return added;
+        _ = BytesOf(entry);
+        return Add(_entries[entry] with { Schema = type.OpenValue, FirstChild = Absent, Fields = 0, State = State.Retyped });
     }
 
-    /// <summary>The name of a field; null for the root and for an item of a list.</summary>
-    public string? NameOf(int entry) => _entries[_entries[entry].Parent].Schema is { Kind: ValueKind.Object, Type: { } owner }
-        ? owner.FieldSpan[_entries[entry].Position].Name
+    /// <summary>The declaration of a member; null for a map's value, an unknown field, an item of a list and the root.</summary>
+    public FieldSchema? DeclarationOf(int entry) => _entries[entry] is { NameLength: > 0, Position: >= 0 and int position }
+        ? SchemaOf(ParentOf(entry)).Type!.FieldSpan[position]
         : null;
+
+    /// <summary>The name of a member; null for the root and for an item of a list.</summary>
+    public string? NameOf(int entry) =>
+        _entries[entry].NameLength == 0 ? null : DeclarationOf(entry)?.Name ?? RawJson.Text(QuotedNameOf(entry));
+
+    public ReadOnlySpan<byte> Utf8NameOf(int entry) =>
+        Is(entry, State.EscapedName) ? Encoding.UTF8.GetBytes(NameOf(entry)!) : QuotedNameOf(entry)[1..^1];
+
+    public ReadOnlySpan<byte> QuotedNameOf(int entry) => Slice(_entries[entry].NameStart, _entries[entry].NameLength);
 
     public FieldPath PathOf(int entry)
     {
-        if (_entries[entry].Parent == Absent)
+        if (ParentOf(entry) == Absent)
         {
             return _path;
         }
 
-        FieldPath above = PathOf(_entries[entry].Parent);
-        return NameOf(entry) is { } name ? above.Child(name) : above.Index(_entries[entry].Position);
+        FieldPath above = PathOf(ParentOf(entry));
+        return NameOf(entry) is { } name ? above.Child(name) : above.Index(PositionOf(entry));
     }
 
     public void Dispose()
     {
-        // The pool would keep the index of a huge object for each thread.
-        if (_entries.Length <= PooledEntriesMax)
-        {
-            ArrayPool<Entry>.Shared.Return(_entries);
-        }
+        Return(_entries, PooledEntriesMax);
+        Return(_added, PooledBytesMax);
+        (_entries, _added) = ([], []);
+    }
 
-        _entries = [];
+    // The pool would keep the arrays of a huge object for each thread.
+    private static void Return<T>(T[] rented, int lengthMax)
+    {
+        if (rented.Length > 0 && rented.Length <= lengthMax)
+        {
+            ArrayPool<T>.Shared.Return(rented);
+        }
     }
 
     // A bit stands for several fields of a large type, so only a clear one is certain.
-    private static ulong BitOf(int field) => 1ul << (field % 64);
+    private static ulong BitOf(int field) => 1ul << field;
 
-    /// <summary>Adds the fields of an object or the items of a list, and records and returns its length.</summary>
+    private bool Is(int entry, State state) => (_entries[entry].State & state) != 0;
+
+    private Dictionary<string, int> TableOf(int entry)
+    {
+        if (!(_tables ??= []).TryGetValue(entry, out Dictionary<string, int>? table))
+        {
+            _tables[entry] = table = [];
+            for (int child = FirstChildOf(entry); child != Absent; child = After(child))
+            {
+                table[NameOf(child)!] = child;
+            }
+        }
+
+        return table;
+    }
+
+    /// <summary>Adds the members of an object or the items of a list, and records and returns its length.</summary>
+    /// <param name="json">Begins with the value.</param>
     private int AddChildren(ReadOnlySpan<byte> json, int parent)
     {
-        (ValueSchema schema, int start) = (_entries[parent].Schema!, _entries[parent].Start);
-        TypeSchema? type = schema.Kind == ValueKind.Object ? schema.Type : null;
-        int previous = Absent, items = 0;
-        RawJson cursor = new(json[start..]);
+        (ValueSchema schema, int start) = (SchemaOf(parent), _entries[parent].Start);
+        TypeSchema? type = schema.Type;
+        _entries[parent].State |= State.Open;
+        RawJson cursor = new(json);
         while (cursor.MoveNext())
         {
-            int position = type is null ? items++ : type.IndexOf(cursor.Name);
-            if (position < 0)
-            {
-                continue;
-            }
+            int position = type?.IndexOf(cursor.Name) ?? Undeclared;
+            int child = json[0] == '[' ? AddItem(parent)
+                : AddMember(parent, position, start + cursor.Start, cursor.NameLength, cursor.IsNameEscaped);
+            byte lead = json[cursor.ValueStart];
+            (_entries[child].Start, _entries[child].Lead) = (start + cursor.ValueStart, lead);
 
-            ValueSchema value = type is null ? schema.Items! : type.FieldSpan[position].Value;
-            int child = Add(value, parent, position, start + cursor.ValueStart);
-            if (value.Kind == ValueKind.Object && json[start + cursor.ValueStart] == '{')
+            // A raw value may be very deep, and would be skipped once for each of its levels.
+            if (lead is (byte)'{' or (byte)'[' && (schema.Kind == ValueKind.Raw || SchemaOf(child).Kind == ValueKind.Object))
             {
-                cursor.EndsAt(cursor.ValueStart + AddChildren(json, child));
+                cursor.EndsAt(cursor.ValueStart + AddChildren(json[cursor.ValueStart..], child));
             }
 
             _entries[child].Length = cursor.End - cursor.ValueStart;
-            _entries[parent].Fields |= BitOf(position);
-            ref int link = ref previous == Absent ? ref _entries[parent].FirstChild : ref _entries[previous].Next;
-            link = previous = child;
         }
 
         return _entries[parent].Length = cursor.Start + 1;
     }
 
-    private int Add(ValueSchema? schema, int parent, int position, int start)
-    {
-        if (_count == _entries.Length)
-        {
-            Entry[] larger = ArrayPool<Entry>.Shared.Rent(2 * _count);
-            _entries.CopyTo(larger, 0);
-            Dispose();
-            _entries = larger;
-        }
-
-        _entries[_count] = new Entry { Schema = schema, Parent = parent, Position = position, Start = start };
-        return _count++;
-    }
-
     private struct Entry
     {
-        public ValueSchema? Schema;
-        public ulong Fields; // the BitOf each child
+        public ValueSchema Schema;
+        public ulong Fields; // the BitOf each declared member
         public int Start, Length;
+        public int NameStart, NameLength; // with the quotes
         public int Parent, FirstChild, Next;
+        public int Previous; // of the first child: the last one
         public int Position; // of a field in its type, or of an item in its list
+        public byte Lead;
+        public State State;
     }
 }

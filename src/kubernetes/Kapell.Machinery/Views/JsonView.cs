@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Machinery.Schemas;
 
@@ -9,28 +10,48 @@ namespace Kapell.Machinery.Views;
 /// wrong type reads as absent.
 /// </summary>
 /// <param name="missing">
-/// For an absent value, the way from <paramref name="entry"/> to it: the positions of up to five fields, plus one, in six bits each.
+/// For a value that was absent, the way from <paramref name="entry"/> to it: the positions of up to five fields, plus one, in six bits each.
 /// </param>
-internal readonly struct JsonView(JsonIndex? index, int entry, uint missing = 0)
+internal readonly partial struct JsonView(JsonIndex? index, int entry, uint missing = 0)
 {
     private const int StepBits = 6, FirstStepShift = 4 * StepBits;
-    private const uint StepMask = (1 << StepBits) - 1;
+    private const uint StepMask = (1 << StepBits) - 1, TooDeep = 1u << 31;
 
     /// <summary>The value's JSON; empty if it is absent.</summary>
-    public ReadOnlySpan<byte> Bytes => IsIndexed ? index!.BytesOf(entry) : default;
+    public ReadOnlySpan<byte> Bytes => Entry is not JsonIndex.Absent and int found ? index!.BytesOf(found) : default;
 
     /// <summary>False if the value is absent or null.</summary>
-    public bool Exists => Bytes is [not (byte)'n', ..];
+    public bool Exists => Lead is not (0 or (byte)'n');
 
-    public bool IsObject => Bytes is [(byte)'{', ..];
+    /// <summary>True if the JSON has the value, even as null.</summary>
+    public bool IsIndexed => Entry != JsonIndex.Absent;
 
-    /// <summary>The first item of a list, or the first field of an object.</summary>
-    public JsonView FirstItem => IsIndexed ? new(index, index!.FirstChildOf(entry)) : default;
+    public bool IsObject => Lead == '{';
 
-    public JsonView NextItem => IsIndexed ? new(index, index!.After(entry)) : default;
+    public bool IsList => Lead == '[';
 
-    /// <summary>The name of a field that is present.</summary>
-    public string Name => (IsIndexed ? index!.NameOf(entry) : null) ?? "";
+    public bool HasChildren => FirstItem.IsIndexed;
+
+    /// <summary>The first item of a list, or the first member of an object.</summary>
+    public JsonView FirstItem => Entry is not JsonIndex.Absent and int found ? new(index, index!.FirstChildOf(found)) : default;
+
+    public JsonView NextItem => Entry is not JsonIndex.Absent and int found ? new(index, index!.After(found)) : default;
+
+    /// <summary>The name of a member that is present.</summary>
+    public string Name => index?.NameOf(Entry) ?? "";
+
+    public ReadOnlySpan<byte> QuotedName => index!.QuotedNameOf(Entry);
+
+    /// <inheritdoc cref="JsonIndex.DeclarationOf"/>
+    public FieldSchema? Declaration => index?.DeclarationOf(Entry);
+
+    public ValueSchema Schema => index?.SchemaOf(Entry) ?? ValueSchema.AnyJson;
+
+    /// <summary>True if the decoder has <see cref="Respelled"/> the value or a part of it.</summary>
+    public bool IsRespelled => index?.IsRespelled(Entry) == true;
+
+    /// <inheritdoc cref="Respelled.EmptyFieldsOf"/>
+    public IReadOnlyList<string> EmptyFields => index?.EmptyFieldsOf(Entry) ?? [];
 
     /// <summary>The field's path, also if the field is absent. Each call builds it, so read it only to report an error.</summary>
     public FieldPath Path
@@ -38,7 +59,7 @@ internal readonly struct JsonView(JsonIndex? index, int entry, uint missing = 0)
         get
         {
             FieldPath path = index?.PathOf(entry) ?? FieldPath.Root;
-            TypeSchema? type = index?.TypeOf(entry);
+            TypeSchema? type = index?.SchemaOf(entry).Type;
             for (int shift = FirstStepShift; shift >= 0 && type is not null; shift -= StepBits)
             {
                 if ((int)((missing >> shift) & StepMask) is > 0 and int step)
@@ -52,22 +73,54 @@ internal readonly struct JsonView(JsonIndex? index, int entry, uint missing = 0)
         }
     }
 
-    /// <summary>True if the JSON has the value, even as null.</summary>
-    public bool IsIndexed => entry != JsonIndex.Absent && missing == 0;
+    private JsonIndex? Index => index;
+
+    private byte Lead => Entry is not JsonIndex.Absent and int found ? index!.LeadOf(found) : default;
+
+    private int Entry => index is null || index.IsRemoved(entry) ? JsonIndex.Absent : missing == 0 ? entry : Follow(missing);
 
     /// <inheritdoc cref="JsonIndex.FieldOf(int, int)"/>
     public JsonView Field(int field)
     {
-        if (IsIndexed && index!.FieldOf(entry, field) is not JsonIndex.Absent and int found)
+        if (Entry is not JsonIndex.Absent and int owner)
         {
-            return new(index, found);
+            return index!.FieldOf(owner, field) is not JsonIndex.Absent and int found ? new(index, found) : new(index, owner, (uint)field + 1);
         }
 
-        return missing >> FirstStepShift == 0 ? new(index, entry, (missing << StepBits) | (uint)(field + 1)) : this;
+        return new(index, entry, missing >> FirstStepShift == 0 ? (missing << StepBits) | (uint)(field + 1) : missing | TooDeep);
     }
 
-    /// <summary>Returns a field by its name, for code that serves every kind. A field that the schema lacks is absent.</summary>
-    public JsonView Field(string name) => IsIndexed && index!.TypeOf(entry)?.IndexOf(name) is >= 0 and int field ? Field(field) : default;
+    /// <summary>Returns a member by its name, for maps and for code that serves every kind. An absent one has no path.</summary>
+    public JsonView Field(string name)
+    {
+        const int StackBytes = 64;
+        Span<byte> utf8 = stackalloc byte[StackBytes];
+        return Field(Encoding.UTF8.TryGetBytes(name, utf8, out int length) ? utf8[..length] : Encoding.UTF8.GetBytes(name));
+    }
+
+    /// <inheritdoc cref="Field(string)"/>
+    public JsonView Field(scoped ReadOnlySpan<byte> name) => index is null ? default : new(index, index.MemberOf(Entry, name));
+
+    /// <summary>Returns the member with the name of another object's member.</summary>
+    public JsonView FieldLike(JsonView member) => Field(member.Index!.Utf8NameOf(member.Entry));
+
+    /// <summary>Returns the value with this one's path in another object.</summary>
+    public JsonView In(JsonView root)
+    {
+        JsonView parent = new(index, index!.ParentOf(Entry));
+        if (!parent.IsList)
+        {
+            return parent.IsIndexed ? parent.In(root).FieldLike(this) : root;
+        }
+
+        JsonView item = parent.In(root).FirstItem;
+        for (int i = index.PositionOf(Entry); i > 0 && item.IsIndexed; i--)
+        {
+            item = item.NextItem;
+        }
+
+        return item;
+    }
 
     /// <summary>Reads an object as a type with the same field names, such as an ephemeral container as a container.</summary>
     public JsonView As(TypeSchema type)
@@ -77,16 +130,16 @@ internal readonly struct JsonView(JsonIndex? index, int entry, uint missing = 0)
             return default;
         }
 
-        return index!.TypeOf(entry) == type ? this : new(index, index.Retype(entry, type));
+        return Schema.Type == type ? this : new(index, index!.Retype(Entry, type));
     }
 
-    /// <summary>Counts the fields of an object that are set.</summary>
+    /// <summary>Counts the declared fields of an object that are set.</summary>
     public int CountFields()
     {
         int count = 0;
-        for (JsonView field = FirstItem; field.IsIndexed; field = field.NextItem)
+        foreach (JsonView field in this)
         {
-            count += field.Exists ? 1 : 0;
+            count += field is { Exists: true, Declaration: not null } ? 1 : 0;
         }
 
         return count;
@@ -97,11 +150,11 @@ internal readonly struct JsonView(JsonIndex? index, int entry, uint missing = 0)
 
     public JsonObject? ToObject() => ToNode() as JsonObject;
 
-    /// <summary>True if the value is present and equals the node, regardless of the order of fields.</summary>
-    public bool DeepEquals(JsonNode? node) => !Bytes.IsEmpty && RawEquality.AreEqual(Bytes, node);
+    /// <summary>Compares as <see cref="JsonNode.DeepEquals"/> does, regardless of the order of fields.</summary>
+    public bool DeepEquals(JsonView other) => ViewEquality.AreEqual(this, other, isSemantic: false);
 
     /// <inheritdoc cref="JsonNodeReading.SameAs"/>
-    public bool SameAs(JsonView other) => Bytes.SequenceEqual(other.Bytes) || ToNode().SameAs(other.ToNode());
+    public bool SameAs(JsonView other) => ViewEquality.AreEqual(this, other, isSemantic: true);
 
     public string? AsText() => Bytes is [(byte)'"', ..] text ? RawJson.Text(text) : null;
 
@@ -109,10 +162,34 @@ internal readonly struct JsonView(JsonIndex? index, int entry, uint missing = 0)
         Bytes is { IsEmpty: false } json && Utf8Parser.TryParse(json, out long number, out int length) && length == json.Length
             ? number : null;
 
-    public bool? AsBool() => Bytes switch
+    public bool? AsBool() => Lead switch
     {
-        [(byte)'t', ..] => true,
-        [(byte)'f', ..] => false,
+        (byte)'t' => true,
+        (byte)'f' => false,
         _ => null,
     };
+
+    /// <summary>Enumerates the items of a list, or the members of an object. The loop may remove the current one.</summary>
+    public Enumerator GetEnumerator() => new(index, FirstItem.Entry);
+
+    /// <summary>Looks for a value that was absent, because an edit may have added it since.</summary>
+    private int Follow(uint way)
+    {
+        int owner = way <= StepMask ? entry : way < TooDeep ? Follow(way >> StepBits) : JsonIndex.Absent;
+        return owner == JsonIndex.Absent ? owner : index!.FieldOf(owner, (int)(way & StepMask) - 1);
+    }
+
+    public struct Enumerator(JsonIndex? index, int first)
+    {
+        private int _current, _next = first;
+
+        public readonly JsonView Current => new(index, _current);
+
+        public bool MoveNext()
+        {
+            _current = _next;
+            _next = _current == JsonIndex.Absent ? _current : index!.After(_current);
+            return _current != JsonIndex.Absent;
+        }
+    }
 }

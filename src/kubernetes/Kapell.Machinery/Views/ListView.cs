@@ -1,12 +1,12 @@
 namespace Kapell.Machinery.Views;
 
-/// <summary>A read-only list in a <see cref="JsonIndex"/>. An absent list is empty.</summary>
+/// <summary>A list in a <see cref="JsonIndex"/>. An absent list is empty.</summary>
 /// <remarks>Not an <see cref="IEnumerable{T}"/>: LINQ would allocate, and Native AOT would compile it again for each view.</remarks>
 internal readonly struct ListView<T>(JsonView list, Func<JsonView, T> read)
 {
     public JsonView Json => list;
 
-    public bool IsEmpty => !list.FirstItem.IsIndexed;
+    public bool IsEmpty => !list.IsList || !list.HasChildren;
 
     public static implicit operator JsonView(ListView<T> view) => view.Json;
 
@@ -14,7 +14,7 @@ internal readonly struct ListView<T>(JsonView list, Func<JsonView, T> read)
     public int Count() => list.IsObject ? 0 : RawJson.Count(list.Bytes);
 
     /// <summary>Returns the first item, or an absent one.</summary>
-    public T First() => read(list.FirstItem);
+    public T First() => read(list.IsList ? list.FirstItem : default);
 
     /// <summary>Returns the first item that matches, or an absent one.</summary>
     public T Find(Func<T, bool> matches)
@@ -42,18 +42,17 @@ internal readonly struct ListView<T>(JsonView list, Func<JsonView, T> read)
         return texts;
     }
 
-    public Enumerator GetEnumerator() => new(list.FirstItem, read);
+    /// <summary>Appends an item and returns it. It is an empty object until it is set.</summary>
+    public T Add() => read(list.Add("{}"u8));
 
-    public struct Enumerator(JsonView first, Func<JsonView, T> read)
+    public Enumerator GetEnumerator() => new(list.IsList ? list.GetEnumerator() : default, read);
+
+    public struct Enumerator(JsonView.Enumerator items, Func<JsonView, T> read)
     {
-        private JsonView _current, _next = first;
+        private JsonView.Enumerator _items = items;
 
-        public readonly T Current => read(_current);
+        public readonly T Current => read(_items.Current);
 
-        public bool MoveNext()
-        {
-            (_current, _next) = (_next, _next.NextItem);
-            return _current.IsIndexed;
-        }
+        public bool MoveNext() => _items.MoveNext();
     }
 }

@@ -2,7 +2,7 @@ using System.Text;
 
 namespace Kapell.Machinery.Views;
 
-/// <summary>A read-only map of strings in a <see cref="JsonIndex"/>, such as labels or quantities. An absent map is empty.</summary>
+/// <summary>A map of strings in a <see cref="JsonIndex"/>, such as labels or quantities. An absent map is empty.</summary>
 internal readonly struct MapView(JsonView map)
 {
     private ReadOnlySpan<byte> Bytes => map.IsObject ? map.Bytes : default;
@@ -12,6 +12,8 @@ internal readonly struct MapView(JsonView map)
     /// <summary>Searches for a key's value; null if it is absent. For many keys, use <see cref="ToDictionary"/>.</summary>
     public string? this[string key] =>
         map.IsObject && RawJson.From(Bytes, Encoding.UTF8.GetBytes(key)) is { IsEmpty: false } value ? RawJson.Text(value) : null;
+
+    public static implicit operator JsonView(MapView view) => view.Json;
 
     /// <summary>Returns the keys, without decoding the values.</summary>
     public List<string> Keys()
@@ -35,6 +37,8 @@ internal readonly struct MapView(JsonView map)
 
         return entries;
     }
+
+    public void Set(string key, string value) => map.FieldOrNull(key).Set(value);
 
     public int Count() => RawJson.Count(Bytes);
 

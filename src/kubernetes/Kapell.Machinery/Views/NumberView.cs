@@ -15,5 +15,25 @@ internal readonly struct NumberView(JsonView json)
 
     public static implicit operator JsonView(NumberView view) => view.Json;
 
+    public void Set(long number) => json.Set(number);
+
+    /// <summary>Sets a field that is absent or null.</summary>
+    public void Default(long number)
+    {
+        if (!Exists)
+        {
+            Set(number);
+        }
+    }
+
+    /// <summary>Sets a field that is absent or zero. Use it where Go holds the number without a pointer.</summary>
+    public void DefaultIfZero(long number)
+    {
+        if (Value == 0)
+        {
+            Set(number);
+        }
+    }
+
     public override string ToString() => $"{Value}";
 }

@@ -32,6 +32,26 @@ internal readonly struct TextView(JsonView json)
 
     public static bool operator !=(TextView view, string text) => !(view == text);
 
+    public void Set(string text) => json.Set(text);
+
+    /// <summary>Sets a field that is absent or null.</summary>
+    public void Default(string text)
+    {
+        if (!Exists)
+        {
+            Set(text);
+        }
+    }
+
+    /// <summary>Sets a field that is absent or empty. Use it where Go holds the string without a pointer.</summary>
+    public void DefaultIfEmpty(string text)
+    {
+        if (IsEmpty)
+        {
+            Set(text);
+        }
+    }
+
     public override bool Equals(object? obj) => obj is TextView other && this == other.Text;
 
     public override int GetHashCode() => Text.GetHashCode(StringComparison.Ordinal);

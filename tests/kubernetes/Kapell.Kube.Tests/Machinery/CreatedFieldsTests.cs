@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.Machinery;
 using Kapell.Machinery.Apply;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Machinery;
@@ -46,9 +47,9 @@ public sealed class CreatedFieldsTests
     public void An_outline_is_remembered_with_its_filter()
     {
         TypeSchema pod = RandomObjects.Kind("Pod");
-        JsonObject created = JsonBytes.ParseObject("""{"metadata":{"name":"a"},"status":{"phase":"Running"}}"""u8);
-        Assert.True(CreatedFields.Of(created, pod, FieldFilter.All)?.ToNode(isEncoded: false).Has("f:status"));
-        Assert.False((CreatedFields.Of(created, pod, FieldFilter.ExceptStatus)?.ToNode(isEncoded: false)).Has("f:status"));
+        using JsonIndex created = new("""{"metadata":{"name":"a"},"status":{"phase":"Running"}}"""u8.ToArray(), pod);
+        Assert.NotNull(CreatedFields.Of(created.Root, FieldFilter.All)?.Set?.Child("f:status"));
+        Assert.Null(CreatedFields.Of(created.Root, FieldFilter.ExceptStatus)?.Set?.Child("f:status"));
     }
 
     private static string? ManagersOf(JsonObject created, TypeSchema kind)

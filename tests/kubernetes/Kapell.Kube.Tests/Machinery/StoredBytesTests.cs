@@ -9,21 +9,25 @@ using Xunit;
 
 namespace Kapell.Kube.Tests.Machinery;
 
-/// <summary>Tests that comparing an update with the stored bytes gives the same results as comparing two trees.</summary>
+/// <summary>Tests that skipping the parts of an update that have their stored bytes changes no result.</summary>
 public sealed class StoredBytesTests
 {
     [Fact]
-    public void Bytes_equal_a_node_if_their_tree_does()
+    public void Views_are_equal_if_their_trees_are()
     {
         string[] texts = """
             null true false 0 1 1.0 1e0 1.5 -1 99999999999999999999 "" "1" "a" "\u0061" "\\u0061" "é" "\u00e9" "true" [] [null] [1] [1,2] [2,1]
             {} {"a":null} {"b":null} {"a":1} {"\u0061":1} {"é":1} {"a":1,"b":[{}]} {"b":[{}],"a":1} {"b":[[]],"a":1}
             """.Split(' ', '\n');
-        JsonNode?[] nodes = [.. texts.Select(static t => JsonNode.Parse(t)), true, false, 1, 1L, 1.5, "", "1", "a", "\\u0061", "é"];
-        foreach (string text in texts)
+        using JsonIndex values = new(Encoding.UTF8.GetBytes($"[{string.Join(',', texts)}]"), ValueSchema.AnyJson);
+
+        foreach (JsonView left in values.Root)
         {
-            byte[] json = Encoding.UTF8.GetBytes(text);
-            Assert.All(nodes, node => Assert.Equal(JsonNode.DeepEquals(JsonNode.Parse(text), node), RawEquality.AreEqual(json, node)));
+            foreach (JsonView right in values.Root)
+            {
+                Assert.Equal(JsonNode.DeepEquals(left.ToNode(), right.ToNode()), left.DeepEquals(right));
+                Assert.Equal(left.ToNode().SameAs(right.ToNode()), left.SameAs(right));
+            }
         }
     }
 
@@ -61,14 +65,17 @@ public sealed class StoredBytesTests
 
     private static Comparison Compare(byte[] stored, JsonObject next, TypeSchema kind)
     {
-        using JsonIndex index = new(stored, kind);
+        // No object or list of an indented text has the bytes of the update, so all of it is walked.
         JsonObject old = JsonBytes.ParseObject(stored);
-        TypedPlace root = new(kind.OpenValue, null);
-        Comparison ofTrees = new(old, next, root, FieldFilter.All), ofBytes = new(old, next, root, FieldFilter.All, stored: index.Root);
-        Assert.Equal(JsonNode.DeepEquals(old, next), index.Root.DeepEquals(next));
-        Assert.Equal(ofTrees.Changed.ToJson(), ofBytes.Changed.ToJson());
-        Assert.Equal(ofTrees.Removed.ToJson(), ofBytes.Removed.ToJson());
-        Assert.Equal(ofTrees.HasKeylessItem, ofBytes.HasKeylessItem);
+        using JsonIndex index = new(stored, kind), indented = new(Encoding.UTF8.GetBytes(old.ToString()), kind);
+        using IndexedObject update = new(next, kind.OpenValue);
+
+        Comparison ofAll = new(indented.Root, update.Root, FieldFilter.All), ofBytes = new(index.Root, update.Root, FieldFilter.All);
+
+        Assert.Equal(JsonNode.DeepEquals(old, next), index.Root.DeepEquals(update.Root));
+        Assert.Equal(ofAll.Changed.ToJson(), ofBytes.Changed.ToJson());
+        Assert.Equal(ofAll.Removed.ToJson(), ofBytes.Removed.ToJson());
+        Assert.Equal(ofAll.HasKeylessItem, ofBytes.HasKeylessItem);
         return ofBytes;
     }
 }

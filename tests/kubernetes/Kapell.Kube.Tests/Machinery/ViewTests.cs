@@ -84,7 +84,7 @@ public sealed class ViewTests
                 AssertEntries(node as JsonObject ?? [], (MapView)read!);
                 break;
             case ValueKind.Raw or ValueKind.IntOrString:
-                Assert.Equal(node is not null, ((JsonView)read!).DeepEquals(node));
+                Assert.True(JsonNode.DeepEquals(node, ((JsonView)read!).ToNode()));
                 break;
             case ValueKind.Boolean:
                 Assert.Equal(node.AsBool(), ((FlagView)read!).OrNull);

@@ -8,6 +8,7 @@ using Kapell.Cel.Values;
 using Kapell.Kinds.Resources.AdmissionRegistration;
 using Kapell.Machinery;
 using Kapell.Machinery.Decoding;
+using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Admission.Extensions;
 
@@ -76,7 +77,7 @@ internal sealed class Conditions
         }
 
         JsonObject copy = value.DeepClone().AsObject();
-        NullFields.Add(copy, schema);
+        IndexedObject.Edit(copy, schema.OpenValue, static indexed => NullFields.Add(indexed.Root));
         return copy;
     }
 

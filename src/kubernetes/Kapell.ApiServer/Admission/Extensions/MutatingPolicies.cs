@@ -18,7 +18,7 @@ internal sealed class MutatingPolicies(PolicySource source, IAuthorizer access) 
 
     public bool Handles(AdmissionRequest request) =>
         source.MayApplyTo(request) && request.Operation is AdmissionOperation.Create or AdmissionOperation.Update
-            && request.Object is not null;
+            && request.New is not null;
 
     public async ValueTask MutateAsync(AdmissionRequest request, CancellationToken cancellation)
     {

@@ -21,7 +21,6 @@ internal sealed class RequestVersions(Func<ResourceSet> served, VersionConverter
         ResourceDefinition version, AdmissionRequest request, IDictionary<ResourceDefinition, AdmissionRequest>? known,
         CancellationToken cancellation)
     {
-        ManagedFields.Expand(request.Object); // every webhook and policy gets its request here
         if (ViewOf(request) is { View: { } view })
         {
             return request.In(version, request.Object is { } now ? view(now) : null, request.OldObject is { } old ? view(old) : null);

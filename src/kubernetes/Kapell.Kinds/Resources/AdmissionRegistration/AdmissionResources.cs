@@ -4,6 +4,7 @@ using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Tables;
 using Kapell.Machinery;
 using Kapell.Machinery.Decoding;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources.AdmissionRegistration;
 

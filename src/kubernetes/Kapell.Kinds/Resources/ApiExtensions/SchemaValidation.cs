@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.Machinery;
 using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Structural;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources.ApiExtensions;
 

@@ -193,7 +193,7 @@ internal static class AutoscalerV1Resource
     /// <summary>Removes an annotation and returns its value; null if that is not JSON.</summary>
     private static JsonNode? Take(JsonObject? annotations, string name)
     {
-        JsonNode? value = Validating.JsonAnnotation<JsonNode>([], FieldPath.Root, annotations, Prefix + name);
+        JsonNode? value = Validating.JsonAnnotation<JsonNode>([], FieldPath.Root, Prefix + name, annotations.Text(Prefix + name));
         annotations?.Remove(Prefix + name);
         return value;
     }

@@ -20,12 +20,13 @@ internal static class LeaseResource
         StorageKey = "leases",
         CreateOnUpdate = true,
         UnconditionalUpdate = false,
-        Default = static o =>
+        SetDefaults = static o =>
         {
             // Upstream clears these fields while the CoordinatedLeaderElection feature gate is off.
-            JsonObject spec = o.ObjectOrNew("spec");
-            spec.Remove("strategy");
-            spec.Remove("preferredHolder");
+            LeaseSpecView spec = o.As<LeaseView>().Spec;
+            spec.Json.EnsureObject();
+            spec.Strategy.Json.Remove();
+            spec.PreferredHolder.Json.Remove();
         },
         Check = LeaseValidation.Lease,
         Columns = [Columns.Name, Columns.Text("Holder", "Identity of the lease's holder."), Columns.Age],

@@ -1,5 +1,6 @@
 using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources.Coordination;
 

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources.Core;
 
@@ -24,7 +25,7 @@ internal static class EventResource
         EquivalentGroups = ["events.k8s.io"],
         TimeToLive = TimeSpan.FromHours(1),
         CreateOnUpdate = true,
-        Default = Default,
+        SetDefaults = Default,
         Check = EventValidation.Core,
         SelectableFields = Fields("involvedObject"),
         Columns = EventColumns,
@@ -74,15 +75,16 @@ internal static class EventResource
         return fields;
     }
 
-    private static void Default(JsonObject e)
+    private static void Default(IndexedObject obj)
     {
         // Upstream always serializes these fields, even when they are empty.
-        e.ObjectOrNew("involvedObject");
-        e.ObjectOrNew("source");
-        e.TryAdd("firstTimestamp", null);
-        e.TryAdd("lastTimestamp", null);
-        e.TryAdd("eventTime", null);
-        e.Default("reportingComponent", "");
-        e.Default("reportingInstance", "");
+        EventView e = obj.As<EventView>();
+        e.InvolvedObject.Json.EnsureObject();
+        e.Source.Json.EnsureObject();
+        e.FirstTimestamp.Json.EnsurePresent();
+        e.LastTimestamp.Json.EnsurePresent();
+        e.EventTime.Json.EnsurePresent();
+        e.ReportingComponent.Default("");
+        e.ReportingInstance.Default("");
     }
 }

@@ -4,6 +4,7 @@ using Kapell.ApiServer.Registry;
 using Kapell.Kinds.Views;
 using Kapell.Machinery;
 using Kapell.Machinery.Decoding;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources.Core;
 
@@ -13,12 +14,6 @@ internal static class NodeResource
     private const string RolePrefix = "node-role.kubernetes.io/";
     private const string RoleLabel = "kubernetes.io/role";
     private const string Unknown = "<unknown>";
-
-    private static readonly string[] NodeInfo =
-    [
-        "machineID", "systemUUID", "bootID", "kernelVersion", "osImage", "containerRuntimeVersion", "kubeletVersion", "kubeProxyVersion",
-        "operatingSystem", "architecture",
-    ];
 
     public static ResourceDefinition Definition { get; } = new()
     {
@@ -31,11 +26,11 @@ internal static class NodeResource
         Namespaced = false,
         SchemaName = "io.k8s.api.core.v1.Node",
         StorageKey = "minions",
-        Default = Default,
+        SetDefaults = Default,
         // The status is kept on create, because a kubelet registers its node with a status.
         // Kubernetes: pkg/registry/core/node/strategy.go
-        PrepareForCreate = static (node, _) => EmptyStatus(node.ObjectOrNew("status")),
-        PrepareForUpdate = Strategies.UpdateWithoutStatus,
+        BeforeCreate = static (node, _) => EmptyStatus(node.As<NodeView>().Status),
+        BeforeUpdate = static (updated, old, _) => updated.As<NodeView>().Status.Json.Take(old.As<NodeView>().Status),
         Check = NodeValidation.Node,
         CheckUpdate = NodeValidation.NodeUpdate,
         Subresources =
@@ -64,46 +59,45 @@ internal static class NodeResource
     };
 
     /// <summary>Fields that the status of every node has, also before its kubelet has written one.</summary>
-    private static void EmptyStatus(JsonObject status)
+    private static void EmptyStatus(NodeStatusView status)
     {
-        status.ObjectOrNew("daemonEndpoints").ObjectOrNew("kubeletEndpoint").Default("Port", 0);
-        JsonObject info = status.ObjectOrNew("nodeInfo");
-        foreach (string field in NodeInfo)
-        {
-            info.Default(field, "");
-        }
+        status.DaemonEndpoints.KubeletEndpoint.Port.Default(0);
+        NodeSystemInfoView info = status.NodeInfo;
+        TextView[] fields =
+        [
+            info.MachineID, info.SystemUUID, info.BootID, info.KernelVersion, info.OsImage, info.ContainerRuntimeVersion,
+            info.KubeletVersion, info.KubeProxyVersion, info.OperatingSystem, info.Architecture,
+        ];
+        Array.ForEach(fields, static field => field.Default(""));
     }
 
-    private static void Default(JsonObject node)
+    private static void Default(IndexedObject node)
     {
-        JsonObject spec = node.ObjectOrNew("spec");
-        spec.Remove("configSource");
-        string[] ranges = [.. spec.Texts("podCIDRs")];
+        NodeSpecView spec = node.As<NodeView>().Spec;
+        spec.Json.EnsureObject();
+        spec.ConfigSource.Json.Remove();
+        spec.PodPreemptionPolicy.Json.Remove(); // As upstream: its feature gate is off.
+
         // podCIDR must equal podCIDRs[0]; if they differ, podCIDR wins.
         // Kubernetes: pkg/apis/core/v1/conversion.go
-        if (spec.Text("podCIDR") is { Length: > 0 } range && (ranges.Length == 0 || ranges[0] != range))
+        if (!spec.PodCIDR.IsEmpty && spec.PodCIDRs.First() != spec.PodCIDR.Text)
         {
-            spec["podCIDRs"] = new JsonArray(range);
+            spec.PodCIDRs.Json.SetJson("[]"u8);
+            spec.PodCIDRs.Json.Add(spec.PodCIDR.Json.Bytes);
         }
-        else if (ranges.Length > 0)
+        else if (!spec.PodCIDRs.IsEmpty)
         {
-            spec["podCIDR"] = ranges[0];
-        }
-
-        node.ObjectOrNew("spec").Remove("podPreemptionPolicy"); // As upstream: its feature gate is off.
-        if (node.Object("status") is not { } status)
-        {
-            return;
+            spec.PodCIDR.Set(spec.PodCIDRs.First());
         }
 
-        Quantities.Canonicalize(status.Object("capacity"));
-        Quantities.Canonicalize(status.Object("allocatable"));
+        NodeStatusView status = node.As<NodeView>().Status;
+        Quantities.Canonicalize(status.Capacity);
+        Quantities.Canonicalize(status.Allocatable);
 
         // An empty map is filled only by the normalization, after the owners are recorded.
-        if (!status.Has("allocatable") && !Respelled.EmptyFieldsOf(status).Contains("allocatable")
-            && status.Object("capacity") is { } capacity)
+        if (!status.Json.EmptyFields.Contains("allocatable"))
         {
-            status["allocatable"] = capacity.DeepClone();
+            status.Allocatable.Json.Default(status.Capacity);
         }
     }
 

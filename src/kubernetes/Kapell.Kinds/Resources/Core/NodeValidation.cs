@@ -16,7 +16,7 @@ internal static class NodeValidation
     {
         List<FieldError> errors = [];
         NodeView node = obj.As<NodeView>();
-        Annotations(errors, obj.Tree);
+        Annotations(errors, obj.Metadata.Annotations);
 
         // Upstream reports taints and swap under metadata, although they are not there.
         int first = errors.Count;
@@ -39,12 +39,11 @@ internal static class NodeValidation
         return errors;
     }
 
-    private static void Annotations(List<FieldError> errors, JsonObject node)
+    private static void Annotations(List<FieldError> errors, MapView annotations)
     {
         const string TaintsKey = "scheduler.alpha.kubernetes.io/taints", AvoidKey = "scheduler.alpha.kubernetes.io/preferAvoidPods";
         FieldPath path = FieldPath.New("metadata", "annotations");
-        JsonObject? annotations = node.Object("metadata", "annotations");
-        if (Validating.JsonAnnotation<JsonArray>(errors, path, annotations, TaintsKey) is { } taints)
+        if (Validating.JsonAnnotation<JsonArray>(errors, path, TaintsKey, annotations[TaintsKey]) is { } taints)
         {
             HashSet<(string, string)> seen = [];
             foreach ((int i, JsonObject taint) in taints.OfType<JsonObject>().Index())
@@ -53,7 +52,7 @@ internal static class NodeValidation
             }
         }
 
-        JsonObject? avoided = Validating.JsonAnnotation<JsonObject>(errors, path, annotations, AvoidKey);
+        JsonObject? avoided = Validating.JsonAnnotation<JsonObject>(errors, path, AvoidKey, annotations[AvoidKey]);
         foreach ((int i, JsonObject entry) in avoided.Items("preferAvoidPods").Index())
         {
             if (!entry.Object("podSignature", "podController").Bool("controller"))
@@ -106,7 +105,7 @@ internal static class NodeValidation
     {
         List<FieldError> errors = [];
         NodeStatusView status = updated.As<NodeView>().Status;
-        Annotations(errors, updated.Tree);
+        Annotations(errors, updated.Metadata.Annotations);
         ResourceList(errors, status.Capacity);
         ResourceList(errors, status.Allocatable);
         DeclaredFeatures(errors, status.DeclaredFeatures);

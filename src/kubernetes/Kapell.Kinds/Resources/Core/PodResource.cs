@@ -5,6 +5,7 @@ using Kapell.Core.Pods;
 using Kapell.Kinds.Pods;
 using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources.Core;
 
@@ -25,15 +26,15 @@ internal static class PodResource
         Namespaced = true,
         SchemaName = "io.k8s.api.core.v1.Pod",
         StorageKey = "pods",
-        GracePeriodSeconds = GracePeriod,
+        GraceOf = GracePeriod,
         ReturnDeletedObject = true,
-        Default = PodDefaults.Pod,
-        PrepareForCreate = PrepareForCreate,
-        PrepareForUpdate = PrepareForUpdate,
+        SetDefaults = PodDefaults.Pod,
+        BeforeCreate = PrepareForCreate,
+        BeforeUpdate = PrepareForUpdate,
         Check = PodValidation.Pod,
         Warn = PodWarnings.Pod,
         CheckCreate = PodValidation.PodCreate,
-        ValidateUpdate = PodValidation.PodUpdate,
+        CheckUpdate = PodValidation.PodUpdate,
         ValidateMetadataUpdate = PodValidation.MetadataUpdate,
         Subresources =
         [
@@ -58,13 +59,14 @@ internal static class PodResource
                 Kind = new("", "v1", "Pod"),
                 Verbs = ["get", "patch", "update"],
                 PrepareForUpdate = UpdateResources,
-                ValidateUpdate = ValidateResize,
+                CheckUpdate = ValidateResize,
             },
-            Strategies.Status("v1 Pod", UpdateStatus, keeps: ["deletionTimestamp", "ownerReferences"]) with
+            Strategies.Status("v1 Pod", keeps: ["deletionTimestamp", "ownerReferences"]) with
             {
+                BeforeUpdate = UpdateStatus,
                 CheckUpdate = PodValidation.StatusUpdate,
                 NeedsDefaults = false,
-                Convert = static pod => AlignAddresses(pod.ObjectOrNew("status")),
+                Convert = static pod => AlignAddresses(pod.As<PodView>().Status),
             },
         ],
         SelectableFields = new Dictionary<string, Func<JsonElement, string>>
@@ -85,113 +87,115 @@ internal static class PodResource
 
     /// <summary>Returns the deletion grace period: 0 for a pod that is unscheduled or has terminated.</summary>
     /// <remarks>Kubernetes: pkg/registry/core/pod/strategy.go CheckGracefulDelete</remarks>
-    private static long GracePeriod(JsonObject pod, long? asked)
+    private static long GracePeriod(IndexedObject deleted, long? asked)
     {
-        bool running = pod.Object("spec").Text("nodeName").Length > 0
-            && pod.Object("status").Text("phase") is not ("Failed" or "Succeeded");
-        long grace = asked ?? pod.Object("spec").Long("terminationGracePeriodSeconds");
+        PodView pod = deleted.As<PodView>();
+        bool running = !pod.Spec.NodeName.IsEmpty && pod.Status.Phase.Text is not ("Failed" or "Succeeded");
+        long grace = asked ?? pod.Spec.TerminationGracePeriodSeconds;
         return !running ? 0 : grace < 0 ? 1 : grace;
     }
 
-    private static void PrepareForCreate(JsonObject pod, RequestFacts facts)
+    private static void PrepareForCreate(IndexedObject created, RequestFacts facts)
     {
+        if (created.As<PodView>().Spec.Resources.Exists)
+        {
+            PodLevelResources.Default(created.EditTree().Object("spec"));
+        }
+
+        PodView pod = created.As<PodView>();
         LabelKeys.MergeIntoSelectors(pod);
         PodAnnotations.CopyAppArmorToFields(pod);
-        PodLevelResources.Default(pod.Object("spec"));
-        pod.ObjectOrNew("metadata")["generation"] = 1L;
-        JsonObject status = new() { ["phase"] = "Pending", ["qosClass"] = QosOf(pod).ToString() };
-        if (pod.Object("spec").HasItems("schedulingGates"))
+        pod.Metadata.Generation.Set(1);
+        pod.Status.Json.SetJson("""{"phase":"Pending"}"""u8);
+        pod.Status.QosClass.Set(QosOf(pod.Spec).ToString());
+        if (!pod.Spec.SchedulingGates.IsEmpty)
         {
-            status["conditions"] = new JsonArray(new JsonObject
-            {
-                ["type"] = "PodScheduled",
-                ["status"] = "False",
-                ["lastProbeTime"] = null,
-                ["lastTransitionTime"] = KubeTime.Format(facts.Now),
-                ["reason"] = "SchedulingGated",
-                ["message"] = "Scheduling is blocked due to non-empty scheduling gates",
-            });
-        }
-
-        pod["status"] = status;
-    }
-
-    private static QosClass QosOf(JsonObject pod)
-    {
-        JsonObject? spec = pod.Object("spec");
-        JsonObject? own = spec.Object("resources");
-        bool hasOwn = own.Object("requests") is { Count: > 0 } || own.Object("limits") is { Count: > 0 };
-        JsonObject?[] all = hasOwn ? [own]
-            : [.. spec.Items("containers").Concat(spec.Items("initContainers")).Select(static c => c.Object("resources"))];
-        return QosClasses.Of(all, static (resources, list, name) =>
-            Quantities.TryGet(resources.Object(list), name, out Quantity amount) ? amount : null);
-    }
-
-    private static void PrepareForUpdate(JsonObject updated, JsonObject old, RequestFacts facts)
-    {
-        KeepIfOmitted(updated.Object("spec"), old.Object("spec"), "resources");
-        Strategies.UpdateWithSpecAndStatus(updated, old, facts);
-    }
-
-    /// <summary>Restores a field that a client with older API types dropped when it decoded the pod.</summary>
-    private static void KeepIfOmitted(JsonObject? updated, JsonObject? old, string field)
-    {
-        if (updated is not null && !updated.Has(field) && old?[field] is { } value)
-        {
-            updated[field] = value.DeepClone();
+            PodConditionView gated = pod.Status.Conditions.Add();
+            gated.Type.Set("PodScheduled");
+            gated.Status.Set("False");
+            gated.LastProbeTime.Json.EnsurePresent();
+            gated.LastTransitionTime.Set(KubeTime.Format(facts.Now));
+            gated.Reason.Set("SchedulingGated");
+            gated.Message.Set("Scheduling is blocked due to non-empty scheduling gates");
         }
     }
 
-    private static void UpdateStatus(JsonObject updated, JsonObject old, RequestFacts facts)
+    private static QosClass QosOf(PodSpecView spec)
     {
-        Strategies.UpdateStatus(updated, old, facts);
-        JsonObject metadata = updated.ObjectOrNew("metadata");
-        JsonObject before = old.Object("metadata") ?? [];
-        metadata.TakeFrom("deletionTimestamp", before);
-        metadata.TakeFrom("ownerReferences", before);
-        KeepIfOmitted(updated.Object("status"), old.Object("status"), "resourceClaimStatuses");
-        KeepIfOmitted(updated.Object("status"), old.Object("status"), "extendedResourceClaimStatus");
-        AlignAddresses(updated.ObjectOrNew("status"));
-        KeepObservedGenerations(updated.ObjectOrNew("status"), old.Object("status"));
+        ResourceRequirementsView own = spec.Resources;
+        JsonView[] all = own.Requests.Json.HasChildren || own.Limits.Json.HasChildren ? [own]
+            : [.. PodContainers.Permanent(spec).ConvertAll(static c => c.Resources.Json)];
+        return QosClasses.Of(all, static (resources, list, name) => Quantities.Of(resources.Field(list).Field(name)));
+    }
+
+    private static void PrepareForUpdate(IndexedObject updated, IndexedObject old, RequestFacts facts)
+    {
+        PodView now = updated.As<PodView>(), before = old.As<PodView>();
+        now.Spec.Resources.Json.Default(before.Spec.Resources); // a client with older API types has dropped it
+        now.Status.Json.Take(before.Status);
+        Strategies.CountGeneration(updated, old, now.Spec.Json.SameAs(before.Spec));
+    }
+
+    private static void UpdateStatus(IndexedObject updated, IndexedObject old, RequestFacts facts)
+    {
+        Strategies.KeepSpec(updated, old, facts);
+        updated.Metadata.DeletionTimestamp.Json.Take(old.Metadata.DeletionTimestamp);
+        updated.Metadata.OwnerReferences.Json.Take(old.Metadata.OwnerReferences);
+
+        // A client with older API types has dropped these fields.
+        PodStatusView now = updated.As<PodView>().Status, before = old.As<PodView>().Status;
+        now.ResourceClaimStatuses.Json.Default(before.ResourceClaimStatuses);
+        now.ExtendedResourceClaimStatus.Json.Default(before.ExtendedResourceClaimStatus);
+        AlignAddresses(now);
+        KeepObservedGenerations(now, before);
+
         // The QoS class is immutable: keep it if the kubelet's status update omits it.
-        if (updated.ObjectOrNew("status").Text("qosClass").Length == 0 && old.Object("status").Text("qosClass") is { Length: > 0 } qos)
+        if (now.QosClass.IsEmpty && !before.QosClass.IsEmpty)
         {
-            updated["status"]!["qosClass"] = qos;
+            now.QosClass.Json.Take(before.QosClass);
         }
     }
 
-    private static void KeepObservedGenerations(JsonObject status, JsonObject? old)
+    private static void KeepObservedGenerations(PodStatusView status, PodStatusView old)
     {
-        const string Field = "observedGeneration";
-        KeepIfOmitted(status, old, Field);
-        if (status.Items("conditions").All(static c => c.Has(Field)))
+        status.ObservedGeneration.Json.Default(old.ObservedGeneration);
+        if (!status.Conditions.Find(static c => !c.ObservedGeneration.Exists).Exists
+            || !old.Conditions.Find(static c => c.ObservedGeneration.Exists).Exists)
         {
             return;
         }
 
         // Conditions with the same type are paired in their order.
-        ILookup<string, JsonObject> stored = old.Items("conditions").ToLookup(static c => c.Text("type"));
-        foreach (IGrouping<string, JsonObject> conditions in status.Items("conditions").GroupBy(static c => c.Text("type")))
+        Dictionary<string, Queue<JsonView>> stored = [];
+        foreach (PodConditionView condition in old.Conditions)
         {
-            foreach ((JsonObject now, JsonObject before) in conditions.Zip(stored[conditions.Key]))
+            stored.TryAdd(condition.Type, []);
+            stored[condition.Type].Enqueue(condition.ObservedGeneration);
+        }
+
+        foreach (PodConditionView condition in status.Conditions)
+        {
+            if (stored.GetValueOrDefault(condition.Type) is { Count: > 0 } generations)
             {
-                KeepIfOmitted(now, before, Field);
+                condition.ObservedGeneration.Json.Default(generations.Dequeue());
             }
         }
     }
 
     /// <summary>Makes <c>podIP</c> the first of <c>podIPs</c>. If they differ, <c>podIP</c> wins: old clients know only it.</summary>
     /// <remarks>Kubernetes: pkg/apis/core/v1/conversion.go</remarks>
-    private static void AlignAddresses(JsonObject status)
+    private static void AlignAddresses(PodStatusView status)
     {
-        (string one, string first) = (status.Text("podIP"), status.Items("podIPs").FirstOrDefault().Text("ip"));
+        status.Json.EnsureObject();
+        (string one, string first) = (status.PodIP, status.PodIPs.First().Ip);
         if (one.Length > 0 && one != first)
         {
-            status["podIPs"] = new JsonArray(new JsonObject { ["ip"] = one });
+            status.PodIPs.Json.SetJson("[]"u8);
+            status.PodIPs.Add().Ip.Set(one);
         }
         else if (one != first)
         {
-            status["podIP"] = first;
+            status.PodIP.Set(first);
         }
     }
 
@@ -236,24 +240,24 @@ internal static class PodResource
     }
 
     /// <summary>A resize must not change the QoS class, because the class determines the pod's cgroup.</summary>
-    private static List<FieldError> ValidateResize(JsonObject updated, JsonObject old)
+    private static List<FieldError> ValidateResize(IndexedObject indexed, IndexedObject stored)
     {
+        (JsonObject updated, JsonObject old) = (indexed.Tree, stored.Tree);
         if (!HaveSameNames(updated.Object("spec"), old.Object("spec"), "containers")
             || !HaveSameNames(updated.Object("spec"), old.Object("spec"), "initContainers"))
         {
             return [FieldError.Forbidden(FieldPath.New("spec"), "a resize may not add, remove or rename containers")];
         }
 
-        bool isStatic = PodAnnotations.IsMirror(old);
+        bool isStatic = PodAnnotations.IsMirror(stored);
         if ((isStatic || old.Object("spec", "os").Text("name") == "windows") && !updated["spec"].SameAs(old["spec"]))
         {
             return [FieldError.Forbidden(FieldPath.Root.Key(""), $"{(isStatic ? "static" : "windows")} pods cannot be resized")];
         }
 
-        using IndexedObject indexed = new(updated);
         List<FieldError> errors = PodValidation.Pod(indexed);
         PodLevelResources.Validate(errors, indexed.As<PodView>().Spec);
-        if (QosOf(updated) != QosOf(old))
+        if (QosOf(indexed.As<PodView>().Spec) != QosOf(stored.As<PodView>().Spec))
         {
             errors.Add(FieldError.Invalid(FieldPath.New("spec"), old.Object("status").Text("qosClass"),
                 "Pod QOS Class may not change as a result of resizing"));

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources.Core;
 
@@ -19,16 +20,16 @@ internal static class SecretResource
         Namespaced = true,
         SchemaName = "io.k8s.api.core.v1.Secret",
         StorageKey = "secrets",
-        Default = Default,
+        SetDefaults = Default,
         Check = DataValidation.Secret,
         CheckUpdate = DataValidation.SecretUpdate,
-        PrepareForUpdate = static (updated, old, _) =>
+        BeforeUpdate = static (updated, old, _) =>
         {
             // An update that omits the type keeps the old one.
             // Kubernetes: pkg/registry/core/secret/strategy.go
-            if (updated.Text("type").Length == 0)
+            if (updated.As<SecretView>().Type is { IsEmpty: true } type)
             {
-                updated.TakeFrom("type", old);
+                type.Json.Take(old.As<SecretView>().Type);
             }
         },
         SelectableFields = new Dictionary<string, Func<System.Text.Json.JsonElement, string>>
@@ -46,18 +47,15 @@ internal static class SecretResource
             [secret.Metadata.Name.Text, secret.Type.Text, (long)secret.Data.Count(), Columns.AgeOf(secret.Metadata, now)]),
     };
 
-    private static void Default(JsonObject secret)
+    private static void Default(IndexedObject obj)
     {
-        if (secret.Object("stringData") is { } plain)
+        SecretView secret = obj.As<SecretView>();
+        foreach ((string key, string value) in secret.StringData)
         {
-            JsonObject data = secret.ObjectOrNew("data");
-            foreach ((string key, JsonNode? value) in plain)
-            {
-                data[key] = Convert.ToBase64String(Encoding.UTF8.GetBytes(value.AsText() ?? ""));
-            }
+            secret.Data.Set(key, Convert.ToBase64String(Encoding.UTF8.GetBytes(value)));
         }
 
-        secret.Remove("stringData");
-        secret.DefaultText("type", "Opaque");
+        secret.StringData.Json.Remove();
+        secret.Type.DefaultIfEmpty("Opaque");
     }
 }

@@ -3,6 +3,7 @@ using Kapell.ApiServer.Registry;
 using Kapell.Kinds.Resources.Core;
 using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources.Discovery;
 
@@ -22,25 +23,26 @@ internal static class EndpointSliceResource
         Namespaced = true,
         SchemaName = "io.k8s.api.discovery.v1.EndpointSlice",
         StorageKey = "endpointslices",
-        Default = static o =>
+        SetDefaults = static o =>
         {
-            foreach (JsonObject endpoint in o.Items("endpoints"))
+            EndpointSliceView slice = o.As<EndpointSliceView>();
+            foreach (EndpointView endpoint in slice.Endpoints)
             {
-                endpoint.ObjectOrNew("conditions");
+                endpoint.Conditions.Json.EnsureObject();
             }
 
-            foreach (JsonObject port in o.Items("ports"))
+            foreach (EndpointPortView port in slice.Ports)
             {
-                port.Default("name", "");
-                port.Default("protocol", "TCP");
+                port.Name.Default("");
+                port.Protocol.Default("TCP");
             }
         },
-        PrepareForCreate = static (o, _) =>
+        BeforeCreate = static (o, _) =>
         {
-            o.ObjectOrNew("metadata")["generation"] = 1L;
-            DropTopology(o);
+            o.Metadata.Generation.Set(1);
+            DropTopology(o.As<EndpointSliceView>());
         },
-        PrepareForUpdate = PrepareForUpdate,
+        BeforeUpdate = PrepareForUpdate,
         Check = EndpointsValidation.Slice,
         CheckUpdate = EndpointsValidation.SliceUpdate,
         Columns =
@@ -55,25 +57,26 @@ internal static class EndpointSliceResource
             [slice.Metadata.Name.Text, slice.AddressType.Text, Ports(slice), Endpoints(slice), Columns.AgeOf(slice.Metadata, now)]),
     };
 
-    private static void PrepareForUpdate(JsonObject updated, JsonObject old, RequestFacts facts)
+    private static void PrepareForUpdate(IndexedObject updated, IndexedObject old, RequestFacts facts)
     {
-        bool sameEndpoints = updated["endpoints"].SameAs(old["endpoints"]);
+        EndpointSliceView now = updated.As<EndpointSliceView>(), before = old.As<EndpointSliceView>();
+        bool sameEndpoints = now.Endpoints.Json.SameAs(before.Endpoints);
         if (!sameEndpoints)
         {
-            DropTopology(updated);
+            DropTopology(now);
         }
 
-        bool same = sameEndpoints && updated["ports"].SameAs(old["ports"])
-            && (updated.Object("metadata").Object("labels") ?? []).SameAs(old.Object("metadata").Object("labels") ?? []);
+        bool same = sameEndpoints && now.Ports.Json.SameAs(before.Ports)
+            && ViewEquality.HaveEqualFields(now.Metadata.Labels, before.Metadata.Labels, isSemantic: true);
         Strategies.CountGeneration(updated, old, same);
     }
 
     /// <summary>Drops deprecatedTopology, which only v1beta1 could write.</summary>
-    private static void DropTopology(JsonObject slice)
+    private static void DropTopology(EndpointSliceView slice)
     {
-        foreach (JsonObject endpoint in slice.Items("endpoints"))
+        foreach (EndpointView endpoint in slice.Endpoints)
         {
-            endpoint.Remove("deprecatedTopology");
+            endpoint.DeprecatedTopology.Json.Remove();
         }
     }
 

@@ -27,13 +27,14 @@ internal static class EventsV1Resource
         NameRule = NameRule.Dns1123Subdomain,
         EquivalentGroups = [""],
         SchemaName = "io.k8s.api.events.v1.Event",
-        Default = static e =>
+        SetDefaults = static obj =>
         {
-            e.ObjectOrNew("regarding");
-            e.ObjectOrNew("deprecatedSource");
-            e.TryAdd("deprecatedFirstTimestamp", null);
-            e.TryAdd("deprecatedLastTimestamp", null);
-            e.TryAdd("eventTime", null);
+            EventsV1EventView e = obj.As<EventsV1EventView>();
+            e.Regarding.Json.EnsureObject();
+            e.DeprecatedSource.Json.EnsureObject();
+            e.DeprecatedFirstTimestamp.Json.EnsurePresent();
+            e.DeprecatedLastTimestamp.Json.EnsurePresent();
+            e.EventTime.Json.EnsurePresent();
         },
         SelectableFields = EventResource.Fields("regarding"),
         Check = EventValidation.Events,

@@ -5,6 +5,7 @@ using Kapell.ApiServer.Tables;
 using Kapell.Kinds.Resources.Shared;
 using Kapell.Machinery;
 using Kapell.Machinery.Decoding;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources.Networking;
 
