@@ -13,7 +13,7 @@ internal sealed class ViewWriter(JsonElement types, TextWriter source)
     [
         "io.k8s.api.core.v1.Pod", "io.k8s.api.core.v1.ConfigMap", "io.k8s.api.core.v1.Secret", "io.k8s.api.core.v1.Node",
         "io.k8s.api.core.v1.Event", "io.k8s.api.events.v1.Event", "io.k8s.api.coordination.v1.Lease",
-        "io.k8s.api.discovery.v1.EndpointSlice",
+        "io.k8s.api.discovery.v1.EndpointSlice", "io.k8s.api.apps.v1.Deployment", "io.k8s.api.apps.v1.ReplicaSet",
 
         // Other kinds and annotations embed these parts.
         "io.k8s.api.core.v1.Container", "io.k8s.api.core.v1.NodeSelector", "io.k8s.api.core.v1.Toleration", "io.k8s.api.core.v1.Taint",

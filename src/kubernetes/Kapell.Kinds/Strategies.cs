@@ -24,10 +24,11 @@ internal static class Strategies
     }
 
     /// <summary>Returns a create strategy that sets the generation to 1 and the given initial status.</summary>
-    public static Action<JsonObject, RequestFacts> CreateWithStatus(Func<JsonObject> status) => (created, facts) =>
+    public static Action<IndexedObject, RequestFacts> CreateWithStatus(Func<JsonObject> status) => (created, _) =>
     {
-        CreateWithSpecAndStatus(created, facts);
-        created["status"] = status();
+        created.Metadata.Generation.Set(1);
+        created.Root.Field("status").Remove(); // so that it comes last
+        created.Root.FieldOrNull("status").SetJson(JsonBytes.Of(status()));
     };
 
     /// <summary>Sets an empty status, for kinds that always have one, so that a JSON patch can add fields to it.</summary>
@@ -83,13 +84,6 @@ internal static class Strategies
         }
     }
 
-    /// <summary>Like <see cref="UpdateStatus"/>, but also restores the labels, as upstream does in apps/v1.</summary>
-    public static void UpdateStatusKeepingLabels(JsonObject updated, JsonObject old, RequestFacts facts)
-    {
-        UpdateStatus(updated, old, facts);
-        updated.ObjectOrNew("metadata").TakeFrom("labels", old.Object("metadata") ?? []);
-    }
-
     /// <summary>Like <see cref="UpdateStatus"/>, but also restores the labels, annotations, finalizers and owners.</summary>
     /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/apis/meta/v1 ResetObjectMetaForStatus</remarks>
     public static void UpdateOnlyStatus(JsonObject updated, JsonObject old, RequestFacts facts)
@@ -114,6 +108,14 @@ internal static class Strategies
             BeforeUpdate = prepare is null ? KeepSpec : (updated, old, facts) => prepare(updated.EditTree(), old.Tree, facts),
             ValidateUpdate = validate,
         };
+
+    /// <summary>The status subresource of a workload, whose validation gets trees with nothing but the status.</summary>
+    public static SubresourceDefinition CountedStatus(GroupVersionKindOf kind, Func<JsonObject, JsonObject, List<FieldError>> validate)
+    {
+        static JsonObject StatusOf(IndexedObject obj) => new() { ["status"] = obj.Root.Field("status").ToNode() };
+
+        return Status(kind) with { CheckUpdate = (updated, old) => validate(StatusOf(updated), StatusOf(old)) };
+    }
 
     /// <summary>A status subresource through which the labels, annotations, finalizers and owners cannot be changed.</summary>
     public static SubresourceDefinition OnlyStatus(GroupVersionKindOf kind,

@@ -54,4 +54,17 @@ public static class JsonNodeFilling
             o.Remove(name);
         }
     }
+
+    /// <summary>Removes many fields in linear time. Each <see cref="JsonObject.Remove"/> would move all fields behind it.</summary>
+    internal static void RemoveAll(this JsonObject o, List<string>? names)
+    {
+        if (names is not { Count: > 0 })
+        {
+            return;
+        }
+
+        KeyValuePair<string, JsonNode?>[] kept = [.. o.ExceptBy(names, static field => field.Key)];
+        o.Clear();
+        Array.ForEach(kept, o.Add);
+    }
 }

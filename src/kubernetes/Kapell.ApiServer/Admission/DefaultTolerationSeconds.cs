@@ -1,7 +1,5 @@
-using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Kinds.Views;
-using Kapell.Machinery;
 using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Admission;

@@ -1,9 +1,6 @@
-using System.Text.Json;
-using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Kinds.Pods;
 using Kapell.Kinds.Views;
-using Kapell.Machinery;
 using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Admission;

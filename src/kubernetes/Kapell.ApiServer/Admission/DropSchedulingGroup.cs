@@ -1,6 +1,5 @@
 using Kapell.ApiServer.Http;
 using Kapell.Kinds.Views;
-using Kapell.Machinery;
 
 namespace Kapell.ApiServer.Admission;
 

@@ -1,8 +1,6 @@
-using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Base;
 using Kapell.Kinds.Views;
-using Kapell.Machinery;
 using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Admission;

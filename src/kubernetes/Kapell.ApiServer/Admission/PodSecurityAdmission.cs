@@ -1,5 +1,4 @@
 using System.Text.Json;
-using System.Text.Json.Nodes;
 using Kapell.ApiServer.Authentication;
 using Kapell.ApiServer.Http;
 using Kapell.Core.PodSecurity;

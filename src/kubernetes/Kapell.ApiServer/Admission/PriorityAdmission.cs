@@ -1,4 +1,3 @@
-using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
 using Kapell.Machinery.Views;

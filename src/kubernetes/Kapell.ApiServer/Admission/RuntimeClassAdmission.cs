@@ -3,8 +3,6 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Kinds.Views;
 using Kapell.Machinery;
-using Kapell.Machinery.Decoding;
-using Kapell.Machinery.Views;
 
 namespace Kapell.ApiServer.Admission;
 

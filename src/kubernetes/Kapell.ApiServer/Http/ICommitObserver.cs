@@ -1,4 +1,3 @@
-using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Machinery.Views;
 

@@ -267,7 +267,12 @@ internal sealed class StoredObject
 
     public JsonObject ToNode() => JsonBytes.ParseObject(Json);
 
-    public IndexedObject Index(ResourceDefinition definition) => new(Json, definition.Schema);
+    /// <summary>Opens the object for a write. Line breaks from another program are dropped, because a watch event is one line.</summary>
+    public IndexedObject Index(ResourceDefinition definition)
+    {
+        byte[] json = Json;
+        return new IndexedObject(json.AsSpan().Contains((byte)'\n') ? JsonBytes.Of(ToNode()) : json, definition.Schema);
+    }
 
     /// <summary>Returns a change of this object that is not stored, and so has the same resourceVersion.</summary>
     public StoredObject Preview(IndexedObject changed) => Read(Key, ValueOf(changed), Revision);

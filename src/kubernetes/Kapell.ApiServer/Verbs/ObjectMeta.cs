@@ -1,5 +1,4 @@
 using System.Text;
-using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds;
 using Kapell.Kinds.Views;
@@ -96,7 +95,13 @@ internal static class ObjectMeta
 
     public static void SetFinalizers(ObjectMetaView metadata, IReadOnlyList<string> finalizers)
     {
-        metadata.Finalizers.Json.Remove();
+        if (finalizers.Count == 0)
+        {
+            metadata.Finalizers.Json.Remove();
+            return;
+        }
+
+        metadata.Finalizers.Json.SetJson("[]"u8);
         foreach (string finalizer in finalizers)
         {
             metadata.Finalizers.Add().Set(finalizer);

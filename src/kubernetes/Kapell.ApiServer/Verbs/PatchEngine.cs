@@ -102,8 +102,7 @@ internal sealed class PatchEngine(Decoder decoder)
     private static List<JsonView> Spare(JsonView document, JsonView current)
     {
         List<JsonView> spared = [];
-        foreach (JsonView stored in (ReadOnlySpan<JsonView>)
-            [current.Field("spec"u8), current.Field("status"u8), ManagerEntries.ListOf(current)])
+        foreach (JsonView stored in (ReadOnlySpan<JsonView>)[current.Field("spec"u8), ManagerEntries.ListOf(current)])
         {
             bool isTyped = stored is { IsObject: true, Schema.Kind: ValueKind.Object } or { IsList: true, Schema.Kind: ValueKind.List };
             if (isTyped && stored.In(document) is { IsEdited: false } part && part.Bytes.SequenceEqual(stored.Bytes))

@@ -1,6 +1,5 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using Kapell.Kinds;
 using Kapell.Machinery;
 using Kapell.Machinery.Views;
 

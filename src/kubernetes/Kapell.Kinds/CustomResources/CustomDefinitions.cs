@@ -5,6 +5,7 @@ using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Registry.CustomResources;
 using Kapell.Machinery;
 using Kapell.Machinery.Structural;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.CustomResources;
 
@@ -74,8 +75,8 @@ internal static class CustomDefinitions
             UnconditionalUpdate = false,
             Verbs = verbs, SchemaName = schemaName, StorageKey = group + "/" + spec.Object("names").Text("plural"), Custom = type,
             Default = type.Default,
-            PrepareForCreate = (o, _) => PrepareForCreate(o, hasStatus),
-            PrepareForUpdate = (updated, old, _) => PrepareForUpdate(updated, old, hasStatus),
+            BeforeCreate = (o, _) => PrepareForCreate(o, hasStatus),
+            BeforeUpdate = (updated, old, _) => PrepareForUpdate(updated, old, hasStatus),
             ValidateCreate = o => Validate(o, null), ValidateUpdate = Validate,
             Subresources = Subresources(version, kind, ValidateStatus, hasStatus),
             Deprecation = version.Bool("deprecated") ? DeprecationOf(version, kind) : null,
@@ -104,33 +105,26 @@ internal static class CustomDefinitions
     private static string DeprecationOf(JsonObject version, GroupVersionKind kind) =>
         version.Text("deprecationWarning") is { Length: > 0 } text ? text : $"{kind.ApiVersion} {kind.Kind} is deprecated";
 
-    private static void PrepareForCreate(JsonObject o, bool hasStatus)
+    private static void PrepareForCreate(IndexedObject o, bool hasStatus)
     {
         if (hasStatus)
         {
-            o.Remove("status");
+            o.Root.Field("status").Remove();
         }
 
-        o.ObjectOrNew("metadata")["generation"] = 1L;
+        o.Metadata.Generation.Set(1);
     }
 
     // Any change raises the generation, except one to metadata or to a status that has its own subresource.
-    private static void PrepareForUpdate(JsonObject updated, JsonObject old, bool hasStatus)
+    private static void PrepareForUpdate(IndexedObject updated, IndexedObject old, bool hasStatus)
     {
         if (hasStatus)
         {
-            updated.TakeFrom("status", old);
+            updated.Root.TakeFrom("status", old.Root);
         }
 
-        Strategies.CountGeneration(updated, old, JsonNode.DeepEquals(WithoutMetadata(updated), WithoutMetadata(old)));
-    }
-
-    private static JsonObject WithoutMetadata(JsonObject o)
-    {
-        JsonObject rest = o.DeepClone().AsObject();
-        rest.Remove("metadata");
-        rest.Remove("apiVersion");
-        return rest;
+        bool same = ViewEquality.HaveEqualFields(updated.Root, old.Root, isSemantic: false, except: ["metadata", "apiVersion"]);
+        Strategies.CountGeneration(updated, old, same);
     }
 
     private static List<SubresourceDefinition> Subresources(

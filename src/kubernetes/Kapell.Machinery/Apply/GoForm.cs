@@ -1,4 +1,3 @@
-using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Schemas;
 using Kapell.Machinery.Views;
 

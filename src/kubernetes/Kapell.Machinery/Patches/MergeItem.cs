@@ -36,7 +36,8 @@ internal sealed record MergeItem(JsonView Value, string? Key)
     }
 
     /// <summary>
-    /// Sets a list's items. Those in the patch take the patch's order, the rest keep the server's; both are interleaved by their old places.
+    /// Sets a list's items. Those in the patch take the patch's order, and the rest keep the server's. Both are interleaved by their
+    /// old positions.
     /// </summary>
     /// <remarks>Kubernetes: k8s.io/apimachinery/pkg/util/strategicpatch mergeSortedSlice</remarks>
     public static void Arrange(JsonView list, IEnumerable<MergeItem> merged, List<MergeItem> patchOrder, List<MergeItem> serverOrder)
@@ -69,6 +70,7 @@ internal sealed record MergeItem(JsonView Value, string? Key)
         [(byte)'"', ..] => '"' + value.AsText(),
         [(byte)'-' or (>= (byte)'0' and <= (byte)'9'), ..] number when value.AsLong() is null =>
             double.Parse(number, CultureInfo.InvariantCulture).ToString(CultureInfo.InvariantCulture),
+        [(byte)'{' or (byte)'[', ..] => Encoding.UTF8.GetString(JsonBytes.Of(JsonOrder.Sorted(value.ToNode())!)),
         ReadOnlySpan<byte> json => Encoding.UTF8.GetString(json),
     };
 

@@ -41,6 +41,7 @@ public static class Defaulting
             }
         }
 
+        List<string>? nulls = null;
         for (int i = map.Count - 1; i >= 0; i--)
         {
             (string name, JsonNode? value) = map.GetAt(i);
@@ -56,10 +57,12 @@ public static class Defaulting
             }
             else if (value is null && dropsNulls)
             {
-                map.RemoveAt(i);
+                (nulls ??= []).Add(name);
             }
 
             Apply(value, child, dropsNulls);
         }
+
+        map.RemoveAll(nulls);
     }
 }

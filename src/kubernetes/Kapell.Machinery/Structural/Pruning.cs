@@ -82,21 +82,13 @@ public static class Pruning
             }
         }
 
-        foreach (string name in unknown ?? [])
-        {
-            map.Remove(name);
-        }
+        map.RemoveAll(unknown);
     }
 
     private static void EmbeddedMetadata(JsonObject metadata, string path, List<string> removed)
     {
-        foreach (string name in metadata.Select(static field => field.Key).Except(MetadataFields).ToArray())
-        {
-            metadata.Remove(name);
-            if (removed.Count < ReportedMax)
-            {
-                removed.Add($"{path}.metadata.{name}");
-            }
-        }
+        List<string> unknown = [.. metadata.Select(static field => field.Key).Except(MetadataFields)];
+        metadata.RemoveAll(unknown);
+        removed.AddRange(unknown.Take(ReportedMax - removed.Count).Select(name => $"{path}.metadata.{name}"));
     }
 }

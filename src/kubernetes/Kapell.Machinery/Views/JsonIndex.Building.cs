@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Runtime.CompilerServices;
 using Kapell.Machinery.Schemas;
 
 namespace Kapell.Machinery.Views;
@@ -15,11 +16,11 @@ internal sealed partial class JsonIndex
     public int AddMember(int parent, int position, int nameStart, int nameLength, bool isNameEscaped)
     {
         ValueSchema owner = SchemaOf(parent);
-        int child = Add(default);
-        ref Entry added = ref _entries[child];
-        added.Schema = position != Undeclared ? owner.Type!.FieldSpan[position].Value
+        ValueSchema schema = position != Undeclared ? owner.Type!.FieldSpan[position].Value
             : owner.Kind == ValueKind.Map ? owner.Items! : ValueSchema.AnyJson;
-        (added.Parent, added.Position, added.NameStart, added.NameLength) = (parent, position, nameStart, nameLength);
+        int child = Add(schema, parent);
+        ref Entry added = ref _entries[child];
+        (added.Position, added.NameStart, added.NameLength) = (position, nameStart, nameLength);
         added.State = isNameEscaped ? State.EscapedName : 0;
         _entries[parent].Fields |= position == Undeclared ? 0 : BitOf(position);
         Link(parent, child);
@@ -31,7 +32,7 @@ internal sealed partial class JsonIndex
     public int AddItem(int list)
     {
         ValueSchema owner = SchemaOf(list);
-        int item = Add(new Entry { Schema = owner.Kind == ValueKind.List ? owner.Items! : ValueSchema.AnyJson, Parent = list });
+        int item = Add(owner.Kind == ValueKind.List ? owner.Items! : ValueSchema.AnyJson, list);
         LinkItem(list, item);
         return item;
     }
@@ -90,20 +91,29 @@ internal sealed partial class JsonIndex
 
     private static StatusException TooLarge() => new(Status.TooLarge("the request changes too many values; split it into several"));
 
-    private int Add(Entry entry)
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private int Add(ValueSchema schema, int parent)
     {
         if (_count == _entries.Length)
         {
-            Entry[] larger = _count < EntriesMax ? ArrayPool<Entry>.Shared.Rent(2 * _count) : throw TooLarge();
-            _entries.CopyTo(larger, 0);
-            Return(_entries, PooledEntriesMax);
-            _entries = larger;
+            GrowEntries();
         }
 
-        _entries[_count] = entry;
+        ref Entry added = ref _entries[_count];
+        added = default;
+        (added.Schema, added.Parent) = (schema, parent);
         return _count++;
     }
 
+    private void GrowEntries()
+    {
+        Entry[] larger = _count < EntriesMax ? ArrayPool<Entry>.Shared.Rent(2 * _count) : throw TooLarge();
+        _entries.CopyTo(larger, 0);
+        Return(_entries, PooledEntriesMax);
+        _entries = larger;
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private void Link(int parent, int child)
     {
         Entry[] entries = _entries;

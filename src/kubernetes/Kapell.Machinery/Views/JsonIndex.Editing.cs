@@ -15,7 +15,7 @@ internal sealed partial class JsonIndex
     private byte[] _added = [];
     private int _addedLength;
 
-    private int EndOfBytes => _json.Length + _addedLength;
+    private int EndOfBytes => _json.Count + _addedLength;
 
     /// <summary>True if the value or a part of it was edited since <see cref="ForgetEdits"/>.</summary>
     public bool IsEdited(int entry) => Is(entry, State.Edited);
@@ -46,15 +46,14 @@ internal sealed partial class JsonIndex
         SetAppended(entry, start);
     }
 
-    /// <summary>Appends a member that the object lacks. Its value is null.</summary>
+    /// <summary>Appends a member that the object lacks. Its value must be set next.</summary>
     public int AddMember(int parent, int position, string name)
     {
         _ = FirstChildOf(parent);
         int start = EndOfBytes;
         bool isEscaped = AppendQuoted(name);
-        int child = AddMember(parent, position, start, EndOfBytes - start, isEscaped);
-        Set(child, "null"u8);
-        return child;
+        Touch(parent);
+        return AddMember(parent, position, start, EndOfBytes - start, isEscaped);
     }
 
     public void Remove(int entry)
@@ -125,7 +124,7 @@ internal sealed partial class JsonIndex
     }
 
     private ReadOnlySpan<byte> Slice(int start, int length) =>
-        start < _json.Length ? _json.Span.Slice(start, length) : _added.AsSpan(start - _json.Length, length);
+        start < _json.Count ? _json.AsSpan(start, length) : _added.AsSpan(start - _json.Count, length);
 
     /// <summary>Appends a value. An edited one is joined from its children, and has these bytes from now on.</summary>
     private void Write(int entry)

@@ -1,4 +1,6 @@
 using System.Buffers;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 using System.Text;
 using Kapell.Machinery.Schemas;
 
@@ -26,11 +28,12 @@ internal sealed partial class JsonIndex : IDisposable
     /// <summary>Up to so many members are searched one by one.</summary>
     private const int SearchedMax = 32;
 
-    private readonly ReadOnlyMemory<byte> _json;
+    private readonly ArraySegment<byte> _json;
     private readonly FieldPath _path;
     private Entry[] _entries = ArrayPool<Entry>.Shared.Rent(InitialEntries);
     private int _count;
     private Dictionary<int, Dictionary<string, int>>? _tables; // the members of larger objects
+    private Dictionary<int, int>? _lastItems;
 
     /// <param name="json">A valid JSON object (<see cref="RawJson.Validate"/>), which must not change before the index is disposed.</param>
     /// <param name="path">The object's place in a larger one, for error messages.</param>
@@ -41,7 +44,7 @@ internal sealed partial class JsonIndex : IDisposable
 
     public JsonIndex(ReadOnlyMemory<byte> json, ValueSchema schema, FieldPath? path = null)
     {
-        _json = json;
+        _json = MemoryMarshal.TryGetArray(json, out ArraySegment<byte> bytes) ? bytes : json.ToArray(); // quicker to slice
         _path = path ?? FieldPath.Root;
         _entries[Absent] = new Entry { Schema = ValueSchema.AnyJson, State = State.Open };
         _entries[RootEntry] = new Entry { Schema = schema };
@@ -125,15 +128,20 @@ internal sealed partial class JsonIndex : IDisposable
         return child;
     }
 
-    public int FirstChildOf(int entry)
+    /// <summary>Finds an item from where the list's last search has ended, so that asking for each in turn stays linear.</summary>
+    public int ItemOf(int list, int position)
     {
-        if (!Is(entry, State.Open) && LeadOf(entry) is (byte)'{' or (byte)'[')
+        bool resumes = (_lastItems ??= []).TryGetValue(list, out int item) && !IsRemoved(item) && PositionOf(item) <= position;
+        for (item = resumes ? item : FirstChildOf(list); item != Absent && PositionOf(item) < position; item = After(item))
         {
-            AddChildren(BytesOf(entry), entry);
+            _lastItems[list] = item;
         }
 
-        return _entries[entry].FirstChild;
+        return item;
     }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public int FirstChildOf(int entry) => Is(entry, State.Open) ? _entries[entry].FirstChild : Open(entry);
 
     public int After(int entry) => _entries[entry].Next;
 
@@ -141,7 +149,9 @@ internal sealed partial class JsonIndex : IDisposable
     public int Retype(int entry, TypeSchema type)
     {
         _ = BytesOf(entry);
-        return Add(_entries[entry] with { Schema = type.OpenValue, FirstChild = Absent, Fields = 0, State = State.Retyped });
+        int added = Add(type.OpenValue, Absent);
+        _entries[added] = _entries[entry] with { Schema = type.OpenValue, FirstChild = Absent, Fields = 0, State = State.Retyped };
+        return added;
     }
 
     /// <summary>The declaration of a member; null for a map's value, an unknown field, an item of a list and the root.</summary>
@@ -190,6 +200,17 @@ internal sealed partial class JsonIndex : IDisposable
 
     private bool Is(int entry, State state) => (_entries[entry].State & state) != 0;
 
+    /// <returns>The value's first child.</returns>
+    private int Open(int entry)
+    {
+        if (LeadOf(entry) is (byte)'{' or (byte)'[')
+        {
+            AddChildren(BytesOf(entry), entry);
+        }
+
+        return _entries[entry].FirstChild;
+    }
+
     private Dictionary<string, int> TableOf(int entry)
     {
         if (!(_tables ??= []).TryGetValue(entry, out Dictionary<string, int>? table))
@@ -217,16 +238,18 @@ internal sealed partial class JsonIndex : IDisposable
             int position = type?.IndexOf(cursor.Name) ?? Undeclared;
             int child = json[0] == '[' ? AddItem(parent)
                 : AddMember(parent, position, start + cursor.Start, cursor.NameLength, cursor.IsNameEscaped);
-            byte lead = json[cursor.ValueStart];
-            (_entries[child].Start, _entries[child].Lead) = (start + cursor.ValueStart, lead);
+            ref Entry added = ref _entries[child];
+            (added.Start, added.Lead) = (start + cursor.ValueStart, json[cursor.ValueStart]);
 
             // A raw value may be very deep, and would be skipped once for each of its levels.
-            if (lead is (byte)'{' or (byte)'[' && (schema.Kind == ValueKind.Raw || SchemaOf(child).Kind == ValueKind.Object))
+            if (added.Lead is (byte)'{' or (byte)'[' && (schema.Kind == ValueKind.Raw || added.Schema.Kind == ValueKind.Object))
             {
                 cursor.EndsAt(cursor.ValueStart + AddChildren(json[cursor.ValueStart..], child));
             }
-
-            _entries[child].Length = cursor.End - cursor.ValueStart;
+            else
+            {
+                added.Length = cursor.End - cursor.ValueStart;
+            }
         }
 
         return _entries[parent].Length = cursor.Start + 1;

@@ -77,7 +77,13 @@ internal readonly partial struct JsonView
     }
 
     /// <summary>Adds an absent value as null.</summary>
-    public void EnsurePresent() => Made();
+    public void EnsurePresent()
+    {
+        if (!IsIndexed)
+        {
+            SetJson("null"u8);
+        }
+    }
 
     /// <summary>Sets an empty object unless the value is an object.</summary>
     public JsonView EnsureObject()
@@ -93,9 +99,14 @@ internal readonly partial struct JsonView
     /// <summary>Returns a member by its name, and first adds it as null if it is absent.</summary>
     public JsonView FieldOrNull(string name)
     {
-        JsonView owner = EnsureObject(), known = owner.Field(name);
-        return known.IsIndexed ? known
-            : new(index, index!.AddMember(owner.Entry, owner.Schema.Type?.IndexOf(name) ?? JsonIndex.Undeclared, name));
+        JsonView owner = EnsureObject(), member = owner.Field(name);
+        if (!member.IsIndexed)
+        {
+            member = new(index, index!.AddMember(owner.Entry, owner.Schema.Type?.IndexOf(name) ?? JsonIndex.Undeclared, name));
+            member.SetJson("null"u8);
+        }
+
+        return member;
     }
 
     /// <summary>Appends an item to a list, which may be absent, and returns it.</summary>
@@ -136,7 +147,7 @@ internal readonly partial struct JsonView
     /// <inheritdoc cref="JsonIndex.MarkRespelled"/>
     public void MarkRespelled(string? emptyField = null) => index!.MarkRespelled(Entry, emptyField);
 
-    /// <summary>Returns the value's entry, which is added if the value is absent.</summary>
+    /// <summary>Returns the value's entry. For an absent value it is a new one, which must be set next.</summary>
     private int Made()
     {
         if (Entry is not JsonIndex.Absent and int found)

@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Machinery.Schemas;
@@ -10,7 +11,8 @@ namespace Kapell.Machinery.Views;
 /// wrong type reads as absent.
 /// </summary>
 /// <param name="missing">
-/// For a value that was absent, the way from <paramref name="entry"/> to it: the positions of up to five fields, plus one, in six bits each.
+/// For a value that was absent, the way from <paramref name="entry"/> to it: the positions of up to five fields, plus one, in six bits
+/// each.
 /// </param>
 internal readonly partial struct JsonView(JsonIndex? index, int entry, uint missing = 0)
 {
@@ -18,7 +20,11 @@ internal readonly partial struct JsonView(JsonIndex? index, int entry, uint miss
     private const uint StepMask = (1 << StepBits) - 1, TooDeep = 1u << 31;
 
     /// <summary>The value's JSON; empty if it is absent.</summary>
-    public ReadOnlySpan<byte> Bytes => Entry is not JsonIndex.Absent and int found ? index!.BytesOf(found) : default;
+    public ReadOnlySpan<byte> Bytes
+    {
+        [MethodImpl(MethodImplOptions.NoInlining)]
+        get => Entry is not JsonIndex.Absent and int found ? index!.BytesOf(found) : default;
+    }
 
     /// <summary>False if the value is absent or null.</summary>
     public bool Exists => Lead is not (0 or (byte)'n');
@@ -75,16 +81,22 @@ internal readonly partial struct JsonView(JsonIndex? index, int entry, uint miss
 
     private JsonIndex? Index => index;
 
-    private byte Lead => Entry is not JsonIndex.Absent and int found ? index!.LeadOf(found) : default;
+    private byte Lead
+    {
+        [MethodImpl(MethodImplOptions.NoInlining)]
+        get => Entry is not JsonIndex.Absent and int found ? index!.LeadOf(found) : default;
+    }
 
     private int Entry => index is null || index.IsRemoved(entry) ? JsonIndex.Absent : missing == 0 ? entry : Follow(missing);
 
     /// <inheritdoc cref="JsonIndex.FieldOf(int, int)"/>
+    [MethodImpl(MethodImplOptions.NoInlining)] // thousands of properties call it, and their copies would not fit the CPU's cache
     public JsonView Field(int field)
     {
         if (Entry is not JsonIndex.Absent and int owner)
         {
-            return index!.FieldOf(owner, field) is not JsonIndex.Absent and int found ? new(index, found) : new(index, owner, (uint)field + 1);
+            int found = index!.FieldOf(owner, field);
+            return found == JsonIndex.Absent ? new(index, owner, (uint)field + 1) : new(index, found);
         }
 
         return new(index, entry, missing >> FirstStepShift == 0 ? (missing << StepBits) | (uint)(field + 1) : missing | TooDeep);
@@ -113,13 +125,8 @@ internal readonly partial struct JsonView(JsonIndex? index, int entry, uint miss
             return parent.IsIndexed ? parent.In(root).FieldLike(this) : root;
         }
 
-        JsonView item = parent.In(root).FirstItem;
-        for (int i = index.PositionOf(Entry); i > 0 && item.IsIndexed; i--)
-        {
-            item = item.NextItem;
-        }
-
-        return item;
+        JsonView list = parent.In(root);
+        return list.IsList ? new(list.Index, list.Index!.ItemOf(list.Entry, index.PositionOf(Entry))) : default;
     }
 
     /// <summary>Reads an object as a type with the same field names, such as an ephemeral container as a container.</summary>

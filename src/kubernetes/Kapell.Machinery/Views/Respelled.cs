@@ -5,7 +5,8 @@ namespace Kapell.Machinery.Views;
 
 /// <summary>
 /// The decoded values in which, at any depth, an empty list or map was dropped or a quantity was rewritten. Where upstream compares with
-/// reflect.DeepEqual, such a value differs from the stored one. An index has its own marks; this class has those of trees. A copy lacks them.
+/// reflect.DeepEqual, such a value differs from the stored one. This class keeps the marks of trees; an index keeps its own.
+/// A copy of a value has no mark.
 /// </summary>
 internal static class Respelled
 {

@@ -30,13 +30,14 @@ internal static class ViewEquality
         };
     }
 
-    /// <param name="except">A field whose value is not compared.</param>
-    public static bool HaveEqualFields(JsonView left, JsonView right, bool isSemantic, string? except = null)
+    /// <param name="except">The fields whose values are not compared.</param>
+    public static bool HaveEqualFields(JsonView left, JsonView right, bool isSemantic, params ReadOnlySpan<string> except)
     {
         foreach (JsonView field in left)
         {
             JsonView other = right.FieldLike(field);
-            if (!(isSemantic || other.IsIndexed) || ((except is null || field.Name != except) && !AreEqual(field, other, isSemantic)))
+            bool isCompared = except.IsEmpty || !except.Contains(field.Name);
+            if (!(isSemantic || other.IsIndexed) || (isCompared && !AreEqual(field, other, isSemantic)))
             {
                 return false;
             }

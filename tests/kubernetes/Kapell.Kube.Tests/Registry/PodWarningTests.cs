@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
-using Kapell.Kinds.Pods;
+using Kapell.Kinds.Resources.Apps;
+using Kapell.Kinds.Resources.Core;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Registry;
@@ -20,7 +21,7 @@ public class PodWarningTests
         "spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].labelSelector: a null labelSelector results in "
             + "matching no pod")]
     public void A_likely_mistake_is_named_in_upstreams_words(string spec, string warning) =>
-        Assert.Equal([warning], PodWarnings.Template()(new JsonObject { ["spec"] = JsonNode.Parse(spec) }));
+        Assert.Equal([warning], PodResource.Definition.Warnings!(new JsonObject { ["spec"] = JsonNode.Parse(spec) }));
 
     [Fact]
     public void A_variable_that_builds_on_its_first_value_is_no_mistake()
@@ -30,6 +31,6 @@ public class PodWarningTests
             """)!.AsObject();
         Assert.Equal(
             ["spec.template.spec.containers[0].env[2]: hides previous definition of \"A\", which may be dropped when using apply"],
-            PodWarnings.Template("spec", "template")(template));
+            DeploymentResource.Definition.Warnings!(template));
     }
 }

@@ -1,4 +1,5 @@
 using System.Text;
+using Kapell.Etcd.Client;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Server;
@@ -66,4 +67,40 @@ public class WriteTests
         (await server.Post(Path, """{"metadata":{"name":"a","resourceVersion":"0"}}""")).Is(201);
         (await server.Post(Path, """{"metadata":{"name":"b","resourceVersion":"1"}}""")).Is(500);
     }
+
+    [Fact]
+    public async Task An_apply_that_loses_the_race_to_create_its_object_updates_it()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        Task? rival = null;
+        server.Store.Before = call =>
+        {
+            if (call == "write:/registry/configmaps/default/a")
+            {
+                server.Store.Before = null;
+                rival = StoreMapAsync(server, """{"metadata":{"name":"a","namespace":"default"},"data":{"first":"1"}}""");
+            }
+        };
+
+        TestAnswer applied = await server.Patch("/api/v1/namespaces/default/configmaps/a?fieldManager=m", "application/apply-patch+yaml",
+            """{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"a"},"data":{"second":"2"}}""");
+
+        await rival!;
+        Assert.Equal("""{"first":"1","second":"2"}""", applied.Is(200).Json["data"]!.ToJsonString());
+    }
+
+    [Fact]
+    public async Task A_write_drops_the_line_breaks_that_another_program_has_stored()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        await StoreMapAsync(server, "{\"metadata\":{\"name\":\"a\",\"finalizers\":[\"a/b\"]},\"data\":{\n\"a\":\"1\"}}");
+
+        TestAnswer marked = await server.Send("DELETE", "/api/v1/namespaces/default/configmaps/a", "");
+
+        Assert.Contains("""{"a":"1"}""", marked.Is(200).Text, StringComparison.Ordinal);
+    }
+
+    private static Task<EtcdTxnResult> StoreMapAsync(TestServer server, string json) => server.Store.TxnAsync(
+        new EtcdTxn([], [new EtcdPut("/registry/configmaps/default/a"u8.ToArray(), Encoding.UTF8.GetBytes(json), 0)], []),
+        TestContext.Current.CancellationToken);
 }

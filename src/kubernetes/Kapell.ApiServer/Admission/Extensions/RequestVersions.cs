@@ -3,7 +3,6 @@ using Kapell.ApiServer.Http;
 using Kapell.ApiServer.OpenApi;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Storage;
-using Kapell.Machinery.Apply;
 using Kapell.Machinery.Decoding;
 
 namespace Kapell.ApiServer.Admission.Extensions;

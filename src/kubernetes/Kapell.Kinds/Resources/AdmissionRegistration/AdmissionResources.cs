@@ -3,7 +3,6 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Tables;
 using Kapell.Machinery;
-using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources.AdmissionRegistration;
@@ -33,7 +32,7 @@ internal static class AdmissionResources
             spec.Default("failurePolicy", "Fail");
             Matching(spec.Object("matchConstraints"));
         },
-        PrepareForCreate = Strategies.CreateWithStatus(static () => []), PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
+        BeforeCreate = Strategies.CreateWithStatus(static () => []), PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = PolicyValidation.Policy,
         Subresources = [Strategies.OnlyStatus($"{Group}/v1 ValidatingAdmissionPolicy", PolicyValidation.Status)],
         Columns =

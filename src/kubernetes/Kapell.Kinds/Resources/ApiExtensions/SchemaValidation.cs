@@ -1,6 +1,5 @@
 using System.Text.Json.Nodes;
 using Kapell.Machinery;
-using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Structural;
 using Kapell.Machinery.Views;
 

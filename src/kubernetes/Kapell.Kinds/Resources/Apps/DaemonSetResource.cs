@@ -25,15 +25,11 @@ internal static class DaemonSetResource
         Namespaced = true,
         SchemaName = "io.k8s.api.apps.v1.DaemonSet",
         StorageKey = "daemonsets",
-        Default = static o =>
-        {
-            // Upstream's conversion adds the annotation before the owners are recorded. The strategies then set its value.
-            o.ObjectOrNew("metadata").ObjectOrNew("annotations").Default(TemplateGeneration, "0");
-            Default(o);
-        },
+        SetDefaults = PodDefaults.WithTemplate(Default, "spec", "template"),
         PrepareForCreate = static (o, facts) =>
         {
-            Strategies.CreateWithStatus(EmptyStatus)(o, facts);
+            Strategies.CreateWithSpecAndStatus(o, facts);
+            o["status"] = EmptyStatus();
             JsonObject annotations = o.ObjectOrNew("metadata").ObjectOrNew("annotations");
             if (!annotations.Has(TemplateGeneration) || (long.TryParse(annotations.Text(TemplateGeneration), out long given) && given < 1))
             {
@@ -49,7 +45,7 @@ internal static class DaemonSetResource
         ValidateCreate = static o => long.TryParse(o.Object("metadata", "annotations").Text(TemplateGeneration), out _) ? []
             : [FieldError.Invalid(FieldPath.New("metadata", "annotations").Key(TemplateGeneration),
                 o.Object("metadata", "annotations").Text(TemplateGeneration), "must be an integer")],
-        Warnings = PodWarnings.Template("spec", "template"),
+        Warn = PodWarnings.Template("spec", "template"),
         ValidateUpdate = WorkloadValidation.SelectorIsImmutable,
         Subresources = [Strategies.Status("apps/v1 DaemonSet", UpdateStatus, StatusValidation.DaemonSet)],
         Columns =
@@ -89,6 +85,8 @@ internal static class DaemonSetResource
 
     private static void Default(JsonObject o)
     {
+        // Upstream's conversion adds the annotation before the owners are recorded. The strategies then set its value.
+        o.ObjectOrNew("metadata").ObjectOrNew("annotations").Default(TemplateGeneration, "0");
         JsonObject spec = o.ObjectOrNew("spec");
         JsonObject strategy = spec.ObjectOrNew("updateStrategy");
         strategy.DefaultText("type", "RollingUpdate");
@@ -100,7 +98,6 @@ internal static class DaemonSetResource
         }
 
         spec.Default("revisionHistoryLimit", 10);
-        PodDefaults.Template(spec);
         JsonObject status = o.ObjectOrNew("status");
         foreach ((string name, JsonNode? _) in EmptyStatus())
         {

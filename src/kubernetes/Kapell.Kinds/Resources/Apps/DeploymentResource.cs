@@ -3,7 +3,9 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds.Pods;
 using Kapell.Kinds.Resources.Shared;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources.Apps;
 
@@ -22,14 +24,21 @@ internal static class DeploymentResource
         Namespaced = true,
         SchemaName = "io.k8s.api.apps.v1.Deployment",
         StorageKey = "deployments",
-        Default = Default,
-        PrepareForCreate = Strategies.CreateWithStatus(static () => new JsonObject()),
-        PrepareForUpdate = PrepareForUpdate,
+        SetDefaults = Default,
+        BeforeCreate = Strategies.CreateWithStatus(static () => new JsonObject()),
+        BeforeUpdate = PrepareForUpdate,
         Validate = WorkloadValidation.Deployment,
-        Warnings = PodWarnings.Template("spec", "template"),
+        Warn = PodWarnings.Template("spec", "template"),
         ValidateUpdate = WorkloadValidation.SelectorIsImmutable,
-        Subresources = [ScaleView.Subresource,
-            Strategies.Status("apps/v1 Deployment", Strategies.UpdateStatusKeepingLabels, StatusValidation.Deployment, ["labels"])],
+        Subresources =
+        [
+            ScaleView.Subresource,
+            Strategies.CountedStatus("apps/v1 Deployment", StatusValidation.Deployment) with
+            {
+                BeforeUpdate = UpdateStatus,
+                KeptMetadata = ["labels"],
+            },
+        ],
         Columns =
         [
             Columns.Name,
@@ -41,32 +50,37 @@ internal static class DeploymentResource
         Row = Row,
     };
 
-    private static void Default(JsonObject o)
+    private static void Default(IndexedObject deployment)
     {
-        JsonObject spec = o.ObjectOrNew("spec");
-        spec.Default("replicas", 1);
-        spec.Default("revisionHistoryLimit", 10);
-        spec.Default("progressDeadlineSeconds", 600);
-        JsonObject strategy = spec.ObjectOrNew("strategy");
-        strategy.DefaultText("type", "RollingUpdate");
-        if (strategy.Text("type") == "RollingUpdate")
+        DeploymentSpecView spec = deployment.As<DeploymentView>().Spec;
+        spec.Replicas.Default(1);
+        spec.RevisionHistoryLimit.Default(10);
+        spec.ProgressDeadlineSeconds.Default(600);
+        spec.Strategy.Type.DefaultIfEmpty("RollingUpdate");
+        if (spec.Strategy.Type == "RollingUpdate")
         {
-            JsonObject rolling = strategy.ObjectOrNew("rollingUpdate");
-            rolling.Default("maxUnavailable", "25%");
-            rolling.Default("maxSurge", "25%");
+            new TextView(spec.Strategy.RollingUpdate.MaxUnavailable).Default("25%");
+            new TextView(spec.Strategy.RollingUpdate.MaxSurge).Default("25%");
         }
 
-        PodDefaults.Template(spec);
-        o.ObjectOrNew("status");
+        PodDefaults.Template(spec.Template);
+        deployment.As<DeploymentView>().Status.Json.EnsureObject();
     }
 
-    private static void PrepareForUpdate(JsonObject updated, JsonObject old, RequestFacts facts)
+    private static void UpdateStatus(IndexedObject updated, IndexedObject old, RequestFacts facts)
+    {
+        Strategies.KeepSpec(updated, old, facts);
+        updated.Metadata.Labels.Json.Take(old.Metadata.Labels);
+    }
+
+    private static void PrepareForUpdate(IndexedObject updated, IndexedObject old, RequestFacts facts)
     {
         // Changed annotations also raise the generation, because the controller copies them to the ReplicaSets.
         // Kubernetes: pkg/registry/apps/deployment/strategy.go
-        updated.TakeFrom("status", old);
-        bool same = updated["spec"].SameAs(old["spec"])
-            && (updated.Object("metadata").Object("annotations") ?? []).SameAs(old.Object("metadata").Object("annotations") ?? []);
+        DeploymentView now = updated.As<DeploymentView>(), before = old.As<DeploymentView>();
+        now.Status.Json.Take(before.Status);
+        bool same = now.Spec.Json.SameAs(before.Spec)
+            && ViewEquality.HaveEqualFields(now.Metadata.Annotations, before.Metadata.Annotations, isSemantic: true);
         Strategies.CountGeneration(updated, old, same);
     }
 

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds.Pods;
 using Kapell.Kinds.Resources.Shared;
+using Kapell.Kinds.Views;
 using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources.Apps;
@@ -35,19 +36,19 @@ internal static class ReplicaSetResource
         Namespaced = true,
         SchemaName = "io.k8s.api.apps.v1.ReplicaSet",
         StorageKey = "replicasets",
-        Default = static o =>
+        SetDefaults = static o =>
         {
-            JsonObject spec = o.ObjectOrNew("spec");
-            spec.Default("replicas", 1);
-            PodDefaults.Template(spec);
-            o.ObjectOrNew("status").Default("replicas", 0);
+            ReplicaSetView set = o.As<ReplicaSetView>();
+            set.Spec.Replicas.Default(1);
+            PodDefaults.Template(set.Spec.Template);
+            set.Status.Replicas.Default(0);
         },
-        PrepareForCreate = Strategies.CreateWithStatus(static () => new JsonObject { ["replicas"] = 0L }),
+        BeforeCreate = Strategies.CreateWithStatus(static () => new JsonObject { ["replicas"] = 0L }),
         PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = WorkloadValidation.ReplicaSet,
-        Warnings = PodWarnings.Template("spec", "template"),
+        Warn = PodWarnings.Template("spec", "template"),
         ValidateUpdate = WorkloadValidation.SelectorIsImmutable,
-        Subresources = [ScaleView.Subresource, Strategies.Status("apps/v1 ReplicaSet", validate: StatusValidation.ReplicaSet)],
+        Subresources = [ScaleView.Subresource, Strategies.CountedStatus("apps/v1 ReplicaSet", StatusValidation.ReplicaSet)],
         SelectableFields = Replicas,
         Columns = Counted,
         Row = Row,

@@ -23,8 +23,8 @@ internal static class StatefulSetResource
         SchemaName = "io.k8s.api.apps.v1.StatefulSet",
         StorageKey = "statefulsets",
         NameRule = NameRule.Dns1123Label,
-        Default = Default,
-        PrepareForCreate = Strategies.CreateWithStatus(static () => new JsonObject { ["replicas"] = 0L, ["availableReplicas"] = 0L }),
+        SetDefaults = PodDefaults.WithTemplate(Default, "spec", "template"),
+        BeforeCreate = Strategies.CreateWithStatus(static () => new JsonObject { ["replicas"] = 0L, ["availableReplicas"] = 0L }),
         PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         ValidateCreate = static o =>
         {
@@ -39,9 +39,9 @@ internal static class StatefulSetResource
             return errors;
         },
         Validate = WorkloadValidation.StatefulSet,
-        Warnings = PodWarnings.Template("spec", "template"),
+        Warn = PodWarnings.Template("spec", "template"),
         ValidateUpdate = WorkloadValidation.StatefulSetUpdate,
-        Subresources = [ScaleView.Subresource, Strategies.Status("apps/v1 StatefulSet", validate: StatusValidation.StatefulSet)],
+        Subresources = [ScaleView.Subresource, Strategies.CountedStatus("apps/v1 StatefulSet", StatusValidation.StatefulSet)],
         Columns =
         [
             Columns.Name,
@@ -83,7 +83,6 @@ internal static class StatefulSetResource
         retention.DefaultText("whenScaled", "Retain");
         spec.Default("replicas", 1);
         spec.Default("revisionHistoryLimit", 10);
-        PodDefaults.Template(spec);
         foreach (JsonObject claim in spec.Items("volumeClaimTemplates"))
         {
             claim["apiVersion"] = "v1";

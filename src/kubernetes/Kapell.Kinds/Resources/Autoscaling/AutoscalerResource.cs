@@ -26,7 +26,7 @@ internal static class AutoscalerResource
         SchemaName = "io.k8s.api.autoscaling.v2.HorizontalPodAutoscaler",
         StorageKey = "horizontalpodautoscalers",
         Default = Default,
-        PrepareForCreate = Strategies.CreateWithStatus(EmptyStatus),
+        BeforeCreate = Strategies.CreateWithStatus(EmptyStatus),
         PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = AutoscalerValidation.Validate,
         Subresources = [Strategies.Status("autoscaling/v2 HorizontalPodAutoscaler", validate: ValidateStatus)],

@@ -22,11 +22,11 @@ internal static class CronJobResource
         Namespaced = true,
         SchemaName = "io.k8s.api.batch.v1.CronJob",
         StorageKey = "cronjobs",
-        Default = Default,
-        PrepareForCreate = Strategies.CreateWithStatus(static () => new JsonObject()),
+        SetDefaults = PodDefaults.WithTemplate(Default, "spec", "jobTemplate", "spec", "template"),
+        BeforeCreate = Strategies.CreateWithStatus(static () => new JsonObject()),
         PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = JobValidation.CronJob,
-        Warnings = PodWarnings.Template("spec", "jobTemplate", "spec", "template"),
+        Warn = PodWarnings.Template("spec", "jobTemplate", "spec", "template"),
         Subresources = [Strategies.Status("batch/v1 CronJob")],
         Columns =
         [
@@ -54,7 +54,6 @@ internal static class CronJobResource
         JsonObject job = spec["jobTemplate"]!.AsObject().ObjectOrNew("spec");
         job.Remove("scheduling"); // As upstream: its feature gate is off.
         JobResource.DefaultPatterns(job);
-        PodDefaults.Template(job);
 
         o.ObjectOrNew("status");
     }

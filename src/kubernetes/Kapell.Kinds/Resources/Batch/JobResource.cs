@@ -30,7 +30,7 @@ internal static class JobResource
         Namespaced = true,
         SchemaName = "io.k8s.api.batch.v1.Job",
         StorageKey = "jobs",
-        Default = Default,
+        SetDefaults = PodDefaults.WithTemplate(Default, "spec", "template"),
         PrepareForCreate = PrepareForCreate,
         RepeatsName = true,
         OrphansDependents = true,
@@ -38,7 +38,7 @@ internal static class JobResource
             + "set propagationPolicy=Background to remove them or set propagationPolicy=Orphan to suppress this warning",
         PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = JobValidation.Job,
-        Warnings = PodWarnings.Template("spec", "template"),
+        Warn = PodWarnings.Template("spec", "template"),
         ValidateUpdate = JobValidation.JobUpdate,
         Subresources = [Strategies.Status("batch/v1 Job", validate: JobStatusValidation.Update)],
         UnknownField = static field => $"field label \"{field}\" not supported for batchv1.Job",
@@ -74,7 +74,6 @@ internal static class JobResource
         DefaultPatterns(spec);
 
         spec.Default("podReplacementPolicy", spec.Has("podFailurePolicy") ? "Failed" : "TerminatingOrFailed");
-        PodDefaults.Template(spec);
     }
 
     internal static void DefaultPatterns(JsonObject spec)

@@ -1,7 +1,5 @@
-using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds.Views;
-using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources.Coordination;
 

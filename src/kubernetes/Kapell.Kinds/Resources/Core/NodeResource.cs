@@ -1,9 +1,7 @@
 using System.Text.Json;
-using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds.Views;
 using Kapell.Machinery;
-using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources.Core;

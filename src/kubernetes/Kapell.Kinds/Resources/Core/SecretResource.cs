@@ -1,5 +1,4 @@
 using System.Text;
-using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds.Views;
 using Kapell.Machinery;

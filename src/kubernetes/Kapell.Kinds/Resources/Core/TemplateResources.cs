@@ -25,11 +25,11 @@ internal static class TemplateResources
         SchemaName = "io.k8s.api.core.v1.PodTemplate",
         StorageKey = "podtemplates",
         ReturnDeletedObject = true,
-        Default = static o => PodDefaults.Template(o),
+        SetDefaults = PodDefaults.WithTemplate(others: null, "template"),
         PrepareForCreate = static (o, _) => o.ObjectOrNew("metadata")["generation"] = 1L,
         PrepareForUpdate = static (updated, old,
             _) => Strategies.CountGeneration(updated, old, updated["template"].SameAs(old["template"])),
-        Warnings = PodWarnings.Template("template"),
+        Warn = PodWarnings.Template("template"),
         Validate = static o =>
         {
             List<FieldError> errors = [];
@@ -62,11 +62,11 @@ internal static class TemplateResources
         Namespaced = true,
         SchemaName = "io.k8s.api.core.v1.ReplicationController",
         StorageKey = "controllers",
-        Default = ControllerDefault,
-        PrepareForCreate = Strategies.CreateWithStatus(static () => new JsonObject { ["replicas"] = 0L }),
+        SetDefaults = PodDefaults.WithTemplate(ControllerDefault, "spec", "template"),
+        BeforeCreate = Strategies.CreateWithStatus(static () => new JsonObject { ["replicas"] = 0L }),
         PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = ValidateController,
-        Warnings = PodWarnings.Template("spec", "template"),
+        Warn = PodWarnings.Template("spec", "template"),
         OrphansDependents = true,
         Subresources = [ScaleView.Subresource, Strategies.Status("v1 ReplicationController", validate: StatusValidation.ReplicaSet)],
         SelectableFields = ReplicaSetResource.Replicas,
@@ -100,7 +100,6 @@ internal static class TemplateResources
         }
 
         spec.Default("replicas", 1);
-        PodDefaults.Template(spec);
         o.ObjectOrNew("status").Default("replicas", 0);
     }
 

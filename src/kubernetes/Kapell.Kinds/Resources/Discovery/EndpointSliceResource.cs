@@ -1,8 +1,6 @@
-using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds.Resources.Core;
 using Kapell.Kinds.Views;
-using Kapell.Machinery;
 using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources.Discovery;

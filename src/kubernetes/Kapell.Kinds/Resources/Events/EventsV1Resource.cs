@@ -2,7 +2,6 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Kinds.Resources.Core;
 using Kapell.Kinds.Views;
-using Kapell.Machinery;
 
 namespace Kapell.Kinds.Resources.Events;
 

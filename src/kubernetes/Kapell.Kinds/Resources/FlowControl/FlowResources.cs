@@ -24,7 +24,7 @@ internal static class FlowResources
                 o.ObjectOrNew("spec")["matchingPrecedence"] = 1000L;
             }
         },
-        PrepareForCreate = Strategies.CreateWithStatus(static () => []), PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
+        BeforeCreate = Strategies.CreateWithStatus(static () => []), PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = FlowValidation.Schema,
         ValidateUpdate = FlowValidation.MandatoryUpdate,
         Subresources = [Strategies.OnlyStatus($"{Group}/v1 FlowSchema", FlowValidation.Status)],
@@ -47,7 +47,7 @@ internal static class FlowResources
         Group = Group, Version = "v1", Kind = "PriorityLevelConfiguration", Plural = "prioritylevelconfigurations",
         Singular = "prioritylevelconfiguration", Namespaced = false,
         SchemaName = Types + "PriorityLevelConfiguration", StorageKey = "prioritylevelconfigurations", Default = DefaultLevel,
-        PrepareForCreate = Strategies.CreateWithStatus(static () => []), PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
+        BeforeCreate = Strategies.CreateWithStatus(static () => []), PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = FlowValidation.Level,
         ValidateUpdate = FlowValidation.MandatoryUpdate,
         Subresources = [Strategies.OnlyStatus($"{Group}/v1 PriorityLevelConfiguration", FlowValidation.Status)],

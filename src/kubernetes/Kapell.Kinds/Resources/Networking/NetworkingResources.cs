@@ -4,7 +4,6 @@ using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Tables;
 using Kapell.Kinds.Resources.Shared;
 using Kapell.Machinery;
-using Kapell.Machinery.Decoding;
 using Kapell.Machinery.Views;
 
 namespace Kapell.Kinds.Resources.Networking;
@@ -27,7 +26,7 @@ internal static class NetworkingResources
         SchemaName = "io.k8s.api.networking.v1.Ingress",
         StorageKey = "ingress",
         Default = static o => o.ObjectOrNew("status").ObjectOrNew("loadBalancer"),
-        PrepareForCreate = Strategies.CreateWithStatus(static () => new JsonObject { ["loadBalancer"] = new JsonObject() }),
+        BeforeCreate = Strategies.CreateWithStatus(static () => new JsonObject { ["loadBalancer"] = new JsonObject() }),
         PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = NetworkingValidation.Ingress,
         ValidateCreate = NetworkingValidation.NewIngress,

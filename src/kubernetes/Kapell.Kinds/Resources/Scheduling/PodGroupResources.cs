@@ -45,7 +45,7 @@ internal static class PodGroupResources
             spec["disruptionMode"] ??= new JsonObject { ["single"] = new JsonObject() };
             o.Object("status")?.Remove("resourceClaimStatuses");
         },
-        PrepareForCreate = Strategies.CreateWithStatus(static () => []),
+        BeforeCreate = Strategies.CreateWithStatus(static () => []),
         PrepareForUpdate = Strategies.UpdateWithSpecAndStatus,
         Validate = PodGroupValidation.PodGroup,
         ValidateUpdate = PodGroupValidation.PodGroupUpdate,
