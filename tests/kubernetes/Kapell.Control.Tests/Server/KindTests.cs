@@ -12,6 +12,7 @@ using Kapell.Kinds;
 using Kapell.Kinds.Resources;
 using Kapell.Machinery;
 using Kapell.Machinery.Schemas;
+using Kapell.Machinery.Views;
 
 namespace Kapell.Control.Tests.Server;
 
@@ -55,7 +56,7 @@ public sealed partial class KindTests
     [
         "create: " + Undone(kind, o =>
         {
-            new Normalization(stored: null).Apply(kind, o, subresource: "");
+            IndexedObject.Edit(o, kind.Schema, indexed => new Normalization(stored: null).Apply(kind, indexed, subresource: ""));
             kind.PrepareForCreate?.Invoke(o, Facts);
         }),
         "update: " + Undone(kind, o => kind.PrepareForUpdate?.Invoke(o, Full(kind, 1), Facts)),

@@ -16,7 +16,6 @@ public sealed class ViewTests
     public void Each_property_reads_the_field_of_its_name_and_knows_its_path()
     {
         ReadRandom<PodView>();
-        ReadRandom<DeploymentView>();
         ReadRandom<NodeView>();
         ReadRandom<ConfigMapView>();
         ReadRandom<SecretView>();

@@ -25,17 +25,17 @@ public sealed class AllocationBudgetTests
     private const string Json = "application/json", Strategic = "application/strategic-merge-patch+json";
 
     [Theory]
-    [InlineData(Pods, "POST", "", Json, null, 60)]
+    [InlineData(Pods, "POST", "", Json, null, 50)]
     [InlineData(Pods, "GET", "/NAME", Json, "", 25)]
-    [InlineData(Pods, "PATCH", "/NAME/status", Strategic, """{"status":{"phase":"Running"}}""", 67)]
-    [InlineData(Pods, "PATCH", "/NAME", Strategic, """{"metadata":{"labels":{"app":"db"}}}""", 86)]
-    [InlineData(Pods, "POST", "/NAME/binding", Json, """{"metadata":{"name":"NAME"},"target":{"name":"n"}}""", 33)]
-    [InlineData(Pods, "DELETE", "/NAME", Json, "", 41)]
-    [InlineData(Maps, "POST", "", Json, null, 20)]
-    [InlineData(Maps, "PUT", "/NAME", Json, """{"metadata":{"name":"NAME"},"data":{"a":"c"}}""", 29)]
+    [InlineData(Pods, "PATCH", "/NAME/status", Strategic, """{"status":{"phase":"Running"}}""", 42)]
+    [InlineData(Pods, "PATCH", "/NAME", Strategic, """{"metadata":{"labels":{"app":"db"}}}""", 41)]
+    [InlineData(Pods, "POST", "/NAME/binding", Json, """{"metadata":{"name":"NAME"},"target":{"name":"n"}}""", 26)]
+    [InlineData(Pods, "DELETE", "/NAME", Json, "", 31)]
+    [InlineData(Maps, "POST", "", Json, null, 18)]
+    [InlineData(Maps, "PUT", "/NAME", Json, """{"metadata":{"name":"NAME"},"data":{"a":"c"}}""", 21)]
     [InlineData(Maps, "PATCH", "/NAME?fieldManager=m", "application/apply-patch+yaml",
-        """{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"NAME"},"data":{"b":"c"}}""", 48)]
-    [InlineData(Leases, "PATCH", "/NAME", Strategic, """{"spec":{"renewTime":"2026-01-01T00:00:10.000000Z"}}""", 38)]
+        """{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"NAME"},"data":{"b":"c"}}""", 39)]
+    [InlineData(Leases, "PATCH", "/NAME", Strategic, """{"spec":{"renewTime":"2026-01-01T00:00:10.000000Z"}}""", 22)]
     public async Task A_request_stays_within_its_budget(string objects, string method, string path, string type, string? body,
         int kilobytes)
     {
