@@ -55,7 +55,7 @@ internal static class CreatedFields
     /// <returns>False if the outline is too long.</returns>
     private static bool TryWriteOutline(JsonView value, ArrayBufferWriter<byte> outline)
     {
-        if (!value.IsObject)
+        if (!value.IsObject || value.Schema.Kind == ValueKind.Raw) // owned as a whole, and too costly to index
         {
             ReadOnlySpan<byte> json = value.Bytes;
             return TryWrite(json is [(byte)'"', _, _, ..] and not [_, (byte)'0', _] ? "-"u8 : json, outline);
