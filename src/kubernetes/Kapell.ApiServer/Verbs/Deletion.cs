@@ -139,10 +139,10 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
         ObjectMetaView metadata = obj.Metadata;
         bool deleting = metadata.DeletionTimestamp.Exists;
         bool shortened = false;
+        long? asked = options.GracePeriodSeconds is < 0 ? 1 : options.GracePeriodSeconds;
         if (definition.GraceOf is not null && deleting && metadata.DeletionGracePeriodSeconds.OrNull > 0)
         {
             long old = metadata.DeletionGracePeriodSeconds.Value;
-            long? asked = options.GracePeriodSeconds is < 0 ? 1 : options.GracePeriodSeconds;
             if (asked is null || asked >= old)
             {
                 return Plan.Nothing;
@@ -154,8 +154,7 @@ internal sealed class Deletion(AdmissionChain admission, EtcdStorage storage, St
 
         bool finalizersChanged = UpdateFinalizers(metadata, options, definition.OrphansDependents);
         bool held = !metadata.Finalizers.IsEmpty || definition.HoldsDeletion?.Invoke(obj.Tree) == true;
-        long grace = deleting ? metadata.DeletionGracePeriodSeconds.Value
-            : definition.GraceOf?.Invoke(obj, options.GracePeriodSeconds is < 0 ? 1 : options.GracePeriodSeconds) ?? 0;
+        long grace = deleting ? metadata.DeletionGracePeriodSeconds.Value : definition.GraceOf?.Invoke(obj, asked) ?? 0;
         if (grace == 0 && !held)
         {
             return Plan.Remove;

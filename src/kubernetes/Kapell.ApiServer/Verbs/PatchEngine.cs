@@ -81,7 +81,7 @@ internal sealed class PatchEngine(Decoder decoder)
             decoder.CheckPatchedKind(document, request, () => Shown(patch, document));
         }
 
-        // The largest parts were decoded when they were stored. Unless the patch has touched them, a placeholder is decoded instead.
+        // An unchanged spec or managedFields was decoded when it was stored. It is emptied for the decoder, and restored afterwards.
         List<JsonView> spared = isCustom || patch.Type == PatchType.Json ? [] : Spare(document.Root, current.Root);
         IndexedObject Whole(IndexedObject part)
         {
@@ -98,7 +98,7 @@ internal sealed class PatchEngine(Decoder decoder)
         return patched;
     }
 
-    /// <summary>Replaces the large parts that still have their stored bytes by placeholders, and returns the stored parts.</summary>
+    /// <summary>Empties the spec and the managedFields if they still have their stored bytes, and returns the stored ones.</summary>
     private static List<JsonView> Spare(JsonView document, JsonView current)
     {
         List<JsonView> spared = [];

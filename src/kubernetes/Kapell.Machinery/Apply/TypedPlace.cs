@@ -51,8 +51,12 @@ internal readonly record struct TypedPlace(ValueSchema Value, FieldSchema? Field
     };
 
     /// <inheritdoc cref="ShapeOf(JsonNode)"/>
-    public TypedShape ShapeOf(JsonView value) =>
-        !value.Exists || (Shape == TypedShape.Fields ? value.IsObject : value.IsList) ? Shape : TypedShape.Leaf;
+    public TypedShape ShapeOf(JsonView value) => Shape switch
+    {
+        TypedShape.Fields when value.IsObject || !value.Exists => TypedShape.Fields,
+        TypedShape.Items when value.IsList || !value.Exists => TypedShape.Items,
+        _ => TypedShape.Leaf,
+    };
 
     /// <summary>True for an object or list that is not empty in <see cref="GoForm"/>.</summary>
     public bool HasChildren(JsonNode? value) => value switch

@@ -31,7 +31,7 @@ internal sealed class DecodingRun(JsonIndex index, ReadOnlyMemory<byte> body, bo
                 Object(ref reader, entry, schema.Type!);
                 return true;
             case (JsonTokenType.StartObject, ValueKind.Raw) when schema.Type is { } type:
-                // This Go type has its own UnmarshalJSON, which drops unknown fields without a report.
+                // Upstream decodes a raw value of a known type with a custom UnmarshalJSON, which reports no unknown fields.
                 _lenientDepth++;
                 Object(ref reader, entry, type);
                 _lenientDepth--;
@@ -121,7 +121,7 @@ internal sealed class DecodingRun(JsonIndex index, ReadOnlyMemory<byte> body, bo
     {
         ("HPAScalingRules", "policies") or ("JSONSchemaProps", "dependencies") => true, // refused if empty
 
-        // It resets the object's own managers, and means nothing in a template.
+        // An empty managedFields resets the managers of a whole object. In a template's metadata it has no effect.
         ("ObjectMeta", "managedFields") => index.ParentOf(owner) is JsonIndex.Absent or JsonIndex.RootEntry,
         _ => false,
     };

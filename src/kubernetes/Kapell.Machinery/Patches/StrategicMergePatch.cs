@@ -292,7 +292,12 @@ public static class StrategicMergePatch
         {
             foreach (JsonView item in list)
             {
-                objects |= item.IsList ? throw PatchBody.Bad("lists of lists are not supported") : item.IsObject;
+                if (item.IsList)
+                {
+                    throw PatchBody.Bad("lists of lists are not supported");
+                }
+
+                objects |= item.IsObject;
                 others |= !item.IsObject;
             }
         }

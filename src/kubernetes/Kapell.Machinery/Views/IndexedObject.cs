@@ -58,7 +58,18 @@ internal sealed class IndexedObject : IDisposable
     }
 
     /// <summary>The object's JSON, which must not be changed.</summary>
-    public byte[] Bytes => _index is null ? _json ??= JsonBytes.Of(_tree!) : _json is null || Root.IsEdited ? Root.Bytes.ToArray() : _json;
+    public byte[] Bytes
+    {
+        get
+        {
+            if (_index is null)
+            {
+                return _json ??= JsonBytes.Of(_tree!);
+            }
+
+            return _json is null || Root.IsEdited ? Root.Bytes.ToArray() : _json;
+        }
+    }
 
     /// <summary>Runs code for views on a tree, which then has its edits.</summary>
     public static void Edit(JsonObject tree, ValueSchema schema, Action<IndexedObject> edit)

@@ -16,8 +16,12 @@ internal sealed partial class JsonIndex
     public int AddMember(int parent, int position, int nameStart, int nameLength, bool isNameEscaped)
     {
         ValueSchema owner = SchemaOf(parent);
-        ValueSchema schema = position != Undeclared ? owner.Type!.FieldSpan[position].Value
-            : owner.Kind == ValueKind.Map ? owner.Items! : ValueSchema.AnyJson;
+        ValueSchema schema = position switch
+        {
+            Undeclared when owner.Kind == ValueKind.Map => owner.Items!,
+            Undeclared => ValueSchema.AnyJson,
+            _ => owner.Type!.FieldSpan[position].Value,
+        };
         int child = Add(schema, parent);
         ref Entry added = ref _entries[child];
         (added.Position, added.NameStart, added.NameLength) = (position, nameStart, nameLength);

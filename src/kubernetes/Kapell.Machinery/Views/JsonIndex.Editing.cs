@@ -5,8 +5,8 @@ using Kapell.Machinery.Schemas;
 namespace Kapell.Machinery.Views;
 
 /// <summary>
-/// Edits. No byte is ever overwritten: a new value is appended to a second buffer, whose offsets continue those of the JSON. The values
-/// around it are joined again when somebody asks for their bytes, so do not ask after each edit of a loop.
+/// Edits. No byte is ever overwritten: a new value is appended to a second buffer, whose offsets continue those of the JSON. The enclosing
+/// objects and lists are encoded again by the next <see cref="BytesOf"/>, so calling that after each edit of a loop takes quadratic time.
 /// </summary>
 internal sealed partial class JsonIndex
 {

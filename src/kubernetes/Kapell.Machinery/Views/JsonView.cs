@@ -87,7 +87,18 @@ internal readonly partial struct JsonView(JsonIndex? index, int entry, uint miss
         get => Entry is not JsonIndex.Absent and int found ? index!.LeadOf(found) : default;
     }
 
-    private int Entry => index is null || index.IsRemoved(entry) ? JsonIndex.Absent : missing == 0 ? entry : Follow(missing);
+    private int Entry
+    {
+        get
+        {
+            if (index is null || index.IsRemoved(entry))
+            {
+                return JsonIndex.Absent;
+            }
+
+            return missing == 0 ? entry : Follow(missing);
+        }
+    }
 
     /// <inheritdoc cref="JsonIndex.FieldOf(int, int)"/>
     [MethodImpl(MethodImplOptions.NoInlining)] // thousands of properties call it, and their copies would not fit the CPU's cache
@@ -182,7 +193,12 @@ internal readonly partial struct JsonView(JsonIndex? index, int entry, uint miss
     /// <summary>Looks for a value that was absent, because an edit may have added it since.</summary>
     private int Follow(uint way)
     {
-        int owner = way <= StepMask ? entry : way < TooDeep ? Follow(way >> StepBits) : JsonIndex.Absent;
+        int owner = way switch
+        {
+            <= StepMask => entry,
+            < TooDeep => Follow(way >> StepBits),
+            _ => JsonIndex.Absent,
+        };
         return owner == JsonIndex.Absent ? owner : index!.FieldOf(owner, (int)(way & StepMask) - 1);
     }
 
