@@ -25,9 +25,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
 
         if (options.Runs("proxy"))
         {
-            // Network policies need rights that upstream's role system:node-proxier lacks.
-            string[] rights = ["read networking.k8s.io networkpolicies", "read core pods,namespaces"];
-            await server.UntilAsync(c => ComponentRights.EnsureAsync(c, "system:kube-proxy", rights, stopping), stopping);
+            await GrantAsync(Grant.NetworkPolicies, stopping);
             parts.Start("proxy", Components.Proxy, () => plan().Proxy(), startsAgain: true);
         }
 
@@ -38,16 +36,13 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
 
         if (options.Runs("loadbalancer"))
         {
-            string[] rights = ["read core services", "read discovery.k8s.io endpointslices", "update core services/status",
-                "create,patch,update core,events.k8s.io events"];
-            await server.UntilAsync(c => ComponentRights.EnsureAsync(c, ClusterUsers.LoadBalancer, rights, stopping), stopping);
+            await GrantAsync(Grant.LoadBalancer, stopping);
             parts.Start("loadbalancer", Components.LoadBalancer, () => plan().LoadBalancer(), startsAgain: true);
         }
 
         if (options.VirtualIp.Length > 0)
         {
-            string[] rights = ["get,create,update coordination.k8s.io leases"];
-            await server.UntilAsync(c => ComponentRights.EnsureAsync(c, ClusterUsers.LoadBalancer, rights, stopping), stopping);
+            await GrantAsync(Grant.VirtualIp, stopping);
             parts.Start("virtual-ip", Components.VirtualIp, () => plan().VirtualIp(), startsAgain: true);
         }
 
@@ -60,18 +55,17 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
                 () => plan().Ingress(), startsAgain: true);
         }
 
+        await server.UntilAsync(c => JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
         if (!options.Runs("dns"))
         {
             return "no DNS server, as you asked";
         }
 
-        await server.UntilAsync(async c => await ClusterDns.EnsureAsync(c, options.ServiceCidr, gateway, stopping)
-            ?? await JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
+        await server.UntilAsync(c => ClusterDns.EnsureAsync(c, options.ServiceCidr, gateway, stopping), stopping);
         parts.Start("dns", Components.Dns, () => plan().Dns("dns"), startsAgain: true);
         if (options.Consul)
         {
-            string[] forLogins = ["create authentication.k8s.io tokenreviews", "get core serviceaccounts"];
-            await server.UntilAsync(c => ComponentRights.EnsureAsync(c, ClusterUsers.Dns, forLogins, stopping), stopping);
+            await GrantAsync(Grant.ConsulLogins, stopping);
             Directory.CreateDirectory(plan().ConsulFiles.Folder);
             PrivateFile.Write(plan().ConsulFiles.Defaults, "bind_addr = \"127.0.0.1\"\nbootstrap = true\n"u8.ToArray());
             parts.Start("consul", Components.Consul, () => plan().Consul(), startsAgain: true);
@@ -142,4 +136,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
 
     /// <summary>The name of a per-node component. All nodes but the first have the node's name as a suffix.</summary>
     public string PartOf(LocalNode node, string part) => node.Name == options.NodeName ? part : $"{part}-{node.Name}";
+
+    private async Task GrantAsync(Grant grant, CancellationToken stopping) =>
+        await server.UntilAsync(client => ComponentRights.EnsureAsync(client, grant, stopping), stopping);
 }

@@ -332,7 +332,8 @@ internal sealed class ServerRole : MachineRole
 
         if (Options.Runs("history"))
         {
-            await Server.EnsureAsync(c => HistoryRights.EnsureAsync(c, stopping), stopping);
+            await Server.EnsureAsync(async c => await ComponentRights.EnsureAsync(c, Grant.History, stopping)
+                ?? await ComponentRights.EnsureAsync(c, Grant.HistoryReaders, stopping), stopping);
             Parts.Start("story", Components.Story, () => Plan.Story(), startsAgain: true);
         }
     }

@@ -9,7 +9,10 @@ namespace Kapell.Cluster.Objects;
 /// </summary>
 internal static class AccessBindings
 {
-    private const string Path = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings";
+    /// <param name="resource"><c>roles</c> or <c>rolebindings</c>.</param>
+    /// <param name="space">Null for the cluster-wide form of that resource.</param>
+    public static string PathOf(string resource, string? space) =>
+        "/apis/rbac.authorization.k8s.io/v1/" + (space is null ? "cluster" : $"namespaces/{space}/") + resource;
 
     /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, CancellationToken stopping) =>
@@ -19,17 +22,18 @@ internal static class AccessBindings
 
     /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, string name, string role, string kind, string subject,
-        CancellationToken stopping)
+        CancellationToken stopping, string? space = null)
     {
+        string roleKind = space is null ? "ClusterRole" : "Role";
         JsonObject binding = new()
         {
-            ["apiVersion"] = "rbac.authorization.k8s.io/v1", ["kind"] = "ClusterRoleBinding",
+            ["apiVersion"] = "rbac.authorization.k8s.io/v1", ["kind"] = roleKind + "Binding",
             ["metadata"] = new JsonObject { ["name"] = name },
-            ["roleRef"] = new JsonObject { ["apiGroup"] = "rbac.authorization.k8s.io", ["kind"] = "ClusterRole", ["name"] = role },
+            ["roleRef"] = new JsonObject { ["apiGroup"] = "rbac.authorization.k8s.io", ["kind"] = roleKind, ["name"] = role },
             ["subjects"] = new JsonArray(
                 new JsonObject { ["apiGroup"] = "rbac.authorization.k8s.io", ["kind"] = kind, ["name"] = subject }),
         };
-        (bool made, string text) = await client.TryCreateAsync(Path, binding, stopping);
+        (bool made, string text) = await client.TryCreateAsync(PathOf("rolebindings", space), binding, stopping);
         return made ? null : text;
     }
 }

@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using Kapell.Component.Pki;
 using Kapell.Machinery;
 using Kapell.Network.Dns;
 
@@ -11,7 +10,6 @@ namespace Kapell.Cluster.Objects;
 /// </summary>
 internal static class ClusterDns
 {
-    public const string CustomRule = "read core configmaps coredns-custom";
     private const string Services = "/api/v1/namespaces/kube-system/services";
     private const string Slices = "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices";
 
@@ -22,8 +20,7 @@ internal static class ClusterDns
     /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, string serviceCidr, string server, CancellationToken stopping)
     {
-        if (await ComponentRights.EnsureAsync(client, ClusterUsers.Dns,
-            ["read core services,namespaces", "read discovery.k8s.io endpointslices", CustomRule], stopping) is { } refusal)
+        if (await ComponentRights.EnsureAsync(client, Grant.Dns, stopping) is { } refusal)
         {
             return refusal;
         }

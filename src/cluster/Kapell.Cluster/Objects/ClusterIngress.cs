@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using Kapell.Component.Pki;
 using Kapell.Traffic.Annotations;
 
 namespace Kapell.Cluster.Objects;
@@ -10,21 +9,10 @@ internal static class ClusterIngress
     private const string Classes = "/apis/networking.k8s.io/v1/ingressclasses";
     private const string Definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
-    private static readonly string[] Rules =
-    [
-        "read networking.k8s.io ingresses,ingressclasses", "update networking.k8s.io ingresses/status", "read core services,secrets",
-        "read discovery.k8s.io endpointslices", "create,update discovery.k8s.io endpointslices", "read networking.k8s.io networkpolicies",
-        "create,patch,update core,events.k8s.io events",
-        "read apiextensions.k8s.io customresourcedefinitions", "read core namespaces,configmaps", "read traefik.io middlewares",
-        "read gateway.networking.k8s.io gatewayclasses,gateways,httproutes,grpcroutes,tlsroutes,referencegrants,backendtlspolicies",
-        "update gateway.networking.k8s.io gatewayclasses/status,gateways/status,httproutes/status,grpcroutes/status,tlsroutes/status,"
-            + "backendtlspolicies/status",
-    ];
-
     /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, IReadOnlyList<string> moreClasses, CancellationToken stopping)
     {
-        if (await ComponentRights.EnsureAsync(client, ClusterUsers.Ingress, Rules, stopping) is { } refusal)
+        if (await ComponentRights.EnsureAsync(client, Grant.Ingress, stopping) is { } refusal)
         {
             return refusal;
         }

@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using Kapell.Component.Pki;
 
 namespace Kapell.Cluster.Objects;
 
@@ -8,27 +7,10 @@ namespace Kapell.Cluster.Objects;
 /// </summary>
 internal static class ClusterSimulation
 {
-    private static readonly string[] Rules =
-    [
-        "get,list,create,patch,delete core nodes", "patch core nodes/status,pods/status", "read core pods", "delete core pods",
-        "create,patch,delete coordination.k8s.io leases",
-        "read core persistentvolumeclaims,persistentvolumes", "create,delete core persistentvolumes", "get storage.k8s.io storageclasses",
-    ];
-
-    /// <summary>The autoscaler reads what the scheduler reads, evicts pods and taints nodes.</summary>
-    private static readonly string[] AutoscalerRules =
-    [
-        "read core nodes,pods,services,namespaces,replicationcontrollers,persistentvolumes,persistentvolumeclaims",
-        "read apps replicasets,statefulsets,daemonsets",
-        "read policy poddisruptionbudgets", "read storage.k8s.io storageclasses,csinodes,csidrivers,csistoragecapacities,volumeattachments",
-        "read resource.k8s.io resourceclaims,resourceslices,deviceclasses,devicetaintrules",
-        "patch core nodes", "create core pods/eviction", "create,patch core configmaps", "create,patch,update core,events.k8s.io events",
-    ];
-
     /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureRightsAsync(ClusterClient client, CancellationToken stopping) =>
-        await ComponentRights.EnsureAsync(client, ClusterUsers.SimulatedNodes, Rules, stopping)
-        ?? await ComponentRights.EnsureAsync(client, ClusterUsers.Autoscaler, AutoscalerRules, stopping);
+        await ComponentRights.EnsureAsync(client, Grant.SimulatedNodes, stopping)
+        ?? await ComponentRights.EnsureAsync(client, Grant.Autoscaler, stopping);
 
     /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, CancellationToken stopping)

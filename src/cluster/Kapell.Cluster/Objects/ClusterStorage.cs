@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using Kapell.Component.Pki;
 using Kapell.Kubelet.LocalPath;
 
 namespace Kapell.Cluster.Objects;
@@ -9,18 +8,10 @@ internal static class ClusterStorage
 {
     private const string Classes = "/apis/storage.k8s.io/v1/storageclasses";
 
-    /// <summary>The RBAC rules that the local-path provisioner needs on each node.</summary>
-    public static readonly string[] Rules =
-    [
-        "create,delete,get,list,patch,watch core persistentvolumes", "read core persistentvolumeclaims",
-        "patch core persistentvolumeclaims/status",
-        "read storage.k8s.io storageclasses", "create,patch,update core,events.k8s.io events",
-    ];
-
     /// <returns>The error text, or null on success.</returns>
     public static async Task<string?> EnsureAsync(ClusterClient client, CancellationToken stopping)
     {
-        if (await ComponentRights.EnsureAsync(client, ClusterUsers.LocalPath, Rules, stopping) is { } refusal)
+        if (await ComponentRights.EnsureAsync(client, Grant.LocalPath, stopping) is { } refusal)
         {
             return refusal;
         }

@@ -3,52 +3,57 @@ using System.Text.Json.Nodes;
 namespace Kapell.Cluster.Objects;
 
 /// <summary>
-/// Creates a component's ClusterRole and ClusterRoleBinding, named after its user. An administrator can add rules. Rules that a newer
-/// release needs are added at its first start, unless the annotation <c>rbac.authorization.kubernetes.io/autoupdate</c> is <c>false</c>.
+/// Creates the roles and bindings of a <see cref="Grant"/>. An administrator can add rules. A newer release adds and retires its own at its
+/// first start, unless the annotation <c>rbac.authorization.kubernetes.io/autoupdate</c> is <c>false</c>.
 /// </summary>
 internal static class ComponentRights
 {
-    private const string Roles = "/apis/rbac.authorization.k8s.io/v1/clusterroles";
     private static readonly string[] Reading = ["get", "list", "watch"];
 
-    /// <param name="rules">Each as <c>"VERBS GROUP RESOURCES [NAME]"</c> or <c>"VERBS /PATH"</c>. Lists are comma-separated, <c>read</c>
-    /// means get, list and watch, and <c>core</c> is the core API group.</param>
     /// <returns>The error text, or null on success.</returns>
-    public static Task<string?> EnsureAsync(ClusterClient client, string user, string[] rules, CancellationToken stopping) =>
-        EnsureAsync(client, user, "User", user, rules, stopping);
-
-    /// <summary>Creates or extends a ClusterRole, and binds it to a user or group of any name.</summary>
-    public static async Task<string?> EnsureAsync(ClusterClient client, string role, string kind, string subject, string[] rules,
-        CancellationToken stopping)
+    public static async Task<string?> EnsureAsync(ClusterClient client, Grant grant, CancellationToken stopping)
     {
-        JsonObject wanted = new()
+        // The narrow rules come first, so that a running component is never without its right.
+        if (grant.NamespaceRules.Length > 0 && await EnsureRoleAsync(client, grant, grant.Namespace, stopping) is { } refusal)
         {
-            ["apiVersion"] = "rbac.authorization.k8s.io/v1", ["kind"] = "ClusterRole", ["metadata"] = new JsonObject { ["name"] = role },
-            ["rules"] = new JsonArray([.. rules.Select(Rule)]),
-        };
-        (bool made, string text) = await client.TryCreateAsync(Roles, wanted, stopping);
-        if (made && JsonNode.Parse(text) is JsonObject there && (string?)there["kind"] == "ClusterRole" && AddMissing(there, wanted))
-        {
-            (made, text) = await client.TryReplaceAsync(Roles, there, stopping);
+            return refusal;
         }
 
-        return made ? await AccessBindings.EnsureAsync(client, role, role, kind, subject, stopping) : text;
+        return await EnsureRoleAsync(client, grant, space: null, stopping);
     }
 
-    /// <returns>False if the role has every rule already, or its autoupdate annotation is false.</returns>
-    internal static bool AddMissing(JsonObject role, JsonObject wanted)
+    /// <returns>False if the role is up to date, or its autoupdate annotation is false.</returns>
+    internal static bool Update(JsonObject role, string[] wanted, string[] retired)
     {
-        JsonArray rules = role["rules"] as JsonArray ?? [];
-        // EnsureAsync always sets the wanted rules, so they are not null.
-        JsonNode[] missing = [.. wanted["rules"]!.AsArray().Where(w => !rules.Any(r => JsonNode.DeepEquals(r, w)))
-            .Select(static w => w!.DeepClone())];
-        if (missing.Length == 0 || (string?)role["metadata"]?["annotations"]?["rbac.authorization.kubernetes.io/autoupdate"] == "false")
+        JsonArray present = role["rules"] as JsonArray ?? [];
+        JsonArray rules = new([.. present.Where(rule => !retired.Any(r => JsonNode.DeepEquals(rule, Rule(r)))).Select(r => r?.DeepClone()),
+            .. wanted.Select(Rule).Where(rule => !present.Any(p => JsonNode.DeepEquals(p, rule)))]);
+        if (JsonNode.DeepEquals(present, rules)
+            || (string?)role["metadata"]?["annotations"]?["rbac.authorization.kubernetes.io/autoupdate"] == "false")
         {
             return false;
         }
 
-        role["rules"] = new JsonArray([.. rules.Select(static r => r?.DeepClone()), .. missing]);
+        role["rules"] = rules;
         return true;
+    }
+
+    /// <param name="space">Null for the ClusterRole.</param>
+    private static async Task<string?> EnsureRoleAsync(ClusterClient client, Grant grant, string? space, CancellationToken stopping)
+    {
+        (string[] rules, string[] retired) = space is null ? (grant.Rules, grant.Retired) : (grant.NamespaceRules, []);
+        string path = AccessBindings.PathOf("roles", space);
+        (bool made, string text) = await client.TryCreateAsync(path, new JsonObject
+        {
+            ["metadata"] = new JsonObject { ["name"] = grant.Role }, ["rules"] = new JsonArray([.. rules.Select(Rule)]),
+        }, stopping);
+        if (made && JsonNode.Parse(text) is JsonObject there && Update(there, rules, retired))
+        {
+            (made, text) = await client.TryReplaceAsync(path, there, stopping);
+        }
+
+        (string kind, string subject) = grant.Group is null ? ("User", grant.Role) : ("Group", grant.Group);
+        return made ? await AccessBindings.EnsureAsync(client, grant.Role, grant.Role, kind, subject, stopping, space) : text;
     }
 
     private static JsonNode Rule(string text)
@@ -64,9 +69,9 @@ internal static class ComponentRights
             ["apiGroups"] = List(parts[1].Split(',').Select(static g => g == "core" ? "" : g)), ["resources"] = List(parts[2].Split(',')),
             ["verbs"] = List(parts[0] == "read" ? Reading : parts[0].Split(',')),
         };
-        if (parts is [_, _, _, string name])
+        if (parts is [_, _, _, string names])
         {
-            rule["resourceNames"] = List([name]);
+            rule["resourceNames"] = List(names.Split(','));
         }
 
         return rule;

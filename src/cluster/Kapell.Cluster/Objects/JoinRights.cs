@@ -14,7 +14,6 @@ internal static class JoinRights
 
     private const string Nodes = "system:nodes";
     private const string Approver = "system:serviceaccount:kube-system:certificate-controller";
-    private const string NodesRole = "kapell:joined-nodes";
     private const string ReaderRole = "kapell:cluster-info";
     private const string Requests = "system:certificates.k8s.io:certificatesigningrequests";
     private const string Rbac = "rbac.authorization.k8s.io";
@@ -30,26 +29,16 @@ internal static class JoinRights
         ?? await AccessBindings.EnsureAsync(client, "kapell:nodes-renew", Requests + ":selfnodeclient", "Group", Nodes, stopping)
         ?? await AccessBindings.EnsureAsync(client, "kapell:kubelet-serving-approver",
             "system:certificates.k8s.io:kubelet-serving-approver", "User", Approver, stopping)
-        ?? await ComponentRights.EnsureAsync(client, NodesRole, "Group", Nodes, NodeRules(disabled), stopping);
+        ?? await ComponentRights.EnsureAsync(client, Grant.Workers(disabled), stopping);
 
-    /// <summary>Adds the rules that worker nodes of a newer release need, if machines were invited before.</summary>
+    /// <summary>Gives worker nodes the rules of this release, if machines were invited before.</summary>
     /// <returns>The error text, or null on success.</returns>
-    public static async Task<string?> RenewAsync(ClusterClient client, IReadOnlyList<string> disabled, CancellationToken stopping) =>
-        await client.TryReadAsync("/apis/rbac.authorization.k8s.io/v1/clusterroles/" + NodesRole, stopping) is null ? null
-            : await ComponentRights.EnsureAsync(client, NodesRole, "Group", Nodes, NodeRules(disabled), stopping);
-
-    /// <summary>The rules that a worker node's components need beyond what the Node authorizer grants its kubelet.</summary>
-    internal static string[] NodeRules(IReadOnlyList<string> disabled) =>
-    [
-        "read core nodes", // for routes to the other nodes' pod CIDRs
-        "get /kapell/programs/*", // for the downloads of kapell upgrade
-        "get /kapell/tunnel",
-        .. disabled.Contains("proxy") && disabled.Contains("dns") ? (string[])[] : ["read discovery.k8s.io endpointslices"],
-        .. disabled.Contains("proxy") || disabled.Contains("network-policies") ? (string[])[]
-            : ["read networking.k8s.io networkpolicies", "read core pods,namespaces"],
-        .. disabled.Contains("dns") ? (string[])[] : ["read core namespaces", ClusterDns.CustomRule],
-        .. disabled.Contains("local-path") ? [] : ClusterStorage.Rules,
-    ];
+    public static async Task<string?> RenewAsync(ClusterClient client, IReadOnlyList<string> disabled, CancellationToken stopping)
+    {
+        Grant workers = Grant.Workers(disabled);
+        bool wereInvited = await client.TryReadAsync($"/apis/{Rbac}/v1/clusterroles/{workers.Role}", stopping) is not null;
+        return wereInvited ? await ComponentRights.EnsureAsync(client, workers, stopping) : null;
+    }
 
     /// <summary>Lets all users read cluster-info, including anonymous ones.</summary>
     private static async Task<string?> EnsureReadersAsync(ClusterClient client, CancellationToken stopping)

@@ -304,7 +304,7 @@ internal static class ApiServerBuilder
         parts.Authenticators.Add(
             new NoCredentialsAuthenticator(issuers.AllowsAnonymous, context.Options.AuthorizationModes.Contains("AlwaysAllow")));
         AddReviews(parts, context, index, access, bearer);
-        ConnectAdmission connects = new(AddAdmission(parts, context, mirrors, objects, index, access, random), context.Resources);
+        ConnectAdmission connects = new(AddAdmission(parts, context, mirrors, objects, index, graph, access, random), context.Resources);
         AddSubresources(parts, context, objects, tokens, access, connects, random);
         AddPriorities(parts, context, mirrors);
         AddBootstrap(parts, context, index, mirrors);
@@ -395,8 +395,8 @@ internal static class ApiServerBuilder
     }
 
     /// <returns>The plugins for admission webhooks and policies, which also run for CONNECT requests.</returns>
-    private static IAdmission[] AddAdmission(
-        ServerParts parts, ServerContext context, Mirrors mirrors, IObjectLookup objects, RbacIndex index, IAuthorizer access, Prng random)
+    private static IAdmission[] AddAdmission(ServerParts parts, ServerContext context, Mirrors mirrors, IObjectLookup objects,
+        RbacIndex index, NodeGraph graph, IAuthorizer access, Prng random)
     {
         ObjectMirror? classes = mirrors.Find("scheduling.k8s.io", "priorityclasses");
         ResourceDefinition? namespaces = context.Resources.Find("", "namespaces");
@@ -425,6 +425,7 @@ internal static class ApiServerBuilder
         (string Name, Func<IAdmission> Make)[] onWish =
         [
             ("NodeRestriction", () => new NodeRestriction(objects, access)),
+            (NodeVolumeRestriction.Name, () => new NodeVolumeRestriction(objects, graph)),
             ("PodNodeSelector", () => new PodNodeSelector(objects)),
             ("PodTolerationRestriction", () => new PodTolerationRestriction(objects)),
             ("AlwaysPullImages", static () => new AlwaysPullImages()),

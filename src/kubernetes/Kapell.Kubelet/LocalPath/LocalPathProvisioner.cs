@@ -138,7 +138,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
     {
         Quantity wanted = VolumeMatch.SizeOf(claim.Spec.Get("resources", "requests"));
         if (claim.Status.Text("phase") != "Bound" || wanted.CompareTo(VolumeMatch.SizeOf(claim.Status.Get("capacity"))) <= 0
-            || _volumes.Get(new ObjectKey("", claim.Spec.Text("volumeName"))) is not { } volume || !IsHere(volume))
+            || _volumes.Get(new ObjectKey("", claim.Spec.Text("volumeName"))) is not { } volume || !HasData(volume))
         {
             return;
         }
@@ -191,10 +191,12 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         }
     }
 
+    private bool IsToDelete(KubeObject volume) => volume.Status.Text("phase") == "Released"
+        && volume.Spec.Text("persistentVolumeReclaimPolicy") == "Delete" && HasData(volume);
+
     // All nodes use the same path. Only the node with the data may delete the volume, or its directory would stay for ever. A renamed node
     // has the data under another name.
-    private bool IsToDelete(KubeObject volume) => IsHere(volume) && volume.Status.Text("phase") == "Released"
-        && volume.Spec.Text("persistentVolumeReclaimPolicy") == "Delete"
+    private bool HasData(KubeObject volume) => IsHere(volume)
         && (NodesOf(volume).DefaultIfEmpty(_node).Contains(_node) || HasFiles(Path.Combine(_folder, volume.Name)));
 
     private static bool HasFiles(string folder) => Directory.Exists(folder) && Directory.EnumerateFileSystemEntries(folder).Any();

@@ -1,26 +1,24 @@
 using System.Text.Json.Nodes;
 using Kapell.Cluster.Objects;
+using Kapell.Machinery;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
 
 public sealed class ComponentRightsTests
 {
-    private const string Wanted = """{"rules": [{"verbs": ["get"]}, {"verbs": ["create"]}]}""";
-
     [Theory]
-    [InlineData("""{"rules": [{"verbs": ["get"]}, {"verbs": ["delete"]}]}""",
-        """[{"verbs":["get"]},{"verbs":["delete"]},{"verbs":["create"]}]""")]
-    [InlineData("""{"metadata": {}}""", """[{"verbs":["get"]},{"verbs":["create"]}]""")]
-    [InlineData("""{"rules": [{"verbs": ["create"]}, {"verbs": ["get"]}]}""", null)]
-    [InlineData("""{"metadata": {"annotations": {"rbac.authorization.kubernetes.io/autoupdate": "false"}}, "rules": []}""", null)]
-    public void A_role_of_an_earlier_release_gets_the_missing_rules(string role, string? rules)
+    [InlineData("/kept /own", true, "/kept /own /new")]
+    [InlineData("", true, "/kept /new")]
+    [InlineData("/new /kept", true, "/new /kept")]
+    [InlineData("/new /retired /kept", true, "/new /kept")]
+    [InlineData("/retired", false, "/retired")]
+    public void A_role_of_an_earlier_release_gains_and_loses_only_our_rules(string before, bool autoUpdates, string after)
     {
-        JsonObject there = JsonNode.Parse(role)!.AsObject();
-        Assert.Equal(rules is not null, ComponentRights.AddMissing(there, JsonNode.Parse(Wanted)!.AsObject()));
-        if (rules is not null)
-        {
-            Assert.Equal(rules, there["rules"]!.ToJsonString());
-        }
+        JsonObject role = [];
+        ComponentRights.Update(role, [.. before.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(path => "get " + path)], []);
+        role.ObjectOrNew("metadata").ObjectOrNew("annotations")["rbac.authorization.kubernetes.io/autoupdate"] = autoUpdates ? "" : "false";
+        Assert.Equal(before != after, ComponentRights.Update(role, ["get /kept", "get /new"], ["get /retired"]));
+        Assert.Equal(after, string.Join(' ', role["rules"]!.AsArray().Select(static rule => rule!["nonResourceURLs"]![0])));
     }
 }

@@ -99,9 +99,9 @@ public sealed class InvitationTests : IAsyncLifetime
     public void Nodes_get_rights_only_for_parts_that_the_cluster_has()
     {
         Assert.Equal(["read core nodes", "get /kapell/programs/*", "get /kapell/tunnel"],
-            JoinRights.NodeRules(["proxy", "local-path", "dns"]));
-        Assert.Contains("read networking.k8s.io networkpolicies", JoinRights.NodeRules(["local-path"]));
-        Assert.DoesNotContain("read networking.k8s.io networkpolicies", JoinRights.NodeRules(["network-policies"]));
+            Grant.Workers(["proxy", "local-path", "dns"]).Rules);
+        Assert.Contains("read networking.k8s.io networkpolicies", Grant.Workers(["local-path"]).Rules);
+        Assert.DoesNotContain("read networking.k8s.io networkpolicies", Grant.Workers(["network-policies"]).Rules);
     }
 
     private Task<JoinCommandLine> InviteAsync(NodeSettings settings, Uri? server = null) =>
