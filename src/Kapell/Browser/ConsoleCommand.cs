@@ -31,16 +31,11 @@ internal static class ConsoleCommand
         FlagValue<int> port = flags.Int("port", 0, "Port on 127.0.0.1; 0 takes a free one.");
         flags.Examples.Add("kapell up --detach && kapell console");
         flags.Examples.Add("kapell lab up --members 5 && kapell console --lab lab");
-        flags.Parse(args);
+        flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)
         {
             output.Write(flags.Help());
             return 0;
-        }
-
-        if (flags.Arguments.Count > 0)
-        {
-            throw new FlagException($"unknown argument \"{flags.Arguments[0]}\"");
         }
 
         (string file, string context) = kubeconfig.Choose();

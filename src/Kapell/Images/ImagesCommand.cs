@@ -116,6 +116,8 @@ internal static class ImagesCommand
             case "build":
                 await ImageBuilder.BuildAllAsync(folder, output, stopping);
                 return 0;
+            case "list" or "prune" when argument is not null:
+                throw new FlagException($"unexpected argument \"{argument}\"");
             case "list":
                 Action<string> warn = format.IsJson ? Console.Error.WriteLine : output.WriteLine;
                 format.Print(output, target.List(warn), static image => image, static image => new() { ["image"] = image });
@@ -129,8 +131,6 @@ internal static class ImagesCommand
                 }
 
                 return 0;
-            case "prune" when argument is not null:
-                throw new FlagException($"unexpected argument \"{argument}\"");
             case "prune":
                 await target.PruneAsync(all.Value, output, stopping);
                 return 0;

@@ -33,16 +33,11 @@ internal static class LabUpOptions
         FlagValue<string> families = flags.Choice("ip-families", "ipv4", ["ipv4", "ipv6", "ipv4,ipv6", "ipv6,ipv4"],
             "ipv4, ipv6, or both with a comma between, the primary first: the IP families of the machines and their cluster.");
         FlagValue<IReadOnlyList<string>> mtus = flags.List("mtu", [], "MACHINE=BYTES: the MTU of a machine's interface, instead of 1500.");
-        flags.Parse(args);
+        flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)
         {
             output.Write(flags.Help());
             return null;
-        }
-
-        if (flags.Arguments.Count > 0)
-        {
-            throw new FlagException($"unknown argument \"{flags.Arguments[0]}\"");
         }
 
         bool isCluster = flags.WasSet("nodes") || flags.WasSet("servers");

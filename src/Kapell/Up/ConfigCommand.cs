@@ -28,16 +28,11 @@ internal static class ConfigCommand
             "Print a configuration file for k3s' config.yaml, its drop-ins and registries.yaml in this folder.");
         ReportFormat format = new(flags);
         flags.Examples.Add("kapell config --config new.yaml");
-        flags.Parse(args);
+        flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)
         {
             output.Write(flags.Help());
             return 0;
-        }
-
-        if (flags.Arguments.Count > 0)
-        {
-            throw new FlagException($"unknown argument \"{flags.Arguments[0]}\"");
         }
 
         if (flags.WasSet("from-k3s"))

@@ -24,7 +24,7 @@ internal static class DownCommand
         FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromSeconds(60),
             "How long the components may take to stop before they are killed.");
         flags.Examples.Add("kapell down --data-dir /tmp/one");
-        flags.Parse(args);
+        flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)
         {
             output.Write(flags.Help());

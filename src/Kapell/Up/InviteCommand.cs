@@ -35,16 +35,11 @@ internal static class InviteCommand
         FlagValue<string> server = flags.String("server", "",
             "Where the other machine reaches the API server, https://HOST:PORT; empty for this node's address.");
         flags.Examples.Add("kapell invite --ttl 1h");
-        flags.Parse(args);
+        flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)
         {
             output.Write(flags.Help());
             return 0;
-        }
-
-        if (flags.Arguments.Count > 0)
-        {
-            throw new FlagException($"unknown argument \"{flags.Arguments[0]}\"");
         }
 
         if (life.Value < LifeMin || life.Value > LifeMax)

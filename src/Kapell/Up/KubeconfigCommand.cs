@@ -38,7 +38,7 @@ internal static class KubeconfigCommand
         flags.Examples.Add("sudo kapell kubeconfig --merge --name dev");
         flags.Examples.Add("kapell kubeconfig >config          # then, elsewhere: kubectl --kubeconfig config get nodes");
         flags.Examples.Add("kapell kubeconfig --user anna --group developers --ttl 720h");
-        flags.Parse(args);
+        flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)
         {
             output.Write(flags.Help());
@@ -86,11 +86,6 @@ internal static class KubeconfigCommand
     /// <summary>Rejects names that would break the YAML or impersonate a system user, and lifetimes out of range.</summary>
     private static void Check(FlagSet flags, string user, IReadOnlyList<string> groups, TimeSpan life)
     {
-        if (flags.Arguments.Count > 0)
-        {
-            throw new FlagException($"unknown argument \"{flags.Arguments[0]}\"");
-        }
-
         if (!flags.HasDefault("merge") && ((string[])["user", "group", "ttl"]).FirstOrDefault(flags.WasSet) is { } other)
         {
             throw new FlagException($"--merge adds the administrator's own certificate; leave out --{other}");

@@ -16,16 +16,11 @@ internal static class ListCommand
         FlagSet flags = new("kapell list", "Lists the clusters and labs of this machine, with the real nodes that each has on it.");
         ReportFormat format = new(flags);
         flags.Examples.Add("kapell list -o json");
-        flags.Parse(args);
+        flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)
         {
             output.Write(flags.Help());
             return 0;
-        }
-
-        if (flags.Arguments.Count > 0)
-        {
-            throw new FlagException($"unknown argument \"{flags.Arguments[0]}\"");
         }
 
         IEnumerable<ClusterSummary> labs = LabFolders.Names().Select(static name => new ClusterSummary(name, "lab",

@@ -25,7 +25,7 @@ internal static class RecoverCommand
         FlagValue<IReadOnlyList<string>> lost = flags.List("lost", [],
             "The names of the servers that are lost, separated by commas: all that do not answer.");
         flags.Examples.Add("kapell recover --lost=server2,server3");
-        flags.Parse(args);
+        flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)
         {
             output.Write(flags.Help());

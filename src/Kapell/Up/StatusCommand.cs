@@ -33,7 +33,7 @@ internal static class StatusCommand
         DataDirFlag dataDir = new(flags, "The cluster's folder.");
         ReportFormat format = new(flags);
         flags.Examples.Add("kapell status --data-dir /tmp/one");
-        flags.Parse(args);
+        flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)
         {
             output.Write(flags.Help());

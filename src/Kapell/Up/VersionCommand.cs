@@ -19,7 +19,7 @@ internal static class VersionCommand
     {
         FlagSet flags = new("kapell version", "Prints the version of this program, and the commit that it was built from.");
         ReportFormat format = new(flags);
-        flags.Parse(args);
+        flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)
         {
             output.WriteLine(flags.Help());

@@ -68,12 +68,7 @@ internal sealed class AutoscalerFlags
     /// <exception cref="FlagException">The command line or the --cloud-config file is invalid.</exception>
     public AutoscalerSettings Parse(IReadOnlyList<string> args, bool hasProvider = false)
     {
-        _flags.Parse(args);
-        if (_flags.Arguments.Count > 0)
-        {
-            throw new FlagException($"unknown argument \"{_flags.Arguments[0]}\"");
-        }
-
+        _flags.ParseFlagsOnly(args);
         if (!_flags.HelpWanted && !hasProvider && _config.Value.Length == 0)
         {
             throw new FlagException("--cloud-config is needed: the file that says where the machines come from");

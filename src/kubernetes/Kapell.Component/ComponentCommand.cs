@@ -12,7 +12,7 @@ public static class ComponentCommand
     {
         try
         {
-            flags.Parse(args);
+            flags.ParseFlagsOnly(args);
             await (flags.HelpWanted ? output.WriteAsync(flags.Help()) : run());
             return 0;
         }

@@ -60,7 +60,7 @@ internal sealed class SchedulerFlags
     /// <exception cref="SettingsException">The configuration file is invalid.</exception>
     public SchedulerSettings Parse(IReadOnlyList<string> args)
     {
-        _flags.Parse(args);
+        _flags.ParseFlagsOnly(args);
         if (Common.Answer is not null)
         {
             return SchedulerSettings.Default(_name.Value);

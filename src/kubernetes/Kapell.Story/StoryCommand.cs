@@ -28,7 +28,7 @@ internal static class StoryCommand
         flags.Examples.Add("kapell story --kubeconfig=admin.conf --history-dir=/var/lib/history --socket=/run/history.sock");
         try
         {
-            flags.Parse(args);
+            flags.ParseFlagsOnly(args);
             if (flags.HelpWanted)
             {
                 await output.WriteAsync(flags.Help());

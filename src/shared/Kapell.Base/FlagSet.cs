@@ -232,6 +232,18 @@ public sealed class FlagSet(string program, string synopsis, FlagWords words = F
         }
     }
 
+    /// <summary>As <see cref="Parse"/>, for a command that takes no arguments. Empty ones pass, as in Kubernetes.</summary>
+    public void ParseFlagsOnly(IReadOnlyList<string> args)
+    {
+        Parse(args);
+        if (!HelpWanted && Arguments.Find(static argument => argument.Length > 0) is { } extra)
+        {
+            bool namesCluster = _byName.ContainsKey("name") && _byName.ContainsKey("data-dir") && !WasSet("name") && !WasSet("data-dir");
+            string flag = extra.Contains('/', StringComparison.Ordinal) ? "--data-dir" : "--name";
+            throw new FlagException($"unknown argument \"{extra}\"") { Meant = namesCluster ? $"{flag} {extra}" : null };
+        }
+    }
+
     /// <summary>Builds the help text: synopsis, usage, flags by group, and examples.</summary>
     public string Help()
     {

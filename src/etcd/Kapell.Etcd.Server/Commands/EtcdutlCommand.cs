@@ -127,7 +127,7 @@ public sealed class EtcdutlCommand
         FlagSet flags = new("etcdutl defrag",
             "Does nothing, because the store reclaims space as it runs.");
         FlagValue<string> data = flags.String("data-dir", "", "A stopped member's data directory. Required.");
-        flags.Parse(args);
+        flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)
         {
             await _output.WriteLineAsync(flags.Help());

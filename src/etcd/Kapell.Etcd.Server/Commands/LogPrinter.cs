@@ -35,7 +35,7 @@ internal sealed class LogPrinter(TextWriter output, bool json, ulong from)
         FlagValue<string> format = flags.String("write-out", "simple", "Set the output format (json, a line for each record; simple).");
         flags.Alias("w", "write-out");
         flags.Examples.Add("etcdutl log --data-dir default.etcd --from 1000");
-        flags.Parse(args);
+        flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)
         {
             await output.WriteLineAsync(flags.Help());

@@ -105,7 +105,7 @@ internal sealed class KubeletFlags
     /// <exception cref="FlagException">A flag or configuration field is invalid.</exception>
     public KubeletOptions Parse(IReadOnlyList<string> args)
     {
-        _flags.Parse(args);
+        _flags.ParseFlagsOnly(args);
         foreach (Setting unused in Table.All.Where(s => s.Current is null && _flags.WasSet(s.Flag)))
         {
             SettingTable.Judge(unused, "--" + unused.Flag, _flags.TextOf(unused.Flag));

@@ -60,7 +60,7 @@ internal sealed class DnsFlags
     /// <summary>Parses the arguments. Returns false if only the help was requested.</summary>
     public bool Parse(IReadOnlyList<string> args)
     {
-        _flags.Parse(args);
+        _flags.ParseFlagsOnly(args);
         Notices.AddRange(_flags.Notices);
         return !_flags.HelpWanted && (_kubeconfig.Value.Length + _state.Value.Length > 0 || UsesServiceAccount ? true
             : throw new FlagException(

@@ -97,7 +97,7 @@ internal sealed class ProxyFlags
     /// </summary>
     public bool Parse(IReadOnlyList<string> args)
     {
-        _flags.Parse(args);
+        _flags.ParseFlagsOnly(args);
         if (Common.Answer is not null)
         {
             return false;
