@@ -32,6 +32,7 @@ public sealed class SiteTests
 
         await IsObservedAndBalancedAsync(server);
         await StartsAgainWithoutAServerAsync(lab);
+        await KeepsAnAllowListThatCannotBeSavedAsync(lab);
         await server.RunAsync("kapell down --now");
         await server.RefusesAsync("^$", "pgrep -f 'traffi[c] ingress'");
     }
@@ -154,5 +155,29 @@ public sealed class SiteTests
         await lab.RunAsync($"kill -9 {killed}");
         await lab.On("server").UntilAsync(Page);
         Assert.NotEqual(killed, await lab.RunAsync(Processes));
+    }
+
+    private static async Task KeepsAnAllowListThatCannotBeSavedAsync(MachineLab lab)
+    {
+        const string Code = "curl -sm 60 --noproxy '*' -o /dev/null -w '%{http_code}' -H 'Host: later.test' http://127.0.0.1/";
+        Shell server = lab.On("server");
+        await server.RunAsync(Up);
+        await server.UntilAsync("200", Code);
+
+        // A mount point cannot be replaced by a rename, so each save fails.
+        string table = (await server.RunAsync("echo /run/kapell/*/ingress/table")).Trim();
+        await server.RunAsync($"mount --bind {table} {table}");
+        await server.RunAsync("kubectl annotate ingress later nginx.ingress.kubernetes.io/whitelist-source-range=192.0.2.0/24");
+        await server.UntilAsync("403", Code);
+        await lab.SignalAsync("server", "KILL");
+        string killed = (await server.RunAsync(Processes)).Trim();
+        await server.RunAsync($"kill -9 {killed}");
+        await server.UntilAsync($"{Processes} | grep -vx {killed}");
+        await server.RunAsync($"test ! -s {table}");
+        await server.RefusesAsync("000", Code);
+
+        await server.RunAsync(Up);
+        await server.UntilAsync("403", Code);
+        await server.RunAsync($"umount {table}");
     }
 }

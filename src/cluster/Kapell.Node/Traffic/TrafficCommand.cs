@@ -101,7 +101,11 @@ internal sealed partial class TrafficCommand(IReadOnlyList<string> args, TimePro
         IDataPlane plane = isIngress
             ? TrafficProcesses.IngressPlane(ports.Open, budget, accessLog is null ? null : accessLog.Write, time, log)
             : TrafficProcesses.RouterPlane(ports.Open, budget, launch.Port, e => Fail(log, e), time);
-        await plane.ApplyAsync(table, stopping);
+        if (table.Length > 0)
+        {
+            await plane.ApplyAsync(table, stopping);
+        }
+
         ports.CloseUnclaimed();
         if (predecessor is not null)
         {

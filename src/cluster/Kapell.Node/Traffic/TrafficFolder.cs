@@ -7,7 +7,7 @@ internal sealed record TrafficFolder(string Root)
 {
     public const string Ingress = "ingress", Router = "router";
 
-    /// <summary>The last table, from which a process starts.</summary>
+    /// <summary>The last table, from which a process starts. Empty after a failed save: the process waits for the server.</summary>
     public string Table => Path.Combine(Root, "table");
 
     public string Socket => Path.Combine(Root, "socket");

@@ -53,7 +53,7 @@ internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string>
         try
         {
             // A process that cannot be replaced, or restarted, still gets the table, so that a new guard acts.
-            string? fault = Save(table) ?? await EnsureCurrentAsync(either.Token);
+            string? fault = await SaveOrForgetAsync(table, either.Token) ?? await EnsureCurrentAsync(either.Token);
             using ControlConnection connection = await ControlConnection.TryOpenAsync(keeper.Folder, either.Token)
                 ?? throw new IOException(fault ?? "the traffic process has ended");
             byte[] report = await connection.AskAsync(ControlMessage.Table, table, either.Token);
@@ -75,6 +75,29 @@ internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string>
 
     public Task StopAsync(CancellationToken cancellation) => keeper.StopAsync(cancellation);
 
+    /// <summary>Saves the table, or else empties the saved one: a restart from that would bring back what has been revoked.</summary>
+    /// <inheritdoc cref="Save"/>
+    private async Task<string?> SaveOrForgetAsync(byte[] table, CancellationToken cancellation)
+    {
+        string? fault = Save(table);
+        if (fault is null || !HasTable)
+        {
+            return fault;
+        }
+
+        try
+        {
+            UnsyncedFile.Write(keeper.Folder.Table, [], DurableFile.Private);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            await keeper.EndAsync(Signals.Kill, cancellation);
+            return $"{fault}; the traffic process is stopped, because its outdated table cannot be emptied: {e.Message}";
+        }
+
+        return Save(table); // The former table's room may be enough.
+    }
+
     /// <returns>The reason why the table is not saved; null if it is.</returns>
     private string? Save(byte[] table)
     {
@@ -84,7 +107,7 @@ internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string>
             UnsyncedFile.Replace(keeper.Folder.Table, table);
             return null;
         }
-        catch (IOException e)
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             return $"the table cannot be saved for a restart: {e.Message}";
         }
