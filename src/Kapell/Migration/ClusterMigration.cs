@@ -87,11 +87,12 @@ internal sealed class ClusterMigration(
                 "kapell up --detach, then the same command again");
             HashSet<string> spaces = [.. (await running.ListAsync(Resources.Namespaces, "", stopping)).Items
                 .Where(static space => !space.IsDeleting).Select(static space => space.Name).Intersect(_record.Namespaces)];
+            bool Stops(KubeObject pod) => spaces.Contains(pod.Namespace) && (PodFence.HasController(pod) || PodFence.ClaimsOf(pod).Any());
+            await FenceOf(running).ListStoppableAsync(Stops, stopping);
             Confirm($"This stops all pods here in {string.Join(", ", spaces)}. What they wrote since the move is not copied back.");
             _record.Enter(MigrationStage.Withdrawing);
             await FenceOf(running).RaiseAsync(spaces, stopping);
-            await FenceOf(running).DrainAsync(
-                pod => spaces.Contains(pod.Namespace) && (PodFence.HasController(pod) || PodFence.ClaimsOf(pod).Any()), stopping);
+            await FenceOf(running).DrainAsync(Stops, stopping);
             say($"these namespaces admit no pods here while they have the ResourceQuota {PodFence.Name}");
         }
 

@@ -50,6 +50,7 @@ internal sealed class MigrationPlan
             .Select(static pod => $"the pod {pod.Key} mounts a claim, and no controller would create it again; save and delete it"));
         Obstacles.AddRange(MovingOf("deployments").Where(static deployment => deployment.Spec.Bool("paused"))
             .Select(static deployment => $"the Deployment {deployment.Key} is paused, and would get no pods; resume it"));
+        PlanDoomedClaims();
         Notes.AddRange(Moving.SelectMany(NotesOn));
     }
 
@@ -172,6 +173,19 @@ internal sealed class MigrationPlan
 
     private bool IsClaimed(KubeObject volume) =>
         volume.Status.Text("phase") is not ("Released" or "Failed") && _claims.Contains(KeyOf(volume.Spec.Get("claimRef")));
+
+    private void PlanDoomedClaims()
+    {
+        foreach (KubeObject claim in DoomedClaims.Of([.. Of("pods").Where(PodFence.IsLive).Where(Stops)], Of("persistentvolumeclaims")))
+        {
+            string path = $"{claim.Namespace}/persistentvolumeclaims/{claim.Name}";
+            if (!_skipped.Contains(path) || !DoomedClaims.KeepsFiles(claim, Of("persistentvolumes")))
+            {
+                Obstacles.Add($"{DoomedClaims.Describe(claim)}; {DoomedClaims.Advice(claim)}, and then bind it to a new claim, "
+                    + $"or leave it behind with --skip {path}");
+            }
+        }
+    }
 
     private void PlanVolume(KubeObject volume, bool isInPlace)
     {

@@ -93,7 +93,7 @@ internal sealed class PodFence(KubeClient client, string id, Polling polling, Ac
         HashSet<string> named = [];
         await polling.UntilAsync("pods still run", "let them end or delete them, and run the same command again", async () =>
         {
-            IEnumerable<KubeObject> live = (await client.ListAsync(Resources.Pods, "", stopping)).Items.Where(IsLive).Where(isSelected);
+            KubeObject[] live = await ListStoppableAsync(isSelected, stopping);
             KubeObject[] wave = [.. live.GroupBy(Wave).MinBy(static pods => pods.Key)?.AsEnumerable() ?? []];
             foreach (KubeObject pod in wave)
             {
@@ -111,6 +111,22 @@ internal sealed class PodFence(KubeClient client, string id, Polling polling, Ac
 
             return wave.Length == 0 ? null : string.Join(", ", wave.Take(10).Select(static pod => pod.Key));
         }, stopping);
+    }
+
+    /// <summary>Lists the selected live pods. A drain asks before each deletion, because a claim may be deleted meanwhile.</summary>
+    /// <exception cref="UpException">The end of one of them would delete the files of a claim.</exception>
+    public async Task<KubeObject[]> ListStoppableAsync(Func<KubeObject, bool> isSelected, CancellationToken stopping)
+    {
+        KubeObject[] live = [.. (await client.ListAsync(Resources.Pods, "", stopping)).Items.Where(IsLive).Where(isSelected)];
+        foreach (KubeObject claim in DoomedClaims.Of(live, (await client.ListAsync(Resources.PersistentVolumeClaims, "", stopping)).Items))
+        {
+            if (!DoomedClaims.KeepsFiles(claim, (await client.ListAsync(Resources.PersistentVolumes, "", stopping)).Items))
+            {
+                throw new UpException(DoomedClaims.Describe(claim), $"{DoomedClaims.Advice(claim)}, and run the same command again");
+            }
+        }
+
+        return live;
     }
 
     /// <summary>Admits pods again. A refusal holds up no other namespace, since one may run the webhook that refuses.</summary>

@@ -67,12 +67,32 @@ public sealed class MigrationPlanTests
         new MovedObject("one", new Dictionary<string, string>(), keepsAddresses: true)
             .Difference(Item("shop/things/a", "spec: {a: [1, 2]}"), Item("shop/things/a", live).Value));
 
+    [Theory]
+    [InlineData("", "Delete", false, false)]
+    [InlineData("deletionTimestamp: '2027-01-01T00:00:00Z'", "Delete", false, true)]
+    [InlineData("deletionTimestamp: '2027-01-01T00:00:00Z'", "Delete", true, true)]
+    [InlineData("deletionTimestamp: '2027-01-01T00:00:00Z'", "Retain", false, true)]
+    [InlineData("deletionTimestamp: '2027-01-01T00:00:00Z'", "Retain", true, false)]
+    [InlineData("ownerReferences: [{uid: of-pod}]", "Delete", false, true)]
+    public void A_claim_that_would_end_with_its_pod_is_an_obstacle(string metadata, string policy, bool isSkipped, bool isRefused)
+    {
+        const string Claim = "shop/persistentvolumeclaims/data", Pod = "spec: {volumes: [{persistentVolumeClaim: {claimName: data}}]}";
+        BackupObject[] all =
+        [
+            Item("/namespaces/shop"), Item(Claim, "spec: {volumeName: v}", metadata),
+            Item("/persistentvolumes/v", $"spec: {{persistentVolumeReclaimPolicy: {policy}}}"),
+            Item("shop/pods/db", Pod, "uid: of-pod, ownerReferences: [{controller: true}]"),
+        ];
+        MigrationPlan plan = new(all, new HashSet<string>(isSkipped ? [Claim] : []), new HashSet<string>());
+        Assert.Equal(isRefused, plan.Obstacles.Exists(static why => why.Contains("would end with that pod", StringComparison.Ordinal)));
+    }
+
     private static MigrationPlan Plan(params BackupObject[] all) => new(all, new HashSet<string> { "skipped" }, new HashSet<string>());
 
-    private static BackupObject Item(string path, string fields = "")
+    private static BackupObject Item(string path, string fields = "", string metadata = "")
     {
         string[] words = path.Split('/');
-        string yaml = $"apiVersion: v1\nkind: Any\nmetadata: {{namespace: '{words[0]}', name: '{words[2]}'}}\n{fields}";
+        string yaml = $"apiVersion: v1\nkind: Any\nmetadata: {{namespace: '{words[0]}', name: '{words[2]}', {metadata}}}\n{fields}";
         KubeObject value = KubeObject.From(ManifestFiles.Parse(Encoding.UTF8.GetBytes(yaml), path)[0]);
         return new BackupObject(new BackupResource(new("", "v1", words[1]), "Any", words[0].Length > 0, []), value, IsNamed: false);
     }
