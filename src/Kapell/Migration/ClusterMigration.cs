@@ -9,7 +9,8 @@ using Kapell.Storage;
 namespace Kapell.Cli.Migration;
 
 internal sealed record MigrationOptions(
-    IReadOnlyList<string> Skipped, IReadOnlyList<string> InPlace, bool KeepsAddresses, string Image, TimeSpan Timeout, bool IsDryRun);
+    IReadOnlyList<string> Skipped, IReadOnlyList<string> InPlace, bool KeepsAddresses, string Image, TimeSpan Timeout, bool IsDryRun,
+    bool DropsGuards);
 
 /// <summary>
 /// Takes a migration through its <see cref="MigrationStage"/>s. A stage is recorded before its first change. One cluster's
@@ -173,6 +174,13 @@ internal sealed class ClusterMigration(
         _record.Skipped.UnionWith(options.Skipped);
         _record.InPlace.UnionWith(options.InPlace);
         MigrationPlan plan = new(all, _record.Skipped, _record.InPlace);
+        if (!options.DropsGuards && _record.Stage <= MigrationStage.Saved)
+        {
+            string classes = new KeptFlags(layout).ReadInForce().FirstOrDefault(static s => s.Name == "ingress-class")?.Text ?? "";
+            plan.Obstacles.AddRange(plan.LostGuards(classes.Split(',', StringSplitOptions.RemoveEmptyEntries))
+                .Select(static guard => guard + ". Then add --drop-ingress-guards"));
+        }
+
         if (readsSource || options.IsDryRun)
         {
             plan.Describe(namesAll: options.IsDryRun).ToList().ForEach(say);

@@ -32,20 +32,22 @@ internal static class MigrateCommand
         FlagValue<IReadOnlyList<string>> skip = flags.List("skip", [], "Namespaces to leave out, or objects as --dry-run names them.");
         FlagValue<IReadOnlyList<string>> inPlace = flags.List("in-place", [], "Volumes that keep their path and node, and are not copied.");
         FlagValue<bool> newAddresses = flags.Bool("new-addresses", false, "Give the Services new cluster IPs.");
+        FlagValue<bool> dropsGuards = flags.Bool("drop-ingress-guards", false,
+            "Move without the logins and allow lists that the old ingress controller has for all its sites.");
         FlagValue<string> image = flags.String("image", "busybox",
             "The image that reads the volumes in the old cluster. One with GNU tar also keeps holes, ACLs and extended attributes.");
         FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromMinutes(10), "The limit of each wait, such as for a Job.");
         FlagValue<bool> undo = flags.Bool("undo", false, "Stop the moved pods here, and start them in the old cluster again.");
         flags.Examples.Add("kapell migrate --from /etc/rancher/k3s/k3s.yaml --dry-run");
         flags.Examples.Add("kapell migrate --from old.yaml --skip monitoring,shop/deployments.apps/cache");
-        flags.Parse(args);
+        flags.ParseFlagsOnly(args);
         if (flags.HelpWanted)
         {
             output.Write(flags.Help());
             return 0;
         }
 
-        if (from.Value.Length == 0 || flags.Arguments.Count > 0)
+        if (from.Value.Length == 0)
         {
             throw new FlagException("name the old cluster's kubeconfig with --from");
         }
@@ -66,7 +68,8 @@ internal static class MigrateCommand
             new VolumesLink(layout, ConfigFile.PathIn(ConfigFile.Usual, "local-volumes-dir") ?? "").Ensure(); // as kapell up will
         }
 
-        MigrationOptions options = new(skip.Value, inPlace.Value, !newAddresses.Value, image.Value, timeout.Value, dryRun.Value);
+        MigrationOptions options =
+            new(skip.Value, inPlace.Value, !newAddresses.Value, image.Value, timeout.Value, dryRun.Value, dropsGuards.Value);
         ClusterMigration migration = new(layout, source, target, options, time, line => output.WriteLine(VisibleText.Line(line)))
         {
             Node = server?["nodeName"]?.ToString(),

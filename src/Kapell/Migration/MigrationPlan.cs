@@ -1,7 +1,9 @@
 using System.Text.Json;
 using Kapell.Base;
 using Kapell.Cli.Up;
+using Kapell.Cluster.Moving;
 using Kapell.Machinery;
+using Kapell.Traffic.Annotations;
 
 namespace Kapell.Cli.Migration;
 
@@ -83,6 +85,33 @@ internal sealed class MigrationPlan
     public bool Stops(KubeObject pod) => MountsMovingClaim(pod)
         || (Namespaces.Contains(pod.Namespace) && PodFence.HasController(pod) && !ReplacedParts.IsComponent(pod)
             && !ReplacedParts.HoldsApiAddress(pod));
+
+    /// <summary>The restrictions that the moving sites would lose.</summary>
+    /// <param name="classes">The target's <c>--ingress-class</c>.</param>
+    public IEnumerable<string> LostGuards(IReadOnlyList<string> classes)
+    {
+        if (!Moving.Exists(static item => item.Resource.Id.Resource is "ingresses" or "httproutes"))
+        {
+            yield break;
+        }
+
+        // A controller that moves keeps its guards, unless the built-in ingress serves its Ingresses too.
+        bool isServedHere = classes.Count > 0 || MovingOf("ingresses").Any(static ingress => IngressClasses.NameOf(ingress) is null);
+        HashSet<string> homes = isServedHere ? []
+            : [.. MovingOf("deployments").Concat(MovingOf("daemonsets")).Where(IngressGuards.IsOfController).Select(o => o.Namespace)];
+        foreach (BackupObject item in All.Where(item => !homes.Contains(item.Value.Namespace) || IsSkipped(item)))
+        {
+            if (IngressGuards.Of(item.Resource.Kind, item.Value) is { } guard)
+            {
+                yield return $"{PathOf(item)}: {guard}";
+            }
+        }
+
+        foreach ((KubeObject ingress, string message) in IngressGuards.OfClasses(MovingOf("ingresses"), classes))
+        {
+            yield return $"the Ingress {ingress.Key}: {message}";
+        }
+    }
 
     /// <summary>The plan as text.</summary>
     /// <param name="namesAll">False only counts the objects that move, that Kapell replaces, or that a controller creates again.</param>

@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Manifests;
+using Kapell.Cluster.Moving;
 using Kapell.Cluster.Objects;
 using Kapell.Component.Pki;
 using Kapell.Hosting;
@@ -49,6 +50,11 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
         if (options.Runs("ingress"))
         {
             await server.UntilAsync(c => ClusterIngress.EnsureAsync(c, options.IngressClasses, stopping), stopping);
+            foreach (string name in IngressGuards.NamedClasses(options.IngressClasses))
+            {
+                parts.Say(IngressGuards.SharedAddresses(name));
+            }
+
             parts.Start("ingress",
                 (args, clock, seed, logs, said, ending) =>
                     IngressCommand.RunAsync(null, Traffic?.Ingress, args, clock, seed, logs, said, ending),

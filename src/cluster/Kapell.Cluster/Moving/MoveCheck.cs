@@ -28,10 +28,12 @@ internal sealed class MoveCheck(IReadOnlyList<KubeObject> objects, IReadOnlyList
         List<(KubeObject Object, string Message)> found = IngressCheck.Run(objects, classes, secret);
         foreach (KubeObject item in objects)
         {
-            IEnumerable<string?> messages = [OfKind(item), .. OfStorage(item), .. OfPolicy(item), .. OfDns(item)];
+            IEnumerable<string?> messages =
+                [OfKind(item), IngressGuards.Of(item.Kind, item), .. OfStorage(item), .. OfPolicy(item), .. OfDns(item)];
             found.AddRange(messages.OfType<string>().Distinct().Select(message => (item, message)));
         }
 
+        found.AddRange(IngressGuards.OfClasses(_byKind["Ingress"], classes));
         found.AddRange(AddOnCheck.Run(objects.Concat(OtherFiles)));
         return [.. found.OrderBy(static f => $"{f.Object.Kind} {f.Object.Key}", StringComparer.Ordinal)];
     }

@@ -84,10 +84,8 @@ internal static class MovingObjects
             await ListAsync(custom.Spec.Text("group"), version, names.Text("plural"), names.Text("kind"));
         }
 
-        if (await client.FindAsync(Resources.ConfigMaps, CustomZones.Key, stopping) is { } zones)
-        {
-            objects.Add(zones);
-        }
+        await ListAsync("", "v1", "configmaps", "ConfigMap");
+        objects.RemoveAll(static o => o.Kind == "ConfigMap" && o.Key != CustomZones.Key && IngressGuards.Of(o.Kind, o) is null);
 
         HashSet<ObjectKey> named = [];
         IngressCheck.Run(objects, classes, key =>

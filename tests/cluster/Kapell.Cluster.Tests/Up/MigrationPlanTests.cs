@@ -87,6 +87,31 @@ public sealed class MigrationPlanTests
         Assert.Equal(isRefused, plan.Obstacles.Exists(static why => why.Contains("would end with that pod", StringComparison.Ordinal)));
     }
 
+    [Theory]
+    [InlineData("ConfigMap", "data: {global-auth-url: 'http://login'}", true)]
+    [InlineData("ConfigMap", "data: {whitelist-source-range: 192.0.2.0/24}", true)]
+    [InlineData("ConfigMap", "data: {use-gzip: 'true'}", false)]
+    [InlineData("Deployment", "spec: {args: ['--entryPoints.websecure.http.middlewares=login@file']}", true)]
+    [InlineData("Deployment", "spec: {args: ['--entryPoints.web.address=:8000']}", false)]
+    [InlineData("HelmChartConfig", "spec: {valuesContent: \"ports:\\n  web:\\n    middlewares:\\n    - login\"}", true)]
+    [InlineData("HelmChartConfig", "spec: {valuesContent: 'middlewares: []'}", false)]
+    [InlineData("Service", "spec: {loadBalancerSourceRanges: [192.0.2.0/24]}", true)]
+    public void A_guard_for_all_sites_is_not_dropped_silently(string kind, string fields, bool isLost)
+    {
+        BackupObject item = Item("kube-system/things/traefik", fields);
+        item = item with { Resource = item.Resource with { Kind = kind } };
+        Assert.Equal(isLost, Plan(item, Item("shop/ingresses/web")).LostGuards([]).Any());
+        Assert.Empty(Plan(item).LostGuards([]));
+    }
+
+    [Fact]
+    public void An_internal_class_that_gets_the_public_addresses_is_named()
+    {
+        MigrationPlan plan = Plan(Item("shop/ingresses/web"), Item("shop/ingresses/admin", "spec: {ingressClassName: lan}"));
+        Assert.Empty(plan.LostGuards(["nginx"]));
+        Assert.Contains("shop/admin", Assert.Single(plan.LostGuards(["nginx", "lan=nginx"])), StringComparison.Ordinal);
+    }
+
     private static MigrationPlan Plan(params BackupObject[] all) => new(all, new HashSet<string> { "skipped" }, new HashSet<string>());
 
     private static BackupObject Item(string path, string fields = "", string metadata = "")
