@@ -45,7 +45,7 @@ internal sealed class ClusterMigration(
 
         if (_record.Stage == MigrationStage.Done)
         {
-            File.Delete(_record.ObjectsFile);
+            _record.DeleteObjects();
             say($"a migration into this cluster has finished: see {ReportFile}. Before another one, delete that file's folder");
             return await ReachesAnotherAsync(stopping) ? 1 : 0;
         }
@@ -161,7 +161,7 @@ internal sealed class ClusterMigration(
             throw new UpException("--from names this server's own cluster", "give the old cluster's kubeconfig");
         }
 
-        List<BackupObject>? saved = _record.Stage == MigrationStage.Planning ? null : SourceObjects.Load(_record.ObjectsFile);
+        List<BackupObject>? saved = _record.Stage == MigrationStage.Planning ? null : SourceObjects.Load(_record);
         List<BackupObject> all = readsSource ? await SourceObjects.ReadAsync(source, saved, say, stopping) : saved!;
         HashSet<string> known = [.. all.Select(MigrationPlan.PathOf)];
         IEnumerable<string> named = options.Skipped.Except(_record.Skipped).Select(static s => s.Contains('/') ? s : $"namespaces/{s}")
@@ -211,7 +211,7 @@ internal sealed class ClusterMigration(
     {
         Confirm($"This stops the old cluster's pods in {string.Join(", ", plan.Namespaces)}. Their emptyDir and ephemeral volumes are "
             + "lost, as in a drain. --undo starts them again.");
-        SourceObjects.Save(_record.ObjectsFile, plan.All);
+        SourceObjects.Save(_record, plan.All);
         _record.Enter(MigrationStage.Saving);
 
         // The readers start first: a missing image or a full disk then costs no downtime, and the webhooks for pods still answer.
@@ -234,7 +234,7 @@ internal sealed class ClusterMigration(
             throw new UpException($"the old cluster has changed during the copy: {why}", "run the same command again");
         }
 
-        SourceObjects.Save(_record.ObjectsFile, plan.All);
+        SourceObjects.Save(_record, plan.All);
         _record.Enter(MigrationStage.Saved);
         await RemoveReadersAsync(stopping);
         return plan;
@@ -309,7 +309,7 @@ internal sealed class ClusterMigration(
         DurableFile.WriteText(ReportFile, string.Join('\n', [.. plan.Describe(namesAll: true), .. kept, ""]));
         _copies.Discard();
         _record.Enter(MigrationStage.Done);
-        File.Delete(_record.ObjectsFile); // it holds the Secrets unencrypted
+        _record.DeleteObjects();
         kept.ForEach(say);
         say($"moved and compared {CountedNoun.Of(plan.Moving.Count - kept.Count, "object")} and "
             + $"{CountedNoun.Of(plan.Volumes.Count, "volume")}; {ReportFile} names them, and the {plan.LeftOut.Count} left out");

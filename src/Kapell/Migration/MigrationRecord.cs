@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cli.Migration;
 
@@ -43,6 +44,7 @@ internal sealed class MigrationRecord
     public MigrationRecord(ClusterLayout layout)
     {
         _folder = Path.Combine(layout.DataDir, "migration");
+        KeyFile = layout.PkiFile("migration-key");
         JsonObject? json = File.Exists(RecordFile) ? JsonBytes.ParseObject(File.ReadAllBytes(RecordFile)) : null;
         Id = json?.Text("id") ?? Guid.NewGuid().ToString();
         Stage = json is null ? MigrationStage.Planning : Enum.Parse<MigrationStage>(json.Text("stage"));
@@ -75,6 +77,9 @@ internal sealed class MigrationRecord
 
     public string ObjectsFile => Path.Combine(_folder, "objects.jsonl");
 
+    /// <summary>The key of <see cref="ObjectsFile"/>, which holds Secrets. It lies with the key of the store's Secrets.</summary>
+    public string KeyFile { get; }
+
     private string RecordFile => Path.Combine(_folder, "record.json");
 
     /// <summary>Excludes a second command on this data folder.</summary>
@@ -106,9 +111,29 @@ internal sealed class MigrationRecord
         }));
     }
 
-    public void Delete()
+    public string EnsureKey()
+    {
+        if (!File.Exists(KeyFile))
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(KeyFile)!);
+            DurableFile.WriteText(KeyFile, RecoveryPhrase.New());
+        }
+
+        return File.ReadAllText(KeyFile);
+    }
+
+    public void DeleteObjects()
     {
         File.Delete(ObjectsFile);
+        if (File.Exists(KeyFile))
+        {
+            File.Delete(KeyFile);
+        }
+    }
+
+    public void Delete()
+    {
+        DeleteObjects();
         File.Delete(RecordFile);
     }
 }

@@ -5,10 +5,11 @@ using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cli.Migration;
 
-/// <summary>Reads all objects of a running cluster, and keeps them in a file with one object in each line.</summary>
+/// <summary>Reads all objects of a running cluster, and keeps them in an encrypted file with one object in each line.</summary>
 internal static class SourceObjects
 {
     private static readonly GroupVersionResource Definitions = new("apiextensions.k8s.io", "v1", "customresourcedefinitions");
@@ -54,12 +55,34 @@ internal static class SourceObjects
         return all;
     }
 
-    public static void Save(string file, IEnumerable<BackupObject> objects)
+    public static void Save(MigrationRecord record, IEnumerable<BackupObject> objects)
     {
-        using FileDraft draft = new(file);
+        using FileDraft draft = new(record.ObjectsFile);
+        Write(draft.Stream, record.EnsureKey(), objects);
+        draft.Commit();
+    }
+
+    /// <summary>Also reads the unencrypted file of a move that an earlier release has begun.</summary>
+    public static List<BackupObject> Load(MigrationRecord record)
+    {
+        bool isSealed = SealedFile.IdOf(SealedFile.HeadOf(record.ObjectsFile)) is not null;
+        using FileStream file = File.OpenRead(record.ObjectsFile);
+        using StreamReader lines = new(isSealed ? SealedFile.Read(file, File.ReadAllText(record.KeyFile)) : file);
+        List<BackupObject> objects = [];
+        while (lines.ReadLine() is { } line)
+        {
+            objects.Add(Parse(line));
+        }
+
+        return objects;
+    }
+
+    private static void Write(Stream file, string key, IEnumerable<BackupObject> objects)
+    {
+        using Stream lines = SealedFile.Write(file, key);
         foreach ((BackupResource resource, KubeObject value, _) in objects)
         {
-            draft.Stream.Write(JsonBytes.Of(new JsonObject
+            lines.Write(JsonBytes.Of(new JsonObject
             {
                 ["group"] = resource.Id.Group,
                 ["version"] = resource.Id.Version,
@@ -68,13 +91,9 @@ internal static class SourceObjects
                 ["builtIn"] = resource.IsBuiltIn,
                 ["object"] = value.ToNode(),
             }));
-            draft.Stream.Write("\n"u8);
+            lines.Write("\n"u8);
         }
-
-        draft.Commit();
     }
-
-    public static List<BackupObject> Load(string file) => [.. File.ReadLines(file).Select(Parse)];
 
     private static BackupObject Parse(string line)
     {

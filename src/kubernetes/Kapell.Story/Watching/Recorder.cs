@@ -129,6 +129,7 @@ internal sealed class Recorder(HistoryFolder history, TimeProvider time)
     {
         ReadOnlyMemory<byte> document = CleanObject.Of(value, resource.ApiVersion, resource.Kind);
         HiddenObject? hidden = resource.HidesValues ? HiddenObject.Of(document.Span) : null;
+        document = hidden is null ? EnvPasswords.Remove(document) : document;
         long revision = long.TryParse(value.ResourceVersion, out long parsed) ? parsed : 0;
         (GroupResource type, string key) = (resource.Resource.GroupResource, KeyOf(value.Uid, value.Namespace, value.Name));
         lock (_lock)

@@ -1,8 +1,10 @@
 using System.Text;
 using Kapell.Cli.Migration;
 using Kapell.Cli.Up;
+using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Manifests;
 using Kapell.Machinery;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
@@ -110,6 +112,21 @@ public sealed class MigrationPlanTests
         MigrationPlan plan = Plan(Item("shop/ingresses/web"), Item("shop/ingresses/admin", "spec: {ingressClassName: lan}"));
         Assert.Empty(plan.LostGuards(["nginx"]));
         Assert.Contains("shop/admin", Assert.Single(plan.LostGuards(["nginx", "lan=nginx"])), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Saved_objects_are_encrypted_and_those_of_an_earlier_release_still_load()
+    {
+        using TestFolder folder = new();
+        MigrationRecord record = new(new ClusterLayout(folder.Path));
+        folder.Write("migration/objects.jsonl", """
+            {"group":"","version":"v1","resource":"secrets","kind":"Secret","builtIn":true,"object":{"data":{"password":"c2VzYW1l"}}}
+            """);
+        SourceObjects.Save(record, SourceObjects.Load(record));
+        Assert.DoesNotContain("c2VzYW1l", File.ReadAllText(record.ObjectsFile), StringComparison.Ordinal);
+        Assert.Equal("c2VzYW1l", Assert.Single(SourceObjects.Load(record)).Value.Root.Get("data").Text("password"));
+        record.Delete();
+        Assert.Empty(Directory.GetFiles(folder.Path, "*", SearchOption.AllDirectories));
     }
 
     private static MigrationPlan Plan(params BackupObject[] all) => new(all, new HashSet<string> { "skipped" }, new HashSet<string>());
