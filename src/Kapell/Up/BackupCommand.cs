@@ -205,7 +205,7 @@ internal static class BackupCommand
     }
 
     /// <summary>Prints the recovery phrase, only on a terminal, so that it does not end up in logs.</summary>
-    private static int ShowPhrase(ClusterLayout layout, TextWriter output)
+    public static int ShowPhrase(ClusterLayout layout, TextWriter output)
     {
         if (!Directory.Exists(layout.Etcd))
         {

@@ -41,6 +41,11 @@ internal static class RemoveCommand
         {
             output.WriteLine("A removed server knew the cluster's keys and the recovery phrase, so they are rotated now");
             await runner.RunAsync(new KeyRotation(mustFinish: false), stopping);
+            if (!File.Exists(layout.PhraseShownFile) && !Console.IsOutputRedirected)
+            {
+                output.WriteLine("\nWrite down the new recovery phrase:");
+                BackupCommand.ShowPhrase(layout, output);
+            }
         }
 
         return 0;

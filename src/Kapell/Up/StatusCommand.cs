@@ -150,9 +150,7 @@ internal static class StatusCommand
             FileInfo? newest = BackupKeeper.List(layout) is [{ } first, ..] ? first : null;
             Write(output, "backup", [.. newest is null ? []
                 : (string[])[$"of {newest.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z in {layout.Backups}"],
-                .. File.Exists(layout.PhraseShownFile) ? []
-                    : (string[])["the recovery phrase was never shown here, and no backup can be restored without it: kapell backup " +
-                        "phrase"]]);
+                .. File.Exists(layout.PhraseShownFile) ? [] : (string[])[UnseenPhrase(layout) + ": kapell backup phrase"]]);
         }
 
         DiskSpace room = DiskSpace.Of(layout);
@@ -200,6 +198,10 @@ internal static class StatusCommand
         output.WriteLine($"{"pods",-8} {VisibleText.Line(string.Join(", ", phases.DefaultIfEmpty("none")))}");
         return well && nodes is not null && conflicts.Length == 0;
     }
+
+    private static string UnseenPhrase(ClusterLayout layout) => BackupPhrase.Former(layout).Length > 0
+        ? "the recovery phrase has changed, and was never shown here. The former one opens only the backups from before"
+        : "the recovery phrase was never shown here, and no backup can be restored without it";
 
     /// <summary>Shows the status of a worker node, which reports only on itself.</summary>
     private static async Task<bool> ShowJoinedAsync(ClusterLayout layout, JsonNode facts, TextWriter output)

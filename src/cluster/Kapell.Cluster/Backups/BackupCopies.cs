@@ -53,7 +53,7 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
         }
     }
 
-    /// <summary>Uploads the two newest backups with their logs, if a bucket is configured.</summary>
+    /// <summary>Uploads the two newest backups and the <see cref="LastCopies"/> with their logs, if a bucket is configured.</summary>
     /// <exception cref="UpException">The upload failed.</exception>
     public async Task CopyNewestAsync(string server, CancellationToken stopping)
     {
@@ -66,7 +66,8 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
 
         try
         {
-            await CopyAsync(newest, server, stopping);
+            IEnumerable<FileInfo> kept = new LastCopies(layout, time).Find([], []).Select(static file => new FileInfo(file));
+            await CopyAsync([.. newest.UnionBy(kept, static file => file.Name)], server, stopping);
         }
         catch (IOException e)
         {
@@ -78,7 +79,7 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
 
     /// <summary>
     /// Uploads the backups that the bucket lacks, and their logs if those have grown. After a new backup it deletes this server's expired
-    /// copies (<see cref="BackupExpiry"/>), whatever the local folder holds.
+    /// copies (<see cref="BackupExpiry"/>), except those that the local folder has kept.
     /// </summary>
     /// <exception cref="IOException">The bucket fails, or another cluster's copy has the name of a backup.</exception>
     public async Task CopyAsync(IReadOnlyList<FileInfo> backups, string server, CancellationToken stopping)
@@ -125,7 +126,13 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
             }
         }
 
-        foreach (string old in hasNew ? await expiry.ExpiredAsync(there.Keys, name => HeadAsync(name, SealedFile.HeadBytes)) : [])
+        if (!hasNew || new LastCopies(layout, time).LacksAVolume)
+        {
+            return;
+        }
+
+        IReadOnlyList<string> expired = await expiry.ExpiredAsync(there.Keys, name => HeadAsync(name, SealedFile.HeadBytes));
+        foreach (string old in expired.Where(name => !File.Exists(Path.Combine(layout.Backups, name))))
         {
             // The log goes first: without its backup it could never be proven ours.
             foreach (string name in ((string[])[old + BackupLog.Ending, old]).Where(there.ContainsKey))

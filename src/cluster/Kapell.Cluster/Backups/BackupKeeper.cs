@@ -1,5 +1,6 @@
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 using Kapell.Storage.Backups;
@@ -9,7 +10,8 @@ namespace Kapell.Cluster.Backups;
 
 /// <summary>
 /// Saves the cluster every six hours into the folder <c>backups</c> of each server, appends the store's changes to the log of the newest
-/// backup every ten seconds, and keeps a week of both. Each of the three duties has a method for one round, to be called every
+/// backup every ten seconds, and keeps a week of both, and the <see cref="LastCopies"/>.
+/// Each of the three duties has a method for one round, to be called every
 /// <see cref="RoundEvery"/>; different duties may run concurrently. After a failure each round throws, until the fault is mended.
 /// </summary>
 /// <param name="say">Is told of volume files that a backup lacks.</param>
@@ -210,10 +212,32 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             say(saved.LeftOut);
         }
 
+        await ExpireAsync(stopping);
+        return saved;
+    }
+
+    /// <returns>Null if the API server does not tell.</returns>
+    private async Task<string[]?> ListVolumesAsync(CancellationToken stopping)
+    {
+        using KubeClient? client = Connect?.Invoke();
+        try
+        {
+            return client is null ? [] : [.. (await LocalClaims.ListAsync(client, stopping)).Select(static claim => claim.Volume)];
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            return null;
+        }
+    }
+
+    private async Task ExpireAsync(CancellationToken stopping)
+    {
         BackupExpiry expiry = new(layout, time);
         string PathOf(string name) => Path.Combine(layout.Backups, name);
         string[] names = [.. List(layout).Where(static f => ClusterBackup.TimeOf(f.Name) is not null).Select(static f => f.Name)];
-        foreach (string old in await expiry.ExpiredAsync(names, name => Task.FromResult(SealedFile.HeadOf(PathOf(name)))))
+        IReadOnlyList<string> expired = await expiry.ExpiredAsync(names, name => Task.FromResult(SealedFile.HeadOf(PathOf(name))));
+        HashSet<string> kept = new LastCopies(layout, time).Find(await ListVolumesAsync(stopping), expired);
+        foreach (string old in expired.Where(name => !kept.Contains(PathOf(name))))
         {
             File.Delete(PathOf(old) + BackupLog.Ending);
             File.Delete(PathOf(old));
@@ -226,7 +250,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             expiry.Remember(head);
             bool counts = expiry.IsOurs(head) && ClusterBackup.TimeOf(Path.GetFileName(backup)) <= time.GetUtcNow();
             (whole, own) = counts ? (whole + new FileInfo(backup).Length, own + 1) : (whole, own);
-            if (counts && whole > BytesMax && own > 2)
+            if (counts && whole > BytesMax && own > 2 && !kept.Contains(backup))
             {
                 File.Delete(backup + BackupLog.Ending);
                 File.Delete(backup);
@@ -236,8 +260,6 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
                 log.Delete();
             }
         }
-
-        return saved;
     }
 
     /// <summary>The outcome of a duty's last attempt.</summary>

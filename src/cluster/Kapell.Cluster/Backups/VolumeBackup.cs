@@ -147,7 +147,7 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
             Lack(title, reason, fails: !isOwnLink);
         }
 
-        return row with { Offset = offset, HasFiles = names > 1 };
+        return row with { Offset = offset, HasFiles = names > 1, HasFailed = shortfall.Summary is not null };
     }
 
     private void Lack(string title, string reason, bool fails = true)

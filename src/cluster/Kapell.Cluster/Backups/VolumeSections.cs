@@ -13,7 +13,7 @@ internal sealed record VolumeSection(string Volume, string? Node)
 
     public bool HasFiles { get; init; }
 
-    /// <summary>True if the server had the volume, but could not save it.</summary>
+    /// <summary>True if the server had the volume but could not save it, or if the section lacks some of its files.</summary>
     public bool HasFailed { get; init; }
 }
 

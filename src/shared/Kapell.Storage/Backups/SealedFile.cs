@@ -51,6 +51,19 @@ internal static class SealedFile
         return new Reader(from, KeyOf(phrase, head[Magic.Length..]));
     }
 
+    /// <summary>Moves a seekable stream from the start of a sealed section to its end, without authenticating it.</summary>
+    /// <exception cref="EndOfStreamException">The section is cut off.</exception>
+    public static void Skip(Stream file)
+    {
+        file.Position += HeaderBytes;
+        Span<byte> head = stackalloc byte[4];
+        for (uint length = 0; (length & Last) == 0; file.Position += TagBytes + (length & ~Last))
+        {
+            file.ReadExactly(head);
+            length = BinaryPrimitives.ReadUInt32LittleEndian(head);
+        }
+    }
+
     /// <summary>Reads the first <see cref="HeadBytes"/> of a file, or all of a shorter one.</summary>
     public static byte[] HeadOf(string file)
     {

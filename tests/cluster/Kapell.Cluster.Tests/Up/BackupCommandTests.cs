@@ -289,6 +289,42 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.False(Directory.Exists(left));
     }
 
+    [Fact]
+    public async Task The_last_copy_of_a_lost_volume_outlives_the_retention_here_and_in_the_bucket()
+    {
+        Kapell.Testing.TestClock clock = new();
+        MemoryBucket bucket = [];
+        BackupKeeper keeper = new(_layout, "one", _options.EtcdPort, static _ => { }, clock)
+        {
+            WithVolumes = true,
+            OpenBucket = _ => bucket,
+            Connect = () => ClusterRequests.AsAdministrator(_layout, _options.SecurePort, TimeProvider.System),
+        };
+        async Task SaveAsync(int times, bool isComplete)
+        {
+            for (int i = 0; i < times; i++)
+            {
+                clock.Jump(TimeSpan.FromDays(10));
+                Assert.Equal(isComplete, await Record.ExceptionAsync(() => keeper.SaveIfDueAsync(None)) is null);
+                await keeper.CopyIfDueAsync(None);
+            }
+        }
+
+        await File.WriteAllTextAsync(_layout.ConfFile(BackupCopies.SettingsName), """{"place":"https://s3.example.org/b"}""", None);
+        await ClaimAsync("saved", "Retain", "a row");
+        await SaveAsync(2, isComplete: true);
+        string last = Backup;
+        (bool, bool) Places() => (File.Exists(last), bucket.ContainsKey("one-" + Path.GetFileName(last)));
+        Storage.FolderTree.Delete(Path.Combine(_layout.Volumes, "pvc-saved"));
+        await SaveAsync(6, isComplete: false);
+        Assert.Equal((true, true), Places());
+        Assert.Equal(5, BackupKeeper.List(_layout).Count);
+
+        await RunAsync(0, "restore", last, "--only", "shop/pvc/saved");
+        await SaveAsync(1, isComplete: true);
+        Assert.Equal((false, false), Places());
+    }
+
     private static ObjectKey KeyOf(GroupVersionResource resource, string name) =>
         new(resource.Resource is "namespaces" or "persistentvolumes" ? "" : "shop", name);
 

@@ -205,6 +205,24 @@ public sealed class BackupKeeperTests : IAsyncLifetime
         Assert.Equal("", await RestoredAsync(file, null));
     }
 
+    [Fact]
+    public async Task The_last_backup_of_a_former_phrase_stays_until_the_new_one_was_shown()
+    {
+        BackupKeeper keeper = Keeper();
+        await LookAsync(keeper, TimeSpan.FromDays(1));
+        string last = BackupKeeper.List(_layout)[0].FullName;
+        File.Move(_layout.PkiFile(ClusterLayout.PhraseName), _layout.PkiFile(ClusterLayout.FormerPhrasesName));
+        for (int i = 0; i < 5; i++)
+        {
+            await LookAsync(keeper, TimeSpan.FromDays(10));
+        }
+
+        Assert.True(File.Exists(last));
+        await File.WriteAllTextAsync(_layout.PhraseShownFile, "", None);
+        await LookAsync(keeper, TimeSpan.FromDays(10));
+        Assert.False(File.Exists(last));
+    }
+
     private BackupKeeper Keeper() => new(_layout, "one", _options.EtcdPort, Say, _clock);
 
     private void Say(string line)

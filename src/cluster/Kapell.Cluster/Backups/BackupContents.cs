@@ -1,0 +1,42 @@
+using Kapell.Storage.Backups;
+
+namespace Kapell.Cluster.Backups;
+
+/// <summary>The volumes of one backup, and the recovery phrase that opens it.</summary>
+/// <param name="Volumes">The first row of each volume. A second one is the server's stale copy.</param>
+internal sealed record BackupContents(string File, string Phrase, DateTimeOffset Time, IReadOnlyDictionary<string, VolumeSection> Volumes)
+{
+    /// <summary>The volumes that the backup should hold, and of which it lacks some or all files.</summary>
+    public IEnumerable<string> Lacking => Volumes.Keys.Where(volume => !Covers(volume) || Volumes[volume].HasFailed);
+
+    /// <summary>Reads the backups of a folder, the newest first. Damaged ones, and those of other clusters, hold no usable copy.</summary>
+    public static List<BackupContents> In(string folder, IReadOnlyList<string> phrases, TimeProvider time) =>
+        [.. ClusterBackup.List(folder).Select(file => TryRead(file.FullName, phrases, time)).OfType<BackupContents>()
+            .OrderByDescending(static backup => backup.Time)];
+
+    /// <summary>True if the volume was saved, be it empty or in part.</summary>
+    public bool Covers(string volume) => Volumes.GetValueOrDefault(volume) is { HasFiles: true } or { Offset: > 0 };
+
+    public bool HasFilesOf(string volume) => Volumes.GetValueOrDefault(volume) is { HasFiles: true };
+
+    public bool HasAllFilesOf(string volume) => Volumes.GetValueOrDefault(volume) is { HasFiles: true, HasFailed: false };
+
+    private static BackupContents? TryRead(string file, IReadOnlyList<string> phrases, TimeProvider time)
+    {
+        try
+        {
+            byte[] head = SealedFile.HeadOf(file);
+            if (phrases.FirstOrDefault(phrase => SealedFile.Opens(head, phrase)) is not { } opening)
+            {
+                return null;
+            }
+
+            (DateTimeOffset at, IReadOnlyList<VolumeSection> table) = ClusterBackup.ReadTable(file, opening, time);
+            return new BackupContents(file, opening, at, table.DistinctBy(static row => row.Volume).ToDictionary(static row => row.Volume));
+        }
+        catch (Exception e) when (e is InvalidDataException or EndOfStreamException or FileNotFoundException)
+        {
+            return null;
+        }
+    }
+}
