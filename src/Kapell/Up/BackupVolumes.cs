@@ -1,6 +1,7 @@
 using Kapell.Base;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Lifecycle;
 using Kapell.Storage;
 
@@ -15,9 +16,11 @@ internal sealed class BackupVolumes(
     // The staging folder is on the volumes' file system, so that a rename completes a volume. No volume's name begins with a dot.
     private readonly string _staging = Path.Combine(folder, VolumeRestore.Staging);
 
+    public EarlierCopies? Earlier { get; init; }
+
     public string PathOf(string volume) => Path.Combine(folder, volume);
 
-    public bool IsOnDisk(string volume) => Directory.Exists(PathOf(volume)) && Directory.EnumerateFileSystemEntries(PathOf(volume)).Any();
+    public bool IsOnDisk(string volume) => VolumeFolder.HasFiles(PathOf(volume));
 
     public VolumeContent Look(string volume)
     {
@@ -29,7 +32,7 @@ internal sealed class BackupVolumes(
         return IsOnDisk(volume) ? VolumeContent.Files : VolumeContent.Empty;
     }
 
-    public bool IsSaved(string volume) => isSaved(volume);
+    public bool IsSaved(string volume) => isSaved(volume) || Earlier?.Find(volume) is not null;
 
     /// <summary>Restores a volume on another node.</summary>
     public async Task SendAsync(LocalClaim claim, NodeVolumes nodes, CancellationToken stopping)
@@ -49,11 +52,7 @@ internal sealed class BackupVolumes(
     public async Task RestoreAsync(string volume, CancellationToken stopping)
     {
         await Task.Run(() => Stage(volume, stopping), stopping);
-        if (Directory.Exists(PathOf(volume)))
-        {
-            Directory.Delete(PathOf(volume)); // fails unless it is empty
-        }
-
+        VolumeFolder.Vacate(PathOf(volume));
         DurableFile.Rename(Path.Combine(_staging, volume), PathOf(volume));
     }
 
@@ -64,7 +63,15 @@ internal sealed class BackupVolumes(
     {
         Dispose(); // The last volume, or an interrupted restore, may have left files.
         VolumeRestore restore = new(_staging, progress, stopping) { IsWanted = name => name == volume };
-        ClusterBackup.Extract(backup, phrase, null, restore);
+        if (Earlier?.Find(volume) is { } earlier)
+        {
+            restore.ReadEarlier(volume, earlier);
+        }
+        else
+        {
+            ClusterBackup.Extract(backup, phrase, null, restore);
+        }
+
         restore.Warnings.ForEach(output.WriteLine);
         if (!Path.Exists(Path.Combine(_staging, volume)))
         {

@@ -71,6 +71,8 @@ internal sealed class ClaimRestore(
         return note;
     }
 
+    public bool IsSaved(string volume) => files.IsSaved(volume);
+
     /// <summary>False if a saved claim would come back empty.</summary>
     public async Task<bool> HasDataAsync(KubeObject claim, CancellationToken stopping)
     {

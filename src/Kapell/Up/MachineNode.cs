@@ -12,6 +12,7 @@ using Kapell.Node.Images;
 using Kapell.Node.Runtime;
 using Kapell.Node.Traffic;
 using Microsoft.Extensions.Logging;
+using Log = Kapell.Node.Runtime.Log;
 
 namespace Kapell.Cli.Up;
 

@@ -218,6 +218,10 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
                 {
                     report.Note(item.Title, $"it was created anew, so the files of its former volume {volume} are left out");
                 }
+                else if (item.Resource.BuiltIn == "persistentvolumeclaims" && claims.IsSaved(volume))
+                {
+                    report.Note(item.Title, "its volume has files, so the saved ones are left out; empty it to get them");
+                }
             }
 
             return false;

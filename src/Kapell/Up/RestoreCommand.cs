@@ -7,6 +7,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Lab.Processes;
 using Kapell.Lifecycle;
 using Kapell.Node.Named;
@@ -172,13 +173,15 @@ internal static class RestoreCommand
                     }
 
                     asNamed?.SaveSettings();
+                    BackupReplay.Run(snapshot, changes);
+                    TakeEarlierCopies(BackupReplay.Claims(snapshot), new EarlierCopies(source, file, phrase, layout, time), files, layout);
                     VolumeRelocation volumes = new(layout.Volumes, takesAllVolumes)
                     {
                         Node = takesAllVolumes ? nodeName : null,
                         Sharing = asNamed?.Workers ?? [],
                         Failed = files.Failed,
                     };
-                    BackupReplay.Run(snapshot, changes, volumes);
+                    BackupReplay.Run(snapshot, new Dictionary<string, byte[]?>(), volumes);
                     if (isCopy.Value)
                     {
                         foreach (string warning in CopyObjects.Detach(snapshot, nodeName))
@@ -280,6 +283,18 @@ internal static class RestoreCommand
             {
                 throw new UpException($"the backup's cluster still runs, in {other.DataDir}, and has newer data than the backup",
                     "for a second cluster beside it, add --copy; for deleted objects, restore there with --only NAMESPACE");
+            }
+        }
+    }
+
+    /// <summary>Files that are still on this disk are newer than any earlier copy, and stay.</summary>
+    private static void TakeEarlierCopies(IEnumerable<LocalClaim> claims, EarlierCopies copies, VolumeRestore files, ClusterLayout layout)
+    {
+        foreach (LocalClaim claim in claims.Where(claim => !VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume))))
+        {
+            if (copies.Find(claim.Volume) is { } earlier)
+            {
+                files.ReadEarlier(claim.Volume, earlier);
             }
         }
     }

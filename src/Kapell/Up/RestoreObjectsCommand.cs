@@ -52,7 +52,10 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
 
             // A server's ready file always has its port and its node's name.
             using KubeClient live = ClusterRequests.AsAdministrator(layout, (int)server["securePort"]!, time);
-            using BackupVolumes files = new(layout.Volumes, file, phrase, listed.MayHold, progress, output);
+            using BackupVolumes files = new(layout.Volumes, file, phrase, listed.MayHold, progress, output)
+            {
+                Earlier = new EarlierCopies(source, file, phrase, layout, time),
+            };
             ClaimRestore ClaimsOf(BackupObjects backup) =>
                 new(backup, live, files, new NodeVolumes(live, layout, time), server["nodeName"]!.ToString(), time, isDryRun);
             await copy(aside.Client, live, ClaimsOf, report, stopping);

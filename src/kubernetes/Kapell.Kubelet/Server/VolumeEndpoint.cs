@@ -31,7 +31,7 @@ internal sealed class VolumeEndpoint(string root)
         }
 
         string folder = Path.Combine(root, volume);
-        bool hasFiles = Directory.Exists(folder) && Directory.EnumerateFileSystemEntries(folder).Any();
+        bool hasFiles = VolumeFolder.HasFiles(folder);
         bool isTar = context.Request.Headers[TreeArchive.Header].FirstOrDefault() != TreeArchive.Version;
         if (!isTar)
         {
@@ -109,6 +109,7 @@ internal sealed class VolumeEndpoint(string root)
             Stream body = context.Request.Body;
             using TreeBuilder builder = new(staging);
             builder.Build(isTar ? VolumeArchive.Read(body, volume, isFromKubelet: false) : TreeArchive.Read(body));
+            VolumeFolder.Vacate(Path.Combine(root, volume));
             builder.Commit(Path.Combine(root, volume));
             return builder.Shortfall.Summary;
         }

@@ -325,6 +325,27 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Equal((false, false), Places());
     }
 
+    [Fact]
+    public async Task A_restore_by_time_takes_the_newest_backup_with_the_files_also_onto_a_new_file_system()
+    {
+        await ClaimAsync("saved", "Delete", "a row");
+        string volume = Path.Combine(_layout.Volumes, "pvc-saved"), row = Assert.Single(Directory.GetFiles(volume));
+        await RunAsync(0, "backup", "save", Path.Combine(_layout.Backups, "1.backup"), "--backup-volumes");
+        await CreateAsync(Resources.ConfigMaps, "ConfigMap", "later", "");
+        await RunAsync(0, "backup", "save", Path.Combine(_layout.Backups, "2.backup"), "--backup-volumes=false");
+        File.Delete(row);
+        Directory.CreateDirectory(Path.Combine(volume, "lost+found"));
+
+        Assert.Contains("is in 1.backup", await RunAsync(0, "restore", "--at", "now", "--only", "shop/pvc"));
+        Assert.Equal("a row", await File.ReadAllTextAsync(row, None));
+        Assert.Contains("the saved ones are left out", await RunAsync(0, "restore", "--at", "now", "--only", "shop/pvc"));
+
+        using TestFolder copy = new();
+        await TestProcess.RunAsync("env", $"KAPELL_RECOVERY_PHRASE={BackupPhrase.Ensure(_layout)}", Programs.Kapell,
+            "restore", _layout.Backups, "--at=now", "--copy", "--node-ip=127.0.0.1", "--data-dir", copy.Path);
+        Assert.Equal("a row", await File.ReadAllTextAsync(copy.PathOf(Path.GetRelativePath(_layout.DataDir, row)), None));
+    }
+
     private static ObjectKey KeyOf(GroupVersionResource resource, string name) =>
         new(resource.Resource is "namespaces" or "persistentvolumes" ? "" : "shop", name);
 
