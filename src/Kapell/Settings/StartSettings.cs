@@ -32,8 +32,14 @@ internal sealed record StartSettings(IReadOnlyList<SettingValue> Values, IReadOn
         string folder = TextOf(given, "data-dir")
             ?? (named is { Length: > 0 } ? ConfigFile.PathIn(named, "data-dir") ?? ClusterLayout.DefaultDataDir : DataDirFlag.Own);
         folder = NodePath.For(folder.Length > 0 ? folder : throw new FlagException("--data-dir is empty"));
-        SettingValue[] earlier = [.. read(new ClusterLayout(folder))
-            .Where(s => typed.Set.Names.Contains(s.Name) && !passing.Contains(s.Name))];
+        SettingValue[] kept = [.. read(new ClusterLayout(folder))];
+        if (Array.Find(kept, s => !typed.Set.Names.Contains(s.Name) && !ofFile.Set.Names.Contains(s.Name)) is { } unknown)
+        {
+            throw new UpException($"this cluster was started with --{unknown.Name}, which this program does not know and cannot enforce",
+                $"start the newer program; or, to do without that setting, remove it from {unknown.From}");
+        }
+
+        SettingValue[] earlier = [.. kept.Where(s => typed.Set.Names.Contains(s.Name) && !passing.Contains(s.Name))];
         string file = named ?? TextOf(earlier, "config") ?? (ConfigFile.IsUsualFor(folder) ? ConfigFile.Usual : "");
         List<string> problems = [];
         SettingValue[] filed =

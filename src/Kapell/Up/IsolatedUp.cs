@@ -36,7 +36,7 @@ internal sealed class IsolatedUp(UpOptions options, string pods, Func<Cancellati
     public async Task<int> RunAsync()
     {
         int code = await RunLockedAsync();
-        return _nextProgram is null ? code : ProgramExchange.Run(_layout, _nextProgram, output);
+        return _nextProgram is null ? code : await ProgramExchange.RunAsync(_layout, _nextProgram, output);
     }
 
     private async Task<int> RunLockedAsync()

@@ -20,7 +20,7 @@ internal static partial class ProgramExchange
     /// Replaces the running program. Call it after all components have stopped. It throws if the exec fails.
     /// </summary>
     /// <returns>Only in a server's isolated node, which leaves the exchange to the host's process: the exit code.</returns>
-    public static int Run(ClusterLayout layout, TryProgram next, TextWriter output)
+    public static async Task<int> RunAsync(ClusterLayout layout, TryProgram next, TextWriter output)
     {
         if (layout.IsInNode)
         {
@@ -35,7 +35,14 @@ internal static partial class ProgramExchange
             string like = File.Exists(installed) ? installed : "/proc/self/exe";
             ProgramTrial.Copy("/proc/self/exe", FormerOf(installed), like);
             ProgramTrial.Copy(new ProgramFolder(layout, TimeProvider.System).PathOf(next.Digest), program, like);
+            await DroppedFlags.RefuseAsync(program, layout, CancellationToken.None);
             StartGuard(layout, installed, next.OrderId, command);
+        }
+        catch (UpException e)
+        {
+            ProgramTrial.Fail(layout, next.OrderId, e.Why);
+            File.Delete(program);
+            program = installed;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

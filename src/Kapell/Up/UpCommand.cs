@@ -199,7 +199,7 @@ internal static class UpCommand
 
         if (host.NextProgram is { } next && Platform.IsLinux)
         {
-            return ProgramExchange.Run(layout, next, output);
+            return await ProgramExchange.RunAsync(layout, next, output);
         }
 
         output.WriteLine(Platform.IsLinux && NodeChoice.HasRealNode(layout)

@@ -86,6 +86,7 @@ internal static class UpgradeCommand
                 throw new UpException($"{file} cannot run isolated nodes, which this cluster has", "create a cluster with that program");
             }
 
+            await DroppedFlags.RefuseAsync(alone, layout, stopping);
             output.WriteLine($"{said.Output.Trim()} takes the place of {VersionCommand.Line}");
             ProcessResult check = await HostProcess.RunAsync(alone, [UpgradeCheckCommand.Name, layout.DataDir], stopping);
             UpgradeCheckCommand.Judge(check, acceptsBreakage, output);

@@ -1,6 +1,7 @@
 using Kapell.Base;
 using Kapell.Cli.Up;
 using Kapell.Cluster.DataFolder;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;
@@ -83,5 +84,22 @@ public sealed class UpOptionsTests
         {
             File.Delete(log);
         }
+    }
+
+    [Fact]
+    public async Task No_program_starts_without_a_saved_flag_that_it_does_not_know()
+    {
+        Assert.SkipUnless(OperatingSystem.IsLinux(), "needs Linux");
+        using TestFolder folder = new();
+        ClusterLayout layout = new(folder.Path);
+        CancellationToken none = TestContext.Current.CancellationToken;
+        folder.Write("conf/up.json", """{"flags": {"future-guard": "on"}}""");
+        Assert.Contains("--future-guard",
+            Assert.Throws<UpException>(() => UpOptions.Parse(["--data-dir", folder.Path], TextWriter.Null)).Why);
+
+        folder.Write("conf/up.json", """{"flags": {"offline": "false", "ingress-addresses": "192.0.2.1"}}""");
+        await DroppedFlags.RefuseAsync(Programs.Kapell, layout, none);
+        Assert.Contains("--ingress-addresses",
+            (await Assert.ThrowsAsync<UpException>(() => DroppedFlags.RefuseAsync("true", layout, none))).Why);
     }
 }

@@ -1,0 +1,32 @@
+using Kapell.Base;
+using Kapell.Cluster.DataFolder;
+using Kapell.Node.Runtime;
+using Kapell.Storage;
+
+namespace Kapell.Cli.Up;
+
+/// <summary>Guards a downgrade: earlier releases drop a saved flag that they do not know, although it may restrict access.</summary>
+internal static class DroppedFlags
+{
+    /// <exception cref="UpException">The program would start without one of this server's saved flags.</exception>
+    public static async Task RefuseAsync(string program, ClusterLayout layout, CancellationToken stopping)
+    {
+        ProcessResult help = await HostProcess.RunAsync(program, ["up", "--help"], stopping);
+        if (help.ExitCode == 1)
+        {
+            return; // Such a program fails its start too, after which the former one comes back.
+        }
+
+        HashSet<string> words = [.. help.Output.Split()];
+        KeptFlags kept = new(layout);
+        FlagSet own = new UpFlags().All.Set;
+        foreach ((string name, string value) in kept.Read().Where(flag => !words.Contains("--" + flag.Key)))
+        {
+            if (!own.Names.Contains(name) || own.DefaultOf(name) != value)
+            {
+                throw new UpException($"the other program would start without --{name}, which it does not know",
+                    $"to do without that setting, remove it from {kept.Path}");
+            }
+        }
+    }
+}
