@@ -51,6 +51,8 @@ internal static class RestoreCommand
             $"Also apply the changes in the backup's log (FILE{BackupLog.Ending}) up to this moment: now, {PastTime.Examples}.");
         FlagValue<bool> isCopy = flags.Bool("copy", false,
             "Restore as a second cluster beside the backup's: with keys of its own, and without the original's nodes and virtual IP.");
+        FlagValue<bool> holds = flags.Bool("hold-pods", false,
+            "With --copy: start no pod until you say so. The copy has the original's Secrets, and so its outside databases.");
         flags.Examples.Add("kapell restore /mnt/usb/cluster.backup && kapell up");
         flags.Examples.Add("kapell restore /mnt/old-disk/backups --at now && kapell up");
         flags.Examples.Add("kapell restore --at \"10 minutes ago\" --only shop/deployment");
@@ -63,6 +65,11 @@ internal static class RestoreCommand
         }
 
         bool isWhole = !hosted.Value && only.Value.Length == 0 && !dryRun.Value;
+        if (holds.Value && !(isCopy.Value && isWhole))
+        {
+            throw new FlagException("--hold-pods is for a whole restore with --copy");
+        }
+
         if (isWhole && flags.WasSet("name") && ClusterCatalog.FindVisible(flags.ValueOf("name")) is null)
         {
             return await InNewClusterAsync(flags.ValueOf("name"), () => RunAsync(args, hostedOf, time, output, input), time);
@@ -184,10 +191,7 @@ internal static class RestoreCommand
                     BackupReplay.Run(snapshot, new Dictionary<string, byte[]?>(), volumes);
                     if (isCopy.Value)
                     {
-                        foreach (string warning in CopyObjects.Detach(snapshot, nodeName))
-                        {
-                            output.WriteLine(VisibleText.Line(warning));
-                        }
+                        Detach(snapshot, nodeName, holds.Value, time, output);
                     }
 
                     claims = BackupReplay.Claims(snapshot);
@@ -285,6 +289,23 @@ internal static class RestoreCommand
                     "for a second cluster beside it, add --copy; for deleted objects, restore there with --only NAMESPACE");
             }
         }
+    }
+
+    private static void Detach(string snapshot, string node, bool holdsPods, TimeProvider time, TextWriter output)
+    {
+        List<string> lines = [.. CopyObjects.Detach(snapshot, node)];
+        if (holdsPods)
+        {
+            lines.AddRange(CopyObjects.HoldPods(snapshot, time.GetUtcNow()));
+            lines.Add($"the copy's pods are held: {PodHold.Release}");
+        }
+        else
+        {
+            lines.Add("warning: the copy's pods will run with the original's Secrets, and reach its outside databases. "
+                + "To change that first, restore with --hold-pods");
+        }
+
+        lines.ForEach(line => output.WriteLine(VisibleText.Line(line)));
     }
 
     /// <summary>Files that are still on this disk are newer than any earlier copy, and stay.</summary>

@@ -61,6 +61,22 @@ internal static class CopyObjects
         return warnings;
     }
 
+    /// <summary>Takes the live pods off their nodes, and adds the <see cref="PodHold"/> that keeps them off.</summary>
+    /// <inheritdoc cref="Detach"/>
+    public static IReadOnlyList<string> HoldPods(string snapshot, DateTimeOffset now)
+    {
+        List<string> warnings = [];
+        using SnapshotEditor store = new(new FileDisk(), snapshot);
+        Edit(store, warnings, "/registry/pods/", PodHold.Unbind);
+        foreach ((string resource, JsonObject json) in PodHold.Objects(now))
+        {
+            store.Set(Encoding.ASCII.GetBytes($"/registry/{resource}/{PodHold.Name}"), JsonBytes.Of(json));
+        }
+
+        store.Save();
+        return warnings;
+    }
+
     /// <summary>Removes the original's bucket and provider of nodes from a hosted cluster's spec.</summary>
     public static void DetachClusterSpec(JsonObject spec)
     {

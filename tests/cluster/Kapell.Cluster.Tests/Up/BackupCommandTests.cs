@@ -292,12 +292,12 @@ public sealed class BackupCommandTests : IAsyncLifetime
     [Fact]
     public async Task The_last_copy_of_a_lost_volume_outlives_the_retention_here_and_in_the_bucket()
     {
-        Kapell.Testing.TestClock clock = new();
-        MemoryBucket bucket = [];
+        TestClock clock = new();
+        SortedDictionary<string, byte[]> bucket = [];
         BackupKeeper keeper = new(_layout, "one", _options.EtcdPort, static _ => { }, clock)
         {
             WithVolumes = true,
-            OpenBucket = _ => bucket,
+            OpenBucket = _ => new MemoryBucket(bucket),
             Connect = () => ClusterRequests.AsAdministrator(_layout, _options.SecurePort, TimeProvider.System),
         };
         async Task SaveAsync(int times, bool isComplete)
@@ -340,10 +340,32 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Equal("a row", await File.ReadAllTextAsync(row, None));
         Assert.Contains("the saved ones are left out", await RunAsync(0, "restore", "--at", "now", "--only", "shop/pvc"));
 
-        using TestFolder copy = new();
-        await TestProcess.RunAsync("env", $"KAPELL_RECOVERY_PHRASE={BackupPhrase.Ensure(_layout)}", Programs.Kapell,
-            "restore", _layout.Backups, "--at=now", "--copy", "--node-ip=127.0.0.1", "--data-dir", copy.Path);
+        using TestKit.TestFolder copy = new();
+        await RestoreCopyAsync(copy.Path, _layout.Backups, "--at=now");
         Assert.Equal("a row", await File.ReadAllTextAsync(copy.PathOf(Path.GetRelativePath(_layout.DataDir, row)), None));
+    }
+
+    [Fact]
+    public async Task A_copy_with_held_pods_gives_none_a_node_until_its_namespace_is_released()
+    {
+        await UntilAsync(Resources.ServiceAccounts, "default", static o => o is not null);
+        KubeObject pod = await CreateAsync(Resources.Pods, "Pod", "web", $$""" "spec":{"nodeName":"one",{{Pod}} } """);
+        await RunAsync(0, "backup", "save");
+        await using LoopbackServer copy = new();
+        await RestoreCopyAsync(copy.Layout.DataDir, Backup, "--hold-pods");
+        await copy.StartAsync();
+        Assert.Equal("", (await copy.Client.GetAsync(Resources.Pods, pod.Key, None)).Spec.Text("nodeName"));
+
+        JsonNode binding = JsonNode.Parse("""{"apiVersion":"v1","kind":"Binding","metadata":{"name":"web"},"target":{"name":"one"}}""")!;
+        JsonNode pinned = JsonNode.Parse($$"""{"metadata":{"name":"pinned"},"spec":{"nodeName":"one",{{Pod}} } }""")!;
+        Task BindAsync() => copy.Client.CreateAsync(Resources.Pods, pod.Key, binding, RequestOptions.For("binding"), None);
+        Assert.Contains("holds its pods", (await Assert.ThrowsAsync<StatusException>(BindAsync)).Message);
+        Assert.Contains("holds its pods",
+            (await Assert.ThrowsAsync<StatusException>(() => copy.Client.CreateAsync(Resources.Pods, "shop", pinned, None))).Message);
+
+        await copy.Client.PatchAsync(Resources.Namespaces, new ObjectKey("", "shop"), PatchKind.Merge,
+            JsonNode.Parse("""{"metadata":{"labels":{"kapell.io/run-pods":"true"}}}""")!, None);
+        await Wait.UntilAsync(async () => await Record.ExceptionAsync(BindAsync) is null);
     }
 
     private static ObjectKey KeyOf(GroupVersionResource resource, string name) =>
@@ -358,6 +380,10 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.True(found == code, $"exit code {found}: {output}");
         return output.ToString();
     }
+
+    private Task<string> RestoreCopyAsync(string folder, string source, string flag) => TestKit.TestProcess.RunAsync("env",
+        $"KAPELL_RECOVERY_PHRASE={BackupPhrase.Ensure(_layout)}", TestKit.Programs.Kapell,
+        "restore", source, flag, "--copy", "--node-name=one", "--node-ip=127.0.0.1", "--data-dir", folder);
 
     private async Task ClaimAsync(string name, string policy, string? row)
     {
