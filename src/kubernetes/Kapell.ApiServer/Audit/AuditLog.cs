@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Text.Json.Nodes;
 using System.Threading.Channels;
 using Kapell.ApiServer.Http;
@@ -18,20 +17,28 @@ internal sealed record AuditLogOptions(string Path, int MegabytesMax, int FilesM
     public bool IsFile => Path != "-";
 }
 
-/// <summary>Writes audit events to a file, one per line, and rotates it by size. Requests never wait for the disk.</summary>
+/// <summary>Writes audit events to a file, one per line, and rotates it by size.</summary>
 internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogger log) : IAuditSink
 {
     private const int WaitingMax = 10_000;
-    private const int BatchBytes = 16 << 10;
     private const int Century = 36_500; // days
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
     private readonly Channel<JsonObject> _records = Channel.CreateBounded<JsonObject>(
         new BoundedChannelOptions(WaitingMax) { FullMode = BoundedChannelFullMode.Wait, SingleReader = true });
 
-    /// <summary>Queues an event. If the queue is full, the event is dropped and counted as a failure.</summary>
+    private readonly Lock _writing = new(); // guards the fields below
+    private RotatingFile? _file;
+    private bool _isStopped;
+    private long? _reportedAt;
+
+    /// <summary>Writes or queues an event. One that the disk or the queue refuses is counted as a failure.</summary>
     public ValueTask<bool> WriteAsync(JsonObject record, CancellationToken cancellation)
     {
-        if (!_records.Writer.TryWrite(record))
+        if (!options.Form.IsBatched)
+        {
+            Write(record);
+        }
+        else if (!_records.Writer.TryWrite(record))
         {
             Failures.Count("audit");
         }
@@ -41,54 +48,78 @@ internal sealed class AuditLog(AuditLogOptions options, TimeProvider time, ILogg
 
     public async Task RunAsync(CancellationToken stopping)
     {
-        using Stream? console = options.IsFile ? null : Console.OpenStandardOutput();
-        RotatingFile? file = null;
         try
         {
-            while (await _records.Reader.WaitToReadAsync(stopping))
+            await foreach (JsonObject record in _records.Reader.ReadAllAsync(stopping))
             {
-                try
+                if (!Write(record))
                 {
-                    if (console is not null)
-                    {
-                        await console.WriteAsync(TakeLines(), stopping);
-                        continue;
-                    }
-
-                    file ??= Open();
-                    file.Append(TakeLines().Span);
-                }
-                catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-                {
-                    Report(e);
-                    file?.Dispose();
-                    file = null;
                     await time.DelayAsync(Pause, stopping);
                 }
             }
         }
         finally
         {
-            file?.Dispose();
+            lock (_writing)
+            {
+                _isStopped = stopping.IsCancellationRequested;
+                Close();
+            }
         }
     }
 
-    private ReadOnlyMemory<byte> TakeLines()
+    /// <returns>False if the disk has failed.</returns>
+    private bool Write(JsonObject record)
     {
-        ArrayBufferWriter<byte> lines = new();
-        while (lines.WrittenCount < BatchBytes && _records.Reader.TryRead(out JsonObject? record))
+        if (AuditLine.Of(record, options.Form) is not { } line)
         {
-            if (AuditLine.Of(record, options.Form) is not { } line)
-            {
-                Failures.Count("audit");
-                continue;
-            }
-
-            lines.Write(line);
-            lines.Write("\n"u8);
+            Failures.Count("audit");
+            return true;
         }
 
-        return lines.WrittenMemory;
+        lock (_writing)
+        {
+            try
+            {
+                Append([.. line, (byte)'\n']);
+                return true;
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            {
+                Failures.Count("audit");
+                if (_reportedAt is not { } last || time.GetElapsedTime(last) >= Pause)
+                {
+                    _reportedAt = time.GetTimestamp();
+                    Report(e);
+                }
+
+                Close();
+                return false;
+            }
+        }
+    }
+
+    private void Append(byte[] line)
+    {
+        if (!options.IsFile)
+        {
+            using Stream console = Console.OpenStandardOutput();
+            console.Write(line);
+            return;
+        }
+
+        _file ??= Open();
+        _file.Append(line);
+        if (_isStopped)
+        {
+            Close(); // The last requests of a shutdown end after the loop.
+        }
+    }
+
+    private void Close()
+    {
+        _file?.Dispose();
+        _file = null;
     }
 
     private RotatingFile Open()

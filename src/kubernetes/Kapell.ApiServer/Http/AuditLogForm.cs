@@ -6,4 +6,4 @@ namespace Kapell.ApiServer.Http;
 /// <param name="RecordBytesMax">
 /// The size limit of an event. A larger one is truncated, or dropped if still too large; 0 means unlimited.
 /// </param>
-internal sealed record AuditLogForm(bool IsLegacy = false, bool Compresses = false, long RecordBytesMax = 0);
+internal sealed record AuditLogForm(bool IsLegacy = false, bool Compresses = false, long RecordBytesMax = 0, bool IsBatched = false);

@@ -261,7 +261,7 @@ public sealed record ServerOptions
     internal bool AggregatorRouting { get; init; }
 
     /// <summary>A redirect from an aggregated API server becomes a 502.</summary>
-    internal bool RejectsAggregatedRedirects { get; init; }
+    internal bool RejectsAggregatedRedirects { get; init; } = true;
 
     internal AuditLogForm AuditLogForm { get; init; } = new();
 

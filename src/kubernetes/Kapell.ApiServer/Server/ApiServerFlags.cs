@@ -142,7 +142,7 @@ internal sealed class ApiServerFlags
             "The longest time to connect to a kubelet for logs, metrics and proxied requests.");
         FlagValue<bool> routing = set.Bool("enable-aggregator-routing", false,
             "Reach aggregated API servers at their pods' addresses instead of their cluster IP. Webhooks are reached at the cluster IP.");
-        FlagValue<bool> redirects = set.Bool("aggregator-reject-forwarding-redirect", false,
+        FlagValue<bool> redirects = set.Bool("aggregator-reject-forwarding-redirect", true,
             "Answer 502 instead of passing on a redirect from an aggregated API server.");
         FlagValue<string> programs = set.String("programs-dir", "",
             "Folder of programs that machines of the cluster fetch by their SHA-256, at /kapell/programs/. Not a flag of kube-apiserver.");

@@ -6,7 +6,7 @@ namespace Kapell.ApiServer.Server;
 /// <summary>The --audit-log-* flags for the format of the audit log.</summary>
 internal static class AuditLogFlags
 {
-    private const string Queued = "one writer takes the records from a queue of 10,000 as they come, and no request waits for the disk";
+    private const string Queued = "in the mode batch, one writer takes the records from a queue of 10,000 as they come";
 
     /// <returns>A function that reads the values after parsing.</returns>
     public static Func<AuditLogForm> Add(FlagSet set)
@@ -17,7 +17,8 @@ internal static class AuditLogFlags
         FlagValue<bool> truncate = set.Bool("audit-log-truncate-enabled", false, "Drop the bodies from oversized audit events.");
         FlagValue<long> bytes = set.Long("audit-log-truncate-max-event-size", 100 << 10,
             "Size in bytes above which an event is truncated.");
-        set.NoEffect("audit-log-mode", "blocking", Queued + "; blocking-strict is refused");
+        set.String("audit-log-mode", "blocking",
+            "blocking: each request writes its own records. batch: they are queued, and dropped if the queue is full.");
         set.NoEffect("audit-log-truncate-max-batch-size", 10 << 20, Queued);
         set.NoEffect("audit-log-batch-buffer-size", 10_000, Queued);
         set.NoEffect("audit-log-batch-max-size", 1, Queued);
@@ -29,6 +30,7 @@ internal static class AuditLogFlags
             ? throw new FlagException($"--audit-log-mode={mode} is refused: a request does not fail when its record cannot be written to "
                 + "the file; write blocking or batch, or use a webhook with --audit-webhook-mode=blocking-strict")
             : bytes.Value <= 0 ? throw new FlagException("--audit-log-truncate-max-event-size must be a positive number")
-            : new AuditLogForm(format.Value == "legacy", compress.Value, truncate.Value ? bytes.Value : 0);
+            : new AuditLogForm(format.Value == "legacy", compress.Value, truncate.Value ? bytes.Value : 0,
+                IsBatched: set.ValueOf("audit-log-mode") == "batch");
     }
 }
