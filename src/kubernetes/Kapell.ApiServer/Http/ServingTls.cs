@@ -20,7 +20,7 @@ internal static class ServingTls
     public static HttpsListener Listener(ServerOptions options, TimeProvider time, ILogger log)
     {
         ClientCertificates clients = new(options, time, log);
-        ServingCertificates certificates = new(CertificateOf(options, time), options.Listener.Named);
+        ServingCertificates certificates = new(CertificateOf(options, time, log), options.Listener.Named, log);
         return new HttpsListener(options.Listener, options.Tls, certificates, (connection, handshake) =>
         {
             if (clients.Wanted)
@@ -41,11 +41,11 @@ internal static class ServingTls
     }
 
     // Kubernetes: apiserver/pkg/server/options MaybeDefaultWithSelfSignedCerts
-    private static SslStreamCertificateContext CertificateOf(ServerOptions options, TimeProvider time)
+    private static Func<SslStreamCertificateContext> CertificateOf(ServerOptions options, TimeProvider time, ILogger log)
     {
         if (options.TlsCertFile.Length > 0)
         {
-            return ServingCertificates.Load("--tls-cert-file", options.TlsCertFile, options.TlsPrivateKeyFile);
+            return ServingCertificates.Follow("--tls-cert-file", options.TlsCertFile, options.TlsPrivateKeyFile, log);
         }
 
         if (options.CertDir.Length == 0)
@@ -56,6 +56,6 @@ internal static class ServingTls
 
         string[] names = IPAddress.TryParse(options.AdvertiseAddress, out _) ? [.. UsualNames, options.AdvertiseAddress] : UsualNames;
         (string cert, string key) = SelfSigned.KeepIn(options.CertDir, "apiserver", "kube-apiserver", names, time.GetUtcNow());
-        return ServingCertificates.Load("--cert-dir", cert, key);
+        return ServingCertificates.Follow("--cert-dir", cert, key, log);
     }
 }

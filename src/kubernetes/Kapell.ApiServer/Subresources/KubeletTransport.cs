@@ -7,6 +7,7 @@ using System.Text;
 using Kapell.ApiServer.Http;
 using Kapell.Base;
 using Kapell.Machinery;
+using Kapell.Transport.Tls;
 
 namespace Kapell.ApiServer.Subresources;
 
@@ -36,8 +37,8 @@ internal sealed class KubeletTransport : IDisposable
 
     private readonly ServerOptions _options;
     private readonly IBackendNetwork _network;
-    private readonly Lazy<X509Certificate2?> _client;
-    private readonly Lazy<X509Certificate2?> _frontProxy;
+    private readonly CertificateFile? _client;
+    private readonly CertificateFile? _frontProxy;
     private readonly Lazy<X509Certificate2Collection?> _authorities;
 
     // One connection pool per TLS mode.
@@ -47,12 +48,8 @@ internal sealed class KubeletTransport : IDisposable
     {
         _options = options;
         _network = network;
-        _client = new Lazy<X509Certificate2?>(() => options.KubeletClientCertificate.Length == 0
-            ? null
-            : TlsCertificate.FromPemFile(options.KubeletClientCertificate, options.KubeletClientKey));
-        _frontProxy = new Lazy<X509Certificate2?>(() => options.ProxyClientCertFile.Length == 0
-            ? null
-            : TlsCertificate.FromPemFile(options.ProxyClientCertFile, options.ProxyClientKeyFile));
+        _client = options.KubeletClientCertificate.Length == 0 ? null : new(options.KubeletClientCertificate, options.KubeletClientKey);
+        _frontProxy = options.ProxyClientCertFile.Length == 0 ? null : new(options.ProxyClientCertFile, options.ProxyClientKeyFile);
         _authorities = new Lazy<X509Certificate2Collection?>(LoadAuthorities);
     }
 
@@ -128,16 +125,6 @@ internal sealed class KubeletTransport : IDisposable
         {
             invoker.Dispose();
         }
-
-        if (_client.IsValueCreated)
-        {
-            _client.Value?.Dispose();
-        }
-
-        if (_frontProxy.IsValueCreated)
-        {
-            _frontProxy.Value?.Dispose();
-        }
     }
 
     /// <summary>Connects to the first address that answers.</summary>
@@ -182,7 +169,7 @@ internal sealed class KubeletTransport : IDisposable
             return ServiceOptions(service, options);
         }
 
-        if (target.IsKubelet && _client.Value is { } certificate)
+        if (target.IsKubelet && _client?.Current is { } certificate)
         {
             options.ClientCertificates = [certificate];
             options.LocalCertificateSelectionCallback = (_, _, _, _, _) => certificate;
@@ -206,7 +193,7 @@ internal sealed class KubeletTransport : IDisposable
     private SslClientAuthenticationOptions ServiceOptions(ServiceTarget target, SslClientAuthenticationOptions options)
     {
         options.TargetHost = target.ServerName;
-        if (_frontProxy.Value is { } certificate)
+        if (_frontProxy?.Current is { } certificate)
         {
             options.ClientCertificates = [certificate];
             options.LocalCertificateSelectionCallback = (_, _, _, _, _) => certificate;

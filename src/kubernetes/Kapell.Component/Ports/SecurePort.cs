@@ -38,7 +38,7 @@ public sealed class SecurePort : IAsyncDisposable
         (_options, _trouble, _log) = (options, trouble, log);
         DelegationOptions delegation = options.Delegation;
         ClientAuthorities authorities = new(options.ClientCaFile, delegation, time, log);
-        ServingCertificates certificates = new(CertificateOf(options, time), options.Listener.Named);
+        ServingCertificates certificates = new(CertificateOf(options, time, log), options.Listener.Named, log);
         KubeClient authentication = ClientOf(delegation.AuthenticationKubeconfig, client, time);
         _authenticator = new TokenAuthenticator(authentication, anonymous: true, time) { KeepFor = delegation.KeepTokens };
         _access = new AccessReviews(ClientOf(delegation.AuthorizationKubeconfig, client, time), time)
@@ -100,21 +100,23 @@ public sealed class SecurePort : IAsyncDisposable
         _ownClients.ForEach(static c => c.Dispose());
     }
 
-    private static SslStreamCertificateContext CertificateOf(SecurePortOptions options, TimeProvider time)
+    private static Func<SslStreamCertificateContext> CertificateOf(SecurePortOptions options, TimeProvider time, ILogger log)
     {
         string[] names = [Environment.MachineName, "localhost", "127.0.0.1"];
         if (options.CertFile.Length > 0)
         {
-            return ServingCertificates.Load("--tls-cert-file", options.CertFile, options.KeyFile);
+            return ServingCertificates.Follow("--tls-cert-file", options.CertFile, options.KeyFile, log);
         }
 
         if (options.CertDir.Length == 0)
         {
-            return SslStreamCertificateContext.Create(SelfSigned.Make(names[0], names, time.GetUtcNow()), [], offline: true);
+            SslStreamCertificateContext made =
+                SslStreamCertificateContext.Create(SelfSigned.Make(names[0], names, time.GetUtcNow()), [], offline: true);
+            return () => made;
         }
 
         (string cert, string key) = SelfSigned.KeepIn(options.CertDir, options.Program, names[0], names, time.GetUtcNow());
-        return ServingCertificates.Load("--cert-dir", cert, key);
+        return ServingCertificates.Follow("--cert-dir", cert, key, log);
     }
 
     private KubeClient ClientOf(string kubeconfig, KubeClient usual, TimeProvider time)

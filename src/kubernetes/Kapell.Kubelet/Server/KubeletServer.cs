@@ -13,6 +13,7 @@ using Kapell.Kubelet.Node;
 using Kapell.Kubelet.Pods;
 using Kapell.Machinery;
 using Kapell.Transport.Sockets;
+using Kapell.Transport.Tls;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
@@ -117,9 +118,9 @@ internal sealed class KubeletServer : IAsyncDisposable
             return;
         }
 
-        X509Certificate2 own = _options.TlsCertFile.Length > 0
-            ? TlsCertificate.FromPemFile(_options.TlsCertFile, _options.TlsKeyFile)
-            : SelfSigned.Make($"{_options.NodeName}@kubelet", [_options.NodeName, .. _options.NodeIps], _time.GetUtcNow());
+        CertificateFile? files = _options.TlsCertFile.Length > 0 ? new(_options.TlsCertFile, _options.TlsKeyFile) : null;
+        X509Certificate2 own = files?.Current
+            ?? SelfSigned.Make($"{_options.NodeName}@kubelet", [_options.NodeName, .. _options.NodeIps], _time.GetUtcNow());
         kestrel.Listen(IPAddress.Parse(_options.Address), _options.Port, listen =>
         {
             listen.Protocols = HttpProtocols.Http1; // Upgrades to SPDY and WebSocket are HTTP/1.1.
@@ -139,6 +140,11 @@ internal sealed class KubeletServer : IAsyncDisposable
                 https.SslProtocols = _options.Tls.Protocols;
                 https.OnAuthenticate = (connection, handshake) =>
                 {
+                    if (files is not null && _extras.Serving is null)
+                    {
+                        handshake.ServerCertificateContext = files.Chain;
+                    }
+
                     _options.Tls.ApplyTo(handshake);
                     _handshake?.Accept(connection, handshake);
                 };

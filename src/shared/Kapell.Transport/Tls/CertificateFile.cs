@@ -7,7 +7,7 @@ namespace Kapell.Transport.Tls;
 
 /// <summary>
 /// A certificate, the intermediates that follow it in its file, and its key. They are reloaded when the files change, because certificates
-/// are renewed while a member runs.
+/// are renewed while a server runs.
 /// </summary>
 internal sealed class CertificateFile(string certFile, string keyFile)
 {
@@ -33,7 +33,8 @@ internal sealed class CertificateFile(string certFile, string keyFile)
                 {
                     Read();
                 }
-                catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException && _current is not null)
+                catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException
+                    && _current is not null)
                 {
                     // The files may be half written: keep the previous certificate and retry on the next connection.
                     (DateTime, DateTime) stamp = Stamp();
@@ -70,5 +71,19 @@ internal sealed class CertificateFile(string certFile, string keyFile)
         return SslStreamCertificateContext.Create(TlsCertificate.FromPemFile(certFile, keyFile), all, offline: true);
     }
 
-    private (DateTime Cert, DateTime Key) Stamp() => (File.GetLastWriteTimeUtc(certFile), File.GetLastWriteTimeUtc(keyFile));
+    private (DateTime Cert, DateTime Key) Stamp() => (WrittenAt(certFile), WrittenAt(keyFile));
+
+    // A mounted Secret's files are links that never change, and the time of a path is that of its link.
+    private static DateTime WrittenAt(string path)
+    {
+        try
+        {
+            using FileStream file = new(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+            return File.GetLastWriteTimeUtc(file.SafeFileHandle);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or ArgumentException)
+        {
+            return default; // Loading the file gives the reason.
+        }
+    }
 }
