@@ -51,7 +51,7 @@ internal sealed class ServerRole : MachineRole
     public override IEnumerable<(string Flag, int Port)> Ports =>
         Options.Ports.Where(port => port.Flag != "--hosting-port" || _nodes.Traffic?.Router.HasTable != true);
 
-    public override IEnumerable<Duty> Duties => Postponed.Duties.Concat(Standby is null ? OwnDuties : []);
+    public override IEnumerable<Duty> Duties => Postponed.Duties.Concat(Standby is null ? OwnDuties : []).Append(WatchCaches());
 
     private IEnumerable<Duty> OwnDuties
     {
@@ -266,6 +266,19 @@ internal sealed class ServerRole : MachineRole
         {
             return "not all applied: " + UpException.Show(e.Message);
         }
+    }
+
+    private Duty WatchCaches()
+    {
+        CacheWatchdog watchdog = new(() =>
+        {
+            Parts.Say("the API server's caches stand still behind the store; it is started again");
+            return Parts.RestartAsync(static part => part == "apiserver");
+        });
+        return new("caches", "CachesNotChecked", CacheWatchdog.Every, stopping => Api.UseAsync(api => watchdog.CheckAsync(api, stopping)))
+        {
+            IsExclusive = true,
+        };
     }
 
     private async Task MarkNodeAsync(CancellationToken stopping)

@@ -43,6 +43,20 @@ internal sealed class ClusterClient : IDisposable
         }
     }
 
+    /// <summary>Sends a GET, and returns its status code; null if the server does not answer.</summary>
+    public async Task<HttpStatusCode?> ProbeAsync(string path, CancellationToken stopping)
+    {
+        try
+        {
+            using HttpResponseMessage response = await _http.GetAsync(new Uri(path, UriKind.Relative), stopping);
+            return response.StatusCode;
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            return null;
+        }
+    }
+
     /// <summary>Creates an object unless it exists. Returns true with the object, or false with the error text.</summary>
     public async Task<(bool Good, string Text)> TryCreateAsync(string path, JsonObject json, CancellationToken stopping)
     {

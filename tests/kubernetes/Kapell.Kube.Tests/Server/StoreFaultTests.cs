@@ -1,5 +1,7 @@
+using System.Net;
 using System.Text;
 using Kapell.ApiServer.Storage;
+using Kapell.Cluster;
 using Kapell.Etcd.Client;
 using Kapell.TestKit;
 using Microsoft.Extensions.Time.Testing;
@@ -56,5 +58,22 @@ public sealed class StoreFaultTests
         };
         await Read(0);
         Assert.Equal(100, (await Task.WhenAll(reads)).Count(static result => result.Revision == 1));
+    }
+
+    [Fact]
+    public async Task Only_a_server_whose_caches_stand_still_is_restarted()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        CacheWatchdog watchdog = new();
+        async Task<bool> RestartsAsync()
+        {
+            server.Time.Advance(CacheWatchdog.Every);
+            return watchdog.NeedsRestart((HttpStatusCode)(await server.Get(CacheWatchdog.Probe)).Code);
+        }
+
+        Assert.False(await RestartsAsync() || await RestartsAsync() || await RestartsAsync());
+        server.Store.WatchLag = Timeout.InfiniteTimeSpan;
+        (await server.Post("/api/v1/namespaces", """{"metadata":{"name":"unseen"}}""")).Is(201);
+        await Wait.UntilAsync(RestartsAsync);
     }
 }
