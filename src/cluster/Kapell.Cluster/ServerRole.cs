@@ -20,6 +20,7 @@ internal sealed class ServerRole : MachineRole
     private readonly IClusterNodes _nodes;
     private readonly ServerMember _member;
     private readonly ManifestFolder? _manifests;
+    private readonly CacheWatchdog _watchdog = new();
 
     public ServerRole(ClusterOptions options, IClusterNodes nodes, TimeProvider time, TextWriter output)
         : base(options, time, output)
@@ -51,7 +52,8 @@ internal sealed class ServerRole : MachineRole
     public override IEnumerable<(string Flag, int Port)> Ports =>
         Options.Ports.Where(port => port.Flag != "--hosting-port" || _nodes.Traffic?.Router.HasTable != true);
 
-    public override IEnumerable<Duty> Duties => Postponed.Duties.Concat(Standby is null ? OwnDuties : []).Append(WatchCaches());
+    public override IEnumerable<Duty> Duties => Postponed.Duties.Concat(Standby is null ? OwnDuties : [])
+        .Append(new("caches", "CachesNotChecked", CacheWatchdog.Every, WatchCachesAsync) { IsExclusive = true });
 
     private IEnumerable<Duty> OwnDuties
     {
@@ -145,6 +147,7 @@ internal sealed class ServerRole : MachineRole
     {
         ClusterAudit.Ensure(Layout);
         ClusterAdmission.Ensure(Layout);
+        bool foundsCluster = !Directory.Exists(Layout.Etcd) && Layout.Record.Read().Seed is null;
         bool isNetworkKnown = Options.ClusterCidr.Length > 0 || !Directory.Exists(Layout.Etcd) || File.Exists(Layout.PodNetworkFile);
         string network = await _nodes.ChoosePodNetworkAsync(Options.ClusterCidr, stopping);
         string range = File.Exists(Layout.PodRangeFile) ? (await File.ReadAllTextAsync(Layout.PodRangeFile, stopping)).Trim()
@@ -195,6 +198,11 @@ internal sealed class ServerRole : MachineRole
         if (_nodes.Gateway(range) is not null)
         {
             await TakeNodeAsync(isNetworkKnown, network, runtime.Value, stopping);
+        }
+
+        if (foundsCluster && (Options.HasNoNode || _nodes.Gateway(range) is not null))
+        {
+            await Server.AsAdministratorAsync(client => ClusterDns.MakeStrictAsync(client, stopping), stopping);
         }
 
         ClusterAddOns addOns = new(Options, Layout, Parts, Server, () => Plan, Time) { Traffic = _nodes.Traffic };
@@ -268,17 +276,13 @@ internal sealed class ServerRole : MachineRole
         }
     }
 
-    private Duty WatchCaches()
+    private async Task WatchCachesAsync(CancellationToken stopping)
     {
-        CacheWatchdog watchdog = new(() =>
+        if (_watchdog.NeedsRestart(await Setup.UseAsync(client => client.ProbeAsync(CacheWatchdog.Probe, stopping))))
         {
             Parts.Say("the API server's caches stand still behind the store; it is started again");
-            return Parts.RestartAsync(static part => part == "apiserver");
-        });
-        return new("caches", "CachesNotChecked", CacheWatchdog.Every, stopping => Api.UseAsync(api => watchdog.CheckAsync(api, stopping)))
-        {
-            IsExclusive = true,
-        };
+            await Parts.RestartAsync(static part => part == "apiserver");
+        }
     }
 
     private async Task MarkNodeAsync(CancellationToken stopping)

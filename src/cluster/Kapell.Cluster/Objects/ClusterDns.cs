@@ -1,6 +1,8 @@
 using System.Text.Json.Nodes;
+using Kapell.Client;
 using Kapell.Machinery;
 using Kapell.Network.Dns;
+using Kapell.Network.Policies;
 
 namespace Kapell.Cluster.Objects;
 
@@ -51,6 +53,14 @@ internal static class ClusterDns
         }
 
         return isThere ? null : text;
+    }
+
+    /// <summary>Makes egress policies apply to DNS. In an existing cluster that could cut pods off, so its owner decides.</summary>
+    public static Task MakeStrictAsync(KubeClient client, CancellationToken stopping)
+    {
+        JsonObject patch = [];
+        patch.ObjectOrNew("metadata").ObjectOrNew("labels")[BuiltInPeers.StrictDnsLabel] = "true";
+        return client.PatchAsync(Resources.Namespaces, new ObjectKey("", BuiltInPeers.Home), PatchKind.Merge, patch, stopping);
     }
 
     /// <summary>Lists the keys of <c>coredns-custom</c> that the DNS servers leave out.</summary>

@@ -1,3 +1,4 @@
+using System.Net;
 using Kapell.Base;
 using Kapell.Machinery;
 
@@ -5,11 +6,12 @@ namespace Kapell.Network.Dns;
 
 /// <summary>
 /// The ConfigMap <c>coredns-custom</c> of k3s: keys <c>*.server</c> hold server blocks, and keys <c>*.override</c> plugins for all other
-/// names. A key with a line that is not served is left out whole.
+/// names. A key with a line that is not served is left out whole, and its names fail: they may be private.
 /// </summary>
 internal sealed class CustomZones
 {
     private readonly Dictionary<string, CustomBlock> _blocks = [];
+    private readonly HashSet<string> _closed = [];
 
     public CustomZones(KubeObject? map)
     {
@@ -33,6 +35,7 @@ internal sealed class CustomZones
             catch (FlagException e)
             {
                 Faults.Add($"{Key.Name} is used without the key {e.Message}");
+                _closed.UnionWith(DomainsIn(text));
             }
         }
 
@@ -60,6 +63,23 @@ internal sealed class CustomZones
 
         return Root;
     }
+
+    /// <summary>True if a key that is left out may serve this name, which must then not reach the usual upstream servers.</summary>
+    public bool IsClosed(string name) => _closed.Any(zone => CustomBlock.IsIn(zone, name));
+
+    /// <summary>Reads the domains of a key line by line, because its braces may not match. The root zone stays open.</summary>
+    private static IEnumerable<string> DomainsIn(string text) => text.ToLowerInvariant().Split('\n')
+        .Select(static line => line.Split('#')[0].Split([' ', '\t', '\r', ','], StringSplitOptions.RemoveEmptyEntries))
+        .SelectMany(static words => words switch
+        {
+            ["forward", var zone, ..] => [zone],
+            ["rewrite", .., var from, _] => [from],
+            ["template" or "file", _, .. var zones] => zones,
+            [var first, .. var hosts] when IPAddress.TryParse(first, out _) => hosts,
+            _ when words.Any(static word => word.Contains('{')) => words,
+            _ => [],
+        })
+        .Select(static word => word.Split("://")[^1].Split(':', '{')[0].Trim('.')).Where(static zone => zone.Length > 0);
 
     private void AddServers(List<Directive> servers)
     {

@@ -3,6 +3,7 @@ using Kapell.Client;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
+using Kapell.Core.Services;
 using Kapell.Machinery;
 using Kapell.Network.Proxy;
 using Microsoft.Extensions.Logging;
@@ -24,6 +25,7 @@ internal sealed class PolicyController : IReconciler<string>
     private readonly TableCheck _check;
     private string _written = "";
     private bool _lacksIpv6;
+    private HashSet<string> _warned = [];
     private IReadOnlyList<IpFamily>? _families; // null until the kernel has been probed
 
     public PolicyController(
@@ -99,7 +101,9 @@ internal sealed class PolicyController : IReconciler<string>
             cancellation);
         KubeObject[] ingress = _nodes is null || policies.Count == 0 ? []
             : BuiltInPeers.Ingress(_slices?.Get(BuiltInPeers.Servers), _nodes.List(), _namespaces.List());
-        bool isDnsStrict = Labels(BuiltInPeers.Home)?.GetValueOrDefault(BuiltInPeers.StrictDnsLabel) is not (null or "false");
+        string? strictness = Labels(BuiltInPeers.Home)?.GetValueOrDefault(BuiltInPeers.StrictDnsLabel);
+        bool isDnsStrict = strictness is not (null or "false");
+        WarnOfOpenDns(strictness is null && DnsAddress.Length > 0 ? policies : []);
         string Script(IpFamily family)
         {
             PolicyRules rules = new(family == IpFamily.V6, pods, Labels)
@@ -140,5 +144,17 @@ internal sealed class PolicyController : IReconciler<string>
         }
 
         return _check.Tables.Count > 0 ? ReconcileResult.After(TableCheck.Every) : ReconcileResult.Done;
+    }
+
+    private void WarnOfOpenDns(IEnumerable<KubeObject> policies)
+    {
+        KubeObject[] ofEgress = [.. policies.Where(static policy => PolicyMatch.Restricts(policy, "Egress"))];
+        foreach (KubeObject policy in ofEgress.Where(policy => !_warned.Contains(policy.Uid)))
+        {
+            _events.Warning(policy, "DnsNotRestricted", "DNS queries pass this policy. Once the cluster's egress policies allow the DNS "
+                + $"that their pods need: kubectl label namespace {BuiltInPeers.Home} {BuiltInPeers.StrictDnsLabel}=true");
+        }
+
+        _warned = [.. ofEgress.Select(static policy => policy.Uid)];
     }
 }

@@ -62,4 +62,21 @@ public sealed class AddOnTests(LabCluster shared) : FirstLightTest(shared)
         await Machine.UntilAsync("kapell status | grep '^DNS.*bad.override:1'");
         await system.SaysAsync("deleted", "delete configmap coredns-custom");
     }
+
+    [Fact(Explicit = true)]
+    public async Task A_policy_that_denies_all_egress_denies_DNS_in_a_new_cluster()
+    {
+        const string LookUp = "exec client -- sh -c 'timeout 10 nslookup kubernetes.default.svc.cluster.local. || echo unanswered'";
+        await RunPodAsync("client", Nginx);
+        await Kubectl.UntilAsync("Name:", LookUp);
+        await Kubectl.SaysAsync("created", """
+            create -f - <<'END'
+            apiVersion: networking.k8s.io/v1
+            kind: NetworkPolicy
+            metadata: {name: closed}
+            spec: {podSelector: {}, policyTypes: [Egress]}
+            END
+            """);
+        await Kubectl.UntilAsync("unanswered", LookUp);
+    }
 }

@@ -52,6 +52,17 @@ public sealed class CustomZonesTests
         Assert.Equal("asked 192.0.2.2:53", await AskAsync(map, "a.test"));
     }
 
+    [Theory]
+    [InlineData("bad.server", "b.test, corp:53 {|forward . 192.0.2.1|unknown|}")]
+    [InlineData("bad.server", "corp { forward . 192.0.2.1 }")]
+    [InlineData("bad.override", "forward corp tls://192.0.2.1")]
+    [InlineData("bad.override", "hosts {|192.0.2.7 nas.corp|fallthrough|}|whoami")]
+    public async Task The_names_of_a_key_that_is_not_served_do_not_leave_the_cluster(string key, string text)
+    {
+        Assert.Equal("ServerFailure", await AskAsync(Map((key, text)), "nas.corp"));
+        Assert.Equal("asked upstream", await AskAsync(Map((key, text)), "example.org"));
+    }
+
     private static KubeObject Map(params (string Key, string Text)[] data) => KubeObject.From(new JsonObject
     {
         ["data"] = new JsonObject(data.Select(static d => KeyValuePair.Create(d.Key, (JsonNode?)d.Text.Replace('|', '\n')))),
