@@ -189,6 +189,9 @@ internal sealed record KubeletOptions
 
     public int RegistryPullMax { get; init; } = 4;
 
+    /// <summary>False lets every pod use an image that came to the node with another namespace's pull Secret.</summary>
+    public bool VerifiesPulls { get; init; } = true;
+
     /// <summary>The folders with Container Device Interface (CDI) spec files.</summary>
     public IReadOnlyList<string> DeviceDescriptions { get; init; } = ["/etc/cdi", "/var/run/cdi"];
 

@@ -14,6 +14,7 @@ internal sealed class PodFlags
         _localPath;
     private readonly FlagValue<IReadOnlyList<string>> _dns, _sysctls, _byPriority, _pathMap;
     private readonly FlagValue<int> _maxPods, _perCore, _logFiles, _parallel;
+    private readonly FlagValue<string> _verification;
     private readonly FlagValue<long> _pids, _ids;
     private readonly FlagValue<bool> _seccomp, _serial;
     private readonly FlagValue<TimeSpan> _sync, _logsEvery, _backOff, _shutdown, _shutdownCritical;
@@ -54,6 +55,8 @@ internal sealed class PodFlags
         _flags.Group("Images");
         _infra = table.String("pod-infra-container-image", "", "", "The sandbox image: never collected.");
         _serial = table.Bool("serialize-image-pulls", "serializeImagePulls", false, "Pull one image at a time.");
+        _verification = table.Choice("image-pull-credentials-verification-policy", "imagePullCredentialsVerificationPolicy",
+            ["NeverVerifyPreloadedImages", "NeverVerify"], "The first keeps an image to the namespaces whose Secrets have pulled it.");
         _parallel = table.Int("max-parallel-image-pulls", "maxParallelImagePulls", 4, "How many images are pulled at a time.");
         _auth = table.String("registry-auth", "", "",
             "Docker's config.json with registry credentials for all pods; default: that in root-dir, ~/.docker or /.docker.");
@@ -94,6 +97,7 @@ internal sealed class PodFlags
             ContainerLogsEvery = Positive("container-log-monitor-interval", _logsEvery.Value), InfraImage = _infra.Value,
             RegistryPullMax = _serial.Value ? 1 : Math.Max(1, _parallel.Value), CredentialProviderConfig = _providers.Value,
             CredentialProviderDir = _providerFolder.Value, ShutdownStages = Stages(), IdsPerPod = _ids.Value,
+            VerifiesPulls = _verification.Value != "NeverVerify",
             RegistryAuthFiles = _auth.Value.Length > 0 ? [_auth.Value] : [], LocalPathDir = _localPath.Value,
             HostPathMap = [.. _pathMap.Value.Select(HostPathMapping.Parse)],
         };

@@ -37,7 +37,7 @@ internal static class UnusedSettings
         table.NoEffect("/showHiddenMetricsForVersion", "no metrics are hidden");
         table.NoEffect("/memoryThrottlingFactor /memoryReservationPolicy", "memory.high, memory.low and memory.min are never set");
         table.NoEffect("qos-reserved/qosReserved", "upstream needs an alpha feature gate for it, and that feature is missing");
-        table.NoEffect("/preloadedImagesVerificationAllowlist", "every pod may use any image that is on the node");
+        table.NoEffect("/preloadedImagesVerificationAllowlist", "every pod may use a preloaded image");
         table.NoEffect("/tlsCurvePreferences", "the system's TLS library chooses the curves");
         table.NoEffect("/logging.flushFrequency /logging.options.json.infoBufferSize /logging.options.text.infoBufferSize",
             "each line of the log is written at once");
@@ -53,7 +53,6 @@ internal static class UnusedSettings
         table.Refused("manifest-url/staticPodURL", "static pods come only from --pod-manifest-path");
         table.Refused("runonce?/runOnce", "upstream has removed this mode too", "false", "0", "f");
         table.Refused("/memorySwap.swapBehavior", "containers get no share of the swap", "NoSwap");
-        table.Refused("/imagePullCredentialsVerificationPolicy", "every pod may use any image that is on the node", "NeverVerify");
         table.Refused("/defaultPodSysctls", "a pod gets only the sysctls that it names");
     }
 }

@@ -19,6 +19,9 @@ internal sealed class ImagePuller(
     private readonly Lock _lock = new();
     private readonly BackOff _backOff = BackOff.ForContainers(); // under _lock
 
+    private PrivateImages Private =>
+        LazyInitializer.EnsureInitialized(ref field, () => new(cri, StatusAsync, Path.Combine(options.RootDir, "private-images")));
+
     public async Task<Image> EnsureAsync(Pod pod, ContainerSpec spec, PodSandboxConfig sandbox, CancellationToken cancellation)
     {
         if (!IsValid(spec.Image))
@@ -32,7 +35,12 @@ internal sealed class ImagePuller(
         string name = ImageName.WithDefaultTag(spec.Image);
         string policy = spec.ImagePullPolicy;
         Image? present = policy == "Always" ? null : await StatusAsync(name, cancellation);
-        if (present is not null)
+        if (present is not null && options.VerifiesPulls && !await Private.AllowsAsync(present.Id, pod.Namespace, cancellation))
+        {
+            events.Normal(pod, "ImageIsPrivate", $"Container image \"{spec.Image}\" came to this node with another namespace's pull "
+                + "Secret, so this pod must pull it too (kubelet setting: image-pull-credentials-verification-policy)", spec);
+        }
+        else if (present is not null)
         {
             events.Normal(pod, "Pulled", $"Container image \"{spec.Image}\" already present on machine and can be accessed by the pod",
                 spec);
@@ -82,13 +90,19 @@ internal sealed class ImagePuller(
 
         events.Normal(pod, "Pulling", $"Pulling image \"{spec.Image}\"", spec);
         long asked = time.GetTimestamp();
+        string? intent = null;
         await _pulls.WaitAsync(cancellation);
         try
         {
             long begun = time.GetTimestamp();
-            PullImageResponse pulled = await PullWithAnyAsync(pod, name, sandbox, cancellation);
+            IReadOnlyList<AuthConfig> ofPod = await OfPodAsync(pod, name, cancellation);
+            AuthConfig[] logins = [.. ofPod, .. OfNode(pod, name), .. await providers.LookupAsync(name, cancellation)];
+            intent = ofPod.Count > 0 ? await Private.BeginAsync(name, cancellation) : null;
+            PullImageRequest request = new() { Image = new ImageSpec { Image = name }, SandboxConfig = sandbox };
+            PullImageResponse pulled = await PullWithAnyAsync(request, logins, cancellation);
             Image image = await StatusAsync(pulled.ImageRef, cancellation) ?? await StatusAsync(name, cancellation)
                 ?? throw new StartException("ErrImagePull", $"image \"{name}\" was pulled but the runtime does not have it");
+            await Private.GrantAsync(image.Id, ofPod.Contains(request.Auth) ? pod.Namespace : null, cancellation);
             string took = GoDuration.Format(Milliseconds(time.GetElapsedTime(begun)));
             string waited = GoDuration.Format(Milliseconds(time.GetElapsedTime(asked)));
             events.Normal(
@@ -119,6 +133,10 @@ internal sealed class ImagePuller(
         finally
         {
             _pulls.Release();
+            if (intent is not null)
+            {
+                await Private.EndAsync(intent);
+            }
         }
     }
 
@@ -154,19 +172,18 @@ internal sealed class ImagePuller(
                 .All(p => p.Length > 0 && p.All(c => c is >= 'a' and <= 'z' or >= '0' and <= '9' or '.' or '_' or '-'));
     }
 
-    // Tries each matching credential until one works, or pulls anonymously if none matches.
-    private async Task<PullImageResponse> PullWithAnyAsync(Pod pod, string name, PodSandboxConfig sandbox, CancellationToken cancellation)
+    // Tries each matching credential until one works, or pulls anonymously if none matches. The request keeps the last one.
+    private async Task<PullImageResponse> PullWithAnyAsync(
+        PullImageRequest request, AuthConfig[] candidates, CancellationToken cancellation)
     {
-        PullImageRequest request = new() { Image = new ImageSpec { Image = name }, SandboxConfig = sandbox };
-        IReadOnlyList<AuthConfig> candidates = await CredentialsAsync(pod, name, cancellation);
         for (int i = 0; ; i++)
         {
-            request.Auth = candidates.Count > 0 ? candidates[i] : null;
+            request.Auth = candidates.Length > 0 ? candidates[i] : null;
             try
             {
                 return await cri.Images.PullImageAsync(request, cancellationToken: cancellation);
             }
-            catch (RpcException) when (i + 1 < candidates.Count && !cancellation.IsCancellationRequested)
+            catch (RpcException) when (i + 1 < candidates.Length && !cancellation.IsCancellationRequested)
             {
                 // Try the next credential: this lets registry passwords be rotated without an outage.
             }
@@ -187,7 +204,7 @@ internal sealed class ImagePuller(
         }
     }
 
-    private async Task<IReadOnlyList<AuthConfig>> CredentialsAsync(Pod pod, string image, CancellationToken cancellation)
+    private async Task<IReadOnlyList<AuthConfig>> OfPodAsync(Pod pod, string image, CancellationToken cancellation)
     {
         RegistryKeyring keyring = new();
         foreach (string name in pod.Spec.Items("imagePullSecrets").Select(r => r.Text("name")).Where(n => n.Length > 0).Distinct())
@@ -206,7 +223,7 @@ internal sealed class ImagePuller(
             }
         }
 
-        return [.. keyring.Lookup(image), .. OfNode(pod, image), .. await providers.LookupAsync(image, cancellation)];
+        return keyring.Lookup(image);
     }
 
     // The file is read for each pull, so a new password needs no restart.

@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.Json.Nodes;
 using Grpc.Core;
 using Kapell.Client;
 using Kapell.Kubelet;
@@ -6,6 +7,8 @@ using Kapell.Kubelet.Cri;
 using Kapell.Kubelet.Cri.V1;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Runtime;
+using Kapell.Machinery;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Kubelet;
@@ -32,16 +35,30 @@ public sealed class ImagePullerTests
         SteppedClock clock = new();
         Registry registry = new(known);
         using CriClient cri = new(registry, "registry", clock);
-        ImagePuller puller = new(
+        using TestFolder root = new();
+        ImagePuller Puller(bool verifies = true) => new(
             cri, new KubeletEvents(null, "n1", new TestLog()), objects, new CredentialProviders([], new(""), clock, new TestLog()),
-            new KubeletOptions { NodeName = "n1", RootDir = "", PodLogsDir = "", RuntimeEndpoint = "", RegistryAuthFiles = [logins.Name] },
-            clock);
+            new KubeletOptions
+            {
+                NodeName = "n1", RootDir = root.Path, PodLogsDir = "", RuntimeEndpoint = "", RegistryAuthFiles = [logins.Name],
+                VerifiesPulls = verifies,
+            }, clock);
+        static Task<Image> EnsureAsync(ImagePuller puller, Pod pod) =>
+            puller.EnsureAsync(pod, pod.Containers[0], new PodSandboxConfig(), TestContext.Current.CancellationToken);
         Pod pod = PodFixtures.Pod("""
             {"imagePullSecrets":[{"name":"old"},{"name":"new"},{"name":"spare"}],"containers":[{"name":"a","image":"r.example/app:1"}]}
             """);
-        Image image = await puller.EnsureAsync(pod, pod.Containers[0], new PodSandboxConfig(), TestContext.Current.CancellationToken);
+        Image image = await EnsureAsync(Puller(), pod);
         Assert.Equal("r.example/app:1", image.Id);
+
+        // Each puller stands for a restarted kubelet. Only an image that needed a Secret is closed to other namespaces.
+        Pod stranger = new(KubeObject.From(JsonNode.Parse("""
+            {"metadata":{"namespace":"stranger","name":"a","uid":"b"},"spec":{"containers":[{"name":"a","image":"r.example/app:1"}]}}
+            """)!.AsObject()));
+        await EnsureAsync(Puller(), pod);
+        await EnsureAsync(Puller(verifies: false), stranger);
         Assert.Equal(asked.Split(' '), registry.Asked);
+        Assert.Equal(known != "mirror", await Record.ExceptionAsync(() => EnsureAsync(Puller(), stranger)) is StartException);
     }
 
     [Fact]
@@ -69,7 +86,12 @@ public sealed class ImagePullerTests
         protected override Task<TResponse> CallAsync<TRequest, TResponse>(Method<TRequest, TResponse> method, CallOptions options,
             TRequest request)
         {
-            object answer = request is PullImageRequest pull ? Pull(pull) : new ImageStatusResponse { Image = _image };
+            object answer = request switch
+            {
+                PullImageRequest pull => Pull(pull),
+                ListImagesRequest => new ListImagesResponse(),
+                _ => new ImageStatusResponse { Image = _image },
+            };
             return Task.FromResult((TResponse)answer);
         }
 
