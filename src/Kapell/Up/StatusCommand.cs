@@ -8,6 +8,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
+using Kapell.Cluster.Servers;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Node.Images;
@@ -168,6 +169,12 @@ internal static class StatusCommand
         well &= isSimulated || await ShowContainersAsync(output, layout, facts);
         if (!answers)
         {
+            if (new ApiServers(layout).Known.Count > 1
+                && new KeptFlags(layout).ReadInForce().Any(static s => s is { Name: "virtual-ip", Text.Length: > 0 }))
+            {
+                Write(output, "address", ["only a server with a quorum holds the virtual IP; sites also answer at each server's address"]);
+            }
+
             output.WriteLine($"  next: see {layout.Logs}; kapell down and kapell up start the cluster anew, with all that it holds");
             return false;
         }

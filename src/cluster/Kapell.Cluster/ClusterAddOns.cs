@@ -7,6 +7,7 @@ using Kapell.Cluster.Objects;
 using Kapell.Component.Pki;
 using Kapell.Hosting;
 using Kapell.Network.Ingress;
+using Kapell.Network.VirtualIp;
 
 namespace Kapell.Cluster;
 
@@ -41,10 +42,16 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
             parts.Start("loadbalancer", Components.LoadBalancer, () => plan().LoadBalancer(), startsAgain: true);
         }
 
+        KeptAddress kept = new(layout.RunDir);
+        await kept.ReleaseAsync(except: options.VirtualIp, stopping);
         if (options.VirtualIp.Length > 0)
         {
             await GrantAsync(Grant.VirtualIp, stopping);
-            parts.Start("virtual-ip", Components.VirtualIp, () => plan().VirtualIp(), startsAgain: true);
+            bool IsAlone() => layout.Record.Read().Servers is [var only] && only.Name == options.NodeName;
+            parts.Start("virtual-ip",
+                (args, clock, seed, logs, said, ending) =>
+                    VirtualIpCommand.RunAsync((kept, IsAlone), args, clock, seed, logs, said, ending),
+                () => plan().VirtualIp(), startsAgain: true);
         }
 
         if (options.Runs("ingress"))

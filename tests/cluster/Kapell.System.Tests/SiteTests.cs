@@ -12,13 +12,14 @@ public sealed class SiteTests
 {
     private const string Processes = "pgrep -u 65521 -r R,S,D";
     private const string Page = "curl -sfm 60 --noproxy '*' --cacert /tmp/site.crt --resolve site.test:443:127.0.0.1 https://site.test/";
+    private const string VirtualIp = "10.9.0.200";
     private const string Up = $"kapell up {MachineLab.StartFlags}";
 
     [Fact(Explicit = true)]
     public async Task A_site_outlives_the_server_an_upgrade_floods_and_its_own_process()
     {
         await using MachineLab lab = new();
-        await lab.StartAsync(Programs.ImagesFolder, "--ingress-memory 128Mi");
+        await lab.StartAsync(Programs.ImagesFolder, $"--ingress-memory 128Mi --virtual-ip {VirtualIp}");
         Shell server = lab.On("server");
         await server.RefusesAsync("^$", Processes);
         await PublishAsync(server);
@@ -34,6 +35,7 @@ public sealed class SiteTests
         await StartsAgainWithoutAServerAsync(lab);
         await KeepsAnAllowListThatCannotBeSavedAsync(lab);
         await server.RunAsync("kapell down --now");
+        Assert.DoesNotContain(VirtualIp, await server.RunAsync("ip address"), StringComparison.Ordinal);
         await server.RefusesAsync("^$", "pgrep -f 'traffi[c] ingress'");
     }
 
@@ -81,6 +83,7 @@ public sealed class SiteTests
         string process = await lab.RunAsync(Processes);
         await lab.SignalAsync("server", "KILL");
         await lab.RunAsync("sleep 60"); // longer than the node's lease
+        await lab.RunAsync($"curl -sfm 60 --noproxy '*' -H 'Host: site.test' http://{VirtualIp}/");
         await lab.RunAsync(Up);
         await lab.RunAsync("kubectl create ingress later --rule 'later.test/*=site:80'");
         await lab.On("server").UntilAsync("curl -sfm 60 --noproxy '*' -H 'Host: later.test' http://127.0.0.1/");

@@ -9,6 +9,7 @@ using Kapell.Kubelet.Pods;
 using Kapell.Machinery;
 using Kapell.Network.Firewalls;
 using Kapell.Network.Proxy;
+using Kapell.Network.VirtualIp;
 using Kapell.Storage;
 
 namespace Kapell.Node.Runtime;
@@ -51,6 +52,7 @@ internal static class NodeCleaner
     public static async Task<int> StopContainersAsync(ClusterLayout layout, TimeProvider time, TextWriter output,
         CancellationToken stopping)
     {
+        await new KeptAddress(layout.RunDir).ReleaseAsync(except: null, stopping);
         int pods = await StopPodsAsync(layout, time, output, stopping);
         string[] namespaces = NetworkNamespaces(layout);
         await new ContainerdRunner(layout, time).StopAsync(stopping);

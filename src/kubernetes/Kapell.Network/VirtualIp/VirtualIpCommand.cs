@@ -13,7 +13,12 @@ public static class VirtualIpCommand
     /// <summary>
     /// Competes for the address until <paramref name="stopping"/> is cancelled. Returns the exit code: 2 if it cannot start.
     /// </summary>
-    public static async Task<int> RunAsync(
+    public static Task<int> RunAsync(
+        IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping) =>
+        RunAsync(null, args, time, seed, logs, output, stopping);
+
+    /// <param name="lone">See <see cref="VirtualIpHolder.Lone"/>.</param>
+    internal static async Task<int> RunAsync((KeptAddress, Func<bool>)? lone,
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("kapell virtual-ip",
@@ -33,13 +38,16 @@ public static class VirtualIpCommand
 
             using KubeClient client = new(Kubeconfig.LoadRestConfig(kubeconfig.Value).WithUserAgent("kapell-virtual-ip"), time, logs);
             ILogger log = logs.CreateLogger("Kapell.Network.VirtualIp");
-            VirtualIpHolder held = new(ip, time, log);
+            VirtualIpHolder held = new(ip, time, log) { Lone = lone };
             Prng random = new(seed);
-            while (!stopping.IsCancellationRequested)
+            LeaderElectionOptions lease = VirtualIpHolder.Lease with { Identity = identity.Value };
+            await ComponentCommand.RunPartsAsync(stopping, held.ReleaseWhenJoinedAsync, async ending =>
             {
-                LeaderElectionOptions lease = VirtualIpHolder.Lease with { Identity = identity.Value };
-                await new LeaderElector(client, lease, time, random, log).RunAsync(held.HoldAsync, stopping);
-            }
+                while (!ending.IsCancellationRequested)
+                {
+                    await new LeaderElector(client, lease, time, random, log).RunAsync(held.HoldAsync, ending);
+                }
+            });
         });
     }
 }

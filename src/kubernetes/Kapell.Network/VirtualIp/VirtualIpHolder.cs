@@ -23,6 +23,7 @@ internal sealed class VirtualIpHolder(IPAddress address, TimeProvider time, ILog
 
     private static readonly TimeSpan RenewEvery = TimeSpan.FromMilliseconds(700);
     private static readonly TimeSpan AnnounceEvery = TimeSpan.FromSeconds(10);
+    private volatile bool _isHolding;
 
     /// <summary>
     /// The lease timing. Holding ends at most <see cref="LeaderElectionOptions.RenewDeadline"/> after the last renewal, and the address
@@ -33,6 +34,23 @@ internal sealed class VirtualIpHolder(IPAddress address, TimeProvider time, ILog
         Name = "kapell-virtual-ip", Identity = "", LeaseDuration = TimeSpan.FromSeconds(8), RenewDeadline = TimeSpan.FromSeconds(4),
         RetryPeriod = TimeSpan.FromSeconds(1),
     };
+
+    /// <summary>Null for a holder that cannot know whether it is the cluster's only server.</summary>
+    public (KeptAddress Kept, Func<bool> IsAlone)? Lone { get; init; }
+
+    /// <summary>Gives up a kept address once another server has joined. A holder renews it meanwhile, with a lifetime.</summary>
+    public async Task ReleaseWhenJoinedAsync(CancellationToken stopping)
+    {
+        while (true)
+        {
+            if (Lone is var (kept, isAlone) && !_isHolding && !isAlone())
+            {
+                await kept.ReleaseAsync(except: null, stopping);
+            }
+
+            await time.DelayAsync(Lease.RetryPeriod, stopping);
+        }
+    }
 
     /// <summary>Assigns, renews and announces the address until leadership ends, then removes it.</summary>
     public async Task HoldAsync(CancellationToken leading)
@@ -45,16 +63,20 @@ internal sealed class VirtualIpHolder(IPAddress address, TimeProvider time, ILog
             return; // release the lease: another server may be on that subnet
         }
 
-        string seconds = Lifetime.TotalSeconds.ToString(CultureInfo.InvariantCulture);
         bool isIpv6 = address.AddressFamily == AddressFamily.InterNetworkV6;
         string[] own = [$"{address}/{(isIpv6 ? 128 : 32)}", "dev", card.Name];
-        // IPv6: nodad skips duplicate address detection (about 1 s), and preferred_lft 0 keeps the address out of source selection.
-        string[] lifetime = ["valid_lft", seconds, "preferred_lft", .. isIpv6 ? (string[])["0", "nodad"] : [seconds]];
         long announced = 0;
+        bool isKept = false;
+        _isHolding = true;
         try
         {
             while (true)
             {
+                isKept = Keeps(own);
+                string seconds = isKept ? "forever" : Lifetime.TotalSeconds.ToString(CultureInfo.InvariantCulture);
+
+                // IPv6: nodad skips duplicate address detection (about 1 s), and preferred_lft 0 keeps the address out of source selection.
+                string[] lifetime = ["valid_lft", seconds, "preferred_lft", .. isIpv6 ? (string[])["0", "nodad"] : [seconds]];
                 await IpAsync(["address", "replace", .. own, .. lifetime], leading);
                 if (announced == 0 || time.GetElapsedTime(announced) > AnnounceEvery)
                 {
@@ -67,7 +89,11 @@ internal sealed class VirtualIpHolder(IPAddress address, TimeProvider time, ILog
         }
         finally
         {
-            await IpAsync(["address", "delete", .. own], CancellationToken.None);
+            _isHolding = false;
+            if (!isKept)
+            {
+                await IpAsync(["address", "delete", .. own], CancellationToken.None);
+            }
         }
     }
 
@@ -82,6 +108,22 @@ internal sealed class VirtualIpHolder(IPAddress address, TimeProvider time, ILog
         IEnumerable<byte> masked = own.Address.GetAddressBytes()
             .Select((b, i) => (byte)(b & (0xff00 >> Math.Clamp(own.PrefixLength - (8 * i), 0, 8))));
         return new IPNetwork(new IPAddress([.. masked]), own.PrefixLength);
+    }
+
+    private bool Keeps(string[] own)
+    {
+        if (Lone is not var (kept, isAlone) || !isAlone())
+        {
+            return false;
+        }
+
+        if (kept.Record(own) is { } fault)
+        {
+            Log.VirtualIpFailed(log, address.ToString(), $"it will end with this process, because it cannot be recorded: {fault}");
+            return false;
+        }
+
+        return true;
     }
 
     private async Task IpAsync(string[] arguments, CancellationToken cancellation)

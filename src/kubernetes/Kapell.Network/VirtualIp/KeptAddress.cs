@@ -1,0 +1,47 @@
+using System.Text;
+using Kapell.Network.Proxy;
+using Kapell.Storage;
+
+namespace Kapell.Network.VirtualIp;
+
+/// <summary>
+/// The record of a virtual IP that has no lifetime. A lone server keeps its address so, because no other can take it over, and its sites
+/// outlive its process.
+/// </summary>
+/// <param name="folder">The cluster's folder below /run, which like the address ends with a reboot.</param>
+internal sealed class KeptAddress(string folder)
+{
+    private string RecordFile => Path.Combine(folder, "virtual-ip");
+
+    /// <param name="address">The arguments by which <c>ip address</c> knows it.</param>
+    /// <returns>The reason why the address is not recorded, and so must have a lifetime; null if it is.</returns>
+    public string? Record(string[] address)
+    {
+        try
+        {
+            if (!File.Exists(RecordFile))
+            {
+                Directory.CreateDirectory(folder);
+                UnsyncedFile.Replace(RecordFile, Encoding.ASCII.GetBytes(string.Join('\n', address)));
+            }
+
+            return null;
+        }
+        catch (IOException e)
+        {
+            return e.Message;
+        }
+    }
+
+    /// <summary>Takes the recorded address off this machine.</summary>
+    /// <param name="except">An address that stays; null for none.</param>
+    public async Task ReleaseAsync(string? except, CancellationToken cancellation)
+    {
+        string[] address = File.Exists(RecordFile) ? await File.ReadAllLinesAsync(RecordFile, cancellation) : [];
+        if (address is [var range, ..] && range.Split('/')[0] != except)
+        {
+            await MachineProgram.RunAsync("ip", ["address", "delete", .. address], "", cancellation); // fails if it is gone already
+            File.Delete(RecordFile);
+        }
+    }
+}
