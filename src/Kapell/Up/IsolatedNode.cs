@@ -8,6 +8,7 @@ using Kapell.Lab.Links;
 using Kapell.Lab.Machines;
 using Kapell.Lab.Processes;
 using Kapell.Node.Named;
+using Kapell.Node.Runtime;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
@@ -119,6 +120,7 @@ internal sealed class IsolatedNode(ClusterLayout layout, TimeProvider time)
     public async Task KillAsync(CancellationToken stopping)
     {
         await _machine.KillAsync(stopping);
+        await new ShutdownUnit(layout).RemoveAsync(stopping);
         if (ClusterLayout.IsRoot && NamedCluster.In(layout) is { } named)
         {
             NodeNetwork network = new(named);

@@ -91,6 +91,11 @@ internal sealed class IsolatedUp(UpOptions options, string pods, Func<Cancellati
         int process = _node.ProcessId ?? throw new UpException("the node has ended", "the same command again");
         ports.Notes.AddRange(await uplink.ConnectAsync(process, cluster, pods, stopping));
         ports.Notes.AddRange(NodeShares.Notes(cluster, Path.Combine(_layout.Machine, "disk", "root")));
+        if (await new ShutdownUnit(_layout).EnsureAsync(options.Runtime.ShutdownGrace, stopping) is { } ungraceful)
+        {
+            ports.Notes.Add(ungraceful);
+        }
+
         ports.AdmitLoopback(new BackupCopies(_layout, time, BackupSource.OpenBucket).Place);
         if (topology.Workers > 0)
         {

@@ -31,6 +31,11 @@ internal sealed class ShutdownUnit(ClusterLayout layout)
             return null;
         }
 
+        if (!ClusterLayout.IsRoot)
+        {
+            return "without root, pods get no grace period when this machine shuts down: run kapell down before";
+        }
+
         await HostProcess.RunAsync("systemctl", ["stop", Name], stopping); // fails if there is none yet
         if (grace == TimeSpan.Zero)
         {
@@ -38,6 +43,7 @@ internal sealed class ShutdownUnit(ClusterLayout layout)
         }
 
         string runtime = Environment.GetEnvironmentVariable("DOTNET_ROOT") is { } root ? $"DOTNET_ROOT={ShellText.Quote(root)} " : "";
+        Directory.CreateDirectory(layout.RunDir);
         UnsyncedFile.WriteText(Script, $"""
             [ "$(systemctl is-system-running)" = stopping ] || exit 0
             {runtime}exec {ShellText.Quote(ProgramTrial.Installed)} down --force --grace-max={GoDuration.Format(grace)} --data-dir={ShellText.Quote(layout.DataDir)}
@@ -63,5 +69,6 @@ internal sealed class ShutdownUnit(ClusterLayout layout)
 
     /// <summary>Removes the unit. It does not wait, because at a shutdown the unit itself is the caller.</summary>
     public Task RemoveAsync(CancellationToken stopping) =>
-        HasSystemd ? HostProcess.RunAsync("systemctl", ["stop", "--no-block", Name], stopping) : Task.CompletedTask;
+        HasSystemd && ClusterLayout.IsRoot ? HostProcess.RunAsync("systemctl", ["stop", "--no-block", Name], stopping)
+            : Task.CompletedTask;
 }
