@@ -14,6 +14,7 @@ namespace Kapell.Node.Runtime;
 internal sealed class KubeletLink(string target, string root = "/")
 {
     private static readonly string[] Units = ["k3s", "k3s-agent", "rke2-server", "rke2-agent", "kubelet"];
+    private static readonly string[] UnitFolders = ["etc", "lib", "usr/lib", "usr/local/lib"];
 
     /// <summary>A kubelet's own state. Pods or settings may name any other entry, such as <c>seccomp</c>, so that must not move.</summary>
     private static readonly string[] State =
@@ -33,9 +34,15 @@ internal sealed class KubeletLink(string target, string root = "/")
     {
         try
         {
-            if (IsLinked || Obstacle() is not null)
+            if (!IsLinked && Obstacle() is not null)
             {
                 return Problem();
+            }
+
+            BarOtherKubelets();
+            if (IsLinked)
+            {
+                return null;
             }
 
             bool isTaken = Directory.Exists(Usual);
@@ -73,6 +80,11 @@ internal sealed class KubeletLink(string target, string root = "/")
             File.Delete(Usual);
         }
 
+        if (new DirectoryInfo(Usual).LinkTarget is null)
+        {
+            Array.ForEach([.. Units.Select(BarOf).Where(File.Exists)], File.Delete);
+        }
+
         if (Directory.Exists(Aside) && !Path.Exists(Usual))
         {
             DurableFile.Rename(Aside, Usual);
@@ -81,6 +93,24 @@ internal sealed class KubeletLink(string target, string root = "/")
 
     private string Describe(string why) => $"CSI drivers and device plugins do not find this kubelet in {Usual}: {why}\n"
         + $"  next: free that path and restart their pods, or give them the folder {target}";
+
+    private string BarOf(string unit) => Path.Join(root, $"etc/systemd/system/{unit}.service.d/kapell-kubelet-link.conf");
+
+    /// <summary>Makes systemd refuse to start an installed kubelet while the link exists.</summary>
+    private void BarOtherKubelets()
+    {
+        bool IsInstalled(string unit) => UnitFolders.Any(folder => File.Exists(Path.Join(root, folder, $"systemd/system/{unit}.service")));
+        foreach (string bar in Units.Where(IsInstalled).Select(BarOf).Where(static bar => !File.Exists(bar)))
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(bar)!);
+            DurableFile.WriteText(bar, """
+                # This kubelet would delete the folders of Kapell's pods. Run kapell down first, which removes this file.
+                [Unit]
+                AssertPathIsSymbolicLink=!/var/lib/kubelet
+
+                """, DurableFile.Public);
+        }
+    }
 
     private string? Obstacle()
     {

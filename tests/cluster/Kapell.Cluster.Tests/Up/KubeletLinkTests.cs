@@ -56,5 +56,15 @@ public sealed class KubeletLinkTests : IDisposable
         Assert.True(ShowsOldPod);
     }
 
+    [Fact]
+    public void An_installed_kubelet_cannot_start_while_the_link_exists()
+    {
+        string dropIns = _root.Write("etc/systemd/system/k3s.service", "") + ".d";
+        _link.Ensure();
+        Assert.Contains("AssertPathIsSymbolicLink=!/var/lib/kubelet", File.ReadAllLines(Assert.Single(Directory.GetFiles(dropIns))));
+        _link.Remove();
+        Assert.Empty(Directory.GetFiles(dropIns));
+    }
+
     private string Make(string folder) => Directory.CreateDirectory(_root.PathOf(folder)).FullName;
 }
