@@ -29,7 +29,7 @@ internal sealed class LocalRegistry(Func<IEnumerable<NodeRuntime>> nodes) : ISta
                 await _server.StartAsync(role.Options.RegistryPort, stopping);
                 await new ApiServerWait(role).AsAdministratorAsync(
                     client => client.SetDataAsync(Announcement, Field, TextFor(images), stopping), stopping);
-                return $"{images.Host}";
+                return $"{images.Host}, without a password: every user of this machine can push";
             });
         }
         else if (images.Host is not null)
