@@ -40,6 +40,10 @@ internal static partial class ReplicaLog
             + "{ExpectedSeconds} s")]
     public static partial void SlowApply(ILogger logger, int entries, double seconds, double waitSeconds, double expectedSeconds);
 
+    [LoggerMessage(EventId = 1063, Level = LogLevel.Warning,
+        Message = "cannot prepare the next log segment; it is written anew when it is needed: {Reason}")]
+    public static partial void SegmentNotPrepared(ILogger logger, string reason);
+
     [LoggerMessage(EventId = 1079, Level = LogLevel.Information, Message = "learner {Member} has caught up and becomes a voter")]
     public static partial void Promoting(ILogger logger, MemberId member);
 

@@ -99,6 +99,9 @@ public sealed class FileDisk : IDisk
             ? new DiskFullException(path, operation)
             : new DiskFailedException(path, operation, new Win32Exception(error));
 
+    private static bool IsOnNfs(string path) =>
+        Platform.IsLinux && new DriveInfo(DurableFile.ParentOf(path)).DriveFormat.StartsWith("nfs", StringComparison.Ordinal);
+
     private static void Do(string path, string operation, Action action) =>
         Do(path, operation, () =>
         {
@@ -164,7 +167,8 @@ public sealed class FileDisk : IDisk
             }
             catch (IOException e)
             {
-                throw DiskError.IsFull(e)
+                // ReservingDisk repeats a write that found no space. On NFS, that error may be the only report of an earlier write's loss.
+                throw DiskError.IsFull(e) && !IsOnNfs(path)
                     ? new DiskFullException(path, "write")
                     : new DiskFailedException(path, "write", e);
             }
@@ -174,10 +178,14 @@ public sealed class FileDisk : IDisk
 
         public void WriteBack(long offset, long length)
         {
-            // Fall back to a full flush where sync_file_range is unavailable or fails.
-            if (!Platform.IsLinux || Native.SyncFileRange(handle, offset, length) != 0)
+            if (!Platform.IsLinux || !Native.HasSyncFileRange)
             {
                 Flush();
+            }
+            else if (Native.SyncFileRange(handle, offset, length) != 0)
+            {
+                // Linux reports a write-back error once: a flush would now succeed, without the lost pages.
+                throw Failure(path, "write-back", Marshal.GetLastPInvokeError());
             }
         }
 

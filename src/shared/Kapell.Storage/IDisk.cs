@@ -73,7 +73,7 @@ public interface IDiskFile : IDisposable
 
     /// <summary>
     /// Writes a range back from the page cache and waits for it, without making it durable. This keeps the later <see cref="Flush"/> short,
-    /// because a large flush stalls those of other files.
+    /// because a large flush stalls those of other files. A failure counts as a failed flush.
     /// </summary>
     void WriteBack(long offset, long length);
 

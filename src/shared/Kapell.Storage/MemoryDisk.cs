@@ -38,6 +38,12 @@ public sealed class MemoryDisk(Prng prng) : IDisk
     /// <summary>While true, writes throw <see cref="DiskFailedException"/>.</summary>
     public bool FailWrites { get; set; }
 
+    /// <summary>
+    /// Decides whether a call on a path fails. As on Linux, a failed flush or write-back marks the file's dirty pages clean: they stay
+    /// readable until a crash, and no later flush writes them.
+    /// </summary>
+    internal Func<DiskCall, string, bool>? Fails { get; set; }
+
     /// <summary>The number of successful file flushes so far.</summary>
     public int Flushes { get; private set; }
 
@@ -48,15 +54,20 @@ public sealed class MemoryDisk(Prng prng) : IDisk
     public void CreateDirectory(string path)
     {
         // Directories exist only as prefixes of file paths.
+        Inject(DiskCall.CreateDirectory, path);
     }
 
     /// <inheritdoc/>
-    public IReadOnlyList<string> List(string directory) =>
-        [.. _names.Keys.Where(p => DirectoryOf(p) == directory).Select(p => Path.GetFileName(p))];
+    public IReadOnlyList<string> List(string directory)
+    {
+        Inject(DiskCall.List, directory);
+        return [.. _names.Keys.Where(p => DirectoryOf(p) == directory).Select(p => Path.GetFileName(p))];
+    }
 
     /// <inheritdoc/>
     public IDiskFile Open(string path, DiskOpen mode)
     {
+        Inject(DiskCall.Open, path);
         if (mode == DiskOpen.Create)
         {
             _names[path] = new Node();
@@ -70,18 +81,24 @@ public sealed class MemoryDisk(Prng prng) : IDisk
     /// <inheritdoc/>
     public void Rename(string from, string to)
     {
+        Inject(DiskCall.Rename, from);
         Node node = _names[from];
         _names.Remove(from);
         _names[to] = node;
     }
 
     /// <inheritdoc/>
-    public void Delete(string path) => _names.Remove(path);
+    public void Delete(string path)
+    {
+        Inject(DiskCall.Delete, path);
+        _names.Remove(path);
+    }
 
     /// <inheritdoc/>
     public void SyncDirectory(string path)
     {
         FailIf(FailFlushes, path, "flush");
+        Inject(DiskCall.SyncDirectory, path);
         MakeNamesDurable(path);
     }
 
@@ -93,7 +110,11 @@ public sealed class MemoryDisk(Prng prng) : IDisk
     }
 
     /// <inheritdoc/>
-    public long FreeBytes(string directory) => CapacityBytes - UsedBytes();
+    public long FreeBytes(string directory)
+    {
+        Inject(DiskCall.FreeBytes, directory);
+        return CapacityBytes - UsedBytes();
+    }
 
     /// <summary>Simulates a power loss: open files become invalid, and the mode decides which unflushed writes survive.</summary>
     public void Crash(CrashMode mode)
@@ -124,8 +145,7 @@ public sealed class MemoryDisk(Prng prng) : IDisk
     public void Overwrite(string path, byte[] content)
     {
         Node node = new();
-        node.SetLength(content.Length);
-        content.CopyTo(node.Current.AsSpan());
+        node.Write(0, content);
         node.MakeDurable();
         _names[path] = node;
         _durableNames[path] = node;
@@ -138,6 +158,15 @@ public sealed class MemoryDisk(Prng prng) : IDisk
         if (failing)
         {
             throw new DiskFailedException(path, operation, null);
+        }
+    }
+
+    private void Inject(DiskCall call, string path, Node? written = null)
+    {
+        if (Fails?.Invoke(call, path) == true)
+        {
+            written?.LoseDirtyPages(prng);
+            throw new DiskFailedException(path, call.ToString(), null);
         }
     }
 
@@ -177,6 +206,11 @@ public sealed class MemoryDisk(Prng prng) : IDisk
 
         public void SetLength(long length)
         {
+            if (length < Current.Length)
+            {
+                _unsynced.Add(((int)length, Current.Length - (int)length)); // zeros, if the file grows again
+            }
+
             byte[] resized = new byte[length];
             Current.AsSpan(0, (int)Math.Min(length, Current.Length)).CopyTo(resized);
             Current = resized;
@@ -184,11 +218,7 @@ public sealed class MemoryDisk(Prng prng) : IDisk
 
         public void MakeDurable()
         {
-            if (_durable.Length != Current.Length)
-            {
-                _durable = Current.ToArray();
-            }
-
+            Array.Resize(ref _durable, Current.Length);
             foreach ((int offset, int length) in _unsynced)
             {
                 int end = Math.Min(offset + length, Current.Length);
@@ -224,6 +254,17 @@ public sealed class MemoryDisk(Prng prng) : IDisk
 
             _unsynced.Clear();
             _unsynced.AddRange(left);
+        }
+
+        public void LoseDirtyPages(Prng prng)
+        {
+            if (prng.Chance(0.5))
+            {
+                Array.Resize(ref _durable, Current.Length);
+                KeepSomeSectors(_durable, prng, garbledChance: 0);
+            }
+
+            _unsynced.Clear();
         }
 
         public void Settle(CrashMode mode, Prng prng)
@@ -275,6 +316,7 @@ public sealed class MemoryDisk(Prng prng) : IDisk
 
         public int Read(long offset, Span<byte> buffer)
         {
+            disk.Inject(DiskCall.Read, path);
             int count = (int)Math.Clamp(node.Current.Length - offset, 0, buffer.Length);
             node.Current.AsSpan((int)Math.Min(offset, node.Current.Length), count).CopyTo(buffer);
             return count;
@@ -284,6 +326,7 @@ public sealed class MemoryDisk(Prng prng) : IDisk
         {
             Check.That(era == disk._era);
             FailIf(disk.FailWrites, path, "write");
+            disk.Inject(DiskCall.Write, path);
             NeedRoom(offset + bytes.Length, "write");
             node.Write(offset, bytes);
         }
@@ -294,16 +337,22 @@ public sealed class MemoryDisk(Prng prng) : IDisk
 
             // A real disk allocates space at the write. Failing here is equivalent, because a file is only extended just before a write.
             NeedRoom(length, "resize");
+            disk.Inject(DiskCall.SetLength, path);
             node.SetLength(length);
         }
 
-        /// <summary>Does nothing, because write-back guarantees no durability.</summary>
-        public void WriteBack(long offset, long length) => Check.That(era == disk._era);
+        /// <summary>Can only fail, because write-back guarantees no durability.</summary>
+        public void WriteBack(long offset, long length)
+        {
+            Check.That(era == disk._era);
+            disk.Inject(DiskCall.WriteBack, path, node);
+        }
 
         public void Flush()
         {
             Check.That(era == disk._era);
             FailIf(disk.FailFlushes, path, "flush");
+            disk.Inject(DiskCall.Flush, path, node);
             disk.Flushes++;
             node.MakeDurable();
         }
@@ -312,6 +361,7 @@ public sealed class MemoryDisk(Prng prng) : IDisk
         {
             Check.That(era == disk._era);
             FailIf(disk.FailFlushes, path, "flush");
+            disk.Inject(DiskCall.FlushContent, path, node);
             disk.Flushes++;
             node.MakeDurable(checked((int)offset), checked((int)length));
         }

@@ -20,6 +20,7 @@ internal static partial class Native
     private const int CurrentDirectory = -100; // AT_FDCWD
     private const int FollowLink = 0x400; // AT_SYMLINK_FOLLOW
     private const uint WantType = 0x1, WantInode = 0x100, WantMount = 0x1000; // STATX_TYPE, STATX_INO, STATX_MNT_ID
+    private const int BadDescriptor = 9; // EBADF
     private const int TypeMask = 0xF000, RegularFile = 0x8000;
 
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
@@ -27,6 +28,10 @@ internal static partial class Native
 
     /// <summary>Writes a range back from the page cache and waits for it; returns zero on success.</summary>
     public static int SyncFileRange(SafeFileHandle file, long offset, long length) => SyncFileRange(file, offset, length, WriteAndWait);
+
+    /// <summary>False if the kernel or a seccomp filter refuses sync_file_range: only the real call rejects a bad descriptor.</summary>
+    public static bool HasSyncFileRange { get; } =
+        SyncFileRange(new SafeFileHandle(-1, ownsHandle: false), 0, 0) != 0 && Marshal.GetLastPInvokeError() == BadDescriptor;
 
     /// <summary>Fills the buffer without waiting for the device; false if that is not possible.</summary>
     public static unsafe bool ReadCached(SafeFileHandle file, long offset, Span<byte> buffer)

@@ -33,7 +33,7 @@ internal static class RandomRun
             PromoteAfterMilliseconds = keepVoters == 0 && prng.Chance(0.3) ? prng.NextInt(100, 3000) : 0,
             KeepVoters = keepVoters,
             IsShortOfMemory = breakage is null && seed % 7 < 4,
-            HasValueFiles = breakage is null && seed % 11 < 7,
+            HasValueFiles = (breakage is null || breakage.FlushesAfterFailedWriteBack) && seed % 11 < 7,
             Moves = seed % 3 == 0,
             MarksStarts = seed % 5 < 2,
             ClockDriftMillionths = prng.Chance(0.4) ? prng.NextInt(1, 50_000) : 0,
@@ -45,9 +45,12 @@ internal static class RandomRun
         Nemesis nemesis = new(sim, sim.Split());
         workload.Begin();
         nemesis.Begin();
+        DiskErrors? diskErrors = seed % 13 >= 7 ? new(sim, sim.Split()) : null;
+        diskErrors?.Begin();
         sim.RunFor(prng.NextInt(10_000, 40_000));
         workload.End();
         nemesis.End();
+        diskErrors?.End();
         sim.Settle(also: () => nemesis.IsDone && workload.IsDone);
         return new RunReport(
             seed, sim.Unseed.Value, members, sim.Operations.Count, sim.Operations.Count(static o => o.State == OperationState.Done),

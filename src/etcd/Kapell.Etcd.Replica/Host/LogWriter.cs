@@ -282,9 +282,10 @@ internal sealed class LogWriter : IReadyLog, IDisposable
             {
                 _log.PrepareSpare(Resting(TimeSpan.Zero));
             }
-            catch (IOException)
+            catch (IOException e)
             {
                 // Not fatal yet: the disk may have recovered when the segment is needed. If not, that write fails and reports the error.
+                ReplicaLog.SegmentNotPrepared(_logger, e.Message);
                 _log.ForgetSpare();
             }
         });

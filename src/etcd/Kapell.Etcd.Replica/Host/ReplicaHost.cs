@@ -361,6 +361,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
             return false;
         }
 
+        Shared.Store.Values?.Folder.ThrowIfFailed(); // An idle member must also stop, before the lost pages leave the cache.
         _heartbeats?.Ticked(Shared.Store.Values);
         LateHeartbeats += isLate && _replica.Raft.Role == Role.Leader ? 1 : 0;
         MemberId promoted = _replica.LastPromoted;

@@ -83,7 +83,7 @@ internal sealed class BackupLog(string backup, string phrase)
         }
 
         bytes.WriteTo(file);
-        if (record.Changes.Count > 0 || record.Existing is not null)
+        if (NeedsSync(record))
         {
             DurableFile.Sync(file);
         }
@@ -99,15 +99,32 @@ internal sealed class BackupLog(string backup, string phrase)
     /// <inheritdoc cref="Read"/>
     public BackupLogRecord? Repair(long after)
     {
-        (BackupLogRecord? last, long end) = Scan(after).LastOrDefault();
+        BackupLogRecord? last = null;
+        (long synced, long end) = (0, 0);
+        foreach ((BackupLogRecord record, long recordEnd) in Scan(after))
+        {
+            synced = last is not null && NeedsSync(last) ? end : synced; // No record is appended after a failed sync.
+            (last, end) = (record, recordEnd);
+        }
+
         if (System.IO.File.Exists(File))
         {
-            using FileStream file = new(File, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+            using FileStream file = new(File, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite);
             file.SetLength(end);
+
+            // After a failed sync, the last records may be only in the page cache, marked clean. Writing them again makes them dirty.
+            byte[] unproven = new byte[end - synced];
+            file.Position = synced;
+            file.ReadExactly(unproven);
+            file.Position = synced;
+            file.Write(unproven);
+            DurableFile.Sync(file);
         }
 
         return last;
     }
+
+    private static bool NeedsSync(BackupLogRecord record) => record.Changes.Count > 0 || record.Existing is not null;
 
     private IEnumerable<(BackupLogRecord Record, long End)> Scan(long after)
     {

@@ -1,9 +1,12 @@
 namespace Kapell.Storage.Wal;
 
 /// <summary>Replays all segments at startup, discards a torn write at the end, and throws on damage anywhere else.</summary>
-/// <param name="mends">True to zero a torn write on disk, false to only report it.</param>
+/// <param name="mends">True to zero a torn write and make the replayed records durable, false to change nothing.</param>
 internal sealed class WalReplay(IDisk disk, string directory, WalOptions options, Action<WalRecord> replay, bool mends = true)
 {
+    // Exists while a torn write is zeroed. After a failed flush, only the page cache may have those zeros.
+    private const string CutMarkerName = "cut.tmp";
+
     private string? _tornFile;
     private long _tornOffset;
     private long _tornBytes;
@@ -17,7 +20,8 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
 
     public WalRecovery Run()
     {
-        List<ulong> numbers = [.. disk.List(directory).Select(Segment.NumberOf).OfType<ulong>().Order()];
+        IReadOnlyList<string> names = disk.List(directory);
+        List<ulong> numbers = [.. names.Select(Segment.NumberOf).OfType<ulong>().Order()];
         for (int i = 0; i < numbers.Count; i++)
         {
             string file = Path.Combine(directory, Segment.NameOf(numbers[i]));
@@ -26,18 +30,29 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
                 throw new CorruptLogException(file, 0, $"segment {Segment.NameOf(numbers[i - 1] + 1)} before it is missing");
             }
 
-            long torn = ReadSegment(file, numbers[i], isLast: i == numbers.Count - 1);
+            bool isLast = i == numbers.Count - 1;
+            long torn = ReadSegment(file, numbers[i], isLast, out long lastSynced);
             if (torn > 0)
             {
-                Cut(file, EndOffset, torn);
+                (_tornFile, _tornOffset, _tornBytes) = (file, EndOffset, torn);
+            }
+
+            if (isLast && mends)
+            {
+                using IDiskFile segment = disk.Open(file, DiskOpen.ReadWrite);
+                Rewrite(segment, file, numbers[i], lastSynced);
+                Cut(segment, names.Contains(CutMarkerName) ? segment.Length - EndOffset : torn);
+                segment.Flush();
+                disk.SyncDirectory(directory); // The segment's creator may have ended before it synced the name.
             }
         }
 
         return new WalRecovery(numbers.Count, _records, _bytes, _tornFile, _tornOffset, _tornBytes);
     }
 
+    /// <param name="lastSynced">The offset up to which the records prove a successful flush.</param>
     /// <returns>The bytes of a torn write at <see cref="EndOffset"/>; 0 if only zeros follow.</returns>
-    private long ReadSegment(string file, ulong number, bool isLast)
+    private long ReadSegment(string file, ulong number, bool isLast, out long lastSynced)
     {
         using IDiskFile opened = disk.Open(file, DiskOpen.Read);
         if (opened.Length > Array.MaxLength)
@@ -50,11 +65,13 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
         WalSegmentInfo info = new(number);
         Segments.Add(info);
         long offset = Segment.HeadBytes;
+        lastSynced = offset;
         while (ReadRecord(segment, offset, number, out RecordView record) == RecordState.Good)
         {
             byte[] payload = segment.Read(offset + RecordFormat.HeaderBytes, record.PayloadBytes).ToArray();
             info.TagMax = Math.Max(info.TagMax, record.Tag);
             replay(new WalRecord(record.Type, record.Tag, payload));
+            lastSynced = record.SyncedOffset == offset ? offset : lastSynced;
             _records++;
             _bytes += record.TotalBytes;
             offset += record.TotalBytes;
@@ -102,16 +119,33 @@ internal sealed class WalReplay(IDisk disk, string directory, WalOptions options
         }
     }
 
-    private void Cut(string file, long offset, long length)
+    /// <summary>
+    /// Writes the last records again. After a failed flush, Linux marks their pages clean and keeps them readable until a reboot, so
+    /// another flush alone would leave a hole in the log.
+    /// </summary>
+    private void Rewrite(IDiskFile segment, string file, ulong number, long offset)
     {
-        if (mends)
+        SegmentWindow window = new(segment, file);
+        while (offset < EndOffset)
         {
-            using IDiskFile segment = disk.Open(file, DiskOpen.ReadWrite);
-            segment.Write(offset, new byte[length]);
-            segment.Flush();
-        }
+            if (ReadRecord(window, offset, number, out RecordView record) != RecordState.Good)
+            {
+                throw new DiskFailedException(file, "read", new IOException($"the record at offset {offset} was lost after its replay"));
+            }
 
-        (_tornFile, _tornOffset, _tornBytes) = (file, offset, length);
+            segment.Write(offset, window.Read(offset, record.TotalBytes));
+            offset += record.TotalBytes;
+        }
+    }
+
+    /// <summary>Zeroes the bytes after the last record. <see cref="WriteAheadLog.Open"/> deletes the marker.</summary>
+    private void Cut(IDiskFile segment, long length)
+    {
+        if (length > 0)
+        {
+            disk.Open(Path.Combine(directory, CutMarkerName), DiskOpen.Create).Dispose();
+            segment.Write(EndOffset, new byte[length]);
+        }
     }
 }
 

@@ -49,8 +49,6 @@ public sealed class WriteAheadLog : IDisposable
 
         _file = disk.Open(PathOf(_segments[^1].Number), DiskOpen.ReadWrite);
         _fileBytes = _file.Length;
-        // The process that wrote these records may not have flushed them.
-        _file.Flush();
         _offset = _synced = replay.EndOffset;
     }
 

@@ -1,3 +1,4 @@
+using Kapell.Sim.World;
 using Xunit;
 
 namespace Kapell.Sim.Scenarios;
@@ -37,6 +38,20 @@ public sealed class RandomTests(ITestOutputHelper output)
     [InlineData(1795913052470233)]
     [InlineData(1798224026344417)]
     public void A_seed_that_once_failed_passes(ulong seed) => output.WriteLine(RandomRun.Of(seed).ToString());
+
+    [Fact]
+    public void Seeds_find_a_disk_that_hides_a_failed_write_back()
+    {
+        SimulationFailedException failure = Assert.Throws<SimulationFailedException>(static () =>
+        {
+            for (ulong seed = 7; seed < 2000; seed += 13)
+            {
+                RandomRun.Of(seed, new Breakage { FlushesAfterFailedWriteBack = true });
+            }
+        });
+        output.WriteLine(failure.Message);
+        Assert.Matches("lost a value|checkpoint is damaged", failure.What);
+    }
 
     [Fact]
     public void Fresh_seeds_pass()

@@ -15,6 +15,9 @@ internal sealed record Breakage
     /// <summary>The disk acknowledges flushes without performing them.</summary>
     public bool DiskAcknowledgesBeforeSync { get; init; }
 
+    /// <summary>A failed write-back is answered with a flush, and not reported.</summary>
+    public bool FlushesAfterFailedWriteBack { get; init; }
+
     /// <summary>Replaces an entry before a member applies it.</summary>
     public Func<int, Entry, Entry>? Applies { get; init; }
 

@@ -13,7 +13,6 @@ internal sealed class CheckpointJob
 {
     private const int PieceBytes = 2048;
     private readonly CheckpointSource _source;
-    private readonly CheckpointWriteStream _file;
     private readonly IEnumerator<long> _pieces;
     private bool _ended;
 
@@ -22,8 +21,7 @@ internal sealed class CheckpointJob
         CheckpointHead head = CheckpointContent.HeadOf(replica);
         Metadata = CheckpointContent.MetadataOf(head);
         _source = namesFiles ? replica.Applier.Store.BeginLocalCheckpoint() : replica.Applier.Store.BeginCheckpoint();
-        _file = CheckpointFile.Create(disk, directory, head.Index);
-        _pieces = CheckpointContent.WritePieces(_file, head, _source, static work => work(), PieceBytes).GetEnumerator();
+        _pieces = Write(disk, directory, head).GetEnumerator();
     }
 
     public SnapshotMetadata Metadata { get; }
@@ -38,7 +36,6 @@ internal sealed class CheckpointJob
             return true;
         }
 
-        _file.Commit();
         Abandon();
         return false;
     }
@@ -51,5 +48,17 @@ internal sealed class CheckpointJob
             _pieces.Dispose();
             _source.End();
         }
+    }
+
+    // The stream is never disposed, so an abandoned job leaves its file as a killed process does.
+    private IEnumerable<long> Write(IDisk disk, string directory, CheckpointHead head)
+    {
+        CheckpointWriteStream file = CheckpointFile.Create(disk, directory, head.Index);
+        foreach (long bytes in CheckpointContent.WritePieces(file, head, _source, static work => work(), PieceBytes))
+        {
+            yield return bytes;
+        }
+
+        file.Commit();
     }
 }

@@ -45,6 +45,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
     {
         (_sim, _member, _prng) = (sim, member, member.Prng.Split());
         _disk = sim.Breakage.DiskAcknowledgesBeforeSync ? new LyingDisk(member.Disk) : member.Disk;
+        _disk = sim.Breakage.FlushesAfterFailedWriteBack ? new RetryingDisk(_disk) : _disk;
         _settings = new ReplicaSettings
         {
             DataDirectory = "/m",
@@ -164,7 +165,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         }
         catch (IOException)
         {
-            // The product exits on any disk failure; the simulation restarts the member later.
+            // The product exits on a disk failure within the turn; the simulation restarts the member later.
             End();
         }
         catch (Exception e) when (e is not SimulationFailedException)
@@ -324,8 +325,9 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         // All ticks missed during a pause collapse into one.
         if (!Paused || _held.Count == 0)
         {
+            Input(_loaded.Values.ThrowIfFailed);
             Input(() => Turns.Tick(LeaseClock()));
-            ConsiderCheckpoint();
+            Input(ConsiderCheckpoint);
         }
 
         _sim.EventQueue.In((Simulation.TickMilliseconds * 1000) - (Simulation.TickMilliseconds * _clockDrift / 1000), Tick);
@@ -338,6 +340,21 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         if (_prng.Chance(0.3))
         {
             After(_prng.NextInt(0, 50_000), () => Replica.Raft.ReportUnreachable(to));
+        }
+    }
+
+    /// <summary>Runs work whose disk errors the product logs and survives; false after such an error.</summary>
+    private bool TryInBackground(Action work)
+    {
+        try
+        {
+            work();
+            return true;
+        }
+        catch (IOException e) when (e is DiskFailedException or DiskFullException)
+        {
+            _sim.Trace($"{Number} goes on after: {e.Message}");
+            return false;
         }
     }
 
@@ -355,7 +372,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
 
             if (_loaded.Log.IsHalfFull && _prng.Chance(0.5))
             {
-                _loaded.Log.PrepareSpare();
+                TryInBackground(() => _loaded.Log.PrepareSpare());
             }
 
             After(_prng.NextInt(0, 100), () => Turns.Persisted(batch[^1].Number));
@@ -403,7 +420,16 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
     private void ContinueCheckpoint()
     {
         CheckpointJob job = _checkpoint!;
-        if (job.Step())
+        bool hasMore = false;
+        if (!TryInBackground(() => hasMore = job.Step()))
+        {
+            job.Abandon();
+            _checkpoint = null;
+            Replica.CheckpointFailed();
+            return;
+        }
+
+        if (hasMore)
         {
             After(_prng.NextInt(0, 20_000), ContinueCheckpoint);
             return;
@@ -416,8 +442,8 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
             After(_prng.NextInt(0, 2000), () =>
             {
                 _checkpoint = null;
-                CheckpointContent.DeleteReplaced(
-                    _disk, _settings.CheckpointDirectory, job.Metadata.Index.Value, job.Source, _loaded.Values, rest: null);
+                TryInBackground(() => CheckpointContent.DeleteReplaced(
+                    _disk, _settings.CheckpointDirectory, job.Metadata.Index.Value, job.Source, _loaded.Values, rest: null));
                 _releaseBelow = Math.Max(_releaseBelow, job.Metadata.Index.Value + 1);
             });
         });
@@ -425,15 +451,16 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
 
     private void SendCheckpoint(InstallSnapshot message, int to)
     {
-        string? path = CheckpointFile.NewestPath(_disk, _settings.CheckpointDirectory);
-        if (path is null || _sim.Network.Loses(Number, to) || _sim.Member(to)?.Process is not { Ended: false } receiver)
+        byte[]? content = null;
+        TryInBackground(() =>
+            content = CheckpointFile.NewestPath(_disk, _settings.CheckpointDirectory) is { } path ? ContentOf(path) : null);
+        if (content is null || _sim.Network.Loses(Number, to) || _sim.Member(to)?.Process is not { Ended: false } receiver)
         {
             _sim.Trace($"{Number} cannot send a checkpoint to {to}");
             Report(message.To, whole: false);
             return;
         }
 
-        byte[] content = ContentOf(path);
         bool breaks = _prng.Chance(_sim.Network.DropChance);
         byte[] arrives = breaks ? content[.._prng.NextInt(0, content.Length)] : content;
         bool answerLost = _prng.Chance(_sim.Network.DropChance);

@@ -151,9 +151,9 @@ internal sealed class Simulation : IDisposable
         {
             throw Fail($"member {number} does not start again: {e.Message}", e);
         }
-        catch (Storage.DiskFullException)
+        catch (IOException e) when (e is Storage.DiskFullException or Storage.DiskFailedException)
         {
-            // The member stays down until its disk has space again.
+            // The member stays down until its disk works again.
             return;
         }
 

@@ -29,6 +29,49 @@ public sealed class WriteAheadLogTests
     }
 
     [Fact]
+    public void Records_that_a_failed_sync_left_in_the_page_cache_are_durable_after_a_restart()
+    {
+        MemoryDisk disk = new(new Prng(1));
+        using (WriteAheadLog log = Open(disk, out _))
+        {
+            log.Append([Record(1, new string('x', 3000))]);
+            disk.Fails = static (call, _) => call == DiskCall.FlushContent;
+            Assert.Throws<DiskFailedException>(log.Sync);
+        }
+
+        Assert.Equal([1UL, 9UL], RestartAppendAndLosePower(disk));
+    }
+
+    [Fact]
+    public void A_segment_whose_name_was_not_synced_is_durable_after_a_restart()
+    {
+        MemoryDisk disk = new(new Prng(1)) { Fails = static (call, _) => call == DiskCall.SyncDirectory };
+        Assert.Throws<DiskFailedException>(() => Open(disk, out _));
+        Assert.Equal([9UL], RestartAppendAndLosePower(disk));
+    }
+
+    [Fact]
+    public void A_torn_write_stays_cut_although_the_first_flush_of_the_cut_failed()
+    {
+        for (ulong seed = 1; seed <= 8; seed++)
+        {
+            MemoryDisk disk = new(new Prng(seed));
+            using (WriteAheadLog log = Open(disk, out _))
+            {
+                log.Append([Record(1, "torn"), Record(2, "stale")]);
+            }
+
+            string path = Assert.Single(disk.Paths);
+            byte[] torn = disk.Content(path);
+            torn.AsSpan(Segment.HeadBytes, RecordFormat.HeaderBytes).Clear();
+            disk.Overwrite(path, torn);
+            disk.Fails = static (call, _) => call == DiskCall.Flush;
+            Assert.Throws<DiskFailedException>(() => Open(disk, out _));
+            Assert.Equal([9UL], RestartAppendAndLosePower(disk));
+        }
+    }
+
+    [Fact]
     public void Unsynced_records_are_lost_in_a_crash_and_the_log_stays_usable()
     {
         MemoryDisk disk = new(new Prng(2));
@@ -372,5 +415,19 @@ public sealed class WriteAheadLogTests
                 base.FlushContent(offset, length);
             }
         }
+    }
+
+    private static ulong[] RestartAppendAndLosePower(MemoryDisk disk)
+    {
+        disk.Fails = null;
+        using (WriteAheadLog log = Open(disk, out _))
+        {
+            log.Append([Record(9, "last")]);
+            log.Sync();
+        }
+
+        disk.Crash(CrashMode.LoseUnsynced);
+        using WriteAheadLog again = Open(disk, out List<WalRecord> records);
+        return [.. records.Select(static record => record.Tag)];
     }
 }
