@@ -7,7 +7,7 @@ namespace Kapell.Storage;
 
 /// <summary>
 /// The streaming form of <see cref="DurableFile"/>: new content that replaces a file at <see cref="Commit"/>, and is discarded without
-/// it. On Linux the draft has no name until then (O_TMPFILE), so a killed process leaves nothing behind.
+/// it. On Linux the draft has no name until then (O_TMPFILE). The next draft in a directory deletes those of killed processes.
 /// </summary>
 public sealed class FileDraft : IDisposable
 {
@@ -33,9 +33,10 @@ public sealed class FileDraft : IDisposable
             throw new DirectoryNotFoundException($"cannot write {path}: there is no directory {directory}");
         }
 
-        // The name is unique, so concurrent writers do not share a draft and no existing file is overwritten.
-        _partial = Path.Combine(directory, $".kapell-{Guid.NewGuid():n}.partial");
-        _handle = (Platform.IsLinux ? Native.OpenUnnamed(directory) : null) ?? (_named = UnsyncedFile.CreateNew(_partial)).SafeFileHandle;
+        SafeFileHandle? unnamed = Platform.IsLinux ? Native.OpenUnnamed(directory) : null;
+        _partial = DraftNames.New(directory, isLocked: Platform.IsLinux && unnamed is not null && Native.TryLockDescription(unnamed));
+        _handle = unnamed ?? (_named = UnsyncedFile.CreateNew(_partial)).SafeFileHandle;
+        DraftNames.DeleteAbandoned(directory, now: File.GetLastWriteTimeUtc(_handle));
         if (!OperatingSystem.IsWindows() && File.GetUnixFileMode(_handle) != mode)
         {
             SetMode(mode);
@@ -100,8 +101,9 @@ public sealed class FileDraft : IDisposable
             DurableFile.Sync(_handle, _path);
         }
 
-        Close();
+        _named?.Dispose(); // An unnamed draft keeps its lock until it is renamed.
         UnsyncedFile.Rename(_partial, _path);
+        Close();
     }
 
     private void Close()

@@ -21,6 +21,9 @@ internal static partial class Native
     private const int FollowLink = 0x400; // AT_SYMLINK_FOLLOW
     private const uint WantType = 0x1, WantInode = 0x100, WantMount = 0x1000; // STATX_TYPE, STATX_INO, STATX_MNT_ID
     private const int BadDescriptor = 9; // EBADF
+    private const int OpenNonBlockingFlags = 0x800 | 0x80000; // O_RDONLY, O_NONBLOCK, O_CLOEXEC
+    private const int GetLock = 36, SetLock = 37; // F_OFD_GETLK, F_OFD_SETLK
+    private const short ReadLock = 0, WriteLock = 1, NoLock = 2; // F_RDLCK, F_WRLCK, F_UNLCK
     private const int TypeMask = 0xF000, RegularFile = 0x8000;
 
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
@@ -102,6 +105,24 @@ internal static partial class Native
     [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
     public static partial int Fsync(SafeFileHandle file);
 
+    /// <summary>Takes an open file description lock, which unlike flock disturbs no .NET reader; false on failure.</summary>
+    public static bool TryLockDescription(SafeFileHandle file)
+    {
+        RangeLock whole = new() { Type = ReadLock };
+        return Fcntl(file, SetLock, ref whole) == 0;
+    }
+
+    /// <summary>True if the file can be opened, and no process has a lock of <see cref="TryLockDescription"/> on it.</summary>
+    public static bool IsUnlocked(string path)
+    {
+        using SafeFileHandle file = new(OpenFile(path, OpenNonBlockingFlags), ownsHandle: true);
+        RangeLock whole = new() { Type = WriteLock };
+        return !file.IsInvalid && Fcntl(file, GetLock, ref whole) == 0 && whole.Type == NoLock;
+    }
+
+    [LibraryImport("libc", EntryPoint = "fcntl")]
+    private static partial int Fcntl(SafeFileHandle file, int command, ref RangeLock range);
+
     [LibraryImport("libc", EntryPoint = "flock", SetLastError = true)]
     public static partial int Flock(SafeFileHandle file, int operation);
 
@@ -148,6 +169,13 @@ internal static partial class Native
 
         int error = Fsync(descriptor) == 0 ? 0 : Marshal.GetLastPInvokeError();
         return Close(descriptor) == 0 ? error : error == 0 ? Marshal.GetLastPInvokeError() : error;
+    }
+
+    // struct flock. With zeros in its other fields it covers the whole file.
+    [StructLayout(LayoutKind.Sequential, Size = 32)]
+    private struct RangeLock
+    {
+        public short Type;
     }
 
     // The fields of struct statx that are needed.

@@ -141,6 +141,7 @@ internal sealed class BackupKeeper(
         disk.CreateDirectory(settings.Directory);
         disk.CreateDirectory(_directory);
         _lock ??= DirectoryLock.Acquire(_directory);
+        _old.DeleteTemporary();
         _history = BackupHistory.Of(_directory)[^1];
         if (BackupFolder.Of(_history.Directory).LastOrDefault(static p => p.IsFinished) is not { } newest)
         {

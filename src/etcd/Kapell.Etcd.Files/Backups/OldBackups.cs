@@ -1,5 +1,6 @@
 using Kapell.Storage;
 using Kapell.Storage.Backups;
+using Kapell.Storage.Checkpoints;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Etcd.Files.Backups;
@@ -44,6 +45,15 @@ internal sealed class OldBackups(IDisk disk, string directory, ILogger logger)
             {
                 FilesLog.BackupDeleted(logger, place.Directory);
             }
+        }
+    }
+
+    /// <summary>Deletes the checkpoints that killed processes left unfinished. The caller has locked the member's folder.</summary>
+    public void DeleteTemporary()
+    {
+        foreach (BackupFolder place in BackupHistory.Of(directory).SelectMany(static history => BackupFolder.Of(history.Directory)))
+        {
+            Attempt(place.Directory, () => CheckpointFile.DeleteTemporary(disk, place.Directory));
         }
     }
 

@@ -151,7 +151,17 @@ internal static class CheckpointContent
     }
 
     /// <summary>Deletes what an interrupted checkpoint has left, so that a start has the same room each time.</summary>
-    public static void Recover(IDisk disk, string directory, ValueFolder values) => values.Recover(() =>
+    public static void Recover(IDisk disk, string directory, ValueFolder values)
+    {
+        disk.CreateDirectory(directory);
+
+        // The last process may have ended between a rename and its sync, and this one relies on the names that it sees.
+        disk.SyncDirectory(directory);
+        CheckpointFile.DeleteTemporary(disk, directory);
+        values.Recover(() => NamedFiles(disk, directory));
+    }
+
+    private static HashSet<int>? NamedFiles(IDisk disk, string directory)
     {
         HashSet<int>? named = null;
         try
@@ -168,10 +178,8 @@ internal static class CheckpointContent
             return null; // The load reports the damage.
         }
 
-        // This also syncs the directory: a checkpoint whose deletion is not durable yet may name other files.
-        CheckpointFile.DeleteBefore(disk, directory, kept: 0, rest: null);
         return named;
-    });
+    }
 
     private static byte[] Encode(CheckpointHead head)
     {

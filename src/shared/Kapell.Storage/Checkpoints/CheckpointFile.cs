@@ -123,7 +123,14 @@ public static class CheckpointFile
         }
 
         disk.SyncDirectory(directory);
-        foreach (string left in disk.List(directory).Where(n => n.EndsWith(TemporaryExtension, StringComparison.Ordinal)))
+        DeleteTemporary(disk, directory, rest);
+        disk.SyncDirectory(directory);
+    }
+
+    /// <summary>Deletes the unfinished and the half-deleted checkpoints. Must not run while a checkpoint is being written.</summary>
+    internal static void DeleteTemporary(IDisk disk, string directory, Action? rest = null)
+    {
+        foreach (string left in disk.List(directory).Where(static n => TagOf(n, Extension + TemporaryExtension) is not null))
         {
             string path = Path.Combine(directory, left);
             if (rest is null)
@@ -135,15 +142,15 @@ public static class CheckpointFile
                 disk.DeleteInSteps(path, rest);
             }
         }
-
-        disk.SyncDirectory(directory);
     }
 
     internal static IEnumerable<ulong> Tags(IDisk disk, string directory) =>
-        disk.List(directory)
-            .Where(n => n.Length == 16 + Extension.Length && n.EndsWith(Extension, StringComparison.Ordinal))
-            .Select(n => ulong.TryParse(n[..16], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out ulong tag)
-                ? tag
-                : (ulong?)null)
-            .OfType<ulong>();
+        disk.List(directory).Select(static n => TagOf(n, Extension)).OfType<ulong>();
+
+    private static ulong? TagOf(string name, string extension) =>
+        name.Length == 16 + extension.Length
+        && name.EndsWith(extension, StringComparison.Ordinal)
+        && ulong.TryParse(name[..16], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out ulong tag)
+            ? tag
+            : null;
 }

@@ -25,7 +25,6 @@ public sealed class CheckpointWriteStream : Stream
         (_disk, _directory, _tag) = (disk, directory, tag);
         _temporary = Path.Combine(directory, CheckpointFile.NameOf(tag) + CheckpointFile.TemporaryExtension);
         _file = disk.Open(_temporary, DiskOpen.Create);
-        _file.Write(0, CheckpointFormat.MakeHead(tag));
         _offset = CheckpointFormat.HeadBytes;
     }
 
@@ -74,6 +73,7 @@ public sealed class CheckpointWriteStream : Stream
         Check.That(!_done);
         WriteBlock();
         byte[] trail = CheckpointFormat.MakeTrail(_crc, _total);
+        _file.Write(0, CheckpointFormat.MakeHead(_tag)); // A failure in the constructor would leave the file behind.
         _file.Write(_offset, trail);
         _offset += trail.Length;
         _file.Flush();

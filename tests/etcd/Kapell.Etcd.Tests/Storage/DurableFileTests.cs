@@ -54,6 +54,32 @@ public sealed class DurableFileTests : IDisposable
     }
 
     [Fact]
+    public void A_write_deletes_the_drafts_of_dead_processes_and_no_other_file()
+    {
+        Leave(DraftNames.New(_folder, isLocked: true), days: 0);
+        Leave(DraftNames.New(_folder, isLocked: false), days: 2);
+        string recent = Leave(DraftNames.New(_folder, isLocked: false), days: 0);
+        string foreign = Leave(Path.Combine(_folder, ".kapell-notes.partial"), days: 2);
+        using FileStream open = File.OpenRead(Leave(DraftNames.New(_folder, isLocked: false), days: 2));
+        using FileStream locked = File.OpenRead(Leave(DraftNames.New(_folder, isLocked: true), days: 2));
+        Assert.True(OperatingSystem.IsLinux() && Native.TryLockDescription(locked.SafeFileHandle));
+
+        DurableFile.WriteText(Target, "new");
+        Assert.Equivalent(new[] { Target, recent, foreign, open.Name, locked.Name }, Directory.GetFiles(_folder), strict: true);
+
+        static string Leave(string path, int days)
+        {
+            File.WriteAllText(path, "draft");
+            File.SetLastWriteTimeUtc(path, File.GetLastWriteTimeUtc(path).AddDays(-days));
+            return path;
+        }
+    }
+
+    [Fact]
+    public void Concurrent_writers_do_not_delete_each_others_drafts() =>
+        Parallel.For(0, 100, _ => DurableFile.WriteText(Target, "new"));
+
+    [Fact]
     public void A_failed_fsync_throws()
     {
         using FileStream device = UnsyncedFile.Append("/dev/null"); // The kernel refuses fsync on it.

@@ -1,0 +1,36 @@
+using Kapell.Base;
+using Kapell.Etcd.Protocol;
+using Kapell.Etcd.Replica.DataDirectory;
+using Kapell.Storage;
+using Kapell.Storage.Checkpoints;
+using Xunit;
+
+namespace Kapell.Etcd.Tests.Hosting;
+
+public sealed class InterruptedStartTests
+{
+    private static readonly ReplicaSettings Settings = new() { DataDirectory = "/m", SegmentBytes = 8192 };
+
+    [Fact]
+    public void A_start_deletes_unfinished_checkpoints_and_no_other_file()
+    {
+        MemoryDisk disk = new(new Prng(1));
+        Start(disk);
+        disk.Overwrite(Path.Combine(Settings.CheckpointDirectory, CheckpointFile.NameOf(5) + ".tmp"), [1]);
+        disk.Overwrite(Path.Combine(Settings.CheckpointDirectory, "notes.tmp"), [1]);
+        Start(disk);
+        Assert.Equal(["notes.tmp"], disk.List(Settings.CheckpointDirectory));
+    }
+
+    /// <summary>Starts and stops a member as the command does; true if it was founded.</summary>
+    private static bool Start(MemoryDisk disk)
+    {
+        Member[] founders = [.. Enumerable.Range(1, 3).Select(static id => new Member { ID = (ulong)id, Name = new string('m', 400) })];
+        Founding? founding = ReplicaLoader.IsThere(disk, Settings) ? null : new Founding(7, 1, founders);
+        LoadedReplica loaded = ReplicaLoader.Load(disk, Settings with { Founding = founding }, new Prng(1));
+        Assert.Equal((7UL, 3UL), (loaded.Replica.ClusterId, loaded.Replica.Raft.LastIndex.Value));
+        loaded.Log.Dispose();
+        loaded.Replica.Dispose();
+        return loaded.IsNew;
+    }
+}
