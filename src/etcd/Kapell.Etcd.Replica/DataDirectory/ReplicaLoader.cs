@@ -46,11 +46,34 @@ internal sealed class LogHead
 /// <summary>Recovers a member from its newest intact checkpoint and the log after it, or initializes a new member.</summary>
 internal static class ReplicaLoader
 {
-    /// <summary>True if the log directory is not empty, so a member has been started here before.</summary>
+    /// <summary>
+    /// True if a member has been started here before. Deletes the log of a first start that ended before it wrote the member's identity,
+    /// and so had sent and acknowledged nothing.
+    /// </summary>
     public static bool IsThere(IDisk disk, ReplicaSettings settings)
     {
         disk.CreateDirectory(settings.WalDirectory);
-        return disk.List(settings.WalDirectory).Count > 0;
+        IReadOnlyList<string> names = disk.List(settings.WalDirectory);
+        if (names.Count == 0)
+        {
+            return false;
+        }
+
+        string first = Segment.NameOf(1);
+        disk.CreateDirectory(settings.CheckpointDirectory);
+        if (names.Except([first, Segment.SpareName]).Any() || disk.List(settings.CheckpointDirectory).Count > 0)
+        {
+            return true;
+        }
+
+        bool isUsed = false;
+        WriteAheadLog.Read(disk, settings.WalDirectory, new WalOptions(), record => isUsed = isUsed || !PrecedesIdentity(record));
+        if (!isUsed)
+        {
+            disk.Delete(Path.Combine(settings.WalDirectory, first));
+        }
+
+        return isUsed;
     }
 
     /// <exception cref="IOException">The directory cannot be read or written; the message says which file and why.</exception>
@@ -192,6 +215,14 @@ internal static class ReplicaLoader
         log.Append([.. entries.Select(LogRecords.Of), .. head.Records().Reverse()]);
         log.Sync();
     }
+
+    /// <summary>True for the records that <see cref="BeginLog"/> writes before the identity.</summary>
+    private static bool PrecedesIdentity(WalRecord record) => record.Type switch
+    {
+        LogRecords.EntryType => LogRecords.ToEntry(record) is { Kind: EntryKind.ConfChange, Term.Value: 1 },
+        LogRecords.StateType => LogRecords.ToState(record) is { Term.Value: <= 1, Vote.IsNone: true },
+        _ => false,
+    };
 
     /// <summary>Accumulates the replayed log: the entries after the checkpoint, the hard state and the identity.</summary>
     /// <param name="heldBytesMax">The size of <see cref="Entries"/> above which the oldest committed ones are applied and dropped.</param>

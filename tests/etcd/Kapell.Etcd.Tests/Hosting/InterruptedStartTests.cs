@@ -22,6 +22,29 @@ public sealed class InterruptedStartTests
         Assert.Equal(["notes.tmp"], disk.List(Settings.CheckpointDirectory));
     }
 
+    [Theory]
+    [InlineData(CrashMode.LoseUnsynced)]
+    [InlineData(CrashMode.KeepUnsynced)]
+    [InlineData(CrashMode.Torn)]
+    public void A_member_starts_after_a_power_cut_at_any_step_of_its_bootstrap(CrashMode mode)
+    {
+        for (int step = 0; ; step++)
+        {
+            int calls = 0;
+            MemoryDisk disk = new(new Prng((ulong)step)) { Fails = (_, _) => calls++ >= step };
+            if (Record.Exception(() => Start(disk)) is not { } failure)
+            {
+                return;
+            }
+
+            Assert.IsType<DiskFailedException>(failure);
+            disk.Crash(mode);
+            disk.Fails = null;
+            Start(disk);
+            Assert.False(Start(disk));
+        }
+    }
+
     /// <summary>Starts and stops a member as the command does; true if it was founded.</summary>
     private static bool Start(MemoryDisk disk)
     {
