@@ -44,6 +44,11 @@ internal static partial class ReplicaLog
         Message = "cannot prepare the next log segment; it is written anew when it is needed: {Reason}")]
     public static partial void SegmentNotPrepared(ILogger logger, string reason);
 
+    [LoggerMessage(EventId = 1064, Level = LogLevel.Warning,
+        Message = "value files have blocked this member for {Seconds} s: it stops its heartbeats, so that another member can lead. Check "
+            + "the disk, use smaller ranges in transactions and sorts, or raise --values-in-memory-bytes")]
+    public static partial void ValueFilesStall(ILogger logger, double seconds);
+
     [LoggerMessage(EventId = 1079, Level = LogLevel.Information, Message = "learner {Member} has caught up and becomes a voter")]
     public static partial void Promoting(ILogger logger, MemberId member);
 

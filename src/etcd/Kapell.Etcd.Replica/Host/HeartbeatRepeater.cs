@@ -7,7 +7,7 @@ namespace Kapell.Etcd.Replica.Host;
 /// <summary>
 /// Repeats a member's last heartbeats, or its last responses to them, while a slow value file keeps its turn from ticking. To Raft they are
 /// duplicates: they reset the election timers, and confirm no read or lease. A disk that hangs for longer than a request's timeout still
-/// costs the leadership.
+/// costs the leadership, on purpose: this member serves no write meanwhile, and another one may.
 /// </summary>
 internal sealed class HeartbeatRepeater(IMessageSender peers, TimeSpan tick, TimeProvider time) : IMessageSender, IDisposable
 {
@@ -21,7 +21,11 @@ internal sealed class HeartbeatRepeater(IMessageSender peers, TimeSpan tick, Tim
     private long _ticks;
     private long _tickedAt;
     private long _callsEnded;
+    private long _reportedTick;
     private Thread? _thread; // not a timer, because readers that wait for the store may occupy the whole thread pool
+
+    /// <summary>Called once for each stall that outlasts the repetitions, with their duration.</summary>
+    public Action<TimeSpan>? GaveUp { get; init; }
 
     public void Send(IReadOnlyList<Message> messages)
     {
@@ -61,6 +65,12 @@ internal sealed class HeartbeatRepeater(IMessageSender peers, TimeSpan tick, Tim
         {
             TimeSpan stall = time.GetElapsedTime(_tickedAt);
             bool waitsForFiles = _values?.Calls.Begun > _callsEnded;
+            if (waitsForFiles && stall > StallMax && _reportedTick != _ticks)
+            {
+                _reportedTick = _ticks;
+                GaveUp?.Invoke(StallMax);
+            }
+
             if (!waitsForFiles || stall < 2 * tick || stall > StallMax)
             {
                 return [];

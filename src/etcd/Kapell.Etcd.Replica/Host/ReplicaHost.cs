@@ -138,7 +138,10 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
     internal void Connect(IPeerTransport transport)
     {
         _transport = transport;
-        _turns.Peers = _heartbeats = new HeartbeatRepeater(transport, _tick, _time);
+        _turns.Peers = _heartbeats = new HeartbeatRepeater(transport, _tick, _time)
+        {
+            GaveUp = stall => ReplicaLog.ValueFilesStall(_logger, stall.TotalSeconds),
+        };
         _checkpoints.Peers = transport;
     }
 

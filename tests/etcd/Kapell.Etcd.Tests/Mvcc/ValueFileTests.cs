@@ -239,7 +239,8 @@ public sealed class ValueFileTests : IDisposable
     {
         Fill(keys: 10, bytes: 1000);
         FakeTimeProvider time = new();
-        using HeartbeatRepeater repeater = new(new NoPeers(), TimeSpan.FromMilliseconds(100), time);
+        List<TimeSpan> reported = [];
+        using HeartbeatRepeater repeater = new(new NoPeers(), TimeSpan.FromMilliseconds(100), time) { GaveUp = reported.Add };
         Heartbeat heartbeat = new(new MemberId(1), new MemberId(2), new Term(3), new LogIndex(4), 5);
         repeater.Ticked(_store.Values);
         repeater.Send([heartbeat]);
@@ -249,6 +250,8 @@ public sealed class ValueFileTests : IDisposable
         Assert.Equal([heartbeat], repeater.Due());
         time.Advance(TimeSpan.FromMilliseconds(ReplicaTurns.RequestMilliseconds));
         Assert.Empty(repeater.Due());
+        Assert.Empty(repeater.Due());
+        Assert.Single(reported);
     }
 
     public void Dispose()
