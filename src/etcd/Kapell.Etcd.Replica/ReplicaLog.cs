@@ -49,6 +49,11 @@ internal static partial class ReplicaLog
             + "the disk, use smaller ranges in transactions and sorts, or raise --values-in-memory-bytes")]
     public static partial void ValueFilesStall(ILogger logger, double seconds);
 
+    [LoggerMessage(EventId = 1065, Level = LogLevel.Warning,
+        Message = "cannot keep the entries that a member needs after its snapshot: {Reason}. It will get another snapshot; if this "
+            + "repeats, free disk space here, write less, or give that member a faster disk or network")]
+    public static partial void SpillDropped(ILogger logger, string reason);
+
     [LoggerMessage(EventId = 1079, Level = LogLevel.Information, Message = "learner {Member} has caught up and becomes a voter")]
     public static partial void Promoting(ILogger logger, MemberId member);
 

@@ -5,6 +5,12 @@ namespace Kapell.Raft;
 /// <summary>The leader: accepts proposals, replicates, commits and transfers leadership (Raft §5.3, §5.4.2; thesis §3.10).</summary>
 internal sealed class LeaderRole(RaftCore core)
 {
+    // A member that loads a large snapshot may be silent for minutes.
+    private const int CatchUpSilenceElections = 600;
+
+    // Reading the spill blocks the leader, so each response triggers only a few reads.
+    private const int SpilledInflightMax = 8;
+
     private readonly LeaderReads _reads = new(core);
     private LogIndex _pendingConf;
     private long _uncommittedBytes;
@@ -12,8 +18,14 @@ internal sealed class LeaderRole(RaftCore core)
 
     public MemberId Successor => _successor;
 
+    public ILogSpill? Spill { get; set; }
+
+    /// <summary>The index after which the leader can send all entries.</summary>
+    private LogIndex LogStart => Spill?.Start ?? core.Log.Snapshot.Index;
+
     public void Start()
     {
+        Spill?.Clear();
         // Any existing entry may be a membership change, so refuse new changes until the whole log is applied.
         _pendingConf = core.Log.Last.Index;
         _uncommittedBytes = 0;
@@ -27,6 +39,8 @@ internal sealed class LeaderRole(RaftCore core)
 
     public void Tick()
     {
+        ForOthers(static (_, progress) => progress.SilentTicks++);
+        EndCatchUps(core.Log.Applied);
         core.HeartbeatElapsed++;
         core.ElectionElapsed++;
         if (core.ElectionElapsed >= core.Config.ElectionTicks)
@@ -131,7 +145,7 @@ internal sealed class LeaderRole(RaftCore core)
             case ProgressState.Probe:
                 progress.BecomeReplicate();
                 break;
-            case ProgressState.Snapshot when progress.Match.Next() >= core.Log.First:
+            case ProgressState.Snapshot when progress.Match >= LogStart:
                 progress.BecomeReplicate();
                 break;
             case ProgressState.Replicate:
@@ -155,6 +169,7 @@ internal sealed class LeaderRole(RaftCore core)
     public void HandleHeartbeatResponse(HeartbeatResponse response, Progress progress)
     {
         progress.RecentActive = true;
+        progress.SilentTicks = 0;
         progress.Resume();
         if (progress.Match < core.Log.Last.Index || progress.State == ProgressState.Probe)
         {
@@ -332,7 +347,7 @@ internal sealed class LeaderRole(RaftCore core)
         LogIndex previous = progress.Next.Previous();
         if (core.Log.TermAt(previous) is not { } term)
         {
-            return TrySendSnapshot(to, progress);
+            return previous >= LogStart ? TrySendSpilled(to, progress, evenEmpty) : TrySendSnapshot(to, progress);
         }
 
         // With a full in-flight window send only empty appends: if all in-flight messages were lost, their response restarts replication.
@@ -347,6 +362,68 @@ internal sealed class LeaderRole(RaftCore core)
         core.Send(new AppendRequest(core.Id, to, core.Term, new LogPosition(term, previous), core.Log.Committed, entries));
         progress.Sent(entries.Count, BytesOf(entries), core.Log.Committed);
         return true;
+    }
+
+    private bool TrySendSpilled(MemberId to, Progress progress, bool evenEmpty)
+    {
+        bool full = progress.InflightFull || progress.InflightCount >= SpilledInflightMax;
+        if (full && !evenEmpty)
+        {
+            return false;
+        }
+
+        if (Spill?.ReadAfter(progress.Next.Previous()) is not { } batch)
+        {
+            return TrySendSnapshot(to, progress);
+        }
+
+        IReadOnlyList<Entry> entries = full ? [] : batch.Entries;
+        core.Send(new AppendRequest(core.Id, to, core.Term, batch.Previous, core.Log.Committed, entries));
+        progress.Sent(entries.Count, BytesOf(entries), core.Log.Committed);
+        progress.IsCatchingUp = true;
+        return true;
+    }
+
+    /// <summary>Moves the entries up to the index from memory to the spill, if a member that is catching up lacks them.</summary>
+    public void SpillTo(LogIndex index)
+    {
+        if (Spill is null || index < core.Log.First || !EndCatchUps(index))
+        {
+            return;
+        }
+
+        while (core.Log.First <= index)
+        {
+            IReadOnlyList<Entry> entries =
+                core.Log.Slice(core.Log.First, index, core.Config.EntriesPerMessageMax, core.Config.BytesPerMessageMax);
+            if (!Spill.TryAppend(new AppendRequest(core.Id, core.Id, core.Term, core.Log.Snapshot, index, entries)))
+            {
+                EndCatchUps(LogIndex.Zero);
+                return;
+            }
+
+            core.Log.Compact(entries[^1].Index);
+        }
+    }
+
+    /// <summary>Ends the catch-up of the members that have reached the index or are gone, and clears the spill after the last.</summary>
+    /// <returns>True if a member is still catching up.</returns>
+    private bool EndCatchUps(LogIndex reached)
+    {
+        long silentMax = (long)CatchUpSilenceElections * core.Config.ElectionTicks;
+        bool isNeeded = false;
+        foreach (Progress progress in core.Members.All.Values)
+        {
+            progress.IsCatchingUp &= progress.Match < reached && progress.SilentTicks < silentMax;
+            isNeeded |= progress.IsCatchingUp;
+        }
+
+        if (!isNeeded)
+        {
+            Spill?.Clear();
+        }
+
+        return isNeeded;
     }
 
     private static long BytesOf(IReadOnlyList<Entry> entries)
@@ -369,7 +446,8 @@ internal sealed class LeaderRole(RaftCore core)
             return false;
         }
 
-        if (snapshot is null || snapshot.Index < core.Log.Snapshot.Index)
+        progress.IsCatchingUp = true;
+        if (snapshot is null || snapshot.Index < LogStart)
         {
             CheckpointWanted = true;
             return false;

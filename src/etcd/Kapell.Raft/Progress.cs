@@ -46,6 +46,14 @@ internal sealed class Progress
     /// <summary>True if the member has responded since the last quorum check.</summary>
     public bool RecentActive { get; set; }
 
+    /// <summary>True from the member's need for a snapshot until the log in memory reaches back to it.</summary>
+    public bool IsCatchingUp { get; set; }
+
+    /// <summary>The leader's ticks since the member's last response to a heartbeat.</summary>
+    public long SilentTicks { get; set; }
+
+    public int InflightCount => _inflight.Count;
+
     public bool IsLearner { get; set; }
 
     public bool InflightFull => _inflight.Count >= _inflightMax || _inflightBytes >= _inflightBytesMax;
@@ -59,6 +67,8 @@ internal sealed class Progress
         Match = match;
         Next = LogIndex.Max(next, match.Next());
         RecentActive = false;
+        IsCatchingUp = false;
+        SilentTicks = 0;
         _sentCommit = LogIndex.Zero;
     }
 
@@ -87,6 +97,7 @@ internal sealed class Progress
 
     public void SnapshotFailed()
     {
+        IsCatchingUp = false;
         PendingSnapshot = LogIndex.Zero;
         BecomeProbe();
         _paused = true;

@@ -94,6 +94,7 @@ public sealed class RaftNode
             return;
         }
 
+        _leader.Spill?.Clear();
         _core.ElectionElapsed++;
         if (_core.IsPromotable && _core.ElectionElapsed >= _core.ElectionTimeout)
         {
@@ -275,6 +276,11 @@ public sealed class RaftNode
     public void Trim(int entriesKept, long bytesKept, long bytesForLagging, LogIndex applied, LogIndex? checkpoint)
     {
         LogIndex to = LogIndex.Min(applied, _core.Log.LastBeyond(entriesKept, bytesKept));
+        if (_core.Role == Role.Leader)
+        {
+            _leader.SpillTo(to);
+        }
+
         if (_core.Role == Role.Leader && _leader.MatchedByAll is { } matched && matched < to)
         {
             LogIndex spared = LogIndex.Max(matched, _core.Log.LastBeyond(int.MaxValue, bytesForLagging));
@@ -283,6 +289,9 @@ public sealed class RaftNode
 
         _core.Log.Compact(to);
     }
+
+    /// <summary>Lets <see cref="Trim"/> keep the entries after a snapshot outside the memory, until its receiver has them.</summary>
+    internal void UseSpill(ILogSpill spill) => _leader.Spill = spill;
 
     /// <summary>Frees the memory of entries up to the index, which must be applied.</summary>
     public void Compact(LogIndex index) => _core.Log.Compact(index);

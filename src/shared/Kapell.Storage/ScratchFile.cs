@@ -28,7 +28,7 @@ internal static class ScratchFile
         }
     }
 
-    private static IDiskFile CreateIn(IDisk disk, string directory)
+    public static IDiskFile CreateIn(IDisk disk, string directory)
     {
         string path = Path.Combine(directory, ".kapell-" + Path.GetRandomFileName());
         IDiskFile file = disk.Open(path, DiskOpen.Create);

@@ -34,6 +34,7 @@ internal static class RandomRun
             KeepVoters = keepVoters,
             IsShortOfMemory = breakage is null && seed % 7 < 4,
             HasValueFiles = (breakage is null || breakage.FlushesAfterFailedWriteBack) && seed % 11 < 7,
+            SnapshotMilliseconds = seed % 17 >= 12 ? 1000 : 0,
             Moves = seed % 3 == 0,
             MarksStarts = seed % 5 < 2,
             ClockDriftMillionths = prng.Chance(0.4) ? prng.NextInt(1, 50_000) : 0,

@@ -24,6 +24,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
     private readonly ReplicaTurns _turns;
     private readonly LogWriter _log;
     private readonly CheckpointScheduler _checkpoints;
+    private readonly LogSpill _spill;
     private readonly TickClock _clock;
     private readonly MaintenanceSteps _maintenance;
     private readonly TimeProvider _time;
@@ -61,6 +62,10 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         _checkpoints = new CheckpointScheduler(disk, settings.CheckpointDirectory, checkpointEntries, loaded, Shared, Times, _log, logger)
         {
             MemoryBytes = settings.MemoryBytes,
+        };
+        _spill = new LogSpill(disk, settings.CheckpointDirectory, _replica, reason => ReplicaLog.SpillDropped(logger, reason))
+        {
+            Close = static file => _ = Task.Run(file.Dispose),
         };
         Hashes = new StoreHashes(Shared);
     }
@@ -166,6 +171,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         _heartbeats?.Dispose();
         await Hashes.DisposeAsync();
         _checkpoints.Dispose();
+        _spill.Dispose();
         _log.Dispose();
         Shared.Change(_replica.Dispose);
         Shared.Dispose();

@@ -33,7 +33,28 @@ internal static class OwnBugs
             new Breakage { LocksForAnybody = true }, "a lock is held by"),
         new("members_that_part_are_named", "damage in memory", Three, CompareAfterDamage,
             new Breakage { FlipsABitOf = 2 }, "member 2 differs from the majority, first at key \"k3\""),
+        new("a_follower_of_a_busy_store_catches_up", "each snapshot was outdated on arrival", Three with { SnapshotMilliseconds = 500 },
+            CatchUpUnderLoad, new Breakage { DropsEntriesDuringSnapshot = true }, "never catches up"),
     ];
+
+    private static void CatchUpUnderLoad(Simulation sim)
+    {
+        int follower = KnownBugs.Follower(sim);
+        sim.Crash(follower).DropUnsynced();
+        KnownBugs.Puts(sim, 30);
+        sim.Start(follower);
+        long deadline = sim.EventQueue.Now + 4_000_000;
+        while (sim.Member(follower)!.Process!.Store.Revision < sim.Leader!.Store.Revision - 3)
+        {
+            KnownBugs.Puts(sim, 1);
+            if (sim.EventQueue.Now > deadline)
+            {
+                throw sim.Fail("the follower never catches up");
+            }
+        }
+
+        sim.Settle();
+    }
 
     private static void LateAnswer(Simulation sim)
     {

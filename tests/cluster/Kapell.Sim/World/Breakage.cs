@@ -18,6 +18,9 @@ internal sealed record Breakage
     /// <summary>A failed write-back is answered with a flush, and not reported.</summary>
     public bool FlushesAfterFailedWriteBack { get; init; }
 
+    /// <summary>A leader has only the entries in its memory for a follower that has installed a snapshot.</summary>
+    public bool DropsEntriesDuringSnapshot { get; init; }
+
     /// <summary>Replaces an entry before a member applies it.</summary>
     public Func<int, Entry, Entry>? Applies { get; init; }
 

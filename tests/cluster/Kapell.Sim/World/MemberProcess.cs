@@ -81,6 +81,11 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         _nextRequest = _prng.NextUInt64() | 1;
         _loaded = ReplicaLoader.Load(_disk, _settings, _prng.Split(), sim.AdjustRaft);
         Turns = new ReplicaTurns(Replica, this, this, this, firstRead: sim.Breakage.ReadsCountFromOne ? 1 : _prng.NextUInt64());
+        if (!sim.Breakage.DropsEntriesDuringSnapshot)
+        {
+            _ = new LogSpill(_disk, _settings.CheckpointDirectory, Replica, reason => sim.Trace($"{Number} drops its spill: {reason}"));
+        }
+
         _lastCheckpoint = _loaded.Checkpoint;
         _reportedMembership = Replica.MembershipVersion;
 
@@ -464,7 +469,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         bool breaks = _prng.Chance(_sim.Network.DropChance);
         byte[] arrives = breaks ? content[.._prng.NextInt(0, content.Length)] : content;
         bool answerLost = _prng.Chance(_sim.Network.DropChance);
-        _sim.EventQueue.In(_sim.Network.Delay() + content.Length, () =>
+        _sim.EventQueue.In(_sim.Network.Delay() + content.Length + (_sim.Options.SnapshotMilliseconds * 1000L), () =>
         {
             _sim.Trace($"checkpoint {message.Snapshot.Index} of {Number} arrives at {to}, {arrives.Length} of {content.Length} bytes, "
                 + $"paused {receiver.Paused}, ended {receiver.Ended}");

@@ -25,6 +25,9 @@ internal sealed record SimOptions
     /// <summary>True if the stores keep nearly all values in small files.</summary>
     public bool HasValueFiles { get; init; }
 
+    /// <summary>The extra time that the transfer of a snapshot takes.</summary>
+    public int SnapshotMilliseconds { get; init; }
+
     public bool PreVote { get; init; } = true;
 
     /// <summary>How long a learner must keep up before it is promoted automatically; 0: never.</summary>
