@@ -1,4 +1,6 @@
 using System.Globalization;
+using System.Web;
+using Google.Protobuf;
 using Grpc.Core;
 using Kapell.Etcd.Protocol;
 
@@ -90,6 +92,45 @@ internal sealed class ClusterAccess : IDisposable
     public Task<HashKVResponse> HashAsync(long revision, CancellationToken cancellation) => CallAsync((channel, _) =>
         new Maintenance.MaintenanceClient(channel).HashKVAsync(new() { Revision = revision }, Options(HashTimeout, cancellation)),
         cancellation);
+
+    /// <summary>Describes the users, roles and leases, one fact to a line. The member first applies all committed entries.</summary>
+    /// <param name="withAuthStatus">False if a member runs etcd 3.4, most of whose releases cannot apply that request.</param>
+    /// <param name="cancellation">Cancels the calls.</param>
+    public async Task<HashSet<string>> DescribeAsync(bool withAuthStatus, CancellationToken cancellation)
+    {
+        Task<T> Ask<T>(Func<Auth.AuthClient, CallOptions, AsyncUnaryCall<T>> ask) =>
+            AskAsync((channel, call) => ask(new Auth.AuthClient(channel), call), cancellation);
+
+        HashSet<string> facts = [];
+        AuthUserListResponse users = await Ask(static (auth, call) => auth.UserListAsync(new(), call)).ConfigureAwait(false);
+        foreach (string name in users.Users)
+        {
+            AuthUserGetResponse user = await Ask((auth, call) => auth.UserGetAsync(new() { Name = name }, call)).ConfigureAwait(false);
+            facts.Add($"user {name} with the roles [{string.Join(", ", user.Roles.Order(StringComparer.Ordinal))}]");
+        }
+
+        // The role root permits everything, and releases show it differently.
+        AuthRoleListResponse roles = await Ask(static (auth, call) => auth.RoleListAsync(new(), call)).ConfigureAwait(false);
+        foreach (string name in roles.Roles.Except(["root"]))
+        {
+            AuthRoleGetResponse role = await Ask((auth, call) => auth.RoleGetAsync(new() { Role = name }, call)).ConfigureAwait(false);
+            facts.Add($"role {name}");
+            facts.UnionWith(role.Perm.Select(p => $"role {name} with {p.PermType} on [{Show(p.Key)}, {Show(p.RangeEnd)})"));
+        }
+
+        if (withAuthStatus)
+        {
+            AuthStatusResponse status = await Ask(static (auth, call) => auth.AuthStatusAsync(new(), call)).ConfigureAwait(false);
+            facts.Add($"authentication {(status.Enabled ? "on" : "off")} at revision {status.AuthRevision}");
+        }
+
+        LeaseLeasesResponse leases = await AskAsync(
+            static (channel, call) => new Lease.LeaseClient(channel).LeaseLeasesAsync(new(), call), cancellation).ConfigureAwait(false);
+        facts.UnionWith(leases.Leases.Select(static lease => $"lease {lease.ID:x}"));
+        return facts;
+
+        static string Show(ByteString key) => HttpUtility.UrlEncode(key.ToByteArray());
+    }
 
     /// <summary>Asks the leader to hand over. The members' status shows whether it has.</summary>
     public async Task BeginTransferAsync(ulong successor, CancellationToken cancellation)

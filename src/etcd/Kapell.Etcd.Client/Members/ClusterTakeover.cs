@@ -14,6 +14,7 @@ internal sealed class ClusterTakeover(
     IReadOnlyList<string> endpoints, IReadOnlyList<string> peerUrls, Func<string, Task<ClusterAccess>> connect, TimeProvider time,
     TextWriter output) : IDisposable
 {
+    private const int ComparisonRounds = 3;
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250);
     private readonly System.Collections.Concurrent.ConcurrentDictionary<string, ClusterAccess> _connections = new();
     private readonly HashSet<string> _said = [];
@@ -102,7 +103,8 @@ internal sealed class ClusterTakeover(
             ?? throw NotYet($"{member.Name} does not answer at {string.Join(',', member.ClientURLs)}"))];
         if (old.Any(member => member.ID == leader.Status.Member))
         {
-            await VerifyAsync(leader, successors, cancellation).ConfigureAwait(false);
+            bool hasAuthStatus = old.All(member => alive.Any(c => c.Status.Member == member.ID && c.HasAuthStatus));
+            await VerifyAsync(leader, successors, hasAuthStatus, cancellation).ConfigureAwait(false);
         }
         else if (old.Length > 0 && MustCompare)
         {
@@ -172,7 +174,7 @@ internal sealed class ClusterTakeover(
     }
 
     /// <summary>Proves that each new member is up to date, by a linearizable read, and that it holds the leader's history.</summary>
-    private async Task VerifyAsync(Contact leader, Contact[] successors, CancellationToken cancellation)
+    private async Task VerifyAsync(Contact leader, Contact[] successors, bool hasAuthStatus, CancellationToken cancellation)
     {
         await Task.WhenAll(successors.Select(c => c.Access.MembersAsync(cancellation))).ConfigureAwait(false);
         if (!MustCompare)
@@ -180,8 +182,21 @@ internal sealed class ClusterTakeover(
             return;
         }
 
-        HashKVResponse[] hashes = await Task.WhenAll(successors.Append(leader)
-            .Select(c => c.Access.HashAsync(leader.Status.Revision, cancellation))).ConfigureAwait(false);
+        foreach (Contact successor in successors)
+        {
+            await CompareTablesAsync(leader, successor, hasAuthStatus, cancellation).ConfigureAwait(false);
+        }
+
+        // By now each member has applied all entries that any had applied at its probe.
+        Contact[] all = [leader, .. successors];
+        long revision = all.Max(static c => c.Status.Revision);
+        EtcdStatus[] statuses = await Task.WhenAll(all.Select(c => c.Access.StatusAsync(cancellation))).ConfigureAwait(false);
+        if (statuses.Any(status => status.Revision < revision))
+        {
+            throw Differs($"only some members have reached revision {revision} with the same log");
+        }
+
+        HashKVResponse[] hashes = await Task.WhenAll(all.Select(c => c.Access.HashAsync(revision, cancellation))).ConfigureAwait(false);
         if (hashes.DistinctBy(static hash => Math.Max(hash.CompactRevision, 0)).Count() > 1)
         {
             throw NotYet("a compaction has disturbed the comparison");
@@ -189,13 +204,37 @@ internal sealed class ClusterTakeover(
 
         if (hashes.DistinctBy(static hash => hash.Hash).Count() > 1)
         {
-            throw new InvalidDataException($"the members' hashes differ at revision {leader.Status.Revision}, so the old ones stay. "
+            throw new InvalidDataException($"the members' hashes differ at revision {revision}, so the old ones stay. "
                 + "Compare their keys at that revision; if those are equal, add --skip-hash-check");
         }
 
         MustCompare = false;
-        Say($"the new members have the leader's hash at revision {leader.Status.Revision}");
+        Say($"the new members have the leader's hash at revision {revision}, and its users, roles and leases");
     }
+
+    /// <summary>Users, roles and leases cannot be read at a revision, so a difference counts only if it lasts for several rounds.</summary>
+    private static async Task CompareTablesAsync(Contact leader, Contact successor, bool hasAuthStatus, CancellationToken cancellation)
+    {
+        string[] lasting = [];
+        for (int round = 0; round < ComparisonRounds; round++)
+        {
+            HashSet<string> expected = await leader.Access.DescribeAsync(hasAuthStatus, cancellation).ConfigureAwait(false);
+            HashSet<string> found = await successor.Access.DescribeAsync(hasAuthStatus, cancellation).ConfigureAwait(false);
+            IEnumerable<string> differences = expected.Except(found).Select(static fact => $"only etcd has {fact}")
+                .Concat(found.Except(expected).Select(static fact => $"only a new member has {fact}"));
+            lasting = [.. round == 0 ? differences : differences.Intersect(lasting)];
+            if (lasting.Length == 0)
+            {
+                return;
+            }
+        }
+
+        throw Differs(lasting[0]);
+    }
+
+    private static InvalidDataException Differs(string difference) => new($"{difference}, so the old members stay\n"
+        + "  next: keep clients off the new members, remove each with etcdctl member remove, and empty its data directory. Restart etcd's "
+        + "members with --snapshot-count=1, so that they send their database in place of their log, and join again");
 
     private async Task<Contact?> ProbeAsync(string url, CancellationToken cancellation)
     {
@@ -216,6 +255,8 @@ internal sealed class ClusterTakeover(
     private sealed record Contact(ClusterAccess Access, EtcdStatus Status)
     {
         public bool Leads => Status.Member == Status.Leader;
+
+        public bool HasAuthStatus => Status.Version.Split('.') is not ["3", "4", ..];
 
         public bool RunsEtcd => Status.Version.Split('.') is ["3", "4" or "5", ..];
     }

@@ -36,13 +36,16 @@ internal sealed class EntryTranslator(ulong cluster, string log)
     public bool KeepsIds { get; init; }
 
     /// <exception cref="TakeoverException">The entry is not understood.</exception>
-    public Entry Translate(EtcdEntry entry)
+    public Entry Translate(EtcdEntry entry) => Translate(entry, EtcdRelease.Newest);
+
+    /// <inheritdoc cref="Translate(EtcdEntry)"/>
+    public Entry Translate(EtcdEntry entry, EtcdRelease release)
     {
         try
         {
             (EntryKind kind, byte[] data) = entry.Type switch
             {
-                NormalType => (EntryKind.Normal, Normal(entry)),
+                NormalType => (EntryKind.Normal, Normal(entry, release)),
                 ConfChangeType => OfConfChange(EtcdConfChange.Parser.ParseFrom(entry.Data)),
                 ConfChangeV2Type => (EntryKind.ConfChange, OfConfChange(EtcdConfChangeV2.Parser.ParseFrom(entry.Data))),
                 _ => throw new FormatException($"it is of the unknown type {entry.Type}"),
@@ -87,7 +90,7 @@ internal sealed class EntryTranslator(ulong cluster, string log)
         }
     }
 
-    private byte[] Normal(EtcdEntry entry)
+    private byte[] Normal(EtcdEntry entry, EtcdRelease release)
     {
         if (entry.Data.IsEmpty)
         {
@@ -105,7 +108,8 @@ internal sealed class EntryTranslator(ulong cluster, string log)
             return Version2(request.V2);
         }
 
-        (CommandKind kind, IMessage? message) = Content(request) is { Message: not null } store ? store : AuthContent(request, entry.Index);
+        (CommandKind kind, IMessage? message) =
+            Content(request) is { Message: not null } store ? store : AuthContent(request, entry.Index, release);
         if (message is null)
         {
             return HasNoEffect(request) ? [] : throw new FormatException("it holds a request that this version does not know");
@@ -113,7 +117,7 @@ internal sealed class EntryTranslator(ulong cluster, string log)
 
         EtcdRequestHeader? header = request.Header;
         Caller caller = string.IsNullOrEmpty(header?.Username) ? default : new Caller(header.Username, header.AuthRevision);
-        return new Command(KeepsIds ? header?.Id ?? 0 : 0, kind, message) { Caller = caller }.Encode();
+        return new Command(KeepsIds ? header?.Id ?? 0 : 0, kind, message) { Caller = caller, Etcd = release }.Encode();
     }
 
     private static (CommandKind Kind, IMessage? Message) Content(EtcdRequest request) => request switch
@@ -131,13 +135,14 @@ internal sealed class EntryTranslator(ulong cluster, string log)
         _ => default,
     };
 
-    private (CommandKind Kind, IMessage? Message) AuthContent(EtcdRequest request, ulong index) => request switch
+    private (CommandKind Kind, IMessage? Message) AuthContent(EtcdRequest request, ulong index, EtcdRelease release) => request switch
     {
         { AuthEnable: { } m } => (CommandKind.AuthEnable, m),
         { AuthDisable: { } m } => (CommandKind.AuthDisable, m),
         { Authenticate: { } m } => (CommandKind.TokenGrant, new TokenGrant { User = m.Name, Prefix = m.SimpleToken }),
         { AuthUserAdd: { } m } => (CommandKind.UserAdd, Hashed(m, index)),
         { AuthUserDelete: { } m } => (CommandKind.UserDelete, m),
+        { AuthUserChangePassword: { Password: "" } m } when !release.AcceptsEmptyPasswords => (CommandKind.UserChangePassword, m),
         { AuthUserChangePassword: { } m } => (CommandKind.UserChangePassword, Hashed(m, index)),
         { AuthUserGrantRole: { } m } => (CommandKind.UserGrantRole, m),
         { AuthUserRevokeRole: { } m } => (CommandKind.UserRevokeRole, m),

@@ -60,6 +60,12 @@ internal sealed class EtcdMemberReader(IDisk disk, string snapshots, string log,
         }
 
         ReadTables(database, head);
+        if (head.Auth.Enabled && entries.Exists(DependsOnRelease))
+        {
+            _remarks.Add("etcd had not saved the outcome of its last transactions or grants. Its files name no release, so the newest "
+                + "one's permission checks decide them. To be exact, go back to etcd, and stop its clients before you stop it");
+        }
+
         return new EtcdMember(overview.Cluster, overview.Member, state, head, entries)
         {
             Store = at == 0 ? new MvccStore() : database.ReadStore(ScratchValues.Beside(disk, path)),
@@ -96,6 +102,9 @@ internal sealed class EtcdMemberReader(IDisk disk, string snapshots, string log,
         MemberFiles.WriteCheckpoint(disk, snapshots, head, store);
         return head;
     }
+
+    private static bool DependsOnRelease(Entry entry) => entry is { Kind: EntryKind.Normal, Data.IsEmpty: false }
+        && Command.Decode(entry.Data.Span).Kind is CommandKind.Txn or CommandKind.RoleGrantPermission;
 
     private static void ReadTables(DatabaseReader database, CheckpointHead head)
     {

@@ -18,14 +18,15 @@ internal sealed class MessageTranslator(EntryTranslator entries, ulong readMask,
 {
     /// <returns>Null for a message that only a leader or candidate would take.</returns>
     /// <exception cref="TakeoverException">An entry is not understood.</exception>
-    public Message? FromEtcd(EtcdMessage message)
+    public Message? FromEtcd(EtcdMessage message, EtcdRelease sender)
     {
         (MemberId from, MemberId to, Term term) = (new(message.From), new(message.To), new(message.Term));
         LogPosition position = new(new Term(message.LogTerm), new LogIndex(message.Index));
         LogIndex commit = new(message.Commit);
         return message.Type switch
         {
-            Kind.Append => new AppendRequest(from, to, term, position, commit, [.. message.Entries.Select(entries.Translate)]),
+            Kind.Append => new AppendRequest(
+                from, to, term, position, commit, [.. message.Entries.Select(entry => entries.Translate(entry, sender))]),
             Kind.Heartbeat => new Heartbeat(from, to, term, commit, NumberOf(message.Context)),
             Kind.Vote or Kind.PreVote => new VoteRequest(
                 from, to, term, position, message.Type == Kind.PreVote, message.Context.Span.SequenceEqual("CampaignTransfer"u8)),

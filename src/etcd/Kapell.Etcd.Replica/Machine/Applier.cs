@@ -98,6 +98,15 @@ public sealed class Applier : IDisposable
         }
     }
 
+    // etcd judges a transaction by the puts of both branches, without nested ones; Kapell by the puts that would run.
+    // etcd: server/etcdserver/quota.go costTxn
+    private static bool NeedsSpace(in Command command) => command.Request switch
+    {
+        PutRequest or LeaseGrantRequest => true,
+        TxnRequest txn when command.Etcd is not null => txn.Success.Concat(txn.Failure).Any(static op => op.RequestPut is not null),
+        _ => false,
+    };
+
     private ApplyOutcome CarryOut(in Command command, ReplyHeader header, bool wantsReply)
     {
         bool full = HasAlarm(AlarmType.Nospace);
@@ -110,12 +119,12 @@ public sealed class Applier : IDisposable
             return new ApplyOutcome(EtcdError.Corrupt, null);
         }
 
-        if (full && command.Request is PutRequest or LeaseGrantRequest)
+        if (full && NeedsSpace(command))
         {
             return new ApplyOutcome(EtcdError.NoSpace, null);
         }
 
-        if (Gate.Judge(command.Request, command.Caller) is { } refusal)
+        if (Gate.For(command.Etcd).Judge(command.Request, command.Caller) is { } refusal)
         {
             return new ApplyOutcome(refusal, null);
         }
@@ -125,7 +134,7 @@ public sealed class Applier : IDisposable
         {
             PutRequest request => Put(request, header, writer),
             DeleteRangeRequest request => DeleteRange(request, header, writer),
-            TxnRequest request => Txn(request, full, header, writer),
+            TxnRequest request => Txn(request, full && command.Etcd is null, header, writer),
             CompactionRequest request => Compact(request, header, writer),
             LeaseGrantRequest request => Grant(request, header, writer),
             LeaseRevokeRequest request => Revoke(request, header, writer),
@@ -355,7 +364,7 @@ public sealed class Applier : IDisposable
     private EtcdError? ChangeAuth(in Command command, ReplyHeader header, ReplyWriter? writer)
     {
         WriteHeader(header, writer);
-        return _auth.Apply(command.Request, EntryIndex, NowMilliseconds, writer) is { } refusal
+        return _auth.Apply(command, EntryIndex, NowMilliseconds, writer) is { } refusal
             ? AuthErrors.Of(refusal)
             : throw new InvalidDataException($"log entry holds a {command.Kind} that this version cannot apply");
     }

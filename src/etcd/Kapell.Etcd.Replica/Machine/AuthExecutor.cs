@@ -1,5 +1,4 @@
 using System.Globalization;
-using Google.Protobuf;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Rpc.Calls;
 using Kapell.Mvcc.Auth;
@@ -11,7 +10,7 @@ namespace Kapell.Etcd.Replica.Machine;
 internal sealed class AuthExecutor(AuthTable table, SimpleTokens tokens)
 {
     /// <summary>Applies the request and writes the response after its header; null if it is not an auth request.</summary>
-    public AuthRefusal? Apply(IMessage request, ulong entry, long now, ReplyWriter? writer) => request switch
+    public AuthRefusal? Apply(in Command command, ulong entry, long now, ReplyWriter? writer) => command.Request switch
     {
         AuthEnableRequest => table.Enable(),
         AuthDisableRequest => Disable(),
@@ -23,7 +22,8 @@ internal sealed class AuthExecutor(AuthTable table, SimpleTokens tokens)
         AuthRoleAddRequest add => table.AddRole(add.Name),
         AuthRoleDeleteRequest delete => table.DeleteRole(delete.Role),
         AuthRoleGrantPermissionRequest { Perm: null } => AuthRefusal.PermissionNotGiven,
-        AuthRoleGrantPermissionRequest grant => table.GrantPermission(grant.Name, AuthRecordsCodec.ToPermission(grant.Perm)),
+        AuthRoleGrantPermissionRequest grant => table.GrantPermission(grant.Name, AuthRecordsCodec.ToPermission(grant.Perm),
+            replacesOnlyFirst: command.Etcd is not null, takesInvalidRange: command.Etcd is { GrantsInvalidRanges: true }),
         AuthRoleRevokePermissionRequest revoke => table.RevokePermission(revoke.Role, revoke.Key.ToByteArray(),
             revoke.RangeEnd.ToByteArray()),
         TokenGrant grant => GrantToken(grant, entry, now, writer),

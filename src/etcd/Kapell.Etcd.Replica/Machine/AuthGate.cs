@@ -9,8 +9,11 @@ namespace Kapell.Etcd.Replica.Machine;
 
 /// <summary>Authorizes requests: writes as their log entry is applied, reads before they are answered.</summary>
 /// <remarks>etcd: server/etcdserver/apply/auth.go</remarks>
-internal sealed class AuthGate(AuthTable table, MvccStore store)
+internal sealed class AuthGate(AuthTable table, MvccStore store, EtcdRelease? etcd = null)
 {
+    /// <summary>Returns the gate for a command from this release's log.</summary>
+    public AuthGate For(EtcdRelease? release) => release is null ? this : new AuthGate(table, store, release);
+
     public EtcdError? Judge(IMessage request, in Caller caller) => !table.Enabled ? null : AuthErrors.Of(request switch
     {
         PutRequest put => Put(put, caller),
@@ -70,9 +73,11 @@ internal sealed class AuthGate(AuthTable table, MvccStore store)
             AuthRefusal refusal = op.RequestCase switch
             {
                 RequestOp.RequestOneofCase.RequestRange => table.JudgeRead(caller, op.RequestRange.Key.Span, op.RequestRange.RangeEnd.Span),
+                RequestOp.RequestOneofCase.RequestPut when etcd is { ChecksOnlyKeysOfPuts: true } =>
+                    table.JudgeWrite(caller, op.RequestPut.Key.Span, default),
                 RequestOp.RequestOneofCase.RequestPut => Put(op.RequestPut, caller),
                 RequestOp.RequestOneofCase.RequestDeleteRange => Delete(op.RequestDeleteRange, caller),
-                RequestOp.RequestOneofCase.RequestTxn => Txn(op.RequestTxn, caller),
+                RequestOp.RequestOneofCase.RequestTxn when etcd is not { SkipsNestedTransactions: true } => Txn(op.RequestTxn, caller),
                 _ => AuthRefusal.None,
             };
             if (refusal != AuthRefusal.None)
@@ -88,7 +93,7 @@ internal sealed class AuthGate(AuthTable table, MvccStore store)
 
     private AuthRefusal Lease(long lease, in Caller caller, bool writes)
     {
-        if (table.JudgeAdministrator(caller) == AuthRefusal.None)
+        if (etcd is not { ChecksLeasesOfRoot: true } && table.JudgeAdministrator(caller) == AuthRefusal.None)
         {
             return AuthRefusal.None;
         }

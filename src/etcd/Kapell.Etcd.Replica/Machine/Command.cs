@@ -78,22 +78,28 @@ public enum CommandKind : byte
 
 /// <summary>
 /// The data of a log entry. Format: the request ID (8 bytes, little-endian), by which the proposing member finds the waiting client; the
-/// kind (1 byte); if its top bit is set, the caller: auth revision (8), name length (4), name; then the protobuf request.
+/// kind (1 byte); if its top bit is set, the caller: auth revision (8), name length (4), name; if its next bit is set, the minor and
+/// patch number of an <see cref="EtcdRelease"/> (2); then the protobuf request.
 /// </summary>
 public readonly record struct Command(ulong Id, CommandKind Kind, IMessage Request)
 {
     private const int PrefixBytes = 9;
     private const int CallerBytes = 12;
+    private const int ReleaseBytes = 2;
     private const byte CallerFlag = 0x80;
+    private const byte ReleaseFlag = 0x40;
 
     /// <summary>The user whose permissions apply; anonymous if authentication is disabled.</summary>
     public Caller Caller { get; init; }
+
+    /// <summary>The release whose rules apply to a command from etcd's log; null for Kapell's own.</summary>
+    internal EtcdRelease? Etcd { get; init; }
 
     /// <summary>Encodes the command as the data of a log entry.</summary>
     public byte[] Encode()
     {
         int nameBytes = Caller.IsNobody ? 0 : Encoding.UTF8.GetByteCount(Caller.Name!);
-        int before = PrefixBytes + (Caller.IsNobody ? 0 : CallerBytes + nameBytes);
+        int before = PrefixBytes + (Caller.IsNobody ? 0 : CallerBytes + nameBytes) + (Etcd is null ? 0 : ReleaseBytes);
         byte[] data = new byte[before + Request.CalculateSize()];
         BinaryPrimitives.WriteUInt64LittleEndian(data, Id);
         data[8] = (byte)Kind;
@@ -103,6 +109,12 @@ public readonly record struct Command(ulong Id, CommandKind Kind, IMessage Reque
             BinaryPrimitives.WriteUInt64LittleEndian(data.AsSpan(PrefixBytes), Caller.Revision);
             BinaryPrimitives.WriteInt32LittleEndian(data.AsSpan(PrefixBytes + 8), nameBytes);
             Encoding.UTF8.GetBytes(Caller.Name!, data.AsSpan(PrefixBytes + CallerBytes));
+        }
+
+        if (Etcd is { } etcd)
+        {
+            data[8] |= ReleaseFlag;
+            (data[before - 2], data[before - 1]) = etcd;
         }
 
         Request.WriteTo(data.AsSpan(before));
@@ -121,12 +133,13 @@ public readonly record struct Command(ulong Id, CommandKind Kind, IMessage Reque
             throw new InvalidDataException($"log entry of {data.Length} bytes is too short for a command");
         }
 
-        CommandKind kind = (CommandKind)(data[8] & ~CallerFlag);
+        CommandKind kind = (CommandKind)(data[8] & ~(CallerFlag | ReleaseFlag));
         ReadOnlySpan<byte> body = data[PrefixBytes..];
         Caller caller = (data[8] & CallerFlag) == 0 ? default : ReadCaller(ref body);
+        EtcdRelease? etcd = (data[8] & ReleaseFlag) == 0 ? null : ReadRelease(ref body);
         try
         {
-            return new Command(IdOf(data), kind, Parse(kind, body)) { Caller = caller };
+            return new Command(IdOf(data), kind, Parse(kind, body)) { Caller = caller, Etcd = etcd };
         }
         catch (InvalidProtocolBufferException e)
         {
@@ -173,5 +186,16 @@ public readonly record struct Command(ulong Id, CommandKind Kind, IMessage Reque
             Encoding.UTF8.GetString(body.Slice(CallerBytes, nameBytes)), BinaryPrimitives.ReadUInt64LittleEndian(body));
         body = body[(CallerBytes + nameBytes)..];
         return caller;
+    }
+
+    private static EtcdRelease ReadRelease(ref ReadOnlySpan<byte> body)
+    {
+        if (body is not [byte minor, byte patch, ..])
+        {
+            throw new InvalidDataException("log entry ends in the middle of its release of etcd");
+        }
+
+        body = body[ReleaseBytes..];
+        return new EtcdRelease(minor, patch);
     }
 }

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.Host;
+using Kapell.Etcd.Replica.Machine;
 using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Server.Logging;
 using Kapell.Etcd.Server.Peers;
@@ -78,7 +79,7 @@ internal sealed class EtcdPeerEndpoints(EtcdPeers peers, ReplicaHost host, PeerT
         }
     }
 
-    private async Task DeliverAsync(EtcdMessage message, MemberId from, CancellationToken cancellation)
+    private async Task DeliverAsync(EtcdMessage message, MemberId from, EtcdRelease release, CancellationToken cancellation)
     {
         CheckAddresses(message, from);
         while (host.IsFull)
@@ -86,7 +87,7 @@ internal sealed class EtcdPeerEndpoints(EtcdPeers peers, ReplicaHost host, PeerT
             await Task.Delay(FullWait, host.Shared.Time, cancellation);
         }
 
-        if (peers.Translator.FromEtcd(message) is { } translated)
+        if (peers.Translator.FromEtcd(message, release) is { } translated)
         {
             host.Received(translated);
         }
@@ -95,7 +96,7 @@ internal sealed class EtcdPeerEndpoints(EtcdPeers peers, ReplicaHost host, PeerT
     private async Task MessageAsync(HttpContext context, MemberId from)
     {
         EtcdMessage message = await ReadAsync(context.Request.Body, context.Request.ContentLength, context.RequestAborted);
-        await DeliverAsync(message, from, context.RequestAborted);
+        await DeliverAsync(message, from, EtcdRelease.Parse(context.Request.Headers[VersionHeader].ToString()), context.RequestAborted);
         context.Response.StatusCode = StatusCodes.Status204NoContent;
     }
 
@@ -156,13 +157,15 @@ internal sealed class EtcdPeerEndpoints(EtcdPeers peers, ReplicaHost host, PeerT
         request.Headers.Add(VersionHeader, EtcdVersion.Server);
         using HttpResponseMessage response = await self.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, deadline.Token);
         await using Stream body = await response.EnsureSuccessStatusCode().Content.ReadAsStreamAsync(deadline.Token);
+        response.Headers.TryGetValues(VersionHeader, out IEnumerable<string>? versions);
+        EtcdRelease release = EtcdRelease.Parse(versions?.First());
         while (true)
         {
             deadline.CancelAfter(SilenceMax);
             EtcdMessage message = await ReadFrameAsync(body, deadline.Token);
             if (message.From != 0) // a link heartbeat has no sender
             {
-                await DeliverAsync(message, from, ended);
+                await DeliverAsync(message, from, release, ended);
             }
         }
     }

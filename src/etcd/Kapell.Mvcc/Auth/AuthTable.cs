@@ -186,12 +186,16 @@ public sealed class AuthTable
     }
 
     /// <summary>Adds a permission to a role, replacing any permission on the same range.</summary>
-    public AuthRefusal GrantPermission(string name, AuthPermission permission)
+    public AuthRefusal GrantPermission(string name, AuthPermission permission) =>
+        GrantPermission(name, permission, replacesOnlyFirst: false, takesInvalidRange: false);
+
+    /// <param name="replacesOnlyFirst">As in etcd, only the first permission with that key is replaced; otherwise both are kept.</param>
+    internal AuthRefusal GrantPermission(string name, AuthPermission permission, bool replacesOnlyFirst, bool takesInvalidRange)
     {
         bool valid = permission.Key.Length > 0
             && (permission.End.Length == 0 || KeyRange.IsUnbounded(permission.End)
                 || permission.Key.AsSpan().SequenceCompareTo(permission.End) < 0);
-        if (!valid)
+        if (!valid && !takesInvalidRange)
         {
             return AuthRefusal.InvalidManagement;
         }
@@ -203,7 +207,8 @@ public sealed class AuthTable
 
         List<AuthPermission> all = [.. role.Permissions];
         int same = all.FindIndex(p => IsOn(p, permission.Key, permission.End));
-        if (same >= 0)
+        int first = all.FindIndex(p => p.Key.AsSpan().SequenceEqual(permission.Key));
+        if (same >= 0 && (same == first || !replacesOnlyFirst))
         {
             all[same] = permission;
         }
@@ -296,7 +301,9 @@ public sealed class AuthTable
 
     private (KeySet Reads, KeySet Writes) RightsOf(AuthUser user)
     {
-        AuthPermission[] all = [.. user.Roles.Select(FindRole).OfType<AuthRole>().SelectMany(static r => r.Permissions)];
+        // Older releases of etcd store a permission with an empty key, and it covers nothing there.
+        AuthPermission[] all =
+            [.. user.Roles.Select(FindRole).OfType<AuthRole>().SelectMany(static r => r.Permissions).Where(static p => p.Key.Length > 0)];
         return (
             new KeySet(all.Where(static p => p.Kind is AccessKind.Read or AccessKind.ReadWrite).Select(static p => (p.Key, p.End))),
             new KeySet(all.Where(static p => p.Kind is AccessKind.Write or AccessKind.ReadWrite).Select(static p => (p.Key, p.End))));
