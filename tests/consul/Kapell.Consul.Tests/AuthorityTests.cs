@@ -5,6 +5,7 @@ using Kapell.Base;
 using Kapell.Consul.Http;
 using Kapell.Consul.Mesh;
 using Kapell.Consul.Tables;
+using Kapell.TestKit;
 
 namespace Kapell.Consul.Tests;
 
@@ -75,6 +76,42 @@ public sealed class AuthorityTests
 
         await agent.PutAsync(Configuration, Change(pem, root));
         Assert.Equal(root + "\n", (string?)(await agent.GetAsync("connect/ca/roots")).Json["Roots"]![1]!["RootCert"]);
+        await Wait.UntilAsync(() => agent.Log.Contains("expires in 8 days", StringComparison.Ordinal), () => agent.Log);
+    }
+
+    [Fact]
+    public async Task A_root_near_its_end_is_renewed_and_both_roots_verify_old_and_new_leaves()
+    {
+        await using TestAgent agent = await TestAgent.DevAsync("connect { enabled = true }");
+        await agent.PutAsync(Configuration, """{"Provider":"consul","Config":{"RootCertTTL":"1h"}}""");
+        await agent.PutAsync("connect/ca/rotate");
+        async Task<string> RootAsync() => (string)(await agent.GetAsync("connect/ca/roots")).Json["Roots"]![1]!["RootCert"]!;
+        string oldRoot = await RootAsync();
+        Answer oldLeaf = await agent.GetAsync(Leaf + "web");
+
+        await agent.PutAsync(Configuration, """{"Provider":"consul","Config":{"RootCertTTL":"1000h"}}""");
+        Answer newLeaf = await agent.UntilAsync(Leaf + "web", answer => answer.Index > oldLeaf.Index);
+        Assert.True((DateTimeOffset)newLeaf.Json["ValidBefore"]! > DateTimeOffset.UtcNow.AddHours(70));
+        foreach ((string root, Answer answer) in new[] { (oldRoot, newLeaf), (await RootAsync(), oldLeaf) })
+        {
+            using X509Certificate2 leaf = X509Certificate2.CreateFromPem((string)answer.Json["CertPEM"]!);
+            Assert.Equal(X509ChainStatusFlags.NoError, TrustAnchors.FromPem(root).Verify(leaf, null, ""));
+        }
+    }
+
+    [Theory]
+    [InlineData(6, 10)]
+    [InlineData(7, 17)]
+    [InlineData(11, 21)]
+    public void A_root_is_renewed_in_its_last_third_and_after_its_end(int year, int endYear)
+    {
+        Draft draft = new(State.Empty, DateTimeOffset.UnixEpoch);
+        CertificateAuthority.CreateIfMissing(draft, TimeSpan.FromHours(72));
+        Draft later = new(draft.State, draft.Now.AddDays(365 * year));
+        RootRenewal.RenewIfDue(later);
+        using X509Certificate2 root = X509Certificate2.CreateFromPem(Assert.Single(CertificateAuthority.Of(later.State).Roots).Certificate);
+        Assert.Equal(draft.Now.AddDays(365 * endYear), root.NotAfter);
+        Assert.True(root.NotBefore < draft.Now);
     }
 
     [Theory]

@@ -182,6 +182,7 @@ internal sealed class Server : IDisposable
                 cancellation => Pilot.RunAsync(replica, cancellation),
                 cancellation => _peers.RunAsync(replica, cancellation),
                 cancellation => RecallAgentsAsync(replica, cancellation),
+                cancellation => RootRenewal.RunAsync(replica, _world.Time, _world.Log, cancellation),
             ], stopping);
         }
         finally

@@ -85,7 +85,7 @@ internal static class CertificateAuthority
         return signer.Owns(root) && IdOf(root) == active.ID;
     }
 
-    private static string IdOf(X509Certificate2 root) => CertificateSigner.Hex(root.GetCertHash());
+    public static string IdOf(X509Certificate2 root) => CertificateSigner.Hex(root.GetCertHash());
 
     private static void Rotate(Draft draft, Authority authority, string key, string? certificate, bool crossSigns)
     {

@@ -44,8 +44,18 @@ internal sealed class CertificateSigner(string privateKey) : IDisposable
     {
         PublicKey key = new(_key);
         X509SubjectKeyIdentifierExtension id = new(key, critical: false);
-        X500DistinguishedName name = new($"CN=Kapell mesh CA {id.SubjectKeyIdentifier![..8]}");
+        X500DistinguishedName name = new(RootNameOf(key));
         return Sign(AuthorityRequest(name, key, id, trustDomain), name, id, now, now + life);
+    }
+
+    /// <summary>True if the root is one of <see cref="SignRoot"/>, and not a user's own.</summary>
+    public static bool IsGenerated(X509Certificate2 root) => root.Subject == RootNameOf(root.PublicKey) && root.Issuer == root.Subject;
+
+    /// <summary>Signs a generated root again, with a later end. Its start stays, so a clock that is ahead does no harm.</summary>
+    public X509Certificate2 Extend(X509Certificate2 root, string trustDomain, DateTimeOffset end)
+    {
+        DateTimeOffset signedAt = root.NotBefore.ToUniversalTime() + ClockSkew;
+        return SignRoot(trustDomain, signedAt, end - signedAt);
     }
 
     /// <summary>Certifies the key of the next root as an intermediate of this one.</summary>
@@ -73,6 +83,9 @@ internal sealed class CertificateSigner(string privateKey) : IDisposable
     }
 
     public void Dispose() => _key.Dispose();
+
+    private static string RootNameOf(PublicKey key) =>
+        $"CN=Kapell mesh CA {new X509SubjectKeyIdentifierExtension(key, critical: false).SubjectKeyIdentifier![..8]}";
 
     private static CertificateRequest AuthorityRequest(X500DistinguishedName name, PublicKey key, X509Extension keyId, string trustDomain)
     {
