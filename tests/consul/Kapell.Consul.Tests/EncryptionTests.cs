@@ -57,6 +57,12 @@ public sealed class EncryptionTests
         Assert.DoesNotContain(Old, (await client.UntilAsync("operator/keyring", static a => a.Json.AsArray().Count == 3)).Text);
         Assert.Contains("another key", (await late.SendAsync("PUT", $"agent/join/127.0.0.1:{server.AgentPort}")).Text);
 
+        Assert.Contains("the key of Raft's CA", server.Log);
+        await client.PutAsync("agent/leave");
+        await server.UntilAsync("operator/keyring", static a => (int)a.Json[1]!["NumNodes"]! == 1);
+        await server.PutAsync("operator/keyring", $$"""{"Key":"{{New}}"}""");
+        Assert.Contains("the keyring has changed without client", server.Log);
+
         await far.StopAsync();
         await server.PutAsync("agent/force-leave/n1.far");
         Assert.Equal("""["dc1"]""", (await server.GetAsync("catalog/datacenters")).Text);

@@ -129,7 +129,8 @@ internal sealed class AgentTls(AgentSettings settings, Keyring keyring, TimeProv
     {
         if (!keyring.Keys.Any(key => key.Certificate.TargetCertificate.GetPublicKey().AsSpan().SequenceEqual(certificate.GetPublicKey())))
         {
-            throw new AuthenticationException("the other agent has another key in encrypt");
+            throw new AuthenticationException("the other agent has another key in encrypt. On an agent that has missed a rotation, delete "
+                + "serf/local.keyring, and set encrypt to the new key");
         }
 
         return true;

@@ -5,11 +5,12 @@ using Kapell.Consul.Api;
 using Kapell.Consul.Http;
 using Kapell.Consul.Tables;
 using Kapell.Consul.Text;
+using Microsoft.Extensions.Logging;
 
 namespace Kapell.Consul.Cluster;
 
 /// <summary>The route <c>/v1/operator/keyring</c>. A server passes each call on to all live agents, and to other data centres.</summary>
-internal sealed class KeyringRoutes(ServerApi api, Federation federation, AgentLink link)
+internal sealed class KeyringRoutes(ServerApi api, Federation federation, AgentLink link, ILogger log)
 {
     public const string OfAgent = "kapell/keyring";
     private const string Route = "operator/keyring";
@@ -91,12 +92,29 @@ internal sealed class KeyringRoutes(ServerApi api, Federation federation, AgentL
 
         DemandSafe(call, pools);
         await AskAllAsync(agents, new Call(call.Method, OfAgent) { Token = call.Token, Body = call.Body });
+        WarnOfLimits(call, view.Store);
         foreach (string other in others)
         {
             await AskAsync(other, new Call(call.Method, Route) { Token = call.Token, Body = call.Body });
         }
 
         return Reply.Empty;
+    }
+
+    private void WarnOfLimits(Call change, State state)
+    {
+        string[] absent = [.. state.Members().Where(static m => m.Status != MemberStatus.Alive).Select(static m => m.Name)];
+        if (absent.Length > 0)
+        {
+            Log.Warning(log, $"the keyring has changed without {string.Join(", ", absent)}. Before such an agent returns, delete its "
+                + "serf/local.keyring, and set encrypt to the primary key");
+        }
+
+        if (change.Method == "DELETE")
+        {
+            Log.Warning(log, "a key is removed, but every former server still has the key of Raft's CA. If one was compromised, restore a "
+                + "snapshot into new servers");
+        }
     }
 
     private async Task<JsonArray> ListAsync(string token, Member[] agents, string[] datacenters, bool showsWan)

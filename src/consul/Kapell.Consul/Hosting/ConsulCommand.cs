@@ -184,6 +184,7 @@ public static class ConsulCommand
         {
             Log.Insecure(log, "this agent listens beyond loopback without ACLs: whoever reaches it can read and change every key and "
                 + $"service{(settings.RunsRemoteScripts ? ", and run programs here" : "")}. "
+                + (settings.Connect ? "The mesh's certificates and its CA's key are open too. " : "")
                 + "Set acl { enabled = true, default_policy = \"deny\" }");
         }
 

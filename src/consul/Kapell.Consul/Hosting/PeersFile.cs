@@ -49,7 +49,9 @@ internal sealed class PeersFile
         {
             if (IsChosen || replica.Status is { Leader: > 0 })
             {
-                Log.Notice(_world.Log, IsChosen ? "recovered with peers.json" : "the servers have a leader, so peers.json is not needed");
+                Log.Notice(_world.Log, IsChosen
+                    ? "recovered with peers.json. Writes that only the lost servers had are gone; keep those servers off"
+                    : "the servers have a leader, so peers.json is not needed");
                 Delete();
             }
             else if (replica.SinceLeader > Grace && await replica.Local.ViewAsync() is { } view)

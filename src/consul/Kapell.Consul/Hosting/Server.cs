@@ -64,7 +64,7 @@ internal sealed class Server : IDisposable
         SyncRoutes.AddTo(Api);
         new MemberRoutes(Api, identity, greeter, Pilot, world.Time, world.Log).Add();
         new OperatorRoutes(Api, Pilot).Add();
-        new KeyringRoutes(Api, Federation, link).Add();
+        new KeyringRoutes(Api, Federation, link, world.Log).Add();
         Federation.AddRoutes();
         if (settings.Kubeconfig.Length > 0)
         {

@@ -35,7 +35,8 @@ internal sealed class ProxyConnections(AgentClient agent, MeshTls tls, Prng rand
         SpiffeId source = await tls.AcceptAsync(secured, late.Token);
         JsonObject question = new() { ["Target"] = tls.Own.Service, ["ClientCertURI"] = source.ToString() };
         JsonNode? verdict = await agent.WriteAsync("POST", "agent/connect/authorize", question, late.Token);
-        ConsulException.ThrowIf((bool?)verdict?["Authorized"] != true, $"{source.Service} is denied: {verdict.TextAt("Reason")}");
+        ConsulException.ThrowIf((bool?)verdict?["Authorized"] != true,
+            $"{source.Service} is denied: {verdict.TextAt("Reason")}. Its earlier connections stay open until this proxy restarts");
 
         late.CancelAfter(port.ConnectTimeout);
         await using NetworkStream local = await Dialer.ConnectAsync(port.Target, late.Token);

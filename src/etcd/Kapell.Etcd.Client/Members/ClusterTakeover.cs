@@ -115,6 +115,12 @@ internal sealed class ClusterTakeover(
         {
             string served = string.Join(',', _members.Where(IsNew).SelectMany(static member => member.ClientURLs));
             Say($"{(old.Length == 0 ? "taken over" : "joined")}: the new members serve at {served}");
+            if (old.Length > 0)
+            {
+                Say("  next: move the clients, and soon run this again without --only-join. If etcd's leader fails until then, writes may "
+                    + "wait for its return");
+            }
+
             return true;
         }
 

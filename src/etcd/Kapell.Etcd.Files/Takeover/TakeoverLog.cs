@@ -26,7 +26,8 @@ internal static partial class TakeoverLog
     public static partial void Written(ILogger logger, ulong index, int entries);
 
     [LoggerMessage(EventId = 1094, Level = LogLevel.Information,
-        Message = "taken over from etcd; its files are kept in {Places}, delete them when they are not needed any more")]
+        Message = "taken over from etcd; its files are kept in {Places}, delete them when they are not needed any more. They lack "
+            + "all writes from now on: to go back to etcd with those, restore a snapshot")]
     public static partial void Done(ILogger logger, string places);
 
     [LoggerMessage(EventId = 1095, Level = LogLevel.Information,

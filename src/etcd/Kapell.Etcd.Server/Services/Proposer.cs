@@ -80,8 +80,18 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
     }
 
     /// <summary>Proposes a request that needs no quota, for a caller that is already identified.</summary>
-    public async Task<Reply> ProposeAsync(CommandKind kind, IMessage request, Caller caller, CancellationToken cancellation) =>
-        Answer(await replica.ProposeAsync(kind, Checked(request), cancellation, caller));
+    public async Task<Reply> ProposeAsync(CommandKind kind, IMessage request, Caller caller, CancellationToken cancellation)
+    {
+        Reply reply = Answer(await replica.ProposeAsync(kind, Checked(request), cancellation, caller));
+        bool revokes = kind is CommandKind.UserDelete or CommandKind.UserRevokeRole or CommandKind.RoleDelete
+            or CommandKind.RoleRevokePermission;
+        if (revokes && authenticator.Enabled)
+        {
+            ServerLog.Notice(logger, "a right is revoked, but running watches go on, as in etcd; restart the members in turn to end them");
+        }
+
+        return reply;
+    }
 
     private static Reply Answer(in ApplyOutcome outcome) => outcome.Error is null ? outcome.Reply! : throw outcome.Error.ToException();
 
