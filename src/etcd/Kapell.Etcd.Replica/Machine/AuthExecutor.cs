@@ -26,7 +26,7 @@ internal sealed class AuthExecutor(AuthTable table, SimpleTokens tokens)
             replacesOnlyFirst: command.Etcd is not null, takesInvalidRange: command.Etcd is { GrantsInvalidRanges: true }),
         AuthRoleRevokePermissionRequest revoke => table.RevokePermission(revoke.Role, revoke.Key.ToByteArray(),
             revoke.RangeEnd.ToByteArray()),
-        TokenGrant grant => GrantToken(grant, entry, now, writer),
+        TokenGrant grant => GrantToken(grant, command.Etcd is { NumbersTokensByPreviousEntry: true } ? entry - 1 : entry, now, writer),
         _ => null,
     };
 

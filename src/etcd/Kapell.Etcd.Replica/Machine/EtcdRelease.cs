@@ -2,7 +2,8 @@ namespace Kapell.Etcd.Replica.Machine;
 
 /// <summary>
 /// The release of etcd 3 from whose log a command comes. Each member authorizes a command as it applies it, so a member that shares a log
-/// with etcd must follow that release's rules, including those that later releases have corrected.
+/// with etcd must follow that release's rules, including those that later releases have corrected. One is left out: etcd checks
+/// no permission between an alarm and its next restart, and its log does not show a restart.
 /// </summary>
 /// <remarks>etcd: server/auth/store.go and server/etcdserver/apply_auth.go, at each tag of 3.4 and 3.5</remarks>
 internal readonly record struct EtcdRelease(byte Minor, byte Patch)
@@ -24,6 +25,9 @@ internal readonly record struct EtcdRelease(byte Minor, byte Patch)
 
     /// <summary>True if a change to an empty password lets the user log in with it. Since 3.5 it locks the user out.</summary>
     public bool AcceptsEmptyPasswords => Minor < 5;
+
+    /// <summary>True if a simple token ends with the index before that of its entry.</summary>
+    public bool NumbersTokensByPreviousEntry => Minor == 5 && Patch >= 3;
 
     /// <exception cref="InvalidDataException">The text is no version of etcd 3.</exception>
     public static EtcdRelease Parse(string? version)

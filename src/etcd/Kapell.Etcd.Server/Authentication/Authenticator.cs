@@ -87,7 +87,10 @@ public sealed class Authenticator
             return null;
         }
 
-        if (index > _shared.Replica.AppliedPosition.Index.Value && await _replica.ReadBarrierAsync(cancellation) is { } error)
+        // A token of etcd 3.5 has the index before that of its entry.
+        bool mayBePending = index >= _shared.Replica.AppliedPosition.Index.Value
+            && _shared.Replica.Applier.Tokens.Find(token, _shared.NowMilliseconds) is null;
+        if (mayBePending && await _replica.ReadBarrierAsync(cancellation) is { } error)
         {
             throw error.ToException();
         }

@@ -17,6 +17,7 @@ internal sealed class AuthHistory(Prng prng, ChannelBase etcd)
     private static readonly string[] Users = ["ann", "bob"], Roles = ["dev", "ops"], Keys = ["a", "b", "c"];
     private readonly Auth.AuthClient _auth = new(etcd);
     private readonly Dictionary<string, Metadata> _tokens = [];
+    private bool _hasAlarm;
 
     public Metadata Root => _tokens["root"];
 
@@ -70,8 +71,8 @@ internal sealed class AuthHistory(Prng prng, ChannelBase etcd)
         return state;
     }
 
-    private async Task<Metadata> LogInAsync(string user) => _tokens[user] =
-        _tokens.GetValueOrDefault(user) ?? [new("token", (await _auth.AuthenticateAsync(new() { Name = user, Password = Password })).Token)];
+    private async Task<Metadata> LogInAsync(string user) => _tokens[user] = _tokens.GetValueOrDefault(user)
+        ?? [new("token", (await _auth.AuthenticateAsync(new() { Name = user, Password = Password })).Token)];
 
     private async Task AdministerAsync()
     {
@@ -95,7 +96,8 @@ internal sealed class AuthHistory(Prng prng, ChannelBase etcd)
                 break;
             case < 15:
                 AlarmRequest alarm = new() { MemberID = 1, Alarm = AlarmType.Nospace };
-                alarm.Action = prng.Chance(0.2) ? AlarmRequest.Types.AlarmAction.Activate : AlarmRequest.Types.AlarmAction.Deactivate;
+                _hasAlarm = prng.Chance(0.2);
+                alarm.Action = _hasAlarm ? AlarmRequest.Types.AlarmAction.Activate : AlarmRequest.Types.AlarmAction.Deactivate;
                 await new Maintenance.MaintenanceClient(etcd).AlarmAsync(alarm, Root);
                 break;
             default:
@@ -125,7 +127,8 @@ internal sealed class AuthHistory(Prng prng, ChannelBase etcd)
 
     private async Task WriteAsync(ChannelBase member)
     {
-        Metadata token = await LogInAsync(prng.Chance(0.15) ? "root" : Pick(Users));
+        // During an alarm etcd checks no permission, which Kapell does not imitate.
+        Metadata token = await LogInAsync(_hasAlarm || prng.Chance(0.15) ? "root" : Pick(Users));
         KV.KVClient kv = new(member);
         Lease.LeaseClient leases = new(member);
         Task call = prng.NextInt(0, 12) switch

@@ -98,7 +98,8 @@ public sealed class FileDiskTests : IDisposable
 
         using IDiskFile device = disk.Open("/dev/full", DiskOpen.ReadWrite);
         Assert.Contains("/dev/full", Assert.Throws<DiskFailedException>(() => device.FlushContent(0, 1)).Message, StringComparison.Ordinal);
-        Assert.StartsWith("write-back", Assert.Throws<DiskFailedException>(() => device.WriteBack(0, 1)).Message, StringComparison.Ordinal);
+        Assert.StartsWith("write-back",
+            Assert.Throws<DiskFailedException>(() => device.WriteBack(0, 1)).Message, StringComparison.Ordinal);
     }
 
     [Fact]
