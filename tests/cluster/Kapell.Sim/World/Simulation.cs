@@ -137,6 +137,10 @@ internal sealed class Simulation : IDisposable
         }
 
         Network.Restarted(number, _members.Keys);
+        if (mayRefuse)
+        {
+            member.Disk.Fails = null; // This start must get as far as the damage, because a later one may not refuse.
+        }
 
         try
         {
