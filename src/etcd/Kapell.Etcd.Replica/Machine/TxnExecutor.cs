@@ -107,7 +107,7 @@ internal sealed class TxnExecutor(MvccStore store)
         {
             EtcdError? error = op.RequestCase switch
             {
-                RequestOp.RequestOneofCase.RequestRange => CheckRange(op.RequestRange),
+                RequestOp.RequestOneofCase.RequestRange => CheckRange(store, op.RequestRange),
                 RequestOp.RequestOneofCase.RequestPut => CheckPut(op.RequestPut) ?? CheckPutAfter(op.RequestPut, deletes),
                 RequestOp.RequestOneofCase.RequestTxn => CheckPlan(plan.Inner[nested++], deletes),
                 _ => null,
@@ -137,7 +137,7 @@ internal sealed class TxnExecutor(MvccStore store)
     // In a plain range a negative revision means the current one; in a transaction it is refused as compacted once any compaction has
     // happened.
     // etcd: server/etcdserver/txn/range.go
-    private EtcdError? CheckRange(RangeRequest request) => request.Revision < 0 && store.CompactRevision > 0
+    public static EtcdError? CheckRange(MvccStore store, RangeRequest request) => request.Revision < 0 && store.CompactRevision > 0
         ? EtcdError.Compacted
         : ReplyEncoder.ToError(store.CheckRevision(request.Revision));
 

@@ -202,6 +202,7 @@ internal sealed class EtcdServer : IAsyncDisposable
         return new Proposer(host.Client, host.Shared, options.Limits, authenticator, logger, reserve)
         {
             Memory = options.GuardsMemory ? new MemoryGuard(options.Memory, host.Shared.Time, logger) : null,
+            FollowsEtcd = options.Membership.EtcdPeerUrls.Count > 0,
         };
     }
 

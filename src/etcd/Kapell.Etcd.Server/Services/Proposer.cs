@@ -29,6 +29,9 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
     /// <summary>Null if only the quota limits the store.</summary>
     internal MemoryGuard? Memory { get; init; }
 
+    /// <summary>True if members of etcd may apply the proposals too (<c>--follow-etcd</c>).</summary>
+    internal bool FollowsEtcd { get; init; }
+
     /// <summary>Creates a proposer without a <see cref="DiskReserve"/>.</summary>
     public Proposer(ReplicaClient replica, SharedStore shared, EtcdLimits limits, Authenticator authenticator, ILogger<Proposer> logger)
         : this(replica, shared, limits, authenticator, logger, null)
@@ -60,6 +63,13 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
         }
 
         Caller caller = await authenticator.IdentifyAsync(context);
+        if (FollowsEtcd && RefusalBesideEtcd(request, caller) is not null)
+        {
+            // This member may only lag behind a grant or a revision.
+            EtcdError.ThrowIfAny(await replica.ReadBarrierAsync(context.CancellationToken));
+            caller = await authenticator.IdentifyAsync(context);
+            EtcdError.ThrowIfAny(RefusalBesideEtcd(request, caller));
+        }
 
         // Key writes may resume inline, because only sending the response remains.
         bool prompt = kind is CommandKind.Put or CommandKind.DeleteRange or CommandKind.Txn;
@@ -94,6 +104,23 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
     }
 
     private static Reply Answer(in ApplyOutcome outcome) => outcome.Error is null ? outcome.Reply! : throw outcome.Error.ToException();
+
+    /// <summary>
+    /// Checks a request before it enters a log that etcd applies. etcd drops the ranges of another member's transaction unchecked, so it
+    /// would perform the writes of one that this member refuses for a range's permission or revision.
+    /// </summary>
+    /// <remarks>etcd 3.5: server/etcdserver/server.go applyEntryNormal</remarks>
+    private EtcdError? RefusalBesideEtcd(IMessage request, Caller caller) => shared.Reading(() =>
+    {
+        EtcdError? refusal = shared.Replica.Applier.Gate.Judge(request, caller);
+        if (refusal is not null || request is not TxnRequest txn)
+        {
+            return refusal;
+        }
+
+        IEnumerable<RangeRequest> ranges = txn.Success.Concat(txn.Failure).Select(static op => op.RequestRange).OfType<RangeRequest>();
+        return ranges.Select(range => TxnExecutor.CheckRange(shared.Store, range)).FirstOrDefault(static error => error is not null);
+    });
 
     /// <summary>
     /// True if the request creates a key. Updates stay allowed on a full disk, because Kubernetes updates an object before deleting it.

@@ -44,7 +44,7 @@ internal sealed class AuthHistory(Prng prng, ChannelBase etcd)
                 await (prng.Chance(0.35) ? AdministerAsync() : WriteAsync(Pick(members)));
             }
             catch (RpcException e) when (e.StatusCode is StatusCode.PermissionDenied or StatusCode.FailedPrecondition
-                or StatusCode.InvalidArgument or StatusCode.NotFound or StatusCode.ResourceExhausted)
+                or StatusCode.InvalidArgument or StatusCode.NotFound or StatusCode.ResourceExhausted or StatusCode.OutOfRange)
             {
                 // A refused request is in the log too, and all members must refuse it.
             }
@@ -158,7 +158,7 @@ internal sealed class AuthHistory(Prng prng, ChannelBase etcd)
     {
         0 => new() { RequestTxn = Txn() },
         1 => new() { RequestDeleteRange = Delete() },
-        2 => new() { RequestRange = new() { Key = Key() } },
+        2 => new() { RequestRange = new() { Key = Key(), Revision = Pick(0, 0, long.MaxValue) } },
         _ => new() { RequestPut = Put() },
     };
 
