@@ -64,7 +64,7 @@ internal sealed class Server : IDisposable
         SyncRoutes.AddTo(Api);
         new MemberRoutes(Api, identity, greeter, Pilot, world.Time, world.Log).Add();
         new OperatorRoutes(Api, Pilot).Add();
-        new KeyringRoutes(Api, Federation, link).Add();
+        new KeyringRoutes(Api, Federation, link, world.Log).Add();
         Federation.AddRoutes();
         if (settings.Kubeconfig.Length > 0)
         {
@@ -182,6 +182,7 @@ internal sealed class Server : IDisposable
                 cancellation => Pilot.RunAsync(replica, cancellation),
                 cancellation => _peers.RunAsync(replica, cancellation),
                 cancellation => RecallAgentsAsync(replica, cancellation),
+                cancellation => RootRenewal.RunAsync(replica, _world.Time, _world.Log, cancellation),
             ], stopping);
         }
         finally

@@ -24,6 +24,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
     private readonly ReplicaTurns _turns;
     private readonly LogWriter _log;
     private readonly CheckpointScheduler _checkpoints;
+    private readonly LogSpill _spill;
     private readonly TickClock _clock;
     private readonly MaintenanceSteps _maintenance;
     private readonly TimeProvider _time;
@@ -61,6 +62,10 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         _checkpoints = new CheckpointScheduler(disk, settings.CheckpointDirectory, checkpointEntries, loaded, Shared, Times, _log, logger)
         {
             MemoryBytes = settings.MemoryBytes,
+        };
+        _spill = new LogSpill(disk, settings.CheckpointDirectory, _replica, reason => ReplicaLog.SpillDropped(logger, reason))
+        {
+            Close = static file => _ = Task.Run(file.Dispose),
         };
         Hashes = new StoreHashes(Shared);
     }
@@ -138,7 +143,10 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
     internal void Connect(IPeerTransport transport)
     {
         _transport = transport;
-        _turns.Peers = _heartbeats = new HeartbeatRepeater(transport, _tick, _time);
+        _turns.Peers = _heartbeats = new HeartbeatRepeater(transport, _tick, _time)
+        {
+            GaveUp = stall => ReplicaLog.ValueFilesStall(_logger, stall.TotalSeconds),
+        };
         _checkpoints.Peers = transport;
     }
 
@@ -163,6 +171,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         _heartbeats?.Dispose();
         await Hashes.DisposeAsync();
         _checkpoints.Dispose();
+        _spill.Dispose();
         _log.Dispose();
         Shared.Change(_replica.Dispose);
         Shared.Dispose();
@@ -361,6 +370,7 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
             return false;
         }
 
+        Shared.Store.Values?.Folder.ThrowIfFailed(); // An idle member must also stop, before the lost pages leave the cache.
         _heartbeats?.Ticked(Shared.Store.Values);
         LateHeartbeats += isLate && _replica.Raft.Role == Role.Leader ? 1 : 0;
         MemberId promoted = _replica.LastPromoted;

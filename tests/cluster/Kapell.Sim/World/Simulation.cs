@@ -137,6 +137,10 @@ internal sealed class Simulation : IDisposable
         }
 
         Network.Restarted(number, _members.Keys);
+        if (mayRefuse)
+        {
+            member.Disk.Fails = null; // This start must get as far as the damage, because a later one may not refuse.
+        }
 
         try
         {
@@ -151,9 +155,9 @@ internal sealed class Simulation : IDisposable
         {
             throw Fail($"member {number} does not start again: {e.Message}", e);
         }
-        catch (Storage.DiskFullException)
+        catch (IOException e) when (e is Storage.DiskFullException or Storage.DiskFailedException)
         {
-            // The member stays down until its disk has space again.
+            // The member stays down until its disk works again.
             return;
         }
 
