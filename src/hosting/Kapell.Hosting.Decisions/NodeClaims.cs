@@ -60,7 +60,8 @@ internal static class NodeClaims
         KubeObject? source = SourceOf(now, node);
         if (Find(now, node) is not { } claim)
         {
-            return now.Try(Creation(now, group, node, source), $"the node {node} {Missing}");
+            string result = source is null && !AreRequired(now) ? "" : ", and does not start";
+            return now.Try(Creation(now, group, node, source), $"the node {node} {Missing}{result}");
         }
 
         if (claim.IsDeleting || SinceOf(claim) is not null)
@@ -83,7 +84,7 @@ internal static class NodeClaims
         return copy.HasSucceeded ? now.Try(MarkFilled(claim, since), Subject) : copy.Run();
     }
 
-    /// <summary>True if a node's pod may start: with its filled claim, or without one if the namespace refuses it.</summary>
+    /// <summary>True if a node's pod may start: with its filled claim, or without a refused one that is not required.</summary>
     public static bool IsPrepared(Situation now, NodeGroupSpec group, string node)
     {
         if (Find(now, node) is { } claim)
@@ -91,8 +92,14 @@ internal static class NodeClaims
             return !claim.IsDeleting && SinceOf(claim) is not null && CopyPod.All(now.Facts).All(copy => CopyPod.NodeOf(copy) != node);
         }
 
-        return SourceOf(now, node) is null && now.OutcomeOf(Creation(now, group, node)) is { Refusal: not null, IsPassing: false };
+        bool isRefused = now.OutcomeOf(Creation(now, group, node)) is { Refusal: not null, IsPassing: false };
+        return isRefused && SourceOf(now, node) is null && !AreRequired(now);
     }
+
+    /// <summary>Warns of the pods without a claim, also before an application puts a volume there.</summary>
+    public static IEnumerable<string> RisksOf(IEnumerable<KubeObject> pods) => pods.Where(static pod => !IsMountedBy(pod)).Take(1)
+        .Select(static pod => $"the node {pod.Labels[NodeLabel]} runs without a claim, so its volumes end with its pod; "
+            + "spec.nodeClaims: Required starts no further such node");
 
     /// <summary>Deletes the unused claims in which the control plane confirms that no volume lies.</summary>
     public static ManagerStep? Release(Situation now, IEnumerable<string> wanted)
@@ -114,6 +121,12 @@ internal static class NodeClaims
 
         return null;
     }
+
+    private static bool AreRequired(Situation now) => now.Cluster.Object.Spec.Text("nodeClaims") switch
+    {
+        "" => now.Keys.RequiresNodeClaims,
+        string chosen => chosen != "Preferred",
+    };
 
     private static bool IsOf(KubeObject claim, string volume) => claim.Labels.GetValueOrDefault(VolumeLabel) == volume
         && claim.Labels.TryGetValue(NodeLabel, out string? node) && claim.Name == $"{volume}-{node}";

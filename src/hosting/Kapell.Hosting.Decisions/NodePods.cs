@@ -45,6 +45,7 @@ internal static class NodePods
         KubeObject[] there = [.. Of(now.Facts)];
         KubeObject[] living = [.. there.Where(static p => !p.IsDeleting && !NodeMigration.IsStopped(p))];
         now.Faults.AddRange(living.Select(p => PodFacts.WhyNotRunning(p, now.Facts.Now)).OfType<string>().Take(1));
+        now.Faults.AddRange(NodeClaims.RisksOf(living));
         now.Faults.AddRange(cluster.HasNodePods ? NetworkFences.FaultsOf(now.Facts) : []);
         (NodeGroupSpec Group, string Node)[] missing = [.. wanted.Where(w => there.All(p => p.Name != cluster.PodOfNode(w.Node)))];
         return Delete(now, there.Where(PodFacts.HasEnded), "it has ended")

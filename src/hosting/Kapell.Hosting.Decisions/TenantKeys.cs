@@ -36,6 +36,9 @@ internal sealed record TenantKeys(string Certificate, string Key, string Phrase,
     /// <summary>True once the cluster has served. Each start of a container reads this anew, unlike the pod's arguments.</summary>
     public bool HasData { get; init; }
 
+    /// <summary>The default of <c>spec.nodeClaims</c>. False in a volume of an earlier release, whose nodes may lack claims.</summary>
+    public bool RequiresNodeClaims { get; init; }
+
     /// <summary>The highest <c>spec.credentialsGeneration</c> so far, so that no restore brings a revoked kubeconfig back.</summary>
     public long Generation { get; init; }
 
@@ -60,6 +63,7 @@ internal sealed record TenantKeys(string Certificate, string Key, string Phrase,
             Replicas = Number("replicas") == 3 ? 3 : 1,
             IsShrinking = Entry("shrinking") == "true",
             HasData = Entry(HasDataName) == "true",
+            RequiresNodeClaims = Entry("nodeClaims") == "true",
             Generation = Number("generation"),
             Spec = Entry(SpecName),
         };
@@ -82,6 +86,7 @@ internal sealed record TenantKeys(string Certificate, string Key, string Phrase,
         ("user", $"{User}"),
         ("replicas", $"{Replicas}"),
         ("shrinking", IsShrinking ? "true" : "false"),
+        ("nodeClaims", RequiresNodeClaims ? "true" : "false"),
         ("generation", $"{Generation}"),
         (SpecName, Spec));
 

@@ -113,7 +113,7 @@ internal static class VolumeKeys
             return now.Require(new MakeKeys());
         }
 
-        if (FromSource(now, generated) is not { } keys)
+        if (FromSource(now, generated with { RequiresNodeClaims = true }) is not { } keys)
         {
             return null;
         }

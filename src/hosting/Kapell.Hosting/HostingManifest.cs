@@ -200,6 +200,12 @@ internal static class HostingManifest
                               description: The size of a new node pod's claim, which holds its local volumes. Default is 10Gi.
                               type: string
                               pattern: '^[1-9][0-9]{0,4}Gi$'
+                      nodeClaims:
+                        description: >-
+                          Preferred starts a node pod whose claim is refused; its volumes end with it. Default is Required, except for a
+                          cluster of an earlier release.
+                        type: string
+                        enum: [Required, Preferred]
                       nodeProvider:
                         description: An externalgrpc provider of node groups. The namespace's kapell.io/egress must list its address.
                         type: object

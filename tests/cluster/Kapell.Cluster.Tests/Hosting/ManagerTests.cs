@@ -481,6 +481,18 @@ public sealed class ManagerTests : IAsyncLifetime
         await ManagingCluster.FailsAsync("protected-namespaces.kapell.io", DeleteAsync);
     }
 
+    [Fact]
+    public async Task A_node_whose_claim_a_quota_refuses_does_not_start()
+    {
+        await using IAsyncDisposable port = await PlayNodeAsync("", claimsMax: 1);
+        await UntilAsync("a", Phases.Ready, "exceeded quota");
+        Assert.Empty(await NodesAsync());
+
+        await EditAsync(new { nodeClaims = "Preferred" });
+        await Wait.ForAsync(NodesAsync, static nodes => nodes == "small-a");
+        await UntilAsync("a", Phases.Ready, "end with its pod");
+    }
+
     /// <summary>Answers the manager in place of a first replica's control plane.</summary>
     private async Task<IAsyncDisposable> PlayAsync(KubeObject pod, Func<string, JsonObject> answer)
     {
@@ -490,6 +502,26 @@ public sealed class ManagerTests : IAsyncLifetime
         await SetStatusAsync(pod, new { podIP = "192.0.2.1" });
         return port;
     }
+
+    /// <summary>Creates the Cluster a, and plays a control plane that wants the node small-a.</summary>
+    private async Task<IAsyncDisposable> PlayNodeAsync(string spec, int claimsMax = 2)
+    {
+        await _cluster.ApplyAsync($$"""
+            apiVersion: v1
+            kind: Namespace
+            metadata: {name: default, labels: {kapell.io/node-pods: allowed} }
+            ---
+            {apiVersion: v1, kind: ResourceQuota, metadata: {name: q}, spec: {hard: {persistentvolumeclaims: "{{claimsMax}}"} } }
+            """, None);
+        object status = new { hard = new { persistentvolumeclaims = $"{claimsMax}" }, used = new { persistentvolumeclaims = "0" } };
+        await Client.PatchAsync(LiveFacts.Quotas, new("default", "q"), PatchKind.Merge, JsonSerializer.SerializeToNode(new { status })!,
+            RequestOptions.For("status"), None);
+        await CreateAsync("a", $"{{nodeGroups: [{{name: small, kind: Pods, max: 1}}], {spec}}}");
+        return await PlayAsync(await FirstPodAsync(), static _ => (Healthy with { Nodes = ["small-a"] }).ToJson());
+    }
+
+    private async Task EditAsync(object spec) => await Client.MergeAsync(
+        HostedCluster.Resource, new("default", "a"), JsonSerializer.SerializeToNode(new { spec })!.AsObject(), None);
 
     private async Task<string> NodesAsync()
     {
