@@ -49,6 +49,9 @@ internal sealed record TenantState(string NotReady, string Faults, string LastBa
     /// <summary>True if the pod knows neither <see cref="ShrinkPath"/> nor <see cref="ControlPlanePod.LaterFields"/>.</summary>
     public bool IsFormerRelease { get; init; }
 
+    /// <summary>True for one of several replicas that has, or has begun to get, a member of a store.</summary>
+    public bool HasStore { get; init; }
+
     /// <summary>True for a replica that runs only its member of the store.</summary>
     public bool IsStandby { get; init; }
 
@@ -61,6 +64,7 @@ internal sealed record TenantState(string NotReady, string Faults, string LastBa
     public static TenantState Read(JsonElement json) => new(json.Text("notReady"), json.Text("faults"), TimeOf(json.Text("lastBackup")),
         TimeOf(json.Text("wakeAt")), [.. json.Items("nodes").Select(static n => n.ToString())])
     {
+        HasStore = json.Bool("hasStore"),
         IsStandby = json.Bool("standby"),
         Generation = json.Has("generation") ? json.Long("generation") : null,
         Volumes = [.. json.Items("volumes").Select(NodeVolume.Read)],
@@ -75,6 +79,7 @@ internal sealed record TenantState(string NotReady, string Faults, string LastBa
         ["faults"] = Faults,
         ["lastBackup"] = LastBackup,
         ["wakeAt"] = WakeAt,
+        ["hasStore"] = HasStore,
         ["standby"] = IsStandby,
         ["generation"] = Generation,
         ["nodes"] = TenantObjects.Texts(Nodes),

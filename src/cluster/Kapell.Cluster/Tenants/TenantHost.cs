@@ -423,6 +423,7 @@ internal sealed class TenantHost : IDisposable
         return new TenantState(notReady, string.Join('\n', faults), Format(backup), Format(wake), _groups.Nodes)
         {
             IsStandby = isStandby,
+            HasStore = _replica is { HasStore: true },
             Generation = _access.Generation,
             Volumes = volumes,
             Holders = holders is { Length: <= HoldersMax } ? holders : null,

@@ -25,22 +25,26 @@ namespace Kapell.Cluster.Tenants;
 internal sealed class TenantReplica(TenantSettings settings, ServerRole role, TimeProvider time)
 {
     private const string Election = "/kapell/active", Part = "election";
-    private const string Stray = "nobody has joined the store that it founded, so it does not serve; "
-        + "if another replica serves, delete this one's claim and pod, and otherwise create the Cluster anew";
+    private const string Remedy = "if another replica serves, delete this one's claim and pod, and otherwise create the Cluster anew";
+    private const string Stray = "nobody has joined the store that it founded, so it does not serve; " + Remedy;
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250), TimeToLive = TimeSpan.FromSeconds(7);
     private readonly TaskCompletionSource _heard = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _won = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly StoreMembers _members = new(role.Layout, settings.Ports.Store, time) { Own = role.Store };
     private readonly Lock _gate = new(); // guards the file of the peers' addresses
     private volatile string _waits = "the store starts";
+    private volatile bool _joins, _hasFetchedKeys;
 
     public TenantOrder Order { get; private set; } = new([], HasData: true, []);
 
     /// <summary>
-    /// True until another member votes in the store that this replica has founded. That may be a second store: the replica can lose its
-    /// files after the others have joined, and before the manager has recorded that the cluster has data.
+    /// True until another member votes in the store that this replica has founded. That may be a second store if the others are of an
+    /// earlier release, which does not report <see cref="HasStore"/>.
     /// </summary>
     public bool AwaitsOthers => File.Exists(TenantSettings.FounderFile(Layout));
+
+    /// <summary>See <see cref="TenantState.HasStore"/>.</summary>
+    public bool HasStore => _hasFetchedKeys || Directory.Exists(Layout.Etcd);
 
     private ClusterLayout Layout => role.Layout;
 
@@ -71,15 +75,27 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
     public async Task PrepareAsync(bool hasData, CancellationToken stopping)
     {
         await _heard.Task.WaitAsync(stopping);
+        if (new FileInfo(TenantSettings.FounderFile(Layout)) is { Exists: true, Length: > 0 } unopened)
+        {
+            if (await OthersHaveStoreAsync(stopping))
+            {
+                throw new UpException("the first replica has lost its files, and its new copy would be a second store", Remedy);
+            }
+
+            PrivateFile.Write(unopened.FullName, []);
+        }
+
         if (Directory.Exists(Layout.Etcd))
         {
             MachineRecord record = Layout.Record.Read();
             Layout.Record.Write(record with { Servers = [.. record.Servers.Select(s => Array.Find(Servers, n => n.Name == s.Name) ?? s)] });
         }
-        else if (settings.Replica > 0 || hasData || Order.HasData)
+        else if (settings.Replica > 0 || hasData || await OthersHaveStoreAsync(stopping))
         {
             File.Delete(TenantSettings.FounderFile(Layout)); // left by a start that ended before the founding
+            _joins = true;
             ClusterState state = await FetchKeysAsync(stopping);
+            _hasFetchedKeys = true;
             state.Write(Layout, new Dictionary<string, string>());
             ClusterOptions shared = TenantSettings.In(Layout, role.Options);
             if ((shared.ClusterCidr, shared.ServiceCidr) != (role.Options.ClusterCidr, role.Options.ServiceCidr))
@@ -117,7 +133,8 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
     {
         if (role.Parts.Find("etcd") is null)
         {
-            return _waits;
+            bool hasLostFounding = settings.Replica == 0 && _joins && !Order.HasData;
+            return hasLostFounding ? $"{_waits}; if that lasts, create the Cluster anew: it has no data yet" : _waits;
         }
 
         MemberAnswer? own = await AskOwnAsync(cancellation);
@@ -206,6 +223,32 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
 
     private Task<MemberAnswer?> AskOwnAsync(CancellationToken cancellation) =>
         _members.AskAsync(new KnownServer(_members.LocalUrl, role.Options.NodeName), cancellation);
+
+    /// <summary>Waits until one other replica has a store, or all say that they have none. The manager learns of one only later.</summary>
+    private async Task<bool> OthersHaveStoreAsync(CancellationToken stopping)
+    {
+        using TenantClient peers = new(time);
+        while (Order is { HasData: false } order)
+        {
+            TenantOrder passedOn = order with { IsOfRouter = true };
+            Outcome[] reports = await Task.WhenAll(Others.Select(p => peers.AskAsync(p.Port, settings.Keys.Token, passedOn, stopping)));
+            TenantState[] states = [.. reports.Where(static r => r.Refusal is null).Select(static r => TenantState.Read(r.Answer))];
+            if (states.Any(static state => state.HasStore))
+            {
+                return true;
+            }
+
+            if (states.Length >= order.Peers.Count - 1)
+            {
+                return false;
+            }
+
+            _waits = "the store is founded once the other replicas answer";
+            await time.DelayAsync(Pause, stopping);
+        }
+
+        return true;
+    }
 
     private async Task<ClusterState> FetchKeysAsync(CancellationToken stopping)
     {

@@ -118,7 +118,7 @@ internal sealed class TenantSeed(TenantSettings settings, TimeProvider time, Tex
 
         if (settings.IsReplicated)
         {
-            PrivateFile.Write(TenantSettings.FounderFile(draft), []);
+            PrivateFile.Write(TenantSettings.FounderFile(draft), "unopened"u8.ToArray());
         }
 
         DurableFile.Rename(draft.DataDir, settings.Layout.DataDir);

@@ -126,7 +126,10 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
     /// <summary>A marker file that exists in a fork.</summary>
     public static string ForkFile(ClusterLayout layout) => layout.ConfFile(Servers.ClusterState.HostedForkName);
 
-    /// <summary>A marker file that exists from the founding of a replicated store until its founder has seen another voter.</summary>
+    /// <summary>
+    /// A marker file that exists from the founding of a replicated store until its founder has seen another voter. The file is empty,
+    /// except beside a copied store that has not been opened.
+    /// </summary>
     public static string FounderFile(ClusterLayout layout) => layout.ConfFile("founder");
 
     /// <summary>Gives a new data folder the CA and the recovery phrase that the manager has made.</summary>

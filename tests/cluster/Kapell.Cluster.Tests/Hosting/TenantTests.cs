@@ -225,6 +225,34 @@ public sealed class TenantTests
     }
 
     [Fact]
+    public async Task A_first_replica_that_loses_its_files_before_the_cluster_is_Ready_joins_the_others()
+    {
+        const string Three = """, "replicas": 3""";
+        await using HostedTenant first = new(more: Three), second = new(more: Three), third = new(more: Three);
+        HostedTenant[] all = [first, second, third];
+        TenantOrder order = new([.. all.Select(static t => new IPEndPoint(IPAddress.Loopback, t.OwnPorts.State))], HasData: false, []);
+        using TenantClient manager = new(TimeProvider.System);
+        async Task<string> WhyNotAsync(HostedTenant tenant, int replica)
+        {
+            if (!tenant.IsRunning)
+            {
+                tenant.Settings = tenant.Settings with { Keys = first.Settings.Keys, Replica = replica, PortsOf = i => all[i].OwnPorts };
+                tenant.Begin(hasData: false);
+            }
+
+            Outcome report = await manager.AskAsync(new(IPAddress.Loopback, tenant.OwnPorts.State), first.Settings.Keys.Token, order, None);
+            return report.Refusal ?? TenantState.Read(report.Answer).NotReady;
+        }
+
+        Task UntilAllVoteAsync() =>
+            TestKit.Wait.ForAsync(async () => string.Concat(await Task.WhenAll(all.Select(WhyNotAsync))), static why => why == "");
+        await UntilAllVoteAsync();
+        await first.StopAsync();
+        Directory.Delete(first.Settings.Layout.DataDir, recursive: true);
+        await UntilAllVoteAsync();
+    }
+
+    [Fact]
     public async Task A_provider_adds_a_node_once_the_namespace_allows_its_address()
     {
         using Kapell.Testing.Ports port = new(1);
