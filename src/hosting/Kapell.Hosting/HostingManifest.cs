@@ -336,7 +336,7 @@ internal static class HostingManifest
         ---
         apiVersion: admissionregistration.k8s.io/v1
         kind: ValidatingAdmissionPolicy
-        metadata: {name: protected-volumes.kapell.io}
+        metadata: {name: protected-volumes.kapell.io, labels: {kapell.io/guards-clusters: "true"}}
         spec:
           paramKind: {apiVersion: kapell.io/v1alpha1, kind: Cluster}
           matchConstraints:
@@ -352,7 +352,7 @@ internal static class HostingManifest
         ---
         apiVersion: admissionregistration.k8s.io/v1
         kind: ValidatingAdmissionPolicyBinding
-        metadata: {name: protected-volumes.kapell.io}
+        metadata: {name: protected-volumes.kapell.io, labels: {kapell.io/guards-clusters: "true"}}
         spec:
           policyName: protected-volumes.kapell.io
           validationActions: [Deny]
@@ -360,7 +360,7 @@ internal static class HostingManifest
         ---
         apiVersion: admissionregistration.k8s.io/v1
         kind: ValidatingAdmissionPolicy
-        metadata: {name: protected-namespaces.kapell.io}
+        metadata: {name: protected-namespaces.kapell.io, labels: {kapell.io/guards-clusters: "true"}}
         spec:
           paramKind: {apiVersion: kapell.io/v1alpha1, kind: Cluster}
           failurePolicy: Fail
@@ -373,11 +373,32 @@ internal static class HostingManifest
         ---
         apiVersion: admissionregistration.k8s.io/v1
         kind: ValidatingAdmissionPolicyBinding
-        metadata: {name: protected-namespaces.kapell.io}
+        metadata: {name: protected-namespaces.kapell.io, labels: {kapell.io/guards-clusters: "true"}}
         spec:
           policyName: protected-namespaces.kapell.io
           validationActions: [Deny]
           paramRef: {selector: {}, parameterNotFoundAction: Allow}
+        ---
+        apiVersion: admissionregistration.k8s.io/v1
+        kind: ValidatingAdmissionPolicy
+        metadata: {name: protected-kind.kapell.io, labels: {kapell.io/guards-clusters: "true"}}
+        spec:
+          matchConstraints:
+            resourceRules:
+            - {apiGroups: [apiextensions.k8s.io], apiVersions: ["*"], resources: [customresourcedefinitions], operations: [DELETE]}
+          validations:
+          - expression: oldObject.metadata.name != 'clusters.kapell.io'
+            message: >-
+              this would delete all hosted clusters, also protected ones. To remove hosting, first run
+              kubectl delete validatingadmissionpolicybindings,validatingadmissionpolicies -l kapell.io/guards-clusters
+            reason: Forbidden
+        ---
+        apiVersion: admissionregistration.k8s.io/v1
+        kind: ValidatingAdmissionPolicyBinding
+        metadata: {name: protected-kind.kapell.io, labels: {kapell.io/guards-clusters: "true"}}
+        spec:
+          policyName: protected-kind.kapell.io
+          validationActions: [Deny]
         ---
         apiVersion: rbac.authorization.k8s.io/v1
         kind: ClusterRole

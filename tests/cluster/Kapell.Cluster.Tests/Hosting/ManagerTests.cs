@@ -471,14 +471,21 @@ public sealed class ManagerTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_namespace_is_not_deleted_while_its_clusters_cannot_be_read()
+    public async Task The_kind_is_deleted_only_after_its_policies_and_namespaces_can_be_deleted_afterwards()
     {
         ObjectKey space = new("", await _cluster.CreateNamespaceAsync(None));
-        Task DeleteAsync() => Client.DeleteAsync(Resources.Namespaces, space, new() { DryRun = true }, None);
-        await ManagingCluster.SucceedsAsync(DeleteAsync);
-        await Client.DeleteAsync(new("apiextensions.k8s.io", "v1", "customresourcedefinitions"), new ObjectKey("", "clusters.kapell.io"),
-            DeleteOptions.None, None);
-        await ManagingCluster.FailsAsync("protected-namespaces.kapell.io", DeleteAsync);
+        Task DeleteSpaceAsync() => Client.DeleteAsync(Resources.Namespaces, space, new() { DryRun = true }, None);
+        Task DeleteKindAsync(bool isDryRun) => Client.DeleteAsync(new("apiextensions.k8s.io", "v1", "customresourcedefinitions"),
+            new ObjectKey("", "clusters.kapell.io"), new() { DryRun = isDryRun }, None);
+        await ManagingCluster.SucceedsAsync(DeleteSpaceAsync);
+        await ManagingCluster.FailsAsync("-l kapell.io/guards-clusters", () => DeleteKindAsync(isDryRun: true));
+
+        GroupVersionResource bindings = new("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings");
+        KubeList guards = await Client.ListAsync(bindings, "", new ListOptions { LabelSelector = "kapell.io/guards-clusters" }, None);
+        await Task.WhenAll(guards.Items.Select(guard => Client.DeleteAsync(bindings, guard.Key, DeleteOptions.None, None)));
+        await ManagingCluster.SucceedsAsync(() => DeleteKindAsync(isDryRun: false));
+        await ManagingCluster.FailsAsync("could not find", () => Client.ListAsync(HostedCluster.Resource, "", None));
+        await ManagingCluster.SucceedsAsync(DeleteSpaceAsync);
     }
 
     [Fact]
