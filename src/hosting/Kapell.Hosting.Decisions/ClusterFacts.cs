@@ -69,6 +69,10 @@ internal sealed record ClusterFacts(HostedCluster Cluster, HostingSettings Setti
         {
             yield return (ObjectKind.Pod, replica);
             yield return (ObjectKind.Claim, replica);
+            if (cluster.Version.Length > 0)
+            {
+                yield return (ObjectKind.Pod, replica + TrialPods.Suffix);
+            }
         }
 
         if (cluster.HasNodePods)

@@ -53,6 +53,25 @@ internal sealed class ControlPlanePod(Situation now, Replica replica, PodSize li
         return text.Length == 0 ? default : JsonElement.Parse(text);
     }
 
+    /// <summary>A pod's security context.</summary>
+    public static JsonObject AsUser(long user) => new()
+    {
+        ["runAsNonRoot"] = true,
+        ["runAsUser"] = user,
+        ["runAsGroup"] = user,
+        ["fsGroup"] = user,
+        ["fsGroupChangePolicy"] = "OnRootMismatch",
+        ["seccompProfile"] = new JsonObject { ["type"] = "RuntimeDefault" },
+    };
+
+    /// <summary>A container's security context.</summary>
+    public static JsonObject Restrictions() => new()
+    {
+        ["allowPrivilegeEscalation"] = false,
+        ["readOnlyRootFilesystem"] = true,
+        ["capabilities"] = new JsonObject { ["drop"] = Texts("ALL") },
+    };
+
     public JsonObject Build() => Build(Sizing.Least);
 
     public JsonObject Build(PodSize requests)
@@ -75,15 +94,7 @@ internal sealed class ControlPlanePod(Situation now, Replica replica, PodSize li
         }
 
         JsonObject spec = pod.ObjectOrNew("spec");
-        spec["securityContext"] = new JsonObject
-        {
-            ["runAsNonRoot"] = true,
-            ["runAsUser"] = now.Keys.User,
-            ["runAsGroup"] = now.Keys.User,
-            ["fsGroup"] = now.Keys.User,
-            ["fsGroupChangePolicy"] = "OnRootMismatch",
-            ["seccompProfile"] = new JsonObject { ["type"] = "RuntimeDefault" },
-        };
+        spec["securityContext"] = AsUser(now.Keys.User);
         if (seed is not null)
         {
             spec["initContainers"] = new JsonArray(seed);
@@ -107,7 +118,7 @@ internal sealed class ControlPlanePod(Situation now, Replica replica, PodSize li
     private static JsonObject Variable(string name, string type, JsonObject source) =>
         new() { ["name"] = name, ["valueFrom"] = new JsonObject { [type] = source } };
 
-    private static JsonObject Preference(string volume)
+    public static JsonObject Preference(string volume)
     {
         JsonObject term = new() { ["labelSelector"] = Selector(VolumeLabel, volume), ["topologyKey"] = "kubernetes.io/hostname" };
         JsonObject weighted = new() { ["weight"] = 100, ["podAffinityTerm"] = term };
@@ -180,12 +191,7 @@ internal sealed class ControlPlanePod(Situation now, Replica replica, PodSize li
         ]);
         container["resources"] = bounds.Resources(requests, limits);
         container["volumeMounts"] = new JsonArray([Mount("data", DataFolder), Mount("tmp", "/tmp"), .. mounts]);
-        container["securityContext"] = new JsonObject
-        {
-            ["allowPrivilegeEscalation"] = false,
-            ["readOnlyRootFilesystem"] = true,
-            ["capabilities"] = new JsonObject { ["drop"] = Texts("ALL") },
-        };
+        container["securityContext"] = Restrictions();
         return container;
     }
 

@@ -44,10 +44,12 @@ internal static class Decision
 
         return OwnedObjects.Ensure(now)
             ?? Upgrade.ChooseVersion(now)
+            ?? TrialPods.HoldBack(now)
             ?? SleepCycle.Next(now)
             ?? ReplicaCount.Next(now)
             ?? ReplicaPods.Replace(now)
             ?? ReplicaPods.Create(now)
+            ?? TrialPods.Follow(now)
             ?? NodePods.Follow(now)
             ?? Sizing.Next(now);
     }

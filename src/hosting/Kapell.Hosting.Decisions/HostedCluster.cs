@@ -29,6 +29,7 @@ internal sealed class HostedCluster(KubeObject value)
     public const string KubeconfigKey = "value"; // as in Cluster API
     public const string InternalDomain = "kapell.internal";
     private const int SuffixLength = 8;
+    private static readonly string[] PlacementFields = ["nodeSelector", "tolerations", "priorityClassName"];
 
     public static GroupVersionResource Resource { get; } = new("kapell.io", "v1alpha1", "clusters");
 
@@ -58,7 +59,14 @@ internal sealed class HostedCluster(KubeObject value)
     public long StorageMax => PodSize.Amount(value.Spec, "storageMax")?.Value ?? Storage;
 
     /// <summary>The fields that the Cluster's spec shares with a pod's.</summary>
-    public JsonObject Placement => SpecFields("nodeSelector", "tolerations", "priorityClassName");
+    public JsonObject WantedPlacement => SpecFields(PlacementFields);
+
+    /// <summary>The placement of new pods: the last one that has passed its <see cref="TrialPods"/>.</summary>
+    public JsonObject Placement => NeedsTrials && value.Status.Text(TrialPods.PlacementField) is { Length: > 0 } tried
+        ? FieldsOf(JsonElement.Parse(tried), PlacementFields)
+        : WantedPlacement;
+
+    public bool NeedsTrials => Version.Length > 0 && !value.Spec.Bool("skipTrial");
 
     /// <summary>The version that last became ready; empty before the first start has succeeded.</summary>
     public string Version => value.Status.Text("version");
@@ -136,12 +144,14 @@ internal sealed class HostedCluster(KubeObject value)
     public bool Owns(KubeObject other) => other.Metadata.Items("ownerReferences").Any(o => o.Text("uid") == value.Uid);
 
     /// <summary>Copies those of the named fields that the spec has, in this order.</summary>
-    public JsonObject SpecFields(params IEnumerable<string> names)
+    public JsonObject SpecFields(params IEnumerable<string> names) => FieldsOf(value.Spec, names);
+
+    private static JsonObject FieldsOf(JsonElement source, IEnumerable<string> names)
     {
         JsonObject fields = [];
-        foreach (string name in names.Where(name => value.Spec.Has(name)))
+        foreach (string name in names.Where(name => source.Has(name)))
         {
-            fields[name] = JsonNode.Parse(value.Spec.Get(name).GetRawText());
+            fields[name] = JsonNode.Parse(source.Get(name).GetRawText());
         }
 
         return fields;

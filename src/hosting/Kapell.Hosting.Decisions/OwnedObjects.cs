@@ -102,7 +102,8 @@ internal static class OwnedObjects
         {
             bool isReplica = cluster.ReplicaNames.Contains(pod.Name);
             bool isNode = pod.Name == cluster.PodOfNode(pod.Labels.GetValueOrDefault(TenantObjects.NodeLabel, ""));
-            if (pod.IsDeleting || !(isReplica || isNode) || !MayChange(cluster, pod))
+            bool isTrial = cluster.ReplicaNames.Any(replica => pod.Name == replica + TrialPods.Suffix);
+            if (pod.IsDeleting || !(isReplica || isNode || isTrial) || !MayChange(cluster, pod))
             {
                 continue;
             }

@@ -56,6 +56,9 @@ internal sealed class Situation
     /// <summary>The version for new pods.</summary>
     public string Version { get; set; }
 
+    /// <summary>The version of the <see cref="TrialPods"/>; null if none are needed.</summary>
+    public string? VersionOnTrial { get; set; }
+
     /// <summary>The time until another version may have its window or its turn.</summary>
     public TimeSpan? UntilUpgrade { get; set; }
 

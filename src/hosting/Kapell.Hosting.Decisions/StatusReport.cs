@@ -27,6 +27,7 @@ internal static class StatusReport
         status["endpoint"] = now.Facts.Settings.Endpoint;
         status["serverName"] = now.Cluster.ServerName;
         status["volume"] = now.Cluster.Volume;
+        status[TrialPods.PlacementField] = now.Cluster.Placement.ToJsonString();
         SetText(status, "dnsName", now.DnsName);
         SetList(status, "formerDnsNames", now.FormerDnsNames);
         SetText(status, "sleepRequest", now.Cluster.SleepRequest);

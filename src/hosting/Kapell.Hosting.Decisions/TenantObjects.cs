@@ -107,10 +107,10 @@ internal sealed class TenantObjects(HostedCluster cluster)
         return budget;
     }
 
-    /// <summary>A pod without access to the managing cluster's API, placed as the Cluster's spec says.</summary>
-    public JsonObject Pod(string name, JsonObject container, IEnumerable<JsonObject> volumes)
+    /// <summary>A pod without access to the managing cluster's API, by default with the cluster's placement.</summary>
+    public JsonObject Pod(string name, JsonObject container, IEnumerable<JsonObject> volumes, JsonObject? placement = null)
     {
-        JsonObject spec = cluster.Placement;
+        JsonObject spec = placement ?? cluster.Placement;
         spec["automountServiceAccountToken"] = false;
         spec["enableServiceLinks"] = false;
         spec["containers"] = new JsonArray(container);

@@ -79,6 +79,7 @@ internal static class HostingManifest
                         properties:
                           schedule: {type: string, maxLength: 100, description: "The window's start, as in a CronJob, in UTC."}
                           minutes: {type: integer, minimum: 1, maximum: 1440, default: 60}
+                      skipTrial: {type: boolean, description: Applies a new version or placement without running a trial pod first.}
                       sleepAfterSeconds:
                         description: The time without a connection after which the pod is stopped; 0 for never.
                         type: integer
@@ -258,6 +259,8 @@ internal static class HostingManifest
                       serverName: {type: string, description: The TLS server name by which the router finds the cluster.}
                       volume: {type: string, description: "The name of the claim, of the Secret with the keys, and of the pod."}
                       version: {type: string, description: The version that last became ready.}
+                      triedVersion: {type: string, description: The version of the last successful trial pod.}
+                      placement: {type: string, description: "The nodeSelector, tolerations and priorityClassName in force, as JSON."}
                       lastBackup: {type: string, format: date-time}
                       wakeAt: {type: string, format: date-time, description: The next run of a CronJob.}
                       sleepRequest: {type: string, description: The last value of the annotation kapell.io/sleep that was obeyed.}

@@ -159,7 +159,7 @@ public sealed class HostedLifeSoakTests(SharedLab shared) : IClassFixture<Shared
         HostedCluster typo = await lab.Cluster("typo").CreateAsync();
         await typo.Inside.RunAsync("kubectl create configmap kept");
         await typo.PatchAsync("version: none");
-        await typo.UntilAsync(static row => row.Is("Failed", "Image"));
+        await typo.UntilAsync(static row => row.Is("Ready", "Image"));
         await typo.PatchAsync("version: test");
         Assert.Contains("kept", await typo.Inside.NamesAsync("configmaps"));
         await typo.PurgeAsync();

@@ -500,6 +500,32 @@ public sealed class ManagerTests : IAsyncLifetime
         await UntilAsync("a", Phases.Ready, "end with its pod");
     }
 
+    [Theory]
+    [InlineData("{version: next}", """{"containerStatuses": [{"name": "trial", "state": {"waiting": {"reason": "Nowhere"}}}]}""")]
+    [InlineData("{nodeSelector: {pool: next}}", """{"conditions": [{"type": "PodScheduled", "status": "False", "message": "Nowhere"}]}""")]
+    public async Task A_new_version_or_placement_reaches_the_control_plane_only_after_a_trial_pod_has_run(string spec, string stuck)
+    {
+        static bool IsEdited(KubeObject pod) => pod.Spec.GetRawText().Contains("next\"", StringComparison.Ordinal);
+        await CreateAsync("a");
+        KubeObject pod = await FirstPodAsync();
+        await using IAsyncDisposable port = await PlayAsync(pod, static _ => Healthy.ToJson());
+        await UntilAsync("a", Phases.Ready);
+        async Task<KubeObject[]> EditedAsync() => [.. (await Client.ListAsync(Resources.Pods, "default", None)).Items.Where(IsEdited)];
+
+        await CreateAsync("a", spec);
+        KubeObject trial = (await Wait.ForAsync(EditedAsync, static pods => pods is [_]))[0];
+        Assert.Equal(pod.Uid, (await FirstPodAsync()).Uid);
+        await SetStatusAsync(trial, JsonElement.Parse(stuck));
+        await UntilAsync("a", Phases.Ready, "Nowhere");
+
+        // A wake or an eviction meanwhile starts a pod like the last one.
+        await Client.DeleteAsync(Resources.Pods, pod.Key, new() { PreconditionUid = pod.Uid }, None);
+        Assert.False(IsEdited(await Wait.ForAsync(FirstPodAsync, next => next.Name == pod.Name)));
+
+        await SetStatusAsync(trial, new { phase = "Succeeded" });
+        await Wait.ForAsync(EditedAsync, pods => pods is [var only] && only.Name == pod.Name);
+    }
+
     /// <summary>Answers the manager in place of a first replica's control plane.</summary>
     private async Task<IAsyncDisposable> PlayAsync(KubeObject pod, Func<string, JsonObject> answer)
     {
@@ -591,6 +617,12 @@ public sealed class ManagerTests : IAsyncLifetime
             {
                 await _tenants[replica].StopAsync();
                 await (pod is null ? Task.CompletedTask : RunPodAsync(pod, replica));
+            }
+
+            if (await Client.FindAsync(Resources.Pods, new ObjectKey("default", name + TrialPods.Suffix), None) is { } trial && replica > 0
+                && !PodFacts.HasEnded(trial))
+            {
+                await SetStatusAsync(trial, new { phase = "Succeeded" }); // two of three suffice
             }
         }
 

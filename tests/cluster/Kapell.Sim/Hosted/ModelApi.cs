@@ -97,6 +97,10 @@ internal sealed class ModelApi
             {
                 Delete(kind, value);
             }
+            else if (name.EndsWith(TrialPods.Suffix, StringComparison.Ordinal) && !PodFacts.HasEnded(value))
+            {
+                Edit(kind, value, static json => json.ObjectOrNew("status")["phase"] = "Succeeded");
+            }
             else if (kind == ObjectKind.Pod && !value.Status.Has("podIP") && Find(ObjectKind.Claim, name) is { IsDeleting: false })
             {
                 Edit(kind, value, static json => json.ObjectOrNew("status")["podIP"] = "192.0.2.1");
