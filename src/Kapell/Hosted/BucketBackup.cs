@@ -5,6 +5,7 @@ using Kapell.Cli.Up;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
+using Kapell.Cluster.Tenants;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
 using Kapell.S3;
@@ -53,6 +54,12 @@ internal sealed record BucketBackup(string Url, JsonObject Spec, IReadOnlyList<(
             ClusterState state = ClusterBackup.ReadHead(chosen, phrase).State;
             FileInfo newest = ClusterBackup.List(scratch).MaxBy(static file => TimeOf(file.Name))!;
             JsonObject spec = ParseSpec(ClusterBackup.ReadHead(newest.FullName, phrase).State.HostedSpec ?? "");
+            long rotation = await new RotationMarks(bucket, state.Files["pki/ca.key"]).ReadLastAsync(default);
+            if (rotation > ((long?)spec["credentialsGeneration"] ?? 0))
+            {
+                spec["credentialsGeneration"] = rotation;
+            }
+
             if (spec.Text("storageMax") is { Length: > 0 } max
                 && new FileInfo(chosen).Length > Quantity.Parse(spec.Text("storage")).Value / 64)
             {

@@ -22,6 +22,9 @@ internal sealed class ClusterAccess(ClusterNamespace space, TimeProvider time, T
     public const string NoRole = "none";
     private const string Rbac = "rbac.authorization.k8s.io", GenerationField = "credentialsGeneration";
 
+    /// <summary>A generation counts the seconds since this time, which fit the field's 32 bits until 2094.</summary>
+    private static readonly DateTimeOffset GenerationEpoch = new(2026, 1, 1, 0, 0, 0, TimeSpan.Zero);
+
     public async Task PrintKubeconfigAsync(string name) => output.Write(await KubeconfigAsync(await space.GetAsync(name)));
 
     /// <summary>Prints a person's kubeconfig. The role comes with a group in its certificate, and so expires with it.</summary>
@@ -52,7 +55,10 @@ internal sealed class ClusterAccess(ClusterNamespace space, TimeProvider time, T
     public async Task RotateAsync(string name)
     {
         HostedCluster cluster = await space.GetAsync(name);
-        long next = 1 + Math.Max(cluster.Object.Spec.Long(GenerationField), cluster.Object.Status.Long(GenerationField));
+        long last = Math.Max(cluster.Object.Spec.Long(GenerationField), cluster.Object.Status.Long(GenerationField));
+
+        // After a restore, a counter would repeat a generation, and so admit its revoked kubeconfigs again.
+        long next = Math.Max(last + 1, (long)(time.GetUtcNow() - GenerationEpoch).TotalSeconds);
         JsonObject patch = new() { ["spec"] = new JsonObject { [GenerationField] = next } };
         await space.Client.MergeAsync(HostedCluster.Resource, cluster.Object.Key, patch, default);
         await space.UntilAsync($"cluster {name} still accepts its old kubeconfigs", space.Describe(name), async () =>

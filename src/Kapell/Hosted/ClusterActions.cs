@@ -57,9 +57,11 @@ internal sealed class ClusterActions(ClusterNamespace space, TimeProvider time, 
             + $"  next: kapell cluster kubeconfig {name}{space.Flag} >{name}.yaml; kubectl --kubeconfig {name}.yaml get nodes");
         foreach (string fault in MessageOf(cluster, "Degraded").Split('\n', StringSplitOptions.RemoveEmptyEntries))
         {
-            output.WriteLine($"warning: {VisibleText.Line(fault)}");
+            Warn(fault);
         }
     }
+
+    public void Warn(string text) => output.WriteLine($"warning: {VisibleText.Line(text)}");
 
     /// <summary>Returns the newest volume of a deleted Cluster, and tells the user of the others.</summary>
     public async Task<string> ChooseVolumeAsync(string name)

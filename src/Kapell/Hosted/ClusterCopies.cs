@@ -66,6 +66,7 @@ internal sealed class ClusterCopies(ClusterNamespace space, ClusterActions actio
     public async Task RestoreAsync(string name, BucketBackup backup, JsonObject spec, DateTimeOffset? at)
     {
         await DemandDeletedAsync(name);
+        actions.Warn($"a rotation that has not reached the bucket is undone; kapell cluster rotate {name}{space.Flag} repeats it");
         Inherit(spec, backup.Spec);
         if (spec["backup"].Text("secret") is { Length: > 0 } credentials && await space.FindSecretAsync(credentials) is null)
         {

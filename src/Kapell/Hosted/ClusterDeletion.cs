@@ -1,5 +1,7 @@
+using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
 using static Kapell.Cli.Hosted.ClusterNamespace;
@@ -157,13 +159,14 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
         // Keys are listed by themselves, because their claim may be gone, or may never have been made.
         KubeObject[] ofNodes = await space.NodeClaimsAsync();
         KubeObject[] claims = [.. (await space.ClaimsAsync()).Concat(ofNodes).Where(IsMeant)];
-        KubeObject[] keys = [.. (await ListSecretsAsync([deleted?.Volume, .. claims.Select(VolumeOf)]))
-            .Where(secret => secret.Root.Get("data").Has(TenantKeys.TokenName) && IsMeant(secret))];
+        KubeObject[] secrets = [.. await ListSecretsAsync([deleted?.Volume, .. claims.Select(VolumeOf)])];
+        KubeObject[] keys = [.. secrets.Where(secret => secret.Root.Get("data").Has(TenantKeys.TokenName) && IsMeant(secret))];
         if (deleted is null && claims.Length + keys.Length == 0)
         {
             throw space.NoSuch(name);
         }
 
+        await PassOnRotationsAsync(keys, secrets.Except(keys));
         HostedCluster[] others = [.. (await space.ListAsync()).Where(c => c.Object.Uid != deleted?.Object.Uid)];
         bool LacksFiles(HostedCluster copy) => MessageOf(copy, "Degraded").Contains(NodeClaims.Missing, StringComparison.Ordinal)
             || ofNodes.Any(c => VolumeOf(c) == copy.Volume && NodeClaims.SinceOf(c) is null);
@@ -185,6 +188,27 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
             HostedCluster? fork = Array.Find(others, c => c.Source == volume.Key && c.Object.Status.Text("phase") != Phases.Sleeping);
             output.WriteLine($"the volume {volume.Key} is deleted, with its backups and keys"
                 + (fork is null ? "" : $"; its disk is freed once the fork {fork.Name} has slept or restarted"));
+        }
+    }
+
+    /// <summary>Tells the remaining volumes with the same CA of the last rotation, so that restoring one keeps it.</summary>
+    private async Task PassOnRotationsAsync(KubeObject[] purged, IEnumerable<KubeObject> remaining)
+    {
+        TenantKeys[] leaving = [.. purged.Select(TenantKeys.Find).OfType<TenantKeys>()];
+        foreach (KubeObject secret in remaining)
+        {
+            if (TenantKeys.Find(secret) is not { } keys)
+            {
+                continue;
+            }
+
+            long last = leaving.Where(other => other.Authority == keys.Authority).Append(keys).Max(static k => k.Generation);
+            if (last > keys.Generation)
+            {
+                JsonObject patch = new() { ["data"] = (keys with { Generation = last }).ToData() };
+                patch.ObjectOrNew("metadata")["resourceVersion"] = secret.ResourceVersion;
+                await space.Client.MergeAsync(Resources.Secrets, secret.Key, patch, default);
+            }
         }
     }
 

@@ -38,6 +38,8 @@ internal sealed class HostedRestore(KubeClient live, BucketOpener openBucket, bo
             await TryAsync($"namespaces/{space.Key}", report, async () =>
             {
                 report.Note($"namespaces/{space.Key}", $"hosts {string.Join(", ", space.Select(static cluster => cluster.Name))}");
+                report.Note("warning", "kubeconfigs that were revoked after this backup can work again; "
+                    + $"kapell cluster rotate NAME -n {space.Key} revokes them");
                 BackupObjects saved = await BackupObjects.ReadAsync(backup, space.Key, "", "", report, stopping);
                 await RestoreAsync(saved, space, claimsOf(saved), report, stopping);
             });

@@ -43,6 +43,7 @@ internal sealed class TenantHost : IDisposable
     private readonly UseMeter _meter;
     private readonly Lock _gate = new(); // guards the hearing of orders, and the start as the active replica
     private bool _hasHeardManager;
+    private long _generationInBucket; // guarded by _copying
     private volatile bool _isActive;
 
     public TenantHost(TenantSettings settings, TimeProvider time, TextWriter output)
@@ -306,6 +307,14 @@ internal sealed class TenantHost : IDisposable
             if (new BackupCopies(Layout, _time, _backups.OpenBucket) is var copies && copies.Place != new Uri(Bucket))
             {
                 await copies.SetAsync(new Dictionary<string, string> { [IBucket.Place] = Bucket }, stopping);
+            }
+
+            long generation = _access.Generation;
+            if (generation > _generationInBucket)
+            {
+                using IBucket bucket = _egress.OpenBucket(new Uri(Bucket), "backup");
+                await new RotationMarks(bucket, _settings.Keys.Key).AddAsync(generation, stopping);
+                _generationInBucket = generation;
             }
 
             if (!isRound)

@@ -138,6 +138,33 @@ public sealed class HostedLifeTests
     }
 
     [Fact]
+    public async Task A_rotation_outlives_the_purge_of_its_volume_in_the_bucket_and_in_an_older_volume()
+    {
+        const string Backup = "backup: {bucket: 'https://localhost/b', secret: s3}";
+        SortedDictionary<string, byte[]> bucket = [];
+        await using ManagingCluster host = await StartAsync(bucket);
+        await host.CreateAsync("old");
+        string volume = (await host.GetAsync("old")).Volume, phrase = RecoveryPhrase.Show(host.Pods.Running.Single().Keys.Phrase);
+        await host.RunAsync("delete old");
+        await Wait.UntilAsync(() => !host.Pods.Running.Any());
+        await host.CreateAsync("a", $"{{from: {{volume: {volume}, keepKeys: true}}, {Backup}}}");
+        TenantSettings pod = host.Pods.Running.Single();
+        await SucceedsAsync(() => new TenantClient(TimeProvider.System)
+            .CallAsync(new(System.Net.IPAddress.Loopback, pod.Ports.State), pod.Keys.Token, TenantState.CopyPath, [], None));
+        await host.RunAsync("rotate a");
+        long generation = (await host.GetAsync("a")).Object.Spec.Long("credentialsGeneration");
+        await host.RunAsync("delete a --purge");
+        await Wait.UntilAsync(() => !host.Pods.Running.Any());
+
+        using Up.MemoryBucket copies = new(bucket);
+        BucketBackup found = await BucketBackup.FindAsync(copies, "https://localhost/b", phrase, null);
+        TenantKeys older = TenantKeys.Find(await host.Client.GetAsync(Resources.Secrets, Key(volume), None))!;
+        Assert.Equal((generation, generation), ((long?)found.Spec["credentialsGeneration"] ?? 0, older.Generation));
+        Assert.Equal(generation, await new RotationMarks(copies, pod.Keys.Key).ReadLastAsync(None));
+        Assert.True(generation > 1, "after a restore, a counter would repeat the generation of revoked kubeconfigs");
+    }
+
+    [Fact]
     public async Task Replicas_come_and_go_under_writes_and_fail_over_without_the_managing_cluster()
     {
         await using ManagingCluster host = await StartAsync();

@@ -37,7 +37,7 @@ public sealed class HostedRestoreTests
         Assert.Contains("clusters/b was not restored: the namespace's kapell.io/egress", await RestoreAsync(isDryRun: true));
         Dictionary<string, string> annotations = new() { [EgressRelay.Annotation] = "localhost:443" };
         await lost.MergeAsync(Resources.Namespaces, new("", Space), new { metadata = new { annotations } });
-        await RestoreAsync(isDryRun: true);
+        Assert.Contains("kapell cluster rotate NAME -n team", await RestoreAsync(isDryRun: true));
         Assert.Empty((await next.Client.ListAsync(HostedCluster.Resource, Space, None)).Items);
 
         Assert.Matches("clusters/a was not restored: .*--backup-volumes\nclusters/b: from https://localhost/b/", await RestoreAsync());
