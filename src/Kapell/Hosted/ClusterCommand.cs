@@ -33,9 +33,9 @@ internal static class ClusterCommand
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output)
     {
-        if (args is ["run" or "seed", "--has-data=true" or "--has-data=false"])
+        if (args is ["run" or "seed", .., "--has-data=true" or "--has-data=false"] and ([_, _] or [_, PodTls.Flag, _]))
         {
-            return await RunInPodAsync(args[0], args[1].EndsWith("true", StringComparison.Ordinal), time, output);
+            return await RunInPodAsync(args[0], args[^1].EndsWith("true", StringComparison.Ordinal), time, output);
         }
 
         if (Platform.IsLinux && args is [CopyPod.Verb] or [CopyPod.Verb, _])

@@ -173,7 +173,8 @@ internal sealed class ControlPlanePod(Situation now, Replica replica, PodSize li
     {
         NamespaceLimits bounds = new(now.Facts.LimitRanges);
         JsonObject container = Container(verb, $"{now.Facts.Settings.Repository}:{now.Version}", Cluster.Volume);
-        container["command"] = Texts("kapell", "cluster", verb, now.HasData || IsSeeded ? "--has-data=true" : "--has-data=false");
+        string[] tls = PodTls.IsKnownTo(Cluster, now.Version) ? [PodTls.Flag] : [];
+        container["command"] = Texts(["kapell", "cluster", verb, .. tls, now.HasData || IsSeeded ? "--has-data=true" : "--has-data=false"]);
         container["env"] = new JsonArray(
         [
             Variable(SettingsVariable, Settings(bounds.Limits(limits), now.Keys.Generation).ToJsonString()),

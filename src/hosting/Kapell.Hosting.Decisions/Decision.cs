@@ -47,6 +47,7 @@ internal static class Decision
             ?? TrialPods.HoldBack(now)
             ?? SleepCycle.Next(now)
             ?? ReplicaCount.Next(now)
+            ?? PodTls.FallBack(now)
             ?? ReplicaPods.Replace(now)
             ?? ReplicaPods.Create(now)
             ?? TrialPods.Follow(now)

@@ -149,6 +149,7 @@ internal static class StatusReport
         faults.AddRange(now.Faults);
         faults.AddRange(NodeVolumes.FaultsOf(now));
         faults.AddRange(now.Facts.RouterFaults);
+        faults.AddRange(PodTls.FaultsOf(now));
         faults.AddRange(now.Members.Select(static r => r.State?.Faults ?? ""));
         if (now.OfFormerRelease is { } old)
         {
@@ -170,6 +171,11 @@ internal static class StatusReport
         status.DefaultText("authority", now.Keys.Authority);
         status["replicas"] = now.Members.Length;
         SetList(status, NodeVolumes.StatusField, NodeVolumes.Holders(now));
+        if (PodTls.IsKnownToAll(now))
+        {
+            status.Remove(PodTls.StatusField);
+        }
+
         if (now.OfFormerRelease is not null)
         {
             status.Remove("credentialsGeneration");

@@ -14,6 +14,9 @@ internal sealed record TenantOrder(IReadOnlyList<IPEndPoint?> Peers, bool HasDat
     /// <summary>True if a router sends the order. Its caches may be old, so a replica takes it only for want of another.</summary>
     public bool IsOfRouter { get; init; }
 
+    /// <summary>True if <see cref="PodTls.IsOn"/> for all <see cref="Peers"/>.</summary>
+    public bool PeersUseTls { get; init; }
+
     /// <summary>See <see cref="TenantKeys.Spec"/>. Backups in a bucket hold it.</summary>
     public string Spec { get; init; } = "";
 
@@ -34,6 +37,7 @@ internal sealed record TenantOrder(IReadOnlyList<IPEndPoint?> Peers, bool HasDat
         json.Bool("hasData"), [.. json.Items("nodes").Select(static n => n.ToString())])
     {
         IsOfRouter = json.Bool("ofRouter"),
+        PeersUseTls = json.Bool("peersUseTls"),
         Generation = json.Long("generation"),
         Spec = json.Text("spec"),
         Router = IPEndPoint.TryParse(json.Text("router"), out IPEndPoint? router) ? router : null,
@@ -47,6 +51,7 @@ internal sealed record TenantOrder(IReadOnlyList<IPEndPoint?> Peers, bool HasDat
         ["hasData"] = HasData,
         ["nodes"] = TenantObjects.Texts(Nodes),
         ["ofRouter"] = IsOfRouter,
+        ["peersUseTls"] = PeersUseTls,
         ["generation"] = Generation,
         ["spec"] = Spec,
         ["router"] = $"{Router}",

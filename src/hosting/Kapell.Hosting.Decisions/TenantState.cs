@@ -52,6 +52,9 @@ internal sealed record TenantState(string NotReady, string Faults, string LastBa
     /// <summary>True for one of several replicas that has, or has begun to get, a member of a store.</summary>
     public bool HasStore { get; init; }
 
+    /// <summary>False for a pod of a release without <see cref="PodTls"/>.</summary>
+    public bool HasTls { get; init; } = true;
+
     /// <summary>True for a replica that runs only its member of the store.</summary>
     public bool IsStandby { get; init; }
 
@@ -65,6 +68,7 @@ internal sealed record TenantState(string NotReady, string Faults, string LastBa
         TimeOf(json.Text("wakeAt")), [.. json.Items("nodes").Select(static n => n.ToString())])
     {
         HasStore = json.Bool("hasStore"),
+        HasTls = json.Bool("tls"),
         IsStandby = json.Bool("standby"),
         Generation = json.Has("generation") ? json.Long("generation") : null,
         Volumes = [.. json.Items("volumes").Select(NodeVolume.Read)],
@@ -80,6 +84,7 @@ internal sealed record TenantState(string NotReady, string Faults, string LastBa
         ["lastBackup"] = LastBackup,
         ["wakeAt"] = WakeAt,
         ["hasStore"] = HasStore,
+        ["tls"] = HasTls,
         ["standby"] = IsStandby,
         ["generation"] = Generation,
         ["nodes"] = TenantObjects.Texts(Nodes),

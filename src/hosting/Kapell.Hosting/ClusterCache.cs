@@ -169,8 +169,17 @@ internal sealed class ClusterCache : IRouterDirectory
     public KubeObject?[] PodsOf(HostedCluster cluster) =>
         [.. cluster.ReplicaNames.Select(name => Get(ObjectKind.Pod, cluster.Named(name)) is { } pod && cluster.Owns(pod) ? pod : null)];
 
-    /// <returns>The pod's <see cref="TenantState.Port"/>; null unless it runs.</returns>
-    public IPEndPoint? PortOf(KubeObject? pod) => PodFacts.AddressOf(pod) is { } own ? Settings.Reach(own, TenantState.Port) : null;
+    /// <returns>Null unless the pod runs.</returns>
+    public PodPort? PortOf(KubeObject? pod, int port = TenantState.Port)
+    {
+        if (pod is null || PodFacts.AddressOf(pod) is not { } own)
+        {
+            return null;
+        }
+
+        IPEndPoint reached = Settings.Reach(own, port);
+        return new PodPort(reached.Address, reached.Port, PodTls.IsOn(pod));
+    }
 
     public TenantOrder OrderFor(ClusterFacts facts)
     {
@@ -178,8 +187,10 @@ internal sealed class ClusterCache : IRouterDirectory
         TenantKeys? keys = TenantKeys.Find(facts.Find(ObjectKind.Secret, cluster.Volume));
         IEnumerable<string> nodes =
             NodePods.Of(facts).Where(static p => !p.IsDeleting).Select(static p => p.Labels[TenantObjects.NodeLabel]);
-        return new TenantOrder([.. PodsOf(cluster).Select(PortOf)], cluster.HasServed || keys is { HasData: true }, [.. nodes])
+        PodPort?[] peers = [.. PodsOf(cluster).Select(pod => PortOf(pod))];
+        return new TenantOrder([.. peers.Select(static p => p?.EndPoint)], cluster.HasServed || keys is { HasData: true }, [.. nodes])
         {
+            PeersUseTls = peers.All(static p => p is null or { UsesTls: true }),
             Generation = keys?.Generation ?? 0,
             Spec = keys?.Spec ?? "",
             Router = Settings.Addresses is [var address, ..] ? new IPEndPoint(address, new Uri(Settings.Endpoint).Port) : null,

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
-using System.Net;
+using System.Net.Security;
 using System.Net.Sockets;
+using System.Security.Authentication;
 using Kapell.Client;
 using Kapell.Component.Ports;
 using Kapell.Core.Nodes;
@@ -21,7 +22,7 @@ internal sealed class EgressRelay(Func<string, CancellationToken, Task<string>> 
     public const string Annotation = "kapell.io/egress";
     private const int ConnectionsMax = 8; // for each pod
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250), ConnectMax = TimeSpan.FromSeconds(5);
-    private readonly ConcurrentDictionary<(string Pod, IPEndPoint Port), bool> _served = new();
+    private readonly ConcurrentDictionary<(string Pod, PodPort Port), bool> _served = new();
 
     /// <summary>True if a value of <see cref="Annotation"/> has the target, <c>HOST:PORT</c>.</summary>
     public static bool Lists(string annotation, string target) => annotation.Split(',', StringSplitOptions.TrimEntries).Contains(target);
@@ -31,7 +32,7 @@ internal sealed class EgressRelay(Func<string, CancellationToken, Task<string>> 
         ByteRelay.RunAsync(client, server, TimeSpan.Zero, time, stopping);
 
     /// <summary>Offers connections to a pod while it runs. A second call for it returns at once.</summary>
-    public async Task ServeAsync(KubeObject pod, IPEndPoint port, string token, Func<bool> runs, CancellationToken stopping)
+    public async Task ServeAsync(KubeObject pod, PodPort port, string token, Func<bool> runs, CancellationToken stopping)
     {
         if (!_served.TryAdd((pod.Uid, port), true))
         {
@@ -54,13 +55,18 @@ internal sealed class EgressRelay(Func<string, CancellationToken, Task<string>> 
         }
     }
 
-    private async Task OfferAsync(string space, IPEndPoint port, string token, TaskCompletionSource taken, CancellationToken stopping)
+    private async Task OfferAsync(string space, PodPort port, string token, TaskCompletionSource taken, CancellationToken stopping)
     {
         using Socket inner = new(SocketType.Stream, ProtocolType.Tcp), outer = new(SocketType.Stream, ProtocolType.Tcp);
         try
         {
-            await inner.ConnectAsync(port, stopping).AsTask().WaitAsync(ConnectMax, time, stopping);
-            await using NetworkStream pod = ClusterRouter.Open(inner);
+            await inner.ConnectAsync(port.EndPoint, stopping).AsTask().WaitAsync(ConnectMax, time, stopping);
+            await using Stream pod = port.UsesTls ? new SslStream(ClusterRouter.Open(inner)) : ClusterRouter.Open(inner);
+            if (pod is SslStream tls)
+            {
+                await tls.AuthenticateAsClientAsync(TenantTls.OfClient(token), stopping).WaitAsync(ConnectMax, time, stopping);
+            }
+
             await pod.WriteAsync(TunnelProtocol.Line(token), stopping);
             string target = await StreamLines.ReadAsync(pod, TunnelProtocol.LineBytesMax, stopping);
             taken.SetResult();
@@ -72,7 +78,7 @@ internal sealed class EgressRelay(Func<string, CancellationToken, Task<string>> 
                 await CopyAsync(pod, server, time, stopping);
             }
         }
-        catch (Exception e) when (e is SocketException or IOException or TimeoutException)
+        catch (Exception e) when (e is SocketException or IOException or TimeoutException or AuthenticationException)
         {
             // The pod is starting, or reports the lost connection as its own fault.
         }

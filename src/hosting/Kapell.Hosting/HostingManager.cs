@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using System.Net;
 using System.Runtime.CompilerServices;
 using Kapell.Client;
 using Kapell.Client.Events;
@@ -152,10 +151,10 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         Dictionary<string, Task<Outcome>> reports = [];
         foreach (KubeObject pod in _cache.PodsOf(cluster).OfType<KubeObject>())
         {
-            if (tenant.Token.Length > 0 && PodFacts.AddressOf(pod) is { } address)
+            if (tenant.Token.Length > 0 && _cache.PortOf(pod) is { } port && _cache.PortOf(pod, TenantState.EgressPort) is { } egress)
             {
-                OfferEgress(cluster, tenant, pod, address);
-                reports[pod.Uid] = _tenants.AskAsync(facts.Settings.Reach(address, TenantState.Port), tenant.Token, order, cancellation);
+                OfferEgress(cluster, tenant, pod, egress);
+                reports[pod.Uid] = _tenants.AskAsync(port, tenant.Token, order, cancellation);
             }
         }
 
@@ -177,7 +176,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         };
     }
 
-    private void OfferEgress(HostedCluster cluster, Tenant tenant, KubeObject pod, IPAddress address)
+    private void OfferEgress(HostedCluster cluster, Tenant tenant, KubeObject pod, PodPort port)
     {
         bool callsOutside = cluster.HasBucket || cluster.Object.Spec.Has("nodeProvider") || cluster.Object.Spec.Has("oidc");
         bool Downloads() => cluster.From.Has("backup") && _cache.Find(cluster.Object.Key) is { Cluster.Version: "" };
@@ -185,7 +184,7 @@ internal sealed class HostingManager : IReconciler<ObjectKey>, IDisposable
         // A pod that is being deleted still uploads its last changes.
         bool NeedsEgress() => (callsOutside || Downloads()) && _cache.Get(ObjectKind.Pod, pod.Key) is { } now && now.Uid == pod.Uid
             && !PodFacts.HasEnded(now) && now.Status.Text("podIP") == pod.Status.Text("podIP");
-        _ = _egress.ServeAsync(pod, _cache.Settings.Reach(address, TenantState.EgressPort), tenant.Token, NeedsEgress, _leading);
+        _ = _egress.ServeAsync(pod, port, tenant.Token, NeedsEgress, _leading);
     }
 
     private async Task<string> ReadEgressAsync(string space, CancellationToken cancellation)

@@ -259,6 +259,7 @@ internal static class HostingManifest
                       serverName: {type: string, description: The TLS server name by which the router finds the cluster.}
                       volume: {type: string, description: "The name of the claim, of the Secret with the keys, and of the pod."}
                       version: {type: string, description: The version that last became ready.}
+                      versionWithoutTls: {type: string, description: A version whose image takes the manager's calls only without TLS.}
                       triedVersion: {type: string, description: The version of the last successful trial pod.}
                       placement: {type: string, description: "The nodeSelector, tolerations and priorityClassName in force, as JSON."}
                       lastBackup: {type: string, format: date-time}

@@ -29,7 +29,7 @@ internal sealed class HostingService(KubeClient client, HostingSettings settings
     {
         await _cache.Informers.WaitForSyncAsync(stopping);
         await ResolveAsync(stopping);
-        using TenantClient tenants = new(time);
+        TenantClient tenants = new(time);
         RouteFinder routes = new(client, _cache, tenants, time, _log) { HasRouterProcess = Router is not null };
 
         async Task ManageAsync(CancellationToken leading)

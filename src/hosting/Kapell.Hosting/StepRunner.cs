@@ -1,4 +1,3 @@
-using System.Net;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
@@ -135,7 +134,7 @@ internal sealed class StepRunner(KubeClient client, ClusterCache cache, TenantCl
 
     private Task<JsonElement> CallAsync(KubeObject? pod, string token, string path, CancellationToken cancellation)
     {
-        IPEndPoint port = cache.PortOf(pod) ?? throw new HostingException("its pod does not run") { IsPassing = true };
+        PodPort port = cache.PortOf(pod) ?? throw new HostingException("its pod does not run") { IsPassing = true };
         return tenants.CallAsync(port, token, path, [], cancellation);
     }
 

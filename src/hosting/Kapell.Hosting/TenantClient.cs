@@ -1,4 +1,3 @@
-using System.Net;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Hosting.Decisions;
@@ -9,27 +8,25 @@ namespace Kapell.Hosting;
 /// <summary>
 /// The manager's calls to a control plane; see <see cref="TenantState"/>. Time and size are limited, so none stalls the others.
 /// </summary>
-internal sealed class TenantClient(TimeProvider time) : IDisposable
+internal sealed class TenantClient(TimeProvider time)
 {
-    private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false })
-    {
-        MaxResponseContentBufferSize = 64 << 10,
-        Timeout = Timeout.InfiniteTimeSpan,
-    };
-
     /// <exception cref="HostingException">The control plane does not answer, or refuses.</exception>
-    public async Task<JsonElement> CallAsync(IPEndPoint pod, string token, string path, JsonObject body, CancellationToken cancellation)
+    public async Task<JsonElement> CallAsync(PodPort pod, string token, string path, JsonObject body, CancellationToken cancellation)
     {
         using CancellationTokenSource late = new(TimeSpan.FromSeconds(path == TenantState.StatePath ? 5 : 30), time);
         using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(cancellation, late.Token);
-        using HttpRequestMessage request = new(HttpMethod.Post, $"http://{pod}{path}")
+
+        // Each call has its own handler: a pool could hand it a connection that was verified for another cluster at the same address.
+        using SocketsHttpHandler handler = new() { UseProxy = false, AllowAutoRedirect = false, SslOptions = TenantTls.OfClient(token) };
+        using HttpClient http = new(handler) { MaxResponseContentBufferSize = 64 << 10, Timeout = Timeout.InfiniteTimeSpan };
+        using HttpRequestMessage request = new(HttpMethod.Post, $"{(pod.UsesTls ? "https" : "http")}://{pod.EndPoint}{path}")
         {
             Headers = { Authorization = new("Bearer", token), ConnectionClose = true },
             Content = new StringContent(body.ToJsonString()),
         };
         try
         {
-            using HttpResponseMessage response = await _http.SendAsync(request, both.Token);
+            using HttpResponseMessage response = await http.SendAsync(request, both.Token);
             JsonElement answer = JsonElement.Parse(await response.Content.ReadAsByteArrayAsync(both.Token));
             return response.IsSuccessStatusCode ? answer : throw new HostingException(answer.Text("error"));
         }
@@ -44,7 +41,7 @@ internal sealed class TenantClient(TimeProvider time) : IDisposable
     }
 
     /// <summary>Asks a replica for its <see cref="TenantState"/>.</summary>
-    public async Task<Outcome> AskAsync(IPEndPoint pod, string token, TenantOrder order, CancellationToken cancellation)
+    public async Task<Outcome> AskAsync(PodPort pod, string token, TenantOrder order, CancellationToken cancellation)
     {
         try
         {
@@ -55,6 +52,4 @@ internal sealed class TenantClient(TimeProvider time) : IDisposable
             return new Outcome(e.Message);
         }
     }
-
-    public void Dispose() => _http.Dispose();
 }

@@ -1,7 +1,9 @@
 using System.Net;
+using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Threading.Channels;
+using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Component.Ports;
 using Kapell.Core.Nodes;
@@ -17,15 +19,17 @@ namespace Kapell.Cluster.Tenants;
 internal sealed class TenantEgress : IDisposable
 {
     private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(30), TokenMax = TimeSpan.FromSeconds(5);
-    private readonly Channel<NetworkStream> _offers = Channel.CreateBounded<NetworkStream>(
+    private readonly Channel<Stream> _offers = Channel.CreateBounded<Stream>(
         new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropOldest }, static stale => stale.Dispose());
     private readonly Socket _listener = new(SocketType.Stream, ProtocolType.Tcp);
     private readonly TenantSettings _settings;
     private readonly TimeProvider _time;
+    private readonly Lazy<SslServerAuthenticationOptions> _tls;
 
     public TenantEgress(TenantSettings settings, TimeProvider time)
     {
         (_settings, _time) = (settings, time);
+        _tls = new(() => TenantTls.OfServer(settings.Keys.Token));
         _listener.Bind(new IPEndPoint(IPAddress.Parse(settings.BindAddress), settings.EgressPort));
         _listener.Listen();
         _ = AcceptAsync(); // its error reaches the readers of the offers
@@ -40,7 +44,7 @@ internal sealed class TenantEgress : IDisposable
         string target = $"{context.DnsEndPoint.Host}:{context.DnsEndPoint.Port}", answer = "the manager offers no connection";
         using CancellationTokenSource late = new(AnswerMax, _time);
         using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(cancellation, late.Token);
-        NetworkStream? offer = null;
+        Stream? offer = null;
         try
         {
             offer = await _offers.Reader.ReadAsync(both.Token);
@@ -54,7 +58,7 @@ internal sealed class TenantEgress : IDisposable
 
         if (answer == TunnelProtocol.Connected)
         {
-            return offer!;
+            return new Tunnel(offer!);
         }
 
         offer?.Dispose();
@@ -90,14 +94,28 @@ internal sealed class TenantEgress : IDisposable
         catch (Exception e) when (e is SocketException or IOException or ObjectDisposedException)
         {
             _offers.Writer.Complete(e);
-            (_offers.Reader.TryRead(out NetworkStream? idle) ? idle : null)?.Dispose();
+            (_offers.Reader.TryRead(out Stream? idle) ? idle : null)?.Dispose();
         }
     }
 
-    private async Task AdmitAsync(NetworkStream offer)
+    private async Task AdmitAsync(NetworkStream connection)
     {
         using CancellationTokenSource late = new(TokenMax, _time);
-        Task<string> line = await Task.WhenAny(StreamLines.ReadAsync(offer, TunnelProtocol.LineBytesMax, late.Token));
+        Stream offer = connection;
+        async Task<string> ReadLineAsync()
+        {
+            byte[] first = new byte[1];
+            if (await connection.Socket.ReceiveAsync(first, SocketFlags.Peek, late.Token) > 0 && first[0] == TenantTls.HandshakeRecord)
+            {
+                SslStream tls = new(connection);
+                offer = tls;
+                await tls.AuthenticateAsServerAsync(_tls.Value, late.Token);
+            }
+
+            return await StreamLines.ReadAsync(offer, TunnelProtocol.LineBytesMax, late.Token);
+        }
+
+        Task<string> line = await Task.WhenAny(ReadLineAsync());
         string[] words = (line.IsCompletedSuccessfully ? await line : "").Split(' ');
         bool Is(string token) => CryptographicOperations.FixedTimeEquals(TunnelProtocol.Line(words[0]), TunnelProtocol.Line(token));
         bool hasToken = Is(_settings.Keys.Token);
@@ -113,6 +131,32 @@ internal sealed class TenantEgress : IDisposable
             {
                 await relay(target, words is [_, _, string text] && IPEndPoint.TryParse(text, out IPEndPoint? from) ? from : null, offer);
             }
+        }
+    }
+
+    /// <summary>Hides an <see cref="SslStream"/>, for which <see cref="SocketsHttpHandler"/> would skip the TLS to the server.</summary>
+    private sealed class Tunnel(Stream inner) : FlowingStream
+    {
+        public override bool CanRead => true;
+
+        public override bool CanWrite => true;
+
+        public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
+            inner.ReadAsync(buffer, cancellationToken);
+
+        public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default) =>
+            inner.WriteAsync(buffer, cancellationToken);
+
+        public override int Read(byte[] buffer, int offset, int count) => inner.Read(buffer, offset, count);
+
+        public override void Write(byte[] buffer, int offset, int count) => inner.Write(buffer, offset, count);
+
+        public override Task FlushAsync(CancellationToken cancellationToken) => inner.FlushAsync(cancellationToken);
+
+        protected override void Dispose(bool disposing)
+        {
+            inner.Dispose();
+            base.Dispose(disposing);
         }
     }
 }

@@ -48,8 +48,9 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
 
     private ClusterLayout Layout => role.Layout;
 
-    private IEnumerable<(int Number, IPEndPoint Port)> Others =>
-        Order.Peers.Index().Where(p => p.Index != settings.Replica && p.Item is not null).Select(static p => (p.Index, p.Item!));
+    private IEnumerable<(int Number, PodPort Port)> Others => Order.Peers.Index()
+        .Where(p => p.Index != settings.Replica && p.Item is not null)
+        .Select(p => (p.Index, new PodPort(p.Item!.Address, p.Item.Port, Order.PeersUseTls)));
 
     private KnownServer[] Servers => [.. Others.Select(p =>
         new KnownServer(TenantSettings.UrlOf($"{p.Port.Address}", settings.PortsOf(p.Number).Store), TenantSettings.NameOf(p.Number)))];
@@ -227,7 +228,7 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
     /// <summary>Waits until one other replica has a store, or all say that they have none. The manager learns of one only later.</summary>
     private async Task<bool> OthersHaveStoreAsync(CancellationToken stopping)
     {
-        using TenantClient peers = new(time);
+        TenantClient peers = new(time);
         while (Order is { HasData: false } order)
         {
             TenantOrder passedOn = order with { IsOfRouter = true };
@@ -252,10 +253,10 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
 
     private async Task<ClusterState> FetchKeysAsync(CancellationToken stopping)
     {
-        using TenantClient peers = new(time);
+        TenantClient peers = new(time);
         for (; ; await time.DelayAsync(Pause, stopping))
         {
-            foreach ((_, IPEndPoint peer) in Others)
+            foreach ((_, PodPort peer) in Others)
             {
                 try
                 {

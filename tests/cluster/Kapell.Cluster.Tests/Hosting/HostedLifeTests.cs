@@ -203,7 +203,7 @@ public sealed class HostedLifeTests
         await ScaleAsync(3, "3 replicas share");
 
         await host.FailAsync();
-        using TenantClient router = new(TimeProvider.System);
+        TenantClient router = new(TimeProvider.System);
         foreach (TenantSettings replica in host.Pods.Running.ToArray())
         {
             TenantOrder order = new([], HasData: true, []) { IsOfRouter = true };
@@ -270,7 +270,7 @@ public sealed class HostedLifeTests
         string volume = (await host.UntilAsync("a", static c => ClusterNamespace.MessageOf(c, "Degraded") is ['3', ..])).Volume;
         await user.CreateAsync(Resources.ConfigMaps, "default", Named("kept"), None);
         TenantSettings second = host.Pods.Running.Single(static r => r.Replica == 1);
-        using TenantClient manager = new(TimeProvider.System);
+        TenantClient manager = new(TimeProvider.System);
         await SucceedsAsync(() =>
             manager.CallAsync(new(System.Net.IPAddress.Loopback, second.Ports.State), second.Keys.Token, TenantState.BackupPath, [], None));
         DateTimeOffset moment = TimeProvider.System.GetUtcNow().AddSeconds(1);

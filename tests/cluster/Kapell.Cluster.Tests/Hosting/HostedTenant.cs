@@ -59,7 +59,7 @@ internal sealed class HostedTenant : IAsyncDisposable
 
     public async Task<TenantState> AskAsync()
     {
-        using TenantClient manager = new(TimeProvider.System);
+        TenantClient manager = new(TimeProvider.System);
         return TenantState.Read(
             await manager.CallAsync(new(IPAddress.Loopback, OwnPorts.State), Settings.Keys.Token, TenantState.StatePath, [], default));
     }

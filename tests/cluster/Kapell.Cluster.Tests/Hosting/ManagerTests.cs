@@ -526,6 +526,44 @@ public sealed class ManagerTests : IAsyncLifetime
         await Wait.ForAsync(EditedAsync, pods => pods is [var only] && only.Name == pod.Name);
     }
 
+    [Fact]
+    public async Task The_token_goes_without_TLS_only_after_the_kubelet_has_shown_that_the_image_lacks_it()
+    {
+        using TcpListener port = new(IPAddress.Loopback, _tenants[0].OwnPorts.State);
+        port.Start();
+        async Task<string> HearAsync()
+        {
+            using Socket call = await port.AcceptSocketAsync(None).AsTask().WaitAsync(Wait.Deadline, None);
+            byte[] first = new byte[4096];
+            return System.Text.Encoding.Latin1.GetString(first, 0, await call.ReceiveAsync(first, None));
+        }
+
+        await CreateAsync("a");
+        KubeObject pod = await FirstPodAsync();
+        string token = TenantKeys.Find(await Client.GetAsync(Resources.Secrets, pod.Key, None))!.Token;
+        await SetStatusAsync(pod, new { podIP = "192.0.2.1" });
+        for (int failedHandshakes = 0; failedHandshakes < 3; failedHandshakes++)
+        {
+            Assert.DoesNotContain(token, await HearAsync(), StringComparison.Ordinal);
+        }
+
+        port.Stop();
+        object state = new { terminated = new { exitCode = 2, message = "kapell: unknown flag: --tls" } };
+        await SetStatusAsync(pod, new { containerStatuses = new[] { new { name = ControlPlanePod.ContainerName, state } } });
+        KubeObject plain = await Wait.ForAsync(FirstPodAsync, next => next.Uid != pod.Uid);
+        static string CommandOf(KubeObject pod) => string.Join(' ', ControlPlanePod.ContainerOf(pod).Items("command"));
+        Assert.Equal("kapell cluster run --has-data=false", CommandOf(plain));
+        bool hasTls = false;
+        await using IAsyncDisposable played = await PlayAsync(plain, _ => new JsonObject { ["tls"] = hasTls });
+        await UntilAsync("a", Phases.Ready, "without TLS; raise spec.version");
+
+        hasTls = true; // the image was built again under its tag
+        await SetStatusAsync(plain, new { message = "starts a round" });
+        await UntilAsync("a", Phases.Ready, "without TLS; its next start");
+        await Client.DeleteAsync(Resources.Pods, pod.Key, DeleteOptions.None, None);
+        Assert.Equal("kapell cluster run --tls --has-data=true", CommandOf(await FirstPodAsync()));
+    }
+
     /// <summary>Answers the manager in place of a first replica's control plane.</summary>
     private async Task<IAsyncDisposable> PlayAsync(KubeObject pod, Func<string, JsonObject> answer)
     {

@@ -160,8 +160,8 @@ public sealed class TenantTests
     public async Task A_founder_that_nobody_has_joined_does_not_serve_when_other_replicas_have_begun_to()
     {
         await using HostedTenant tenant = new(more: """, "replicas": 3""");
-        using TenantClient manager = new(TimeProvider.System);
-        IPEndPoint port = new(IPAddress.Loopback, tenant.OwnPorts.State);
+        TenantClient manager = new(TimeProvider.System);
+        PodPort port = new(IPAddress.Loopback, tenant.OwnPorts.State);
         Task<Outcome> UntilReportsAsync(bool hasData, string text) => TestKit.Wait.ForAsync(
             () => manager.AskAsync(port, tenant.Settings.Keys.Token, new TenantOrder([], hasData, []), None),
             report => report.Refusal is null && TenantState.Read(report.Answer).NotReady.Contains(text, StringComparison.Ordinal));
@@ -231,7 +231,7 @@ public sealed class TenantTests
         await using HostedTenant first = new(more: Three), second = new(more: Three), third = new(more: Three);
         HostedTenant[] all = [first, second, third];
         TenantOrder order = new([.. all.Select(static t => new IPEndPoint(IPAddress.Loopback, t.OwnPorts.State))], HasData: false, []);
-        using TenantClient manager = new(TimeProvider.System);
+        TenantClient manager = new(TimeProvider.System);
         async Task<string> WhyNotAsync(HostedTenant tenant, int replica)
         {
             if (!tenant.IsRunning)
@@ -265,7 +265,7 @@ public sealed class TenantTests
             "--node-group=a", "--provider-address", address], TimeProvider.System, 1, NullLoggerFactory.Instance, TextWriter.Null,
             ending.Token);
         Task relay = new EgressRelay((_, _) => Task.FromResult(allowed), TimeProvider.System).ServeAsync(new KubeObject("{}"u8.ToArray()),
-            new IPEndPoint(IPAddress.Loopback, tenant.Settings.EgressPort), tenant.Settings.Keys.Token, static () => true, ending.Token);
+            new PodPort(IPAddress.Loopback, tenant.Settings.EgressPort), tenant.Settings.Keys.Token, static () => true, ending.Token);
         await Patiently.UntilAsync("no refusal is reported", "", async () =>
             (await tenant.AskAsync()).Faults is var why && why.Contains("does not list it", StringComparison.Ordinal) ? null : why, None);
 
