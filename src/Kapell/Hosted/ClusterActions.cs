@@ -31,7 +31,11 @@ internal sealed class ClusterActions(ClusterNamespace space, TimeProvider time, 
             ["spec"] = spec,
         };
         manifest.ObjectOrNew("metadata")["name"] = name;
-        HostedCluster cluster = new(await space.Client.CreateAsync(HostedCluster.Resource, space.Name, manifest, default));
+
+        // The definition of an earlier release would drop the hold without an error.
+        RequestOptions options = spec.Bool("holdPods") ? new() { FieldValidation = "Strict" } : new();
+        ObjectKey place = new(space.Name, "");
+        HostedCluster cluster = new(await space.Client.CreateAsync(HostedCluster.Resource, place, manifest, options, default));
         if (created is not null)
         {
             await created(cluster);

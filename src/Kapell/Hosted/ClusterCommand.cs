@@ -23,7 +23,7 @@ internal static class ClusterCommand
     private static readonly (string Verb, int Names, string Flags)[] Forms =
     [
         ("create", 1, OfNew), ("list", 0, "output"), ("kubeconfig", 1, "user role ttl"), ("rotate", 1, ""), ("sleep", 1, ""),
-        ("invite", 1, "ttl"), ("fork", 2, OfNew + " at with-volumes"), ("delete", 1, "purge abandon-volumes"),
+        ("invite", 1, "ttl"), ("fork", 2, OfNew + " at with-volumes hold-pods"), ("delete", 1, "purge abandon-volumes"),
         ("restore", 1, OfNew + " at volume from"), ("manifest", 0, "image address domain"),
     ];
 
@@ -73,6 +73,8 @@ internal static class ClusterCommand
         FlagValue<bool> abandon = flags.Bool("abandon-volumes", false, "With delete: give up the volumes of node pods that have no claim.");
         FlagValue<bool> withVolumes = flags.Bool("with-volumes", false,
             "With fork: run the original's node pods and applications too, with copies of their volumes as they are now.");
+        FlagValue<bool> hold = flags.Bool("hold-pods", false,
+            "With fork: start no real node, and so no application, until you set spec.holdPods to false.");
         FlagValue<TimeSpan> life =
             flags.Duration("ttl", TimeSpan.FromHours(24), "With invite and --user: how long the result can be used.");
         FlagValue<string> user = flags.String("user", "", "With kubeconfig: the name of a person.");
@@ -112,6 +114,11 @@ internal static class ClusterCommand
         if (flags.WasSet("sleep-after"))
         {
             spec["sleepAfterSeconds"] = (long)Math.Ceiling(sleep.Value.TotalSeconds);
+        }
+
+        if (hold.Value)
+        {
+            spec["holdPods"] = true;
         }
 
         if (memory.Value.Length > 0)

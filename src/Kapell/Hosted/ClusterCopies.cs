@@ -37,6 +37,12 @@ internal sealed class ClusterCopies(ClusterNamespace space, ClusterActions actio
             spec.ObjectOrNew("from")["withVolumes"] = true;
         }
 
+        if (!spec.Bool("holdPods") && spec.Items("nodeGroups").Any(static group => group.Text("kind") == "Pods"))
+        {
+            actions.Warn($"the applications of {name} run with the Secrets of {source}, and reach the same outside databases; "
+                + "a fork with --hold-pods lets you change that first");
+        }
+
         await actions.CreateAsync(name, spec);
     }
 

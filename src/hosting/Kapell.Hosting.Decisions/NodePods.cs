@@ -98,6 +98,12 @@ internal static class NodePods
 
     private static ManagerStep? Create(Situation now, KubeObject active, (NodeGroupSpec Group, string Node)[] missing, bool needsToken)
     {
+        if (now.Cluster.Object.Spec.Bool("holdPods"))
+        {
+            now.Faults.Add("no node pod starts until you set spec.holdPods to false");
+            return null;
+        }
+
         if ((missing.Length == 0 && !needsToken) || now.Obstacle is not null)
         {
             return null;

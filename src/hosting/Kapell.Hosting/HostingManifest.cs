@@ -55,6 +55,7 @@ internal static class HostingManifest
                     x-kubernetes-validations:
                     - {rule: '!(has(self.volume) && has(self.from))', message: volume and from exclude each other}
                     - {rule: '!(has(self.nodeGroups) && has(self.nodeProvider))', message: nodeGroups and nodeProvider exclude each other}
+                    - {rule: '!(self.?holdPods.orValue(false) && has(self.nodeProvider))', message: holdPods holds no nodeProvider}
                     - rule: has(self.volume) == has(oldSelf.volume) && has(self.from) == has(oldSelf.from)
                       message: volume and from are immutable
                     - rule: '!has(self.storageMax) || !quantity(self.storageMax).isLessThan(quantity(self.storage))'
@@ -201,6 +202,7 @@ internal static class HostingManifest
                               description: The size of a new node pod's claim, which holds its local volumes. Default is 10Gi.
                               type: string
                               pattern: '^[1-9][0-9]{0,4}Gi$'
+                      holdPods: {type: boolean, description: "Starts no node pod, so that you can edit a fork before its pods run."}
                       nodeClaims:
                         description: >-
                           Preferred starts a node pod whose claim is refused; its volumes end with it. Default is Required, except for a

@@ -278,12 +278,15 @@ public sealed class HostedLifeTests
 
         await host.RunAsync("delete a");
         await host.Client.DeleteAsync(Resources.PersistentVolumeClaims, Key(volume), DeleteOptions.None, None);
-        await host.RunAsync($"fork a b --at {KubeTime.Format(moment)}");
+        Assert.DoesNotContain("Secrets", await host.RunAsync($"fork a b --at {KubeTime.Format(moment)}"), StringComparison.Ordinal);
         await ReadsKeptAsync(host.Connect(await host.RunAsync("kubeconfig b")));
 
         // A copy that never served leaves nothing behind, and a restore names the volumes that it passes over.
         await FailsAsync("exceeded quota", () => host.RunAsync("fork b c --memory 4Gi"));
         Assert.Contains("with its backups and keys", await host.RunAsync("delete c"), StringComparison.Ordinal);
+        await FailsAsync("--hold-pods", () => host.RunAsync("fork b real --memory 4Gi --nodes 1 --node-kind pods"));
+        await FailsAsync("exceeded quota", () => host.RunAsync("fork b held --memory 4Gi --with-volumes --hold-pods"));
+        Assert.True((await host.GetAsync("held")).Object.Spec.Bool("holdPods"));
         await host.RunAsync("create a");
         await host.RunAsync("delete a");
         Assert.Contains("an older one: " + volume, await host.RunAsync("restore a"), StringComparison.Ordinal);

@@ -564,6 +564,17 @@ public sealed class ManagerTests : IAsyncLifetime
         Assert.Equal("kapell cluster run --tls --has-data=true", CommandOf(await FirstPodAsync()));
     }
 
+    [Fact]
+    public async Task A_held_cluster_gets_its_nodes_claims_but_no_node_pod_until_it_is_released()
+    {
+        await using IAsyncDisposable port = await PlayNodeAsync("holdPods: true");
+        await UntilAsync("a", Phases.Ready, "spec.holdPods");
+        Assert.Equal(2, (await Client.ListAsync(Resources.PersistentVolumeClaims, "default", None)).Items.Count);
+        Assert.Empty(await NodesAsync());
+        await EditAsync(new { holdPods = false });
+        await Wait.ForAsync(NodesAsync, static nodes => nodes == "small-a");
+    }
+
     /// <summary>Answers the manager in place of a first replica's control plane.</summary>
     private async Task<IAsyncDisposable> PlayAsync(KubeObject pod, Func<string, JsonObject> answer)
     {
