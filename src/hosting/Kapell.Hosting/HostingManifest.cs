@@ -406,17 +406,58 @@ internal static class HostingManifest
           policyName: protected-kind.kapell.io
           validationActions: [Deny]
         ---
+        apiVersion: admissionregistration.k8s.io/v1
+        kind: ValidatingAdmissionPolicy
+        metadata: {name: hosting-manager.kapell.io}
+        spec:
+          matchConstraints:
+            resourceRules:
+            - apiGroups: ["", networking.k8s.io, policy, kapell.io]
+              apiVersions: ["*"]
+              resources: [pods, pods/resize, persistentvolumeclaims, secrets, networkpolicies, poddisruptionbudgets, clusters]
+              operations: [CREATE, UPDATE, DELETE]
+            - {apiGroups: [coordination.k8s.io], apiVersions: ["*"], resources: [leases], operations: [CREATE]}
+          matchConditions:
+          - name: manager
+            expression: request.userInfo.username in ['system:kapell-hosting', 'system:serviceaccount:kube-system:kapell-hosting']
+          variables:
+          - {name: resource, expression: request.resource.resource}
+          - {name: target, expression: "oldObject == null ? object : oldObject"}
+          validations:
+          - expression: >-
+              variables.resource in ['clusters', 'leases'] || variables.target.metadata.?labels[?'kapell.io/cluster'].hasValue()
+              || variables.target.metadata.?ownerReferences.orValue([]).exists(o, o.apiVersion.startsWith('kapell.io/'))
+            message: the manager writes only objects that have the label kapell.io/cluster, or a Cluster as their owner
+          - expression: variables.resource != 'clusters' || object.spec == oldObject.spec
+            message: the manager does not change a Cluster's spec
+          - expression: variables.resource != 'leases' || (request.namespace == 'kube-system' && object.metadata.name == 'kapell-hosting')
+            message: the manager creates only its own Lease
+          - expression: variables.resource != 'secrets' || variables.target.type == 'Opaque'
+            message: the manager writes no tokens of the managing cluster
+          - expression: variables.resource != 'pods' || oldObject != null || object.spec.?serviceAccountName.orValue('') in ['', 'default']
+            message: the manager's pods have only the default service account
+        ---
+        apiVersion: admissionregistration.k8s.io/v1
+        kind: ValidatingAdmissionPolicyBinding
+        metadata: {name: hosting-manager.kapell.io}
+        spec:
+          policyName: hosting-manager.kapell.io
+          validationActions: [Deny]
+        ---
         apiVersion: rbac.authorization.k8s.io/v1
         kind: ClusterRole
         metadata: {name: "kapell:hosting"}
         rules:
         - {apiGroups: [kapell.io], resources: [clusters], verbs: [get, list, watch, patch]}
-        - {apiGroups: [kapell.io], resources: [clusters/status, clusters/finalizers], verbs: [patch, update]}
+        - {apiGroups: [kapell.io], resources: [clusters/status], verbs: [patch]}
+        - {apiGroups: [kapell.io], resources: [clusters/finalizers], verbs: [update]}
         - {apiGroups: [""], resources: [pods, persistentvolumeclaims], verbs: [get, list, watch, create, patch, delete]}
         - {apiGroups: [""], resources: [pods/resize], verbs: [patch]}
-        - {apiGroups: [""], resources: [secrets], verbs: [get, list, watch, create, update, patch]}
-        - {apiGroups: [""], resources: [namespaces, limitranges, resourcequotas], verbs: [get, list, watch]}
-        - {apiGroups: ["", events.k8s.io], resources: [events], verbs: [create, patch, update]}
+        - {apiGroups: [""], resources: [secrets], verbs: [get, list, watch, create, patch]}
+        - {apiGroups: [""], resources: [namespaces], verbs: [get, list, watch]}
+        - {apiGroups: [""], resources: [limitranges], verbs: [list, watch]}
+        - {apiGroups: [""], resources: [resourcequotas], verbs: [list]}
+        - {apiGroups: [""], resources: [events], verbs: [create, patch]}
         - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [get, list, watch, create, patch]}
         - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, list, watch, create, patch, delete]}
         - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}

@@ -575,6 +575,30 @@ public sealed class ManagerTests : IAsyncLifetime
         await Wait.ForAsync(NodesAsync, static nodes => nodes == "small-a");
     }
 
+    [Fact]
+    public async Task A_tenants_pods_get_no_token_of_the_managing_cluster_and_only_their_own_Secret_and_claim()
+    {
+        static IEnumerable<string> RightsOf(KubeObject pod)
+        {
+            JsonElement container = pod.Spec.Items("containers").Single();
+            Assert.False(pod.Spec.Get("automountServiceAccountToken").GetBoolean());
+            Assert.DoesNotMatch("secretKeyRef|hostNetwork|hostPID|hostIPC", pod.Spec.GetRawText());
+            yield return "secret " + container.Items("envFrom").Single().Get("secretRef").Text("name");
+            JsonElement lasting = pod.Spec.Items("volumes").Single(static v => !v.Has("emptyDir"));
+            yield return "claim " + lasting.Get("persistentVolumeClaim").Text("claimName");
+            yield return container.Get("securityContext").Bool("privileged") ? "privileged" : "unprivileged";
+        }
+
+        await using IAsyncDisposable port = await PlayNodeAsync("");
+        await Wait.ForAsync(NodesAsync, static nodes => nodes == "small-a");
+        IReadOnlyList<KubeObject> pods = (await Client.ListAsync(Resources.Pods, "default", None)).Items;
+        string volume = pods[0].Name;
+
+        // The control plane needs its keys and its store. A node needs an invitation, its volumes, and the right to run containers.
+        Assert.Equal([$"secret {volume}", $"claim {volume}", "unprivileged"], RightsOf(pods[0]));
+        Assert.Equal([$"secret {volume}-join", $"claim {volume}-small-a", "privileged"], RightsOf(pods[1]));
+    }
+
     /// <summary>Answers the manager in place of a first replica's control plane.</summary>
     private async Task<IAsyncDisposable> PlayAsync(KubeObject pod, Func<string, JsonObject> answer)
     {

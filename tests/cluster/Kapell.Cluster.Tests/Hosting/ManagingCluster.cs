@@ -5,6 +5,7 @@ using System.Text.Json.Nodes;
 using Kapell.Cli;
 using Kapell.Client;
 using Kapell.Cluster.Objects;
+using Kapell.Component.Pki;
 using Kapell.Hosting;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
@@ -45,7 +46,7 @@ internal sealed class ManagingCluster : IAsyncDisposable
           roleRef: {kind: ClusterRole, name: "kapell:edit-clusters"}, subjects: [{kind: User, name: creator}]}
         ---
         {apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRoleBinding, metadata: {name: manager},
-          roleRef: {kind: ClusterRole, name: "kapell:hosting"}, subjects: [{kind: User, name: manager}]}
+          roleRef: {kind: ClusterRole, name: "kapell:hosting"}, subjects: [{kind: User, name: "system:kapell-hosting"}]}
         """;
 
     private readonly DirectoryInfo _files = Directory.CreateTempSubdirectory("kapell-managing-");
@@ -171,7 +172,7 @@ internal sealed class ManagingCluster : IAsyncDisposable
     private void Run()
     {
         HostingSettings settings = HostingCommand.Read($"127.0.0.1:{Port}", "localhost/k:1", Domain) with { Reach = Pods.Reach };
-        HostingService Service() => new(As("manager"), settings, TimeProvider.System, NullLoggerFactory.Instance);
+        HostingService Service() => new(As(ClusterUsers.Hosting), settings, TimeProvider.System, NullLoggerFactory.Instance);
         _kubelet = Pods.FollowAsync(_managing.Token);
         _follower = Service().RunAsync(() => _router, static (_, running) => Task.Delay(Timeout.Infinite, running), _routing.Token);
         _manager = Service().RunAsync(static () => ClusterRouter.Listen(IPAddress.Parse("127.0.0.2"), TestKit.Ports.Next()),
