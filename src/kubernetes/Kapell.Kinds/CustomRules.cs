@@ -26,12 +26,9 @@ internal sealed class CustomRules
     /// <summary>Runs the rules of a schema on its default: as a new value, and as an unchanged one for the transition rules.</summary>
     public static List<FieldError> CheckDefault(StructuralSchema schema, FieldPath path, bool isRoot)
     {
-        CustomRules rules = new(schema, isRoot);
-        List<FieldError> errors = [];
-        long left = CostMax;
-        rules.Walk(schema.Default, null, isUnchanged: false, schema, path, errors, ref left);
-        rules.Walk(schema.Default, schema.Default, isUnchanged: true, schema, path, errors, ref left);
-        return errors;
+        Pass pass = new(null);
+        new CustomRules(schema, isRoot).WalkAlone(schema.Default, schema, path, pass);
+        return pass.Errors;
     }
 
     /// <summary>Declares <c>self</c> and <c>oldSelf</c> for one rule and its messageExpression.</summary>
@@ -43,14 +40,37 @@ internal sealed class CustomRules
 
     public List<FieldError> Check(JsonObject obj, JsonObject? old, StructuralSchema root)
     {
-        List<FieldError> errors = [];
-        if (!IsEmpty)
+        if (IsEmpty)
         {
-            long left = CostMax;
-            Walk(obj, old, isUnchanged: false, root, FieldPath.Root, errors, ref left);
+            return [];
         }
 
-        return errors;
+        Pass pass = new(new StrictReading(old, WholeNumbers.WasFloat));
+        long left = CostMax;
+        Walk(obj, old, isUnchanged: false, root, FieldPath.Root, pass, ref left);
+        if (pass is { Errors.Count: > 0, Reading.HasMixedKinds: true } && old is not null && MixesKinds(old, root))
+        {
+            // An earlier release admitted the stored object, which must stay editable.
+            pass = new(new StrictReading(old, WholeNumbers.WasFloat) { AllowsMixedKinds = true });
+            left = CostMax;
+            Walk(obj, old, isUnchanged: false, root, FieldPath.Root, pass, ref left);
+        }
+
+        return pass.Errors;
+    }
+
+    private bool MixesKinds(JsonObject stored, StructuralSchema root)
+    {
+        Pass pass = new(new StrictReading(stored, WholeNumbers.WasFloat));
+        WalkAlone(stored, root, FieldPath.Root, pass);
+        return pass is { Errors.Count: > 0, Reading.HasMixedKinds: true };
+    }
+
+    private void WalkAlone(JsonNode? value, StructuralSchema schema, FieldPath path, Pass pass)
+    {
+        long left = CostMax;
+        Walk(value, null, isUnchanged: false, schema, path, pass, ref left);
+        Walk(value, value, isUnchanged: true, schema, path, pass, ref left);
     }
 
     private void Compile(StructuralSchema schema, bool isRoot)
@@ -77,7 +97,7 @@ internal sealed class CustomRules
 
     /// <param name="left">The remaining cost budget; negative once a limit was exceeded, which ends the walk.</param>
     private void Walk(
-        JsonNode? value, JsonNode? old, bool isUnchanged, StructuralSchema schema, FieldPath path, List<FieldError> errors, ref long left)
+        JsonNode? value, JsonNode? old, bool isUnchanged, StructuralSchema schema, FieldPath path, Pass pass, ref long left)
     {
         // Validation ratcheting: only transition rules run on unchanged values, so that a stricter schema does not block other changes.
         isUnchanged = isUnchanged || (old is not null && new PriorValue(old, schema).Matches(value));
@@ -90,7 +110,7 @@ internal sealed class CustomRules
         {
             if (left >= 0 && (rule.IsTransition ? old is not null || rule.Json.Bool("optionalOldSelf") : !isUnchanged))
             {
-                Run(rule, value, old, schema, path, errors, ref left);
+                Run(rule, value, old, schema, path, pass, ref left);
             }
         }
 
@@ -101,7 +121,7 @@ internal sealed class CustomRules
                 if (schema.Property(name) is { } property)
                 {
                     FieldPath at = schema.Properties.ContainsKey(name) ? path.Child(name) : path.Key(name);
-                    Walk(child, (old as JsonObject)?[name], isUnchanged, property, at, errors, ref left);
+                    Walk(child, (old as JsonObject)?[name], isUnchanged, property, at, pass, ref left);
                 }
             }
         }
@@ -109,7 +129,7 @@ internal sealed class CustomRules
         {
             for (int i = 0; i < list.Count; i++)
             {
-                Walk(list[i], Twin(list[i], old as JsonArray, schema), isUnchanged, items, path.Index(i), errors, ref left);
+                Walk(list[i], Twin(list[i], old as JsonArray, schema), isUnchanged, items, path.Index(i), pass, ref left);
             }
         }
     }
@@ -118,13 +138,13 @@ internal sealed class CustomRules
     private static JsonNode? Twin(JsonNode? item, JsonArray? old, StructuralSchema schema) => schema.ListType != "map" ? null
         : old?.FirstOrDefault(o => schema.ListMapKeys.All(k => JsonNode.DeepEquals((o as JsonObject)?[k], (item as JsonObject)?[k])));
 
-    private static void Run(Rule rule, JsonNode value, JsonNode? old, StructuralSchema schema, FieldPath path, List<FieldError> errors,
+    private static void Run(Rule rule, JsonNode value, JsonNode? old, StructuralSchema schema, FieldPath path, Pass pass,
         ref long left)
     {
-        object? Before() => JsonValues.Of(old, schema);
+        object? Before() => JsonValues.Of(old, schema, pass.Reading);
         Dictionary<string, Func<object?>> variables = new()
         {
-            ["self"] = () => JsonValues.Of(value, schema),
+            ["self"] = () => JsonValues.Of(value, schema, pass.Reading),
             ["oldSelf"] = () => rule.Json.Bool("optionalOldSelf") ? JsonValues.Maybe(old is not null, Before()) : Before(),
         };
         string text = rule.Json.Text("rule").Trim();
@@ -135,13 +155,13 @@ internal sealed class CustomRules
             if (rule.Program.Run(variables, limit, out cost) is not true)
             {
                 string at = rule.Json.Text("fieldPath").TrimStart('.');
-                errors.Add(Error(rule.Json.Text("reason"), at.Length == 0 ? path : path.Child(at), value,
+                pass.Errors.Add(Error(rule.Json.Text("reason"), at.Length == 0 ? path : path.Child(at), value,
                     Message(rule, variables, text, ref left)));
             }
         }
         catch (CelException e)
         {
-            errors.Add(FieldError.Invalid(path, schema.Type,
+            pass.Errors.Add(FieldError.Invalid(path, schema.Type,
                 cost > left ? $"validation failed due to running out of cost budget, {NoFurther}"
                 : cost > limit ? $"'{e.Message}': {NoFurther} due to call cost exceeds limit for rule: {named}"
                 : e.IsTypeMismatch
@@ -182,6 +202,12 @@ internal sealed class CustomRules
         "FieldValueDuplicate" => new FieldError(FieldErrorType.Duplicate, path, value is JsonValue ? value.ToJsonString() : null, fault),
         _ => value is JsonValue ? FieldError.Invalid(path, value, fault) : FieldError.InvalidWithoutValue(path, fault),
     };
+
+    /// <summary>One walk over an object.</summary>
+    private sealed record Pass(StrictReading? Reading)
+    {
+        public List<FieldError> Errors { get; } = [];
+    }
 
     private sealed record Rule(JsonObject Json, CelProgram Program, CelProgram? Message, bool IsTransition)
     {

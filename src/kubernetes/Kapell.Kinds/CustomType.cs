@@ -56,17 +56,21 @@ public sealed class CustomType
             raw["metadata"] = metadata;
         }
 
-        strict.AddRange(Prune(raw).Select(p => "unknown field " + GoQuote.Of(p)));
+        strict.AddRange(Prune(raw, isOfClient: true).Select(p => "unknown field " + GoQuote.Of(p)));
         EmbeddedResources.DecodeMetadata(raw, Schema);
         return raw;
     }
 
     /// <summary>Decodes and defaults the result of a server-side apply in place. As upstream, its nulls stay for the validation.</summary>
-    internal void ReadApplied(JsonObject merged) => Defaulting.Apply(Read(merged, out _), Schema, dropsNulls: false);
-
-    internal List<string> Prune(JsonObject obj)
+    internal void ReadApplied(JsonObject merged)
     {
-        WholeNumbers.Normalize(obj);
+        WholeNumbers.Normalize(merged); // Upstream reads an applied 1.0 as an integer.
+        Defaulting.Apply(Read(merged, out _), Schema, dropsNulls: false);
+    }
+
+    internal List<string> Prune(JsonObject obj, bool isOfClient = false)
+    {
+        WholeNumbers.Normalize(obj, remembers: isOfClient);
         return PreservesUnknownFields ? [] : Pruning.Prune(obj, Schema);
     }
 

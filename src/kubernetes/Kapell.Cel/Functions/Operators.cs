@@ -131,7 +131,7 @@ internal static class Operators
             throw CelException.NoOverload("_==_", a.Values);
         }
 
-        return CelValues.Same(a[0], a[1], a.Budget);
+        return CelValues.Equality(a[0], a[1], a.Budget) ?? throw CelException.NoOverload("_==_", a.Values);
     }
 
     private static string AddStrings(Arguments a)

@@ -26,16 +26,20 @@ internal static class CelValues
         _ => 1,
     };
 
-    public static bool Same(object? a, object? b, Budget budget)
+    public static bool Same(object? a, object? b, Budget budget) => Equality(a, b, budget) == true;
+
+    /// <returns>Null if a custom resource's list or map meets a value of another kind.</returns>
+    public static bool? Equality(object? a, object? b, Budget budget)
     {
         budget.Work(Budget.PerItem + (a switch { string text => text.Length, byte[] bytes => bytes.Length, _ => 0 } >> 6));
         return (a, b) switch
         {
             (string x, _) => x.Equals(b),
             (KeyedList x, IReadOnlyList<object?> y) => x.HasSameItems(y, budget),
-            (IReadOnlyList<object?> x, IReadOnlyList<object?> y) => x.Count == y.Count && SameItems(x, y, budget),
-            (CelMap x, CelMap y) => x.Count == y.Count && SameEntries(x, y, budget),
-            (CelOptional x, CelOptional y) => x.HasValue == y.HasValue && Same(x.Value, y.Value, budget),
+            (IReadOnlyList<object?> x, IReadOnlyList<object?> y) => x.Count == y.Count ? All(a, x.Zip(y), budget) : false,
+            (CelMap x, CelMap y) => x.Count == y.Count ? All(a, Entries(x, y), budget) : false,
+            (CelOptional x, CelOptional y) => x.HasValue == y.HasValue ? Equality(x.Value, y.Value, budget) : false,
+            (_, not null) when JsonValues.ReadingOf(a) is { AllowsMixedKinds: false } reading => NoteMixedKinds(reading),
             _ => SameScalar(a, b),
         };
     }
@@ -49,8 +53,30 @@ internal static class CelValues
         _ => Compare(a, b) is int order ? order == 0 : Equals(a, b),
     };
 
-    private static bool SameEntries(CelMap a, CelMap b, Budget budget) =>
-        a.Keys.All(key => b.TryGet(key, out object? other) && Same(a.At(key), other, budget));
+    /// <summary>Pairs the values by key. A key that the second map lacks gives an unequal pair.</summary>
+    private static IEnumerable<(object?, object?)> Entries(CelMap a, CelMap b) =>
+        a.Keys.Select(key => b.TryGet(key, out object? other) ? (a.At(key), other) : (true, false));
+
+    // As upstream, a list or map that the expression has made passes over an incomparable pair.
+    private static bool? All(object? holder, IEnumerable<(object?, object?)> pairs, Budget budget)
+    {
+        foreach ((object? a, object? b) in pairs)
+        {
+            bool? equality = Equality(a, b, budget);
+            if (equality == false || (equality is null && JsonValues.ReadingOf(holder) is not null))
+            {
+                return equality;
+            }
+        }
+
+        return true;
+    }
+
+    private static bool? NoteMixedKinds(StrictReading reading)
+    {
+        reading.HasMixedKinds = true;
+        return null;
+    }
 
     /// <summary>Compares two values: -1, 0, 1 or <see cref="Unordered"/>; null if their types have no ordering.</summary>
     public static int? Compare(object? a, object? b) => (a, b) switch

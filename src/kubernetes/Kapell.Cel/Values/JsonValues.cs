@@ -20,19 +20,26 @@ public static class JsonValues
     ];
 
     /// <summary>Wraps a JSON node as a CEL value. Children are converted lazily, on access.</summary>
-    public static object? Of(JsonNode? node, StructuralSchema? schema = null)
+    public static object? Of(JsonNode? node, StructuralSchema? schema = null) => Of(node, schema, null);
+
+    internal static object? Of(JsonNode? node, StructuralSchema? schema, StrictReading? reading)
     {
         switch (node)
         {
             case null:
                 return null;
             case JsonObject map:
-                return new JsonMap(map, schema);
+                return new JsonMap(map, schema, reading);
             case JsonArray list when schema is { ListType: "set" or "map" }:
-                return new KeyedList(new JsonList(list, schema.Items), schema.ListType == "map" ? schema.ListMapKeys : null);
+                return new KeyedList(new JsonList(list, schema.Items, reading), schema.ListType == "map" ? schema.ListMapKeys : null);
             case JsonArray list:
-                return new JsonList(list, schema?.Items);
+                return new JsonList(list, schema?.Items, reading);
             default:
+                if (schema is not null)
+                {
+                    reading?.Check(node, schema);
+                }
+
                 return Scalar(node, schema);
         }
     }
@@ -77,6 +84,15 @@ public static class JsonValues
     /// <summary>True for a list or map that was read with a schema.</summary>
     internal static bool IsTyped(object? value) => value is KeyedList or JsonList { HasSchema: true } or JsonMap { HasSchema: true };
 
+    /// <returns>Null unless the value is a list or a map of a custom resource that is being validated.</returns>
+    internal static StrictReading? ReadingOf(object? value) => value switch
+    {
+        KeyedList keyed => ReadingOf(keyed.Items),
+        JsonList { HasSchema: true } list => list.Reading,
+        JsonMap { HasSchema: true } map => map.Reading,
+        _ => null,
+    };
+
     internal static string Unescape(string name)
     {
         if (!name.Contains("__", StringComparison.Ordinal))
@@ -120,21 +136,25 @@ public static class JsonValues
         _ => text,
     };
 
-    private sealed class JsonList(JsonArray list, StructuralSchema? items) : IReadOnlyList<object?>
+    private sealed class JsonList(JsonArray list, StructuralSchema? items, StrictReading? reading) : IReadOnlyList<object?>
     {
+        public StrictReading? Reading => reading;
+
         public int Count => list.Count;
 
         public bool HasSchema => items is not null;
 
-        public object? this[int index] => Of(list[index], items);
+        public object? this[int index] => Of(list[index], items, reading);
 
-        public IEnumerator<object?> GetEnumerator() => list.Select(i => Of(i, items)).GetEnumerator();
+        public IEnumerator<object?> GetEnumerator() => list.Select(i => Of(i, items, reading)).GetEnumerator();
 
         System.Collections.IEnumerator System.Collections.IEnumerable.GetEnumerator() => GetEnumerator();
     }
 
-    private sealed class JsonMap(JsonObject map, StructuralSchema? schema) : CelMap
+    private sealed class JsonMap(JsonObject map, StructuralSchema? schema, StrictReading? reading) : CelMap
     {
+        public StrictReading? Reading => reading;
+
         public override int Count => map.Count;
 
         public override IEnumerable<object> Keys => map.Select(p => p.Key);
@@ -152,7 +172,7 @@ public static class JsonValues
                 return false;
             }
 
-            value = Of(node, schema?.Property(name));
+            value = Of(node, schema?.Property(name), reading);
             return true;
         }
     }

@@ -8,6 +8,8 @@ namespace Kapell.Cel.Values;
 /// <remarks>Kubernetes: apiserver/pkg/cel/common/values.go</remarks>
 internal sealed class KeyedList(IReadOnlyList<object?> items, IEnumerable<string>? fields) : IReadOnlyList<object?>
 {
+    public IReadOnlyList<object?> Items => items;
+
     public int Count => items.Count;
 
     public object? this[int index] => items[index];
