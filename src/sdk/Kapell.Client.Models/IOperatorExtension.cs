@@ -9,6 +9,9 @@ internal interface IOperatorExtension
     /// <summary>Each further version of a kind, with its storage version.</summary>
     IEnumerable<(JsonTypeInfo Version, JsonTypeInfo Stored)> Versions { get; }
 
+    /// <summary>The <see cref="WebhookStages"/> for which the operator has webhooks.</summary>
+    IEnumerable<string> Stages { get; }
+
     /// <summary>The port that the operator's Service leads to.</summary>
     int Port { get; }
 

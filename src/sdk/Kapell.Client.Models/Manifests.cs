@@ -24,6 +24,9 @@ internal sealed class Manifests(
         .Where(static model => ModelJson.IsCustom(model.Type))
         .DistinctBy(static model => ModelJson.ResourceOf(model.Type));
 
+    /// <inheritdoc cref="IOperatorExtension.Stages"/>
+    public IEnumerable<string> Stages => extension?.Stages ?? [];
+
     private IEnumerable<(JsonTypeInfo Version, JsonTypeInfo Stored)> Versions => extension?.Versions ?? [];
 
     public static string List(IEnumerable<JsonObject> items) =>
@@ -74,6 +77,16 @@ internal sealed class Manifests(
         }
 
         AddRoles($"-webhooks-{ns}", extension?.Grants(ns) ?? []);
+        foreach (string stage in Stages)
+        {
+            string suffix = WebhookStages.RoleSuffix(stage, ns), configuration = WebhookStages.ConfigurationName(_options.Name, ns);
+            AddRoles(suffix,
+            [
+                new("", WebhookStages.Group, WebhookStages.ResourceOf(stage).Resource, ["get", "delete"], [configuration]),
+                new("", Rbac, WebhookStages.Roles.Resource, ["get"], [_options.Name + suffix]),
+            ]);
+        }
+
         return items;
 
         void AddRoles(string suffix, IEnumerable<Grant> grants)

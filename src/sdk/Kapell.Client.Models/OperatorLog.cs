@@ -23,6 +23,12 @@ internal static partial class OperatorLog
         + "{Namespace}; set UseObjectNamespace, or name the namespace with In(...)")]
     public static partial void AmbiguousNamespace(ILogger log, string controller, string key, string kind, string @namespace);
 
+    [LoggerMessage(8, LogLevel.Warning, "deleted {Resource}/{Name}, because this release has no such webhooks")]
+    public static partial void WebhooksRemoved(ILogger log, string resource, string name);
+
+    [LoggerMessage(9, LogLevel.Warning, "another release may have left {Resource}/{Name}, which refuses writes; trying again: {Reason}")]
+    public static partial void WebhooksKept(ILogger log, string resource, string name, string reason);
+
     [LoggerMessage(6, LogLevel.Warning, "{Key} is left out of the index {Index}: {Reason}")]
     public static partial void NotIndexed(ILogger log, string key, string index, string reason);
 }

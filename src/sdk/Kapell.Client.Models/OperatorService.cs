@@ -155,7 +155,19 @@ internal sealed class OperatorService : BackgroundService, IHealthCheck, IKubeEv
         }
     }
 
-    private async Task LeadAsync(CancellationToken leading)
+    private Task LeadAsync(CancellationToken leading) => TogetherAsync([ReconcileAsync, RemoveStaleWebhooksAsync], leading);
+
+    private async Task RemoveStaleWebhooksAsync(CancellationToken leading)
+    {
+        StaleWebhooks stale = new(_client, _options.Name, _time, _log);
+        string[] all = [WebhookStages.Validate, WebhookStages.Mutate];
+        IEnumerable<Task> removals = all.Except(_manifests.Stages).Select(stage => stale.RemoveAsync(stage, leading));
+
+        // A removal logs its errors, and throws only once the leadership has ended.
+        await Task.WhenAll(removals.Append(Task.Delay(Timeout.Infinite, leading))).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    private async Task ReconcileAsync(CancellationToken leading)
     {
         while ((_installFailure = await InstallAsync(leading).ConfigureAwait(false)) is { } failure)
         {

@@ -10,8 +10,8 @@ namespace Kapell.Client.Webhooks;
 /// <param name="stage"><see cref="Validate"/> or <see cref="Mutate"/>.</param>
 internal abstract class AdmissionHook(string stage, Type model, Type logic, ModelJson json)
 {
-    public const string Validate = "validate";
-    public const string Mutate = "mutate";
+    public const string Validate = WebhookStages.Validate;
+    public const string Mutate = WebhookStages.Mutate;
 
     public string Stage => stage;
 

@@ -27,7 +27,7 @@ internal sealed class WebhookEndpoint(
 
         JsonObject response = context.Request.Path.ToString().TrimStart('/') switch
         {
-            WebhookManifests.Probe => Verdict(ProbeAnswer),
+            WebhookStages.Probe => Verdict(ProbeAnswer),
             WebhookManifests.ConvertPath => await ConvertAsync(request).ConfigureAwait(false),
             string name => await AdmitAsync(name, request, context.RequestAborted).ConfigureAwait(false),
         };

@@ -6,6 +6,7 @@ using Kapell.Client.Operators;
 using Kapell.Machinery;
 using Microsoft.Extensions.Options;
 using static Kapell.Client.Models.Manifests;
+using static Kapell.Client.Models.WebhookStages;
 
 namespace Kapell.Client.Webhooks;
 
@@ -18,11 +19,6 @@ internal sealed class WebhookManifests(
     TestWebhooks? test = null) : IOperatorExtension
 {
     public const string ConvertPath = "convert";
-
-    /// <summary>The name and path of a webhook that refuses everything. A refused dry run proves that the API server calls us.</summary>
-    public const string Probe = "probe.webhooks.kapell.io";
-
-    private const string Registration = "admissionregistration.k8s.io";
 
     public IEnumerable<(JsonTypeInfo Version, JsonTypeInfo Stored)> Versions => pairs.Select(static pair => (pair.Other, pair.Stored));
 
@@ -40,9 +36,7 @@ internal sealed class WebhookManifests(
     /// <summary>The names of the definitions with several versions.</summary>
     public string[] Converted => [.. pairs.Select(static pair => NameOf(pair.Stored)).Distinct()];
 
-    public static GroupVersionResource ResourceOf(string stage) => new(Registration, "v1", KindOf(stage).ToLowerInvariant() + "s");
-
-    public string ConfigurationName(string ns) => $"{Operator}.{ns}";
+    public string ConfigurationName(string ns) => WebhookStages.ConfigurationName(Operator, ns);
 
     /// <summary>Returns the label that sends an update of a Secret to this operator's probe.</summary>
     public JsonObject ProbeLabel(string stage) => new() { [$"{Probe}/{stage}"] = Operator };
@@ -76,7 +70,7 @@ internal sealed class WebhookManifests(
         [
             new(ns, "", "secrets", ["get", "create", "patch"], [Secret]),
             .. Stages.Select(
-                stage => new Grant("", Registration, ResourceOf(stage).Resource, ["create", "patch"], [ConfigurationName(ns)])),
+                stage => new Grant("", Group, ResourceOf(stage).Resource, ["create", "patch"], [ConfigurationName(ns)])),
             .. hooks.SelectMany(static hook => hook.Logic.GetCustomAttributes<AccessAttribute>())
                 .Select(access => Grant.For(access.Model, options.Value.Namespace, access.Verbs)),
         ];
@@ -100,7 +94,7 @@ internal sealed class WebhookManifests(
             webhooks.Add(Webhook(alike.Key, alike.First().Resource, operations, NamespacesOf(alike.First(), ns)));
         }
 
-        JsonObject configuration = Manifests.Object(Registration + "/v1", KindOf(stage), "", ConfigurationName(ns));
+        JsonObject configuration = Manifests.Object(Group + "/v1", KindOf(stage), "", ConfigurationName(ns));
         configuration["webhooks"] = new JsonArray([.. webhooks]);
         return configuration;
 
@@ -137,9 +131,6 @@ internal sealed class WebhookManifests(
 
         return new JsonObject { ["service"] = new JsonObject { ["namespace"] = ns, ["name"] = Operator, ["path"] = "/" + path } };
     }
-
-    private static string KindOf(string stage) =>
-        stage == AdmissionHook.Mutate ? "MutatingWebhookConfiguration" : "ValidatingWebhookConfiguration";
 
     private static JsonObject NamespaceIs(string comparison, params string[] names) =>
         new() { ["key"] = "kubernetes.io/metadata.name", ["operator"] = comparison, ["values"] = Texts(names) };

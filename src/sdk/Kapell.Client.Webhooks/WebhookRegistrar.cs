@@ -10,6 +10,7 @@ internal sealed class WebhookRegistrar(KubeClient client, WebhookManifests manif
 {
     private const string SecretType = "kapell.io/webhook-authorities";
     private readonly string _namespace = client.Config.Namespace;
+    private readonly Dictionary<string, string> _owners = []; // the UID of each stage's ClusterRole
     private readonly RequestOptions _writing = new() { FieldManager = manifests.Secret };
 
     /// <summary>The name that the API server expects in the certificate.</summary>
@@ -52,8 +53,9 @@ internal sealed class WebhookRegistrar(KubeClient client, WebhookManifests manif
         foreach (string stage in manifests.Stages)
         {
             JsonObject configuration = manifests.Configuration(stage, _namespace, bundle);
+            await SetOwnerAsync(configuration, stage, cancellation).ConfigureAwait(false);
             RequestOptions forced = _writing with { Force = true };
-            await client.PatchAsync(WebhookManifests.ResourceOf(stage), key, PatchKind.Apply, configuration, forced, cancellation)
+            await client.PatchAsync(WebhookStages.ResourceOf(stage), key, PatchKind.Apply, configuration, forced, cancellation)
                 .ConfigureAwait(false);
         }
 
@@ -88,6 +90,31 @@ internal sealed class WebhookRegistrar(KubeClient client, WebhookManifests manif
     }
 
     private static string Base64(string text) => Convert.ToBase64String(Encoding.UTF8.GetBytes(text));
+
+    /// <summary>Makes the configuration end with the manifests; see <see cref="WebhookStages.RoleSuffix"/>.</summary>
+    private async Task SetOwnerAsync(JsonObject configuration, string stage, CancellationToken cancellation)
+    {
+        ObjectKey key = new("", manifests.Operator + WebhookStages.RoleSuffix(stage, _namespace));
+        try
+        {
+            _owners[stage] = (await client.GetAsync(WebhookStages.Roles, key, cancellation).ConfigureAwait(false)).Uid;
+        }
+        catch (StatusException e) when (e.Code is 403 or 404)
+        {
+            // Handwritten and earlier manifests lack the role. A pruned one stays the owner, or a last replica would undo the removal.
+        }
+
+        if (_owners.TryGetValue(stage, out string? uid))
+        {
+            configuration.ObjectOrNew("metadata")["ownerReferences"] = new JsonArray(new JsonObject
+            {
+                ["apiVersion"] = WebhookStages.Roles.ApiVersion,
+                ["kind"] = "ClusterRole",
+                ["name"] = key.Name,
+                ["uid"] = uid,
+            });
+        }
+    }
 
     private async Task RegisterConversionAsync(ObjectKey key, string bundle, CancellationToken cancellation)
     {

@@ -22,6 +22,29 @@ public sealed class WebhookTests
     }
 
     [Fact]
+    public async Task A_rollback_removes_the_webhooks_that_the_older_release_lacks()
+    {
+        static void First(IServiceCollection services) => services.AddKubeController<Site<Page>, SiteOperator<Page>>()
+            .ConfigureKubeOperator(static o => o.Name = "sites");
+        static void Second(IServiceCollection services) => First(services.AddKubeMutator<Site<Page>, SiteOperator<Page>>());
+        static void Third(IServiceCollection services) => Second(services.AddKubeValidator<Site<Page>, SiteOperator<Page>>());
+        await using TestCluster cluster = await TestCluster.StartAsync(Server);
+        IKubeApi kube = cluster.CreateClient().Typed("test");
+        await (await TestOperator.StartAsync(cluster, Third)).DisposeAsync();
+        await using (await TestOperator.StartAsync(cluster, Second))
+        {
+            await cluster.UntilAsync(() => kube.ListAsync<V1ValidatingWebhookConfiguration>(), static all => all.Count == 0);
+
+            // A tool that prunes the manifests deletes this owner.
+            V1OwnerReference owner = (await kube.ListAsync<V1MutatingWebhookConfiguration>()).Single().OwnerReferences().Single();
+            Assert.Equal((await kube.GetAsync<V1ClusterRole>("sites-mutate-operators")).Uid(), owner.Uid);
+        }
+
+        await using TestOperator first = await TestOperator.StartAsync(cluster, First);
+        await cluster.UntilAsync(() => kube.ListAsync<V1MutatingWebhookConfiguration>(), static all => all.Count == 0);
+    }
+
+    [Fact]
     public async Task A_deleted_CA_is_replaced_and_the_API_server_trusts_the_new_one()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(Server);

@@ -1,0 +1,51 @@
+using Kapell.Machinery;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Client.Models;
+
+/// <summary>Deletes a webhook configuration that another release has left. Without a server behind it, it refuses all writes.</summary>
+internal sealed class StaleWebhooks(KubeClient client, string name, TimeProvider time, ILogger log)
+{
+    /// <summary>Longer than the period in which a last replica of the other release registers again.</summary>
+    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(45);
+
+    /// <summary>Ends once the configuration is absent, so that it leaves that of the next upgrade alone.</summary>
+    public async Task RemoveAsync(string stage, CancellationToken leading)
+    {
+        GroupVersionResource resource = WebhookStages.ResourceOf(stage);
+        ObjectKey key = new("", WebhookStages.ConfigurationName(name, client.Config.Namespace));
+        while (true)
+        {
+            try
+            {
+                if (await FindAsync(resource, key, leading).ConfigureAwait(false) is not { } stale)
+                {
+                    return;
+                }
+
+                await client.DeleteAsync(resource, key, new DeleteOptions { PreconditionUid = stale.Uid }, leading).ConfigureAwait(false);
+                OperatorLog.WebhooksRemoved(log, resource.Resource, key.Name);
+            }
+            catch (Exception e) when (!leading.IsCancellationRequested)
+            {
+                OperatorLog.WebhooksKept(log, resource.Resource, key.Name, e.Message);
+            }
+
+            await time.DelayAsync(Pause, leading).ConfigureAwait(false);
+        }
+    }
+
+    private async Task<KubeObject?> FindAsync(GroupVersionResource resource, ObjectKey key, CancellationToken cancellation)
+    {
+        try
+        {
+            KubeObject found = await client.GetAsync(resource, key, cancellation).ConfigureAwait(false);
+            bool isOurs = found.Root.Items("webhooks").Any(static webhook => webhook.Text("name") == WebhookStages.Probe);
+            return isOurs ? found : null;
+        }
+        catch (StatusException e) when (e.Code is 403 or 404)
+        {
+            return null; // An operator that never had this stage has no right to look.
+        }
+    }
+}
