@@ -73,6 +73,7 @@ internal sealed class ClusterAccess(ClusterNamespace space, TimeProvider time, T
             return cluster.Object.Status.Long(GenerationField) >= next ? null : $"{MessageOf(cluster)} {MessageOf(cluster, "Degraded")}";
         });
         output.WriteLine($"all kubeconfigs of cluster {name} are revoked\n"
+            + "  tokens and certificates that were made with them stay valid; a fork has new keys\n"
             + $"  next: kapell cluster kubeconfig {name}{space.Flag} >{name}.yaml");
     }
 

@@ -35,9 +35,10 @@ internal sealed class ClusterCopies(ClusterNamespace space, ClusterActions actio
         if (withVolumes)
         {
             spec.ObjectOrNew("from")["withVolumes"] = true;
+            actions.Warn($"the volumes are copied as they are now; a database that runs in {source} meanwhile may not open in the fork");
         }
 
-        if (!spec.Bool("holdPods") && spec.Items("nodeGroups").Any(static group => group.Text("kind") == "Pods"))
+        if (!spec.Bool("holdPods") && HasNodePods(spec))
         {
             actions.Warn($"the applications of {name} run with the Secrets of {source}, and reach the same outside databases; "
                 + "a fork with --hold-pods lets you change that first");
@@ -64,6 +65,10 @@ internal sealed class ClusterCopies(ClusterNamespace space, ClusterActions actio
         {
             spec["from"] = await FromVolumeAsync(volume, at);
             spec.ObjectOrNew("from")["keepKeys"] = true;
+            if (HasNodePods(spec))
+            {
+                actions.Warn("only the objects go back to that moment; the applications' volumes return with their latest files");
+            }
         }
 
         await actions.CreateAsync(name, spec);
@@ -99,6 +104,8 @@ internal sealed class ClusterCopies(ClusterNamespace space, ClusterActions actio
             throw;
         }
     }
+
+    private static bool HasNodePods(JsonObject spec) => spec.Items("nodeGroups").Any(static group => group.Text("kind") == "Pods");
 
     private static void Inherit(JsonObject spec, IEnumerable<KeyValuePair<string, JsonNode?>> saved)
     {

@@ -75,6 +75,7 @@ internal static class NodeMigration
             return NodePods.Delete(now, [old], "its volumes have moved into a claim");
         }
 
+        now.Faults.Add($"do not delete the stopped pod {old.Name}: it has the only whole copy of its volumes");
         if (!old.Status.Items("containerStatuses").Any(static c => c.Get("state", "waiting").Text("reason") == "InvalidImageName"))
         {
             now.Faults.Add($"the node {node} stops, so that its volumes can move into a claim");

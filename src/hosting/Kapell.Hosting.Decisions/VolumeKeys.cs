@@ -31,7 +31,13 @@ internal static class VolumeKeys
         }
 
         TenantKeys current = WithSpec(now, now.Keys) with { HasData = now.HasData || now.Active is not null };
-        return current == now.Keys ? Relabel(now) : now.Require(Save(now, "spec", current));
+        if (current == now.Keys)
+        {
+            return Relabel(now);
+        }
+
+        string advice = $"keep a copy of {TenantKeys.PhraseName} from the Secret {cluster.Volume}: nothing else opens the bucket's backups";
+        return now.Require(Save(now, "spec", current) with { Event = cluster.HasBucket ? ("KeepRecoveryPhrase", advice) : null });
     }
 
     public static PatchObject Save(Situation now, string purpose, TenantKeys keys) =>

@@ -285,7 +285,7 @@ public sealed class HostedLifeTests
         await FailsAsync("exceeded quota", () => host.RunAsync("fork b c --memory 4Gi"));
         Assert.Contains("with its backups and keys", await host.RunAsync("delete c"), StringComparison.Ordinal);
         await FailsAsync("--hold-pods", () => host.RunAsync("fork b real --memory 4Gi --nodes 1 --node-kind pods"));
-        await FailsAsync("exceeded quota", () => host.RunAsync("fork b held --memory 4Gi --with-volumes --hold-pods"));
+        await FailsAsync("may not open", () => host.RunAsync("fork b held --memory 4Gi --with-volumes --hold-pods"));
         Assert.True((await host.GetAsync("held")).Object.Spec.Bool("holdPods"));
         await host.RunAsync("create a");
         await host.RunAsync("delete a");

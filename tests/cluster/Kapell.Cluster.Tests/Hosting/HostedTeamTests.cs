@@ -79,7 +79,7 @@ public sealed class HostedTeamTests
         await FailsAsync("\"oidc:bob\" cannot list", () => bob.ListAsync(Resources.Secrets, "default", None));
 
         await host.RunAsync("sleep a");
-        await host.RunAsync("rotate a");
+        Assert.Contains("stay valid", await host.RunAsync("rotate a"), StringComparison.Ordinal);
         await FailsAsync("revoked", () => alice.ListAsync(Resources.Pods, "default", None));
         await FailsAsync("revoked", () => admin.ListAsync(Resources.Pods, "default", None));
         Assert.Single((await host.Connect(await host.RunAsync("kubeconfig a")).ListAsync(Resources.Pods, "default", None)).Items);

@@ -60,7 +60,7 @@ public sealed class NodePodTests
         Assert.True(NodeMigration.IsStopped(Pod));
         Assert.Null(_facts.Find(ObjectKind.Pod, Name + ".copy"));
         Edit(Name, InState(new { waiting = new { reason = "InvalidImageName" } }));
-        Round();
+        Assert.Contains("do not delete the stopped pod", Round(), StringComparison.Ordinal);
         Edit(Name + ".copy", new { status = new { phase = "Failed" } });
         Round();
         Assert.Equal(old.Uid, Pod.Uid);
