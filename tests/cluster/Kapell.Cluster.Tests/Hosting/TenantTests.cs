@@ -253,6 +253,29 @@ public sealed class TenantTests
     }
 
     [Fact]
+    public async Task A_forks_first_replica_opens_its_copy_only_if_no_other_replica_has_a_store()
+    {
+        await using HostedTenant original = new(), fork = new("""{"volume": "a"}""", """, "replicas": 3""");
+        await original.StartAsync();
+        await original.StopAsync();
+        await new TenantSeed(fork.Settings, TimeProvider.System, TextWriter.Null)
+            .RunAsync(original.Settings.Volume, original.Settings.Keys.Phrase, None);
+        (string token, bool hasStore) = (fork.Settings.Keys.Token, true);
+        IPEndPoint peer = new(IPAddress.Loopback, TestKit.Ports.Next());
+        await using IAsyncDisposable others =
+            await TenantPort.StartAsync(peer, token, (_, _, _) => Task.FromResult<JsonObject?>(new() { ["hasStore"] = hasStore }));
+        TenantOrder order = new([null, peer, peer], HasData: false, []) { PeersUseTls = true };
+        Task<Outcome> AskAsync() =>
+            new TenantClient(TimeProvider.System).AskAsync(new(IPAddress.Loopback, fork.OwnPorts.State), token, order, None);
+
+        fork.Begin(hasData: true);
+        await TestKit.Wait.ForAsync(AskAsync, _ => !fork.IsRunning);
+        hasStore = false;
+        fork.Begin(hasData: true);
+        await TestKit.Wait.ForAsync(AskAsync, static report => report.Answer.Text("notReady") == "the store waits for the other replicas");
+    }
+
+    [Fact]
     public async Task A_provider_adds_a_node_once_the_namespace_allows_its_address()
     {
         using Kapell.Testing.Ports port = new(1);
