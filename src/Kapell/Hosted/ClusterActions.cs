@@ -31,7 +31,11 @@ internal sealed class ClusterActions(ClusterNamespace space, TimeProvider time, 
             ["spec"] = spec,
         };
         manifest.ObjectOrNew("metadata")["name"] = name;
-        HostedCluster cluster = new(await space.Client.CreateAsync(HostedCluster.Resource, space.Name, manifest, default));
+
+        // The definition of an earlier release would drop the hold without an error.
+        RequestOptions options = spec.Bool("holdPods") ? new() { FieldValidation = "Strict" } : new();
+        ObjectKey place = new(space.Name, "");
+        HostedCluster cluster = new(await space.Client.CreateAsync(HostedCluster.Resource, place, manifest, options, default));
         if (created is not null)
         {
             await created(cluster);
@@ -57,9 +61,11 @@ internal sealed class ClusterActions(ClusterNamespace space, TimeProvider time, 
             + $"  next: kapell cluster kubeconfig {name}{space.Flag} >{name}.yaml; kubectl --kubeconfig {name}.yaml get nodes");
         foreach (string fault in MessageOf(cluster, "Degraded").Split('\n', StringSplitOptions.RemoveEmptyEntries))
         {
-            output.WriteLine($"warning: {VisibleText.Line(fault)}");
+            Warn(fault);
         }
     }
+
+    public void Warn(string text) => output.WriteLine($"warning: {VisibleText.Line(text)}");
 
     /// <summary>Returns the newest volume of a deleted Cluster, and tells the user of the others.</summary>
     public async Task<string> ChooseVolumeAsync(string name)

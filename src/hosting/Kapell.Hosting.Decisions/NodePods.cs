@@ -45,6 +45,7 @@ internal static class NodePods
         KubeObject[] there = [.. Of(now.Facts)];
         KubeObject[] living = [.. there.Where(static p => !p.IsDeleting && !NodeMigration.IsStopped(p))];
         now.Faults.AddRange(living.Select(p => PodFacts.WhyNotRunning(p, now.Facts.Now)).OfType<string>().Take(1));
+        now.Faults.AddRange(NodeClaims.RisksOf(living));
         now.Faults.AddRange(cluster.HasNodePods ? NetworkFences.FaultsOf(now.Facts) : []);
         (NodeGroupSpec Group, string Node)[] missing = [.. wanted.Where(w => there.All(p => p.Name != cluster.PodOfNode(w.Node)))];
         return Delete(now, there.Where(PodFacts.HasEnded), "it has ended")
@@ -97,6 +98,12 @@ internal static class NodePods
 
     private static ManagerStep? Create(Situation now, KubeObject active, (NodeGroupSpec Group, string Node)[] missing, bool needsToken)
     {
+        if (now.Cluster.Object.Spec.Bool("holdPods"))
+        {
+            now.Faults.Add("no node pod starts until you set spec.holdPods to false");
+            return null;
+        }
+
         if ((missing.Length == 0 && !needsToken) || now.Obstacle is not null)
         {
             return null;

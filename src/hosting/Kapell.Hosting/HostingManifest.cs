@@ -55,6 +55,7 @@ internal static class HostingManifest
                     x-kubernetes-validations:
                     - {rule: '!(has(self.volume) && has(self.from))', message: volume and from exclude each other}
                     - {rule: '!(has(self.nodeGroups) && has(self.nodeProvider))', message: nodeGroups and nodeProvider exclude each other}
+                    - {rule: '!(self.?holdPods.orValue(false) && has(self.nodeProvider))', message: holdPods holds no nodeProvider}
                     - rule: has(self.volume) == has(oldSelf.volume) && has(self.from) == has(oldSelf.from)
                       message: volume and from are immutable
                     - rule: '!has(self.storageMax) || !quantity(self.storageMax).isLessThan(quantity(self.storage))'
@@ -79,6 +80,7 @@ internal static class HostingManifest
                         properties:
                           schedule: {type: string, maxLength: 100, description: "The window's start, as in a CronJob, in UTC."}
                           minutes: {type: integer, minimum: 1, maximum: 1440, default: 60}
+                      skipTrial: {type: boolean, description: Applies a new version or placement without running a trial pod first.}
                       sleepAfterSeconds:
                         description: The time without a connection after which the pod is stopped; 0 for never.
                         type: integer
@@ -200,6 +202,13 @@ internal static class HostingManifest
                               description: The size of a new node pod's claim, which holds its local volumes. Default is 10Gi.
                               type: string
                               pattern: '^[1-9][0-9]{0,4}Gi$'
+                      holdPods: {type: boolean, description: "Starts no node pod, so that you can edit a fork before its pods run."}
+                      nodeClaims:
+                        description: >-
+                          Preferred starts a node pod whose claim is refused; its volumes end with it. Default is Required, except for a
+                          cluster of an earlier release.
+                        type: string
+                        enum: [Required, Preferred]
                       nodeProvider:
                         description: An externalgrpc provider of node groups. The namespace's kapell.io/egress must list its address.
                         type: object
@@ -252,6 +261,9 @@ internal static class HostingManifest
                       serverName: {type: string, description: The TLS server name by which the router finds the cluster.}
                       volume: {type: string, description: "The name of the claim, of the Secret with the keys, and of the pod."}
                       version: {type: string, description: The version that last became ready.}
+                      versionWithoutTls: {type: string, description: A version whose image takes the manager's calls only without TLS.}
+                      triedVersion: {type: string, description: The version of the last successful trial pod.}
+                      placement: {type: string, description: "The nodeSelector, tolerations and priorityClassName in force, as JSON."}
                       lastBackup: {type: string, format: date-time}
                       wakeAt: {type: string, format: date-time, description: The next run of a CronJob.}
                       sleepRequest: {type: string, description: The last value of the annotation kapell.io/sleep that was obeyed.}
@@ -330,7 +342,7 @@ internal static class HostingManifest
         ---
         apiVersion: admissionregistration.k8s.io/v1
         kind: ValidatingAdmissionPolicy
-        metadata: {name: protected-volumes.kapell.io}
+        metadata: {name: protected-volumes.kapell.io, labels: {kapell.io/guards-clusters: "true"}}
         spec:
           paramKind: {apiVersion: kapell.io/v1alpha1, kind: Cluster}
           matchConstraints:
@@ -346,7 +358,7 @@ internal static class HostingManifest
         ---
         apiVersion: admissionregistration.k8s.io/v1
         kind: ValidatingAdmissionPolicyBinding
-        metadata: {name: protected-volumes.kapell.io}
+        metadata: {name: protected-volumes.kapell.io, labels: {kapell.io/guards-clusters: "true"}}
         spec:
           policyName: protected-volumes.kapell.io
           validationActions: [Deny]
@@ -354,7 +366,7 @@ internal static class HostingManifest
         ---
         apiVersion: admissionregistration.k8s.io/v1
         kind: ValidatingAdmissionPolicy
-        metadata: {name: protected-namespaces.kapell.io}
+        metadata: {name: protected-namespaces.kapell.io, labels: {kapell.io/guards-clusters: "true"}}
         spec:
           paramKind: {apiVersion: kapell.io/v1alpha1, kind: Cluster}
           failurePolicy: Fail
@@ -367,23 +379,85 @@ internal static class HostingManifest
         ---
         apiVersion: admissionregistration.k8s.io/v1
         kind: ValidatingAdmissionPolicyBinding
-        metadata: {name: protected-namespaces.kapell.io}
+        metadata: {name: protected-namespaces.kapell.io, labels: {kapell.io/guards-clusters: "true"}}
         spec:
           policyName: protected-namespaces.kapell.io
           validationActions: [Deny]
           paramRef: {selector: {}, parameterNotFoundAction: Allow}
+        ---
+        apiVersion: admissionregistration.k8s.io/v1
+        kind: ValidatingAdmissionPolicy
+        metadata: {name: protected-kind.kapell.io, labels: {kapell.io/guards-clusters: "true"}}
+        spec:
+          matchConstraints:
+            resourceRules:
+            - {apiGroups: [apiextensions.k8s.io], apiVersions: ["*"], resources: [customresourcedefinitions], operations: [DELETE]}
+          validations:
+          - expression: oldObject.metadata.name != 'clusters.kapell.io'
+            message: >-
+              this would delete all hosted clusters, also protected ones. To remove hosting, first run
+              kubectl delete validatingadmissionpolicybindings,validatingadmissionpolicies -l kapell.io/guards-clusters
+            reason: Forbidden
+        ---
+        apiVersion: admissionregistration.k8s.io/v1
+        kind: ValidatingAdmissionPolicyBinding
+        metadata: {name: protected-kind.kapell.io, labels: {kapell.io/guards-clusters: "true"}}
+        spec:
+          policyName: protected-kind.kapell.io
+          validationActions: [Deny]
+        ---
+        apiVersion: admissionregistration.k8s.io/v1
+        kind: ValidatingAdmissionPolicy
+        metadata: {name: hosting-manager.kapell.io}
+        spec:
+          matchConstraints:
+            resourceRules:
+            - apiGroups: ["", networking.k8s.io, policy, kapell.io]
+              apiVersions: ["*"]
+              resources: [pods, pods/resize, persistentvolumeclaims, secrets, networkpolicies, poddisruptionbudgets, clusters]
+              operations: [CREATE, UPDATE, DELETE]
+            - {apiGroups: [coordination.k8s.io], apiVersions: ["*"], resources: [leases], operations: [CREATE]}
+          matchConditions:
+          - name: manager
+            expression: request.userInfo.username in ['system:kapell-hosting', 'system:serviceaccount:kube-system:kapell-hosting']
+          variables:
+          - {name: resource, expression: request.resource.resource}
+          - {name: target, expression: "oldObject == null ? object : oldObject"}
+          validations:
+          - expression: >-
+              variables.resource in ['clusters', 'leases'] || variables.target.metadata.?labels[?'kapell.io/cluster'].hasValue()
+              || variables.target.metadata.?ownerReferences.orValue([]).exists(o, o.apiVersion.startsWith('kapell.io/'))
+            message: the manager writes only objects that have the label kapell.io/cluster, or a Cluster as their owner
+          - expression: variables.resource != 'clusters' || object.spec == oldObject.spec
+            message: the manager does not change a Cluster's spec
+          - expression: variables.resource != 'leases' || (request.namespace == 'kube-system' && object.metadata.name == 'kapell-hosting')
+            message: the manager creates only its own Lease
+          - expression: variables.resource != 'secrets' || variables.target.type == 'Opaque'
+            message: the manager writes no tokens of the managing cluster
+          - expression: variables.resource != 'pods' || oldObject != null || object.spec.?serviceAccountName.orValue('') in ['', 'default']
+            message: the manager's pods have only the default service account
+        ---
+        apiVersion: admissionregistration.k8s.io/v1
+        kind: ValidatingAdmissionPolicyBinding
+        metadata: {name: hosting-manager.kapell.io}
+        spec:
+          policyName: hosting-manager.kapell.io
+          validationActions: [Deny]
         ---
         apiVersion: rbac.authorization.k8s.io/v1
         kind: ClusterRole
         metadata: {name: "kapell:hosting"}
         rules:
         - {apiGroups: [kapell.io], resources: [clusters], verbs: [get, list, watch, patch]}
-        - {apiGroups: [kapell.io], resources: [clusters/status, clusters/finalizers], verbs: [patch, update]}
+        - {apiGroups: [kapell.io], resources: [clusters/status], verbs: [patch]}
+        - {apiGroups: [kapell.io], resources: [clusters/finalizers], verbs: [update]}
         - {apiGroups: [""], resources: [pods, persistentvolumeclaims], verbs: [get, list, watch, create, patch, delete]}
         - {apiGroups: [""], resources: [pods/resize], verbs: [patch]}
-        - {apiGroups: [""], resources: [secrets], verbs: [get, list, watch, create, update, patch]}
-        - {apiGroups: [""], resources: [namespaces, limitranges, resourcequotas], verbs: [get, list, watch]}
-        - {apiGroups: ["", events.k8s.io], resources: [events], verbs: [create, patch, update]}
+        - {apiGroups: [""], resources: [secrets], verbs: [get, list, watch, create, patch]}
+        - {apiGroups: [""], resources: [namespaces], verbs: [get, list, watch]}
+        - {apiGroups: [""], resources: [limitranges], verbs: [list, watch]}
+        - {apiGroups: [""], resources: [resourcequotas], verbs: [list]}
+        - {apiGroups: [""], resources: [events], verbs: [create, patch]}
         - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [get, list, watch, create, patch]}
         - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, list, watch, create, patch, delete]}
         - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}

@@ -43,6 +43,7 @@ internal sealed class TenantHost : IDisposable
     private readonly UseMeter _meter;
     private readonly Lock _gate = new(); // guards the hearing of orders, and the start as the active replica
     private bool _hasHeardManager;
+    private long _generationInBucket; // guarded by _copying
     private volatile bool _isActive;
 
     public TenantHost(TenantSettings settings, TimeProvider time, TextWriter output)
@@ -308,6 +309,14 @@ internal sealed class TenantHost : IDisposable
                 await copies.SetAsync(new Dictionary<string, string> { [IBucket.Place] = Bucket }, stopping);
             }
 
+            long generation = _access.Generation;
+            if (generation > _generationInBucket)
+            {
+                using IBucket bucket = _egress.OpenBucket(new Uri(Bucket), "backup");
+                await new RotationMarks(bucket, _settings.Keys.Key).AddAsync(generation, stopping);
+                _generationInBucket = generation;
+            }
+
             if (!isRound)
             {
                 _backups.HastenCopy();
@@ -423,6 +432,7 @@ internal sealed class TenantHost : IDisposable
         return new TenantState(notReady, string.Join('\n', faults), Format(backup), Format(wake), _groups.Nodes)
         {
             IsStandby = isStandby,
+            HasStore = _replica is { HasStore: true },
             Generation = _access.Generation,
             Volumes = volumes,
             Holders = holders is { Length: <= HoldersMax } ? holders : null,

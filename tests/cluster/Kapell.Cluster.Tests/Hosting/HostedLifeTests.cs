@@ -138,6 +138,33 @@ public sealed class HostedLifeTests
     }
 
     [Fact]
+    public async Task A_rotation_outlives_the_purge_of_its_volume_in_the_bucket_and_in_an_older_volume()
+    {
+        const string Backup = "backup: {bucket: 'https://localhost/b', secret: s3}";
+        SortedDictionary<string, byte[]> bucket = [];
+        await using ManagingCluster host = await StartAsync(bucket);
+        await host.CreateAsync("old");
+        string volume = (await host.GetAsync("old")).Volume, phrase = RecoveryPhrase.Show(host.Pods.Running.Single().Keys.Phrase);
+        await host.RunAsync("delete old");
+        await Wait.UntilAsync(() => !host.Pods.Running.Any());
+        await host.CreateAsync("a", $"{{from: {{volume: {volume}, keepKeys: true}}, {Backup}}}");
+        TenantSettings pod = host.Pods.Running.Single();
+        await SucceedsAsync(() => new TenantClient(TimeProvider.System)
+            .CallAsync(new(System.Net.IPAddress.Loopback, pod.Ports.State), pod.Keys.Token, TenantState.CopyPath, [], None));
+        await host.RunAsync("rotate a");
+        long generation = (await host.GetAsync("a")).Object.Spec.Long("credentialsGeneration");
+        await host.RunAsync("delete a --purge");
+        await Wait.UntilAsync(() => !host.Pods.Running.Any());
+
+        using Up.MemoryBucket copies = new(bucket);
+        BucketBackup found = await BucketBackup.FindAsync(copies, "https://localhost/b", phrase, null);
+        TenantKeys older = TenantKeys.Find(await host.Client.GetAsync(Resources.Secrets, Key(volume), None))!;
+        Assert.Equal((generation, generation), ((long?)found.Spec["credentialsGeneration"] ?? 0, older.Generation));
+        Assert.Equal(generation, await new RotationMarks(copies, pod.Keys.Key).ReadLastAsync(None));
+        Assert.True(generation > 1, "after a restore, a counter would repeat the generation of revoked kubeconfigs");
+    }
+
+    [Fact]
     public async Task Replicas_come_and_go_under_writes_and_fail_over_without_the_managing_cluster()
     {
         await using ManagingCluster host = await StartAsync();
@@ -176,7 +203,7 @@ public sealed class HostedLifeTests
         await ScaleAsync(3, "3 replicas share");
 
         await host.FailAsync();
-        using TenantClient router = new(TimeProvider.System);
+        TenantClient router = new(TimeProvider.System);
         foreach (TenantSettings replica in host.Pods.Running.ToArray())
         {
             TenantOrder order = new([], HasData: true, []) { IsOfRouter = true };
@@ -243,7 +270,7 @@ public sealed class HostedLifeTests
         string volume = (await host.UntilAsync("a", static c => ClusterNamespace.MessageOf(c, "Degraded") is ['3', ..])).Volume;
         await user.CreateAsync(Resources.ConfigMaps, "default", Named("kept"), None);
         TenantSettings second = host.Pods.Running.Single(static r => r.Replica == 1);
-        using TenantClient manager = new(TimeProvider.System);
+        TenantClient manager = new(TimeProvider.System);
         await SucceedsAsync(() =>
             manager.CallAsync(new(System.Net.IPAddress.Loopback, second.Ports.State), second.Keys.Token, TenantState.BackupPath, [], None));
         DateTimeOffset moment = TimeProvider.System.GetUtcNow().AddSeconds(1);
@@ -251,12 +278,15 @@ public sealed class HostedLifeTests
 
         await host.RunAsync("delete a");
         await host.Client.DeleteAsync(Resources.PersistentVolumeClaims, Key(volume), DeleteOptions.None, None);
-        await host.RunAsync($"fork a b --at {KubeTime.Format(moment)}");
+        Assert.DoesNotContain("Secrets", await host.RunAsync($"fork a b --at {KubeTime.Format(moment)}"), StringComparison.Ordinal);
         await ReadsKeptAsync(host.Connect(await host.RunAsync("kubeconfig b")));
 
         // A copy that never served leaves nothing behind, and a restore names the volumes that it passes over.
         await FailsAsync("exceeded quota", () => host.RunAsync("fork b c --memory 4Gi"));
         Assert.Contains("with its backups and keys", await host.RunAsync("delete c"), StringComparison.Ordinal);
+        await FailsAsync("--hold-pods", () => host.RunAsync("fork b real --memory 4Gi --nodes 1 --node-kind pods"));
+        await FailsAsync("may not open", () => host.RunAsync("fork b held --memory 4Gi --with-volumes --hold-pods"));
+        Assert.True((await host.GetAsync("held")).Object.Spec.Bool("holdPods"));
         await host.RunAsync("create a");
         await host.RunAsync("delete a");
         Assert.Contains("an older one: " + volume, await host.RunAsync("restore a"), StringComparison.Ordinal);

@@ -471,14 +471,132 @@ public sealed class ManagerTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_namespace_is_not_deleted_while_its_clusters_cannot_be_read()
+    public async Task The_kind_is_deleted_only_after_its_policies_and_namespaces_can_be_deleted_afterwards()
     {
         ObjectKey space = new("", await _cluster.CreateNamespaceAsync(None));
-        Task DeleteAsync() => Client.DeleteAsync(Resources.Namespaces, space, new() { DryRun = true }, None);
-        await ManagingCluster.SucceedsAsync(DeleteAsync);
-        await Client.DeleteAsync(new("apiextensions.k8s.io", "v1", "customresourcedefinitions"), new ObjectKey("", "clusters.kapell.io"),
-            DeleteOptions.None, None);
-        await ManagingCluster.FailsAsync("protected-namespaces.kapell.io", DeleteAsync);
+        Task DeleteSpaceAsync() => Client.DeleteAsync(Resources.Namespaces, space, new() { DryRun = true }, None);
+        Task DeleteKindAsync(bool isDryRun) => Client.DeleteAsync(new("apiextensions.k8s.io", "v1", "customresourcedefinitions"),
+            new ObjectKey("", "clusters.kapell.io"), new() { DryRun = isDryRun }, None);
+        await ManagingCluster.SucceedsAsync(DeleteSpaceAsync);
+        await ManagingCluster.FailsAsync("-l kapell.io/guards-clusters", () => DeleteKindAsync(isDryRun: true));
+
+        GroupVersionResource bindings = new("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings");
+        KubeList guards = await Client.ListAsync(bindings, "", new ListOptions { LabelSelector = "kapell.io/guards-clusters" }, None);
+        await Task.WhenAll(guards.Items.Select(guard => Client.DeleteAsync(bindings, guard.Key, DeleteOptions.None, None)));
+        await ManagingCluster.SucceedsAsync(() => DeleteKindAsync(isDryRun: false));
+        await ManagingCluster.FailsAsync("could not find", () => Client.ListAsync(HostedCluster.Resource, "", None));
+        await ManagingCluster.SucceedsAsync(DeleteSpaceAsync);
+    }
+
+    [Fact]
+    public async Task A_node_whose_claim_a_quota_refuses_does_not_start()
+    {
+        await using IAsyncDisposable port = await PlayNodeAsync("", claimsMax: 1);
+        await UntilAsync("a", Phases.Ready, "exceeded quota");
+        Assert.Empty(await NodesAsync());
+
+        await EditAsync(new { nodeClaims = "Preferred" });
+        await Wait.ForAsync(NodesAsync, static nodes => nodes == "small-a");
+        await UntilAsync("a", Phases.Ready, "end with its pod");
+    }
+
+    [Theory]
+    [InlineData("{version: next}", """{"containerStatuses": [{"name": "trial", "state": {"waiting": {"reason": "Nowhere"}}}]}""")]
+    [InlineData("{nodeSelector: {pool: next}}", """{"conditions": [{"type": "PodScheduled", "status": "False", "message": "Nowhere"}]}""")]
+    public async Task A_new_version_or_placement_reaches_the_control_plane_only_after_a_trial_pod_has_run(string spec, string stuck)
+    {
+        static bool IsEdited(KubeObject pod) => pod.Spec.GetRawText().Contains("next\"", StringComparison.Ordinal);
+        await CreateAsync("a");
+        KubeObject pod = await FirstPodAsync();
+        await using IAsyncDisposable port = await PlayAsync(pod, static _ => Healthy.ToJson());
+        await UntilAsync("a", Phases.Ready);
+        async Task<KubeObject[]> EditedAsync() => [.. (await Client.ListAsync(Resources.Pods, "default", None)).Items.Where(IsEdited)];
+
+        await CreateAsync("a", spec);
+        KubeObject trial = (await Wait.ForAsync(EditedAsync, static pods => pods is [_]))[0];
+        Assert.Equal(pod.Uid, (await FirstPodAsync()).Uid);
+        await SetStatusAsync(trial, JsonElement.Parse(stuck));
+        await UntilAsync("a", Phases.Ready, "Nowhere");
+
+        // A wake or an eviction meanwhile starts a pod like the last one.
+        await Client.DeleteAsync(Resources.Pods, pod.Key, new() { PreconditionUid = pod.Uid }, None);
+        Assert.False(IsEdited(await Wait.ForAsync(FirstPodAsync, next => next.Name == pod.Name)));
+
+        await SetStatusAsync(trial, new { phase = "Succeeded" });
+        await Wait.ForAsync(EditedAsync, pods => pods is [var only] && only.Name == pod.Name);
+    }
+
+    [Fact]
+    public async Task The_token_goes_without_TLS_only_after_the_kubelet_has_shown_that_the_image_lacks_it()
+    {
+        using TcpListener port = new(IPAddress.Loopback, _tenants[0].OwnPorts.State);
+        port.Start();
+        async Task<string> HearAsync()
+        {
+            using Socket call = await port.AcceptSocketAsync(None).AsTask().WaitAsync(Wait.Deadline, None);
+            byte[] first = new byte[4096];
+            return System.Text.Encoding.Latin1.GetString(first, 0, await call.ReceiveAsync(first, None));
+        }
+
+        await CreateAsync("a");
+        KubeObject pod = await FirstPodAsync();
+        string token = TenantKeys.Find(await Client.GetAsync(Resources.Secrets, pod.Key, None))!.Token;
+        await SetStatusAsync(pod, new { podIP = "192.0.2.1" });
+        for (int failedHandshakes = 0; failedHandshakes < 3; failedHandshakes++)
+        {
+            Assert.DoesNotContain(token, await HearAsync(), StringComparison.Ordinal);
+        }
+
+        port.Stop();
+        object state = new { terminated = new { exitCode = 2, message = "kapell: unknown flag: --tls" } };
+        await SetStatusAsync(pod, new { containerStatuses = new[] { new { name = ControlPlanePod.ContainerName, state } } });
+        KubeObject plain = await Wait.ForAsync(FirstPodAsync, next => next.Uid != pod.Uid);
+        static string CommandOf(KubeObject pod) => string.Join(' ', ControlPlanePod.ContainerOf(pod).Items("command"));
+        Assert.Equal("kapell cluster run --has-data=false", CommandOf(plain));
+        bool hasTls = false;
+        await using IAsyncDisposable played = await PlayAsync(plain, _ => new JsonObject { ["tls"] = hasTls });
+        await UntilAsync("a", Phases.Ready, "without TLS; raise spec.version");
+
+        hasTls = true; // the image was built again under its tag
+        await SetStatusAsync(plain, new { message = "starts a round" });
+        await UntilAsync("a", Phases.Ready, "without TLS; its next start");
+        await Client.DeleteAsync(Resources.Pods, pod.Key, DeleteOptions.None, None);
+        Assert.Equal("kapell cluster run --tls --has-data=true", CommandOf(await FirstPodAsync()));
+    }
+
+    [Fact]
+    public async Task A_held_cluster_gets_its_nodes_claims_but_no_node_pod_until_it_is_released()
+    {
+        await using IAsyncDisposable port = await PlayNodeAsync("holdPods: true");
+        await UntilAsync("a", Phases.Ready, "spec.holdPods");
+        Assert.Equal(2, (await Client.ListAsync(Resources.PersistentVolumeClaims, "default", None)).Items.Count);
+        Assert.Empty(await NodesAsync());
+        await EditAsync(new { holdPods = false });
+        await Wait.ForAsync(NodesAsync, static nodes => nodes == "small-a");
+    }
+
+    [Fact]
+    public async Task A_tenants_pods_get_no_token_of_the_managing_cluster_and_only_their_own_Secret_and_claim()
+    {
+        static IEnumerable<string> RightsOf(KubeObject pod)
+        {
+            JsonElement container = pod.Spec.Items("containers").Single();
+            Assert.False(pod.Spec.Get("automountServiceAccountToken").GetBoolean());
+            Assert.DoesNotMatch("secretKeyRef|hostNetwork|hostPID|hostIPC", pod.Spec.GetRawText());
+            yield return "secret " + container.Items("envFrom").Single().Get("secretRef").Text("name");
+            JsonElement lasting = pod.Spec.Items("volumes").Single(static v => !v.Has("emptyDir"));
+            yield return "claim " + lasting.Get("persistentVolumeClaim").Text("claimName");
+            yield return container.Get("securityContext").Bool("privileged") ? "privileged" : "unprivileged";
+        }
+
+        await using IAsyncDisposable port = await PlayNodeAsync("");
+        await Wait.ForAsync(NodesAsync, static nodes => nodes == "small-a");
+        IReadOnlyList<KubeObject> pods = (await Client.ListAsync(Resources.Pods, "default", None)).Items;
+        string volume = pods[0].Name;
+
+        // The control plane needs its keys and its store. A node needs an invitation, its volumes, and the right to run containers.
+        Assert.Equal([$"secret {volume}", $"claim {volume}", "unprivileged"], RightsOf(pods[0]));
+        Assert.Equal([$"secret {volume}-join", $"claim {volume}-small-a", "privileged"], RightsOf(pods[1]));
     }
 
     /// <summary>Answers the manager in place of a first replica's control plane.</summary>
@@ -490,6 +608,26 @@ public sealed class ManagerTests : IAsyncLifetime
         await SetStatusAsync(pod, new { podIP = "192.0.2.1" });
         return port;
     }
+
+    /// <summary>Creates the Cluster a, and plays a control plane that wants the node small-a.</summary>
+    private async Task<IAsyncDisposable> PlayNodeAsync(string spec, int claimsMax = 2)
+    {
+        await _cluster.ApplyAsync($$"""
+            apiVersion: v1
+            kind: Namespace
+            metadata: {name: default, labels: {kapell.io/node-pods: allowed} }
+            ---
+            {apiVersion: v1, kind: ResourceQuota, metadata: {name: q}, spec: {hard: {persistentvolumeclaims: "{{claimsMax}}"} } }
+            """, None);
+        object status = new { hard = new { persistentvolumeclaims = $"{claimsMax}" }, used = new { persistentvolumeclaims = "0" } };
+        await Client.PatchAsync(LiveFacts.Quotas, new("default", "q"), PatchKind.Merge, JsonSerializer.SerializeToNode(new { status })!,
+            RequestOptions.For("status"), None);
+        await CreateAsync("a", $"{{nodeGroups: [{{name: small, kind: Pods, max: 1}}], {spec}}}");
+        return await PlayAsync(await FirstPodAsync(), static _ => (Healthy with { Nodes = ["small-a"] }).ToJson());
+    }
+
+    private async Task EditAsync(object spec) => await Client.MergeAsync(
+        HostedCluster.Resource, new("default", "a"), JsonSerializer.SerializeToNode(new { spec })!.AsObject(), None);
 
     private async Task<string> NodesAsync()
     {
@@ -552,6 +690,12 @@ public sealed class ManagerTests : IAsyncLifetime
             {
                 await _tenants[replica].StopAsync();
                 await (pod is null ? Task.CompletedTask : RunPodAsync(pod, replica));
+            }
+
+            if (await Client.FindAsync(Resources.Pods, new ObjectKey("default", name + TrialPods.Suffix), None) is { } trial && replica > 0
+                && !PodFacts.HasEnded(trial))
+            {
+                await SetStatusAsync(trial, new { phase = "Succeeded" }); // two of three suffice
             }
         }
 

@@ -160,8 +160,8 @@ public sealed class TenantTests
     public async Task A_founder_that_nobody_has_joined_does_not_serve_when_other_replicas_have_begun_to()
     {
         await using HostedTenant tenant = new(more: """, "replicas": 3""");
-        using TenantClient manager = new(TimeProvider.System);
-        IPEndPoint port = new(IPAddress.Loopback, tenant.OwnPorts.State);
+        TenantClient manager = new(TimeProvider.System);
+        PodPort port = new(IPAddress.Loopback, tenant.OwnPorts.State);
         Task<Outcome> UntilReportsAsync(bool hasData, string text) => TestKit.Wait.ForAsync(
             () => manager.AskAsync(port, tenant.Settings.Keys.Token, new TenantOrder([], hasData, []), None),
             report => report.Refusal is null && TenantState.Read(report.Answer).NotReady.Contains(text, StringComparison.Ordinal));
@@ -225,6 +225,57 @@ public sealed class TenantTests
     }
 
     [Fact]
+    public async Task A_first_replica_that_loses_its_files_before_the_cluster_is_Ready_joins_the_others()
+    {
+        const string Three = """, "replicas": 3""";
+        await using HostedTenant first = new(more: Three), second = new(more: Three), third = new(more: Three);
+        HostedTenant[] all = [first, second, third];
+        TenantOrder order = new([.. all.Select(static t => new IPEndPoint(IPAddress.Loopback, t.OwnPorts.State))], HasData: false, []);
+        TenantClient manager = new(TimeProvider.System);
+        async Task<string> WhyNotAsync(HostedTenant tenant, int replica)
+        {
+            if (!tenant.IsRunning)
+            {
+                tenant.Settings = tenant.Settings with { Keys = first.Settings.Keys, Replica = replica, PortsOf = i => all[i].OwnPorts };
+                tenant.Begin(hasData: false);
+            }
+
+            Outcome report = await manager.AskAsync(new(IPAddress.Loopback, tenant.OwnPorts.State), first.Settings.Keys.Token, order, None);
+            return report.Refusal ?? TenantState.Read(report.Answer).NotReady;
+        }
+
+        Task UntilAllVoteAsync() =>
+            TestKit.Wait.ForAsync(async () => string.Concat(await Task.WhenAll(all.Select(WhyNotAsync))), static why => why == "");
+        await UntilAllVoteAsync();
+        await first.StopAsync();
+        Directory.Delete(first.Settings.Layout.DataDir, recursive: true);
+        await UntilAllVoteAsync();
+    }
+
+    [Fact]
+    public async Task A_forks_first_replica_opens_its_copy_only_if_no_other_replica_has_a_store()
+    {
+        await using HostedTenant original = new(), fork = new("""{"volume": "a"}""", """, "replicas": 3""");
+        await original.StartAsync();
+        await original.StopAsync();
+        await new TenantSeed(fork.Settings, TimeProvider.System, TextWriter.Null)
+            .RunAsync(original.Settings.Volume, original.Settings.Keys.Phrase, None);
+        (string token, bool hasStore) = (fork.Settings.Keys.Token, true);
+        IPEndPoint peer = new(IPAddress.Loopback, TestKit.Ports.Next());
+        await using IAsyncDisposable others =
+            await TenantPort.StartAsync(peer, token, (_, _, _) => Task.FromResult<JsonObject?>(new() { ["hasStore"] = hasStore }));
+        TenantOrder order = new([null, peer, peer], HasData: false, []) { PeersUseTls = true };
+        Task<Outcome> AskAsync() =>
+            new TenantClient(TimeProvider.System).AskAsync(new(IPAddress.Loopback, fork.OwnPorts.State), token, order, None);
+
+        fork.Begin(hasData: true);
+        await TestKit.Wait.ForAsync(AskAsync, _ => !fork.IsRunning);
+        hasStore = false;
+        fork.Begin(hasData: true);
+        await TestKit.Wait.ForAsync(AskAsync, static report => report.Answer.Text("notReady") == "the store waits for the other replicas");
+    }
+
+    [Fact]
     public async Task A_provider_adds_a_node_once_the_namespace_allows_its_address()
     {
         using Kapell.Testing.Ports port = new(1);
@@ -237,7 +288,7 @@ public sealed class TenantTests
             "--node-group=a", "--provider-address", address], TimeProvider.System, 1, NullLoggerFactory.Instance, TextWriter.Null,
             ending.Token);
         Task relay = new EgressRelay((_, _) => Task.FromResult(allowed), TimeProvider.System).ServeAsync(new KubeObject("{}"u8.ToArray()),
-            new IPEndPoint(IPAddress.Loopback, tenant.Settings.EgressPort), tenant.Settings.Keys.Token, static () => true, ending.Token);
+            new PodPort(IPAddress.Loopback, tenant.Settings.EgressPort), tenant.Settings.Keys.Token, static () => true, ending.Token);
         await Patiently.UntilAsync("no refusal is reported", "", async () =>
             (await tenant.AskAsync()).Faults is var why && why.Contains("does not list it", StringComparison.Ordinal) ? null : why, None);
 
