@@ -265,6 +265,11 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         }
 
         report.Restored(item.Title, note);
+        if (item.Resource.Id is { Group: "kapell.io", Resource: "clusters" })
+        {
+            report.Note(item.Title, "kubeconfigs that were revoked after this backup can work again; "
+                + $"kapell cluster rotate {item.Value.Name} -n {item.Value.Namespace} revokes them");
+        }
         return true;
     }
 

@@ -219,6 +219,12 @@ internal static class RestoreCommand
 
             BackupSource.WarnOfGap(facts, at, output);
             files.Report(output);
+            if (!isCopy.Value)
+            {
+                output.WriteLine("warning: revoke again what was revoked after the backup: rights, tokens, machines, and the kubeconfigs "
+                    + "of hosted clusters. Give a machine's own settings again, such as --bind-address and --ingress-addresses");
+            }
+
             string[] nodes = [nodeName, .. asNamed?.Workers ?? []];
             LocalClaim[] leftOut = [.. claims.Where(c => !nodes.Contains(c.Node) || !Path.Exists(Path.Combine(layout.Volumes, c.Volume)))];
             NameClaimsLeftOut(leftOut, files, output);
