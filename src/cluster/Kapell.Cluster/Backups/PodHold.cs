@@ -40,7 +40,10 @@ internal static class PodHold
             ["kind"] = kind,
             ["metadata"] = new JsonObject
             {
-                ["name"] = Name, ["uid"] = $"{Guid.NewGuid()}", ["generation"] = 1, ["creationTimestamp"] = KubeTime.Format(now),
+                ["name"] = Name,
+                ["uid"] = $"{Guid.NewGuid()}",
+                ["generation"] = 1,
+                ["creationTimestamp"] = KubeTime.Format(now),
             },
             ["spec"] = spec,
         };

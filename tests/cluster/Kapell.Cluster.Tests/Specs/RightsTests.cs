@@ -88,8 +88,12 @@ public sealed class RightsTests(ClusterFixture cluster) : IClassFixture<ClusterF
             ["groups"] = new JsonArray(subject, "system:authenticated"),
             ["resourceAttributes"] = new JsonObject
             {
-                ["verb"] = verb, ["resource"] = kind[0], ["group"] = kind.ElementAtOrDefault(1),
-                ["subresource"] = parts.ElementAtOrDefault(1), ["namespace"] = key[0], ["name"] = key[1],
+                ["verb"] = verb,
+                ["resource"] = kind[0],
+                ["group"] = kind.ElementAtOrDefault(1),
+                ["subresource"] = parts.ElementAtOrDefault(1),
+                ["namespace"] = key[0],
+                ["name"] = key[1],
             },
         };
         GroupVersionResource reviews = new("authorization.k8s.io", "v1", "subjectaccessreviews");
