@@ -4,7 +4,6 @@ using System.Text.Json.Nodes;
 using Kapell.ApiServer.Registry;
 using Kapell.Client;
 using Kapell.Cluster.Manifests;
-using Kapell.Component;
 using Kapell.Machinery;
 using Kapell.Machinery.Settings;
 using Kapell.Network.Dns;

@@ -15,7 +15,7 @@ internal static class VolumeFolder
     /// <exception cref="IOException">The folder has files, or is a mount point.</exception>
     public static void Vacate(string folder)
     {
-        if (Directory.Exists(folder) && MountTable.IsMountPoint(folder))
+        if (OperatingSystem.IsLinux() && Directory.Exists(folder) && MountTable.IsMountPoint(folder))
         {
             throw new IOException($"{folder} is a mount point; unmount it for the restore");
         }

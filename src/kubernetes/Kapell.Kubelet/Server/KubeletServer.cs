@@ -4,7 +4,6 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json.Nodes;
 using Grpc.Core;
-using Kapell.Base;
 using Kapell.Client.Certificates;
 using Kapell.Component.Access;
 using Kapell.Kubelet.Cri;
