@@ -66,7 +66,7 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
 
         try
         {
-            IEnumerable<FileInfo> kept = new LastCopies(layout, time).Find([], []).Select(static file => new FileInfo(file));
+            IEnumerable<FileInfo> kept = new LastCopies(layout, time).Find().Select(static file => new FileInfo(file));
             await CopyAsync([.. newest.UnionBy(kept, static file => file.Name)], server, stopping);
         }
         catch (IOException e)

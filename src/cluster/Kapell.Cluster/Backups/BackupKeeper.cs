@@ -132,7 +132,8 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             {
                 BackupFacts saved = await SaveAsync(stopping);
                 UpException? incomplete = saved.LacksClaims
-                    ? new(saved.LeftOut, "mend that, or delete the claims and volumes; then kapell backup save --backup-volumes")
+                    ? new(saved.LeftOut, "mend that, or delete the claims and volumes; then kapell backup save --backup-volumes. "
+                        + "Until then, backups that may hold their files do not expire")
                     : null;
                 _save = Now(Newest(), ShortPause, incomplete);
             }
@@ -236,7 +237,9 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         string PathOf(string name) => Path.Combine(layout.Backups, name);
         string[] names = [.. List(layout).Where(static f => ClusterBackup.TimeOf(f.Name) is not null).Select(static f => f.Name)];
         IReadOnlyList<string> expired = await expiry.ExpiredAsync(names, name => Task.FromResult(SealedFile.HeadOf(PathOf(name))));
-        HashSet<string> kept = new LastCopies(layout, time).Find(await ListVolumesAsync(stopping), expired);
+        LastCopies last = new(layout, time);
+        last.Note(await ListVolumesAsync(stopping), expired);
+        HashSet<string> kept = last.Find();
         foreach (string old in expired.Where(name => !kept.Contains(PathOf(name))))
         {
             File.Delete(PathOf(old) + BackupLog.Ending);

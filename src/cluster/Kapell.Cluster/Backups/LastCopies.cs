@@ -1,4 +1,5 @@
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Cluster.Backups;
 
@@ -10,17 +11,31 @@ internal sealed class LastCopies(ClusterLayout layout, TimeProvider time)
         .In(layout.Backups, [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)], time)
         .FindAll(static backup => ClusterBackup.TimeOf(backup.File) is not null);
 
+    /// <summary>Has a line for each volume: the name of the last backup at which it existed, a space, and its own name.</summary>
+    private string SeenFile => layout.ConfFile("backup-volumes");
+
     /// <summary>True if no backup here has a volume that the newest lacks. After a restore, only the bucket may still have it.</summary>
     public bool LacksAVolume => _backups is [var newest, ..] && newest.Lacking.Any(volume => !_backups.Exists(b => b.Covers(volume)));
 
+    /// <summary>Notes which volumes exist. A deleted one counts for the usual retention, in which a mistake can be undone.</summary>
     /// <param name="existing">The cluster's volumes; null if they are unknown.</param>
-    /// <param name="expired">The names of the backups that would be deleted.</param>
-    /// <returns>The paths of the backups to keep.</returns>
-    public HashSet<string> Find(IEnumerable<string>? existing, IReadOnlyList<string> expired)
+    /// <param name="expired">The names of the backups that are past the retention.</param>
+    public void Note(IEnumerable<string>? existing, IReadOnlyList<string> expired)
     {
-        // A volume that is deleted while it cannot be saved counts for the usual retention: the way to restore it begins with its deletion.
-        IEnumerable<string> wanted = _backups.Where(backup => !expired.Contains(Path.GetFileName(backup.File)))
-            .SelectMany(static backup => backup.Lacking).Union(existing ?? _backups.SelectMany(static backup => backup.Volumes.Keys));
+        string[] saved = [.. _backups.SelectMany(static backup => backup.Volumes.Keys).Distinct()];
+        string[] retained = [.. _backups.Select(static backup => Path.GetFileName(backup.File)).Except(expired)];
+        IEnumerable<(string Backup, string Volume)> seen = saved.Intersect(existing ?? saved).Select(volume => (retained[0], volume));
+        seen = seen.UnionBy(ReadSeen().Where(line => retained.Contains(line.Backup)), static line => line.Volume);
+        if (saved.Length > 0 && retained.Length > 0)
+        {
+            DurableFile.WriteText(SeenFile, string.Join('\n', seen.Select(static line => $"{line.Backup} {line.Volume}")));
+        }
+    }
+
+    /// <returns>The paths of the backups to keep.</returns>
+    public HashSet<string> Find()
+    {
+        IEnumerable<string> wanted = ReadSeen().Select(static line => line.Volume).Union(_backups.FirstOrDefault()?.Lacking ?? []);
         List<BackupContents?> kept = [];
         foreach (string volume in wanted)
         {
@@ -36,4 +51,7 @@ internal sealed class LastCopies(ClusterLayout layout, TimeProvider time)
 
         return [.. kept.OfType<BackupContents>().Select(static backup => backup.File)];
     }
+
+    private IEnumerable<(string Backup, string Volume)> ReadSeen() =>
+        (File.Exists(SeenFile) ? File.ReadAllLines(SeenFile) : []).Select(static line => line.Split(' ', 2)).Select(w => (w[0], w[^1]));
 }

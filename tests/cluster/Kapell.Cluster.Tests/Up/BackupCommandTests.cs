@@ -323,6 +323,17 @@ public sealed class BackupCommandTests : IAsyncLifetime
         await RunAsync(0, "restore", last, "--only", "shop/pvc/saved");
         await SaveAsync(1, isComplete: true);
         Assert.Equal((false, false), Places());
+
+        last = Backup;
+        Storage.FolderTree.Delete(Path.Combine(_layout.Volumes, "pvc-saved"));
+        await SaveAsync(5, isComplete: false);
+        await _client.DeleteAsync(Resources.PersistentVolumeClaims, new ObjectKey("shop", "saved"), DeleteOptions.None, None);
+        await _client.DeleteAsync(Resources.PersistentVolumes, new ObjectKey("", "pvc-saved"), DeleteOptions.None, None);
+        await UntilAsync(Resources.PersistentVolumes, "pvc-saved", static volume => volume is null);
+        await SaveAsync(1, isComplete: true);
+        Assert.Equal((true, true), Places());
+        await SaveAsync(5, isComplete: true);
+        Assert.Equal((false, false), Places());
     }
 
     [Fact]
