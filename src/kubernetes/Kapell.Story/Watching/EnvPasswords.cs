@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Kapell.Machinery;
@@ -7,7 +9,8 @@ namespace Kapell.Story.Watching;
 /// <summary>Keeps the passwords in an <c>env</c> out of the history, which would serve them for a week after their removal.</summary>
 internal static partial class EnvPasswords
 {
-    private const string Mask = "(not-recorded)";
+    // The key of the marks by which a change shows. It is never stored, so no password can be guessed from a mark.
+    private static readonly byte[] Key = RandomNumberGenerator.GetBytes(32);
 
     public static ReadOnlyMemory<byte> Remove(ReadOnlyMemory<byte> document)
     {
@@ -20,16 +23,21 @@ internal static partial class EnvPasswords
         bool isChanged = false;
         foreach (JsonObject variable in VariablesIn(tree).ToArray())
         {
-            string value = variable.Text("value");
-            string masked = value.Length > 0 && SecretName().IsMatch(variable.Text("name")) ? Mask : InnerPassword().Replace(value, Mask);
+            (string name, string value) = (variable.Text("name"), variable.Text("value"));
+            string Mask(string secret) => Harmless().IsMatch(secret) ? secret : MarkOf($"{tree["metadata"].Text("uid")} {name} {secret}");
+            string masked = SecretName().IsMatch(name) ? Mask(value) : InnerPassword().Replace(value, found => Mask(found.Value));
             if (masked != value)
             {
-                (variable["value"], isChanged) = (masked, true);
+                // The empty source makes the API server refuse a past object, in which the mark would become the password.
+                (variable["value"], variable["valueFrom"], isChanged) = (masked, new JsonObject(), true);
             }
         }
 
         return isChanged ? JsonBytes.Of(tree) : document;
     }
+
+    private static string MarkOf(string text) =>
+        $"(not-recorded-{Convert.ToHexStringLower(HMACSHA256.HashData(Key, Encoding.UTF8.GetBytes(text)), 0, 3)})";
 
     private static IEnumerable<JsonObject> VariablesIn(JsonNode? node) => node switch
     {
@@ -42,6 +50,9 @@ internal static partial class EnvPasswords
     [GeneratedRegex("(passw(or)?d|passphrase|(^|_)pass|_pwd?|secret|token|(_|api|access|secret|private)key|key_base)$",
         RegexOptions.IgnoreCase)]
     private static partial Regex SecretName();
+
+    [GeneratedRegex(@"^(|true|false|yes|no|0|1|\$\(\w+\))$", RegexOptions.IgnoreCase)]
+    private static partial Regex Harmless();
 
     // The password in a URL, or in a connection string.
     [GeneratedRegex(@"(?<=://[^/:@\s]{0,100}:)[^@/\s]{1,300}(?=@)|(?<=\b(password|pwd)=)[^;&\s]+", RegexOptions.IgnoreCase)]

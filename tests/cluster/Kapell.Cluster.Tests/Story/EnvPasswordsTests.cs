@@ -1,4 +1,6 @@
 using System.Text;
+using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
 using Kapell.Story.Watching;
 using Xunit;
 
@@ -13,9 +15,25 @@ public sealed class EnvPasswordsTests
     [InlineData("ConnectionStrings__Shop", "Host=db;Password=sesame;Port=1", "Host=db;Password=(not-recorded);Port=1")]
     [InlineData("POSTGRES_PASSWORD_FILE", "/run/password", "/run/password")]
     [InlineData("API", "http://api:8080/a@b", "http://api:8080/a@b")]
+    [InlineData("REQUIRE_TOKEN", "false", "false")]
+    [InlineData("DATABASE_URL", "pg://shop:$(PASSWORD)@db", "pg://shop:$(PASSWORD)@db")]
     public void A_password_is_not_recorded(string name, string value, string recorded)
     {
-        string Pod(string text) => $$$"""{"spec":{"containers":[{"env":[{"name":"{{{name}}}","value":"{{{text}}}"}]}]}}""";
-        Assert.Equal(Pod(recorded), Encoding.UTF8.GetString(EnvPasswords.Remove(Encoding.UTF8.GetBytes(Pod(value))).Span));
+        JsonNode variable = Recorded(name, value);
+        Assert.Equal(recorded, Regex.Replace($"{variable["value"]}", "-[0-9a-f]{6}", ""));
+        Assert.Equal(recorded != value, variable["valueFrom"] is not null);
+    }
+
+    [Fact]
+    public void A_change_of_a_password_shows()
+    {
+        Assert.Equal($"{Recorded("PASSWORD", "sesame")}", $"{Recorded("PASSWORD", "sesame")}");
+        Assert.NotEqual($"{Recorded("PASSWORD", "sesame")}", $"{Recorded("PASSWORD", "barley")}");
+    }
+
+    private static JsonNode Recorded(string name, string value)
+    {
+        byte[] pod = Encoding.UTF8.GetBytes($$"""{"containers":[{"env":[{"name":"{{name}}","value":"{{value}}"}]}]}""");
+        return JsonNode.Parse(EnvPasswords.Remove(pod).Span)!["containers"]![0]!["env"]![0]!;
     }
 }
