@@ -2,7 +2,9 @@ using System.Text.Json;
 using Kapell.Base;
 using Kapell.Cli.Up;
 using Kapell.Cluster.Moving;
+using Kapell.Core.Services;
 using Kapell.Machinery;
+using Kapell.Network.Policies;
 using Kapell.Traffic.Annotations;
 
 namespace Kapell.Cli.Migration;
@@ -54,6 +56,11 @@ internal sealed class MigrationPlan
             .Select(static deployment => $"the Deployment {deployment.Key} is paused, and would get no pods; resume it"));
         PlanDoomedClaims();
         Notes.AddRange(Moving.SelectMany(NotesOn));
+        if (DnsPassesPolicies)
+        {
+            Notes.AddRange(MovingOf("networkpolicies").Where(static policy => PolicyMatch.Restricts(policy, "Egress"))
+                .Select(static policy => $"the way for DNS past the policy {policy.Key}: in a new cluster its pods need a rule for DNS"));
+        }
     }
 
     public IReadOnlyList<BackupObject> All { get; }
@@ -71,6 +78,10 @@ internal sealed class MigrationPlan
     public List<string> Notes { get; } = [];
 
     public IReadOnlySet<string> Namespaces => field ??= MovingOf("namespaces").Select(static space => space.Name).ToHashSet();
+
+    /// <summary>True for a cluster of Kapell without strict DNS.</summary>
+    private bool DnsPassesPolicies => Of("endpointslices").Any(static slice => slice.Name == "kube-dns-kapell")
+        && Of("namespaces").All(static space => space.Labels.GetValueOrDefault(BuiltInPeers.StrictDnsLabel) is null or "false");
 
     /// <summary>The name by which reports and <c>--skip</c> know an object, such as <c>shop/deployments.apps/web</c>.</summary>
     public static string PathOf(BackupObject item) =>

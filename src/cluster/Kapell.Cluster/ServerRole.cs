@@ -147,7 +147,6 @@ internal sealed class ServerRole : MachineRole
     {
         ClusterAudit.Ensure(Layout);
         ClusterAdmission.Ensure(Layout);
-        bool foundsCluster = !Directory.Exists(Layout.Etcd) && Layout.Record.Read().Seed is null;
         bool isNetworkKnown = Options.ClusterCidr.Length > 0 || !Directory.Exists(Layout.Etcd) || File.Exists(Layout.PodNetworkFile);
         string network = await _nodes.ChoosePodNetworkAsync(Options.ClusterCidr, stopping);
         string range = File.Exists(Layout.PodRangeFile) ? (await File.ReadAllTextAsync(Layout.PodRangeFile, stopping)).Trim()
@@ -167,6 +166,13 @@ internal sealed class ServerRole : MachineRole
             ServerAnswers answers = new(Layout, Options.SecurePort,
                 () => new ServerNotice(Options.NodeName, $"{new Uri(Plan.PeerUrl).Host}:{Options.SecurePort}", Plan.PeerUrl), Time);
             duties.Start(new Duty("discover", "DiscoveryFailed", TimeSpan.FromSeconds(1), answers.ServeRoundAsync) { StallsAfter = null });
+        }
+
+        // The mark outlives a first start that is interrupted.
+        string newClusterMark = Layout.ConfFile("new-cluster");
+        if (!Directory.Exists(Layout.Etcd) && Layout.Record.Read().Seed is null && (Options.HasNoNode || _nodes.Gateway(range) is not null))
+        {
+            PrivateFile.Write(newClusterMark, [], Options.Durable);
         }
 
         Lazy<Task<string>> runtime = new(() => _nodes.StartAsync(range, stopping));
@@ -200,9 +206,10 @@ internal sealed class ServerRole : MachineRole
             await TakeNodeAsync(isNetworkKnown, network, runtime.Value, stopping);
         }
 
-        if (foundsCluster && (Options.HasNoNode || _nodes.Gateway(range) is not null))
+        if (File.Exists(newClusterMark))
         {
             await Server.AsAdministratorAsync(client => ClusterDns.MakeStrictAsync(client, stopping), stopping);
+            File.Delete(newClusterMark);
         }
 
         ClusterAddOns addOns = new(Options, Layout, Parts, Server, () => Plan, Time) { Traffic = _nodes.Traffic };

@@ -46,6 +46,8 @@ internal sealed partial class CustomBlock
 
     private static DnsAnswer Failure => DnsAnswer.Failed(DnsCode.ServerFailure);
 
+    public IEnumerable<string> ForwardedZones => _forwards.Select(static forward => forward.Zone);
+
     public static bool IsIn(string zone, string name) =>
         zone.Length == 0 || name == zone || name.EndsWith("." + zone, StringComparison.Ordinal);
 

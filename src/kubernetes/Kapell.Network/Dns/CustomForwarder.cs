@@ -34,9 +34,9 @@ internal sealed class CustomForwarder(Func<KubeObject?> source, ClusterZone clus
             }
 
             // A server block without a forward keeps its names from the upstream servers.
-            IReadOnlyList<IPEndPoint>? servers = block.ServersFor(asked) ?? (block == zones.Root && !zones.IsClosed(asked) ? [] : null);
+            IReadOnlyList<IPEndPoint>? servers = block.ServersFor(asked) ?? (block == zones.Root ? [] : null);
             DnsAnswer answer = cluster.Answer(asked, type) ?? block.Answer(asked, type)
-                ?? (servers is null ? Failure : await ForwarderTo(servers).AskAsync(asked, type, cancellation));
+                ?? (servers is null || zones.IsClosed(asked) ? Failure : await ForwarderTo(servers).AskAsync(asked, type, cancellation));
             return answer with { Answers = [.. answer.Answers.Select(r => r.Name == asked ? r with { Name = name } : r)] };
         }
         catch (RegexMatchTimeoutException)

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text.RegularExpressions;
 using Kapell.Base;
 using Kapell.Machinery;
 
@@ -8,7 +9,7 @@ namespace Kapell.Network.Dns;
 /// The ConfigMap <c>coredns-custom</c> of k3s: keys <c>*.server</c> hold server blocks, and keys <c>*.override</c> plugins for all other
 /// names. A key with a line that is not served is left out whole, and its names fail: they may be private.
 /// </summary>
-internal sealed class CustomZones
+internal sealed partial class CustomZones
 {
     private readonly Dictionary<string, CustomBlock> _blocks = [];
     private readonly HashSet<string> _closed = [];
@@ -35,7 +36,7 @@ internal sealed class CustomZones
             catch (FlagException e)
             {
                 Faults.Add($"{Key.Name} is used without the key {e.Message}");
-                _closed.UnionWith(DomainsIn(text));
+                _closed.UnionWith(DomainsIn(text, hasBlocks: key.EndsWith(".server", StringComparison.Ordinal)));
             }
         }
 
@@ -65,21 +66,44 @@ internal sealed class CustomZones
     }
 
     /// <summary>True if a key that is left out may serve this name, which must then not reach the usual upstream servers.</summary>
-    public bool IsClosed(string name) => _closed.Any(zone => CustomBlock.IsIn(zone, name));
+    public bool IsClosed(string name)
+    {
+        int Longest(IEnumerable<string> zones) => zones.Where(zone => CustomBlock.IsIn(zone, name)).Append("").Max(zone => zone.Length);
+        return _closed.Count > 0 && Longest(_closed) > Longest(_blocks.Keys.Concat(Root.ForwardedZones));
+    }
 
-    /// <summary>Reads the domains of a key line by line, because its braces may not match. The root zone stays open.</summary>
-    private static IEnumerable<string> DomainsIn(string text) => text.ToLowerInvariant().Split('\n')
-        .Select(static line => line.Split('#')[0].Split([' ', '\t', '\r', ','], StringSplitOptions.RemoveEmptyEntries))
-        .SelectMany(static words => words switch
+    /// <summary>Reads the domains of a key line by line, because its braces may not match.</summary>
+    private static IEnumerable<string> DomainsIn(string text, bool hasBlocks)
+    {
+        int depth = 0;
+        foreach (string line in QuoteOrComment().Replace(text.ToLowerInvariant(), "").Split('\n'))
         {
-            ["forward", var zone, ..] => [zone],
-            ["rewrite", .., var from, _] => [from],
-            ["template" or "file", _, .. var zones] => zones,
-            [var first, .. var hosts] when IPAddress.TryParse(first, out _) => hosts,
-            _ when words.Any(static word => word.Contains('{')) => words,
-            _ => [],
-        })
-        .Select(static word => word.Split("://")[^1].Split(':', '{')[0].Trim('.')).Where(static zone => zone.Length > 0);
+            string[] words = line.Split('{')[0].Split([' ', '\t', '\r', ','], StringSplitOptions.RemoveEmptyEntries);
+            IEnumerable<string> domains = words switch
+            {
+                _ when hasBlocks && depth == 0 && line.Contains('{') => words,
+                ["forward", var zone, ..] => [zone],
+                ["rewrite" or "name", ..] => words.Where(static word => word.Contains('.')).Take(1)
+                    .Select(static pattern => LiteralEnd().Match(pattern.Replace("\\", "", StringComparison.Ordinal)).Value),
+                ["template", _, _, .. var zones] => zones,
+                ["file", _, .. var zones] => zones,
+                [var first, .. var hosts] when IPAddress.TryParse(first, out _) => hosts,
+                _ => [],
+            };
+            depth += line.AsSpan().Count('{') - line.AsSpan().Count('}');
+            foreach (string domain in domains)
+            {
+                yield return domain.Split("://")[^1].Split(':')[0].Trim('.');
+            }
+        }
+    }
+
+    [GeneratedRegex("\"[^\"\n]*\"|#.*")]
+    private static partial Regex QuoteOrComment();
+
+    // Two labels at least, so that a pattern closes no top-level domain.
+    [GeneratedRegex(@"[-\w]{1,63}(\.[-\w]{1,63})+(?=[.?$]*$)")]
+    private static partial Regex LiteralEnd();
 
     private void AddServers(List<Directive> servers)
     {

@@ -57,10 +57,16 @@ public sealed class CustomZonesTests
     [InlineData("bad.server", "corp { forward . 192.0.2.1 }")]
     [InlineData("bad.override", "forward corp tls://192.0.2.1")]
     [InlineData("bad.override", "hosts {|192.0.2.7 nas.corp|fallthrough|}|whoami")]
+    [InlineData("bad.override", @"rewrite name regex (.*\.)?nas\.corp\.$ {1}.svc|whoami")]
+    [InlineData("bad.server", "corp {|health {|}|template IN A {|answer \"{{ .Name }} IN A {{ .Zone }}\"|}|}")]
     public async Task The_names_of_a_key_that_is_not_served_do_not_leave_the_cluster(string key, string text)
     {
         Assert.Equal("ServerFailure", await AskAsync(Map((key, text)), "nas.corp"));
-        Assert.Equal("asked upstream", await AskAsync(Map((key, text)), "example.org"));
+        Assert.Equal("ServerFailure", await AskAsync(Map((key, text), ("all.override", "forward . 192.0.2.9")), "nas.corp"));
+        foreach (string top in (string[])["org", "in", "name", "zone", "health"])
+        {
+            Assert.Equal("asked upstream", await AskAsync(Map((key, text)), "example." + top));
+        }
     }
 
     private static KubeObject Map(params (string Key, string Text)[] data) => KubeObject.From(new JsonObject
