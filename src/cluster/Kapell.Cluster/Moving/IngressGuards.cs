@@ -31,7 +31,8 @@ internal static partial class IngressGuards
             "Service" when item.Spec.Items("loadBalancerSourceRanges").Any() || InternalBalancer().IsMatch(string.Concat(item.Annotations))
                 => $"it admits only some addresses to all sites, {Lost}",
             "ConfigMap" or "Deployment" or "DaemonSet" or "HelmChart" or "HelmChartConfig" or "HelmRelease"
-                when GlobalGuard().IsMatch(item.Root.GetRawText()) => $"it has a Middleware, login or allow list for all sites, {Lost}",
+                when GlobalGuard().IsMatch(Comment().Replace(item.Root.GetRawText(), ""))
+                => $"it has a Middleware, login or allow list for all sites, {Lost}",
             _ => null,
         };
     }
@@ -42,7 +43,7 @@ internal static partial class IngressGuards
     {
         ILookup<string?, KubeObject> byClass = all.ToLookup(IngressClasses.NameOf);
         return byClass.Count < 2 ? [] : NamedClasses(classes).SelectMany(name => byClass[name])
-            .Where(static ingress => !ingress.Annotations.Keys.Any(static key => key.EndsWith("-source-range", StringComparison.Ordinal)))
+            .Where(static ingress => !ingress.Annotations.Keys.Any(static key => AllowList().IsMatch(key)))
             .Select(static ingress => (ingress, SharedAddresses(IngressClasses.NameOf(ingress)!)));
     }
 
@@ -53,14 +54,21 @@ internal static partial class IngressGuards
     public static string SharedAddresses(string name) =>
         $"the class {name} is served on the same addresses as all others; if it was internal, its Ingresses need an allow list";
 
-    [GeneratedRegex("traefik|ingress-nginx|nginx-ingress")]
+    [GeneratedRegex("traefik|ingress-nginx|nginx-ingress|nginx-configuration")]
     private static partial Regex ControllerName();
 
     [GeneratedRegex("load-balancer-(source-ranges|internal)|load-balancer-(scheme|type), internal", RegexOptions.IgnoreCase)]
     private static partial Regex InternalBalancer();
 
+    [GeneratedRegex("((white|allow)list-source-range|allow-list|inbound-cidrs)$")]
+    private static partial Regex AllowList();
+
+    // A comment in a file that is a JSON string.
+    [GeneratedRegex(@"#([^""\\]|\\[^n])*")]
+    private static partial Regex Comment();
+
     // Traefik's flags and variables, a list in its files and chart values, and ingress-nginx's chart values and snippets.
     [GeneratedRegex(@"entrypoints[._][-\w]+[._]http[._]middlewares|middlewares""? ?[:=](\\n| )*(-|\[ ?[^ \]])|global-auth-url"
-        + @"|list-source-range|auth_basic|auth_request|deny all", RegexOptions.IgnoreCase)]
+        + @"|list-source-range|auth_basic|auth_request|deny( |\\t)+all|ssl_verify_client|access_by_lua", RegexOptions.IgnoreCase)]
     private static partial Regex GlobalGuard();
 }

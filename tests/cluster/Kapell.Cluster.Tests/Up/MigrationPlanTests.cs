@@ -97,6 +97,8 @@ public sealed class MigrationPlanTests
     [InlineData("Deployment", "spec: {args: ['--entryPoints.web.address=:8000']}", false)]
     [InlineData("HelmChartConfig", "spec: {valuesContent: \"ports:\\n  web:\\n    middlewares:\\n    - login\"}", true)]
     [InlineData("HelmChartConfig", "spec: {valuesContent: 'middlewares: []'}", false)]
+    [InlineData("HelmChartConfig", "spec: {valuesContent: \"middlewares: # for all\\n- login\"}", true)]
+    [InlineData("ConfigMap", "data: {server-snippet: 'deny  all;'}", true)]
     [InlineData("Service", "spec: {loadBalancerSourceRanges: [192.0.2.0/24]}", true)]
     public void A_guard_for_all_sites_is_not_dropped_silently(string kind, string fields, bool isLost)
     {
@@ -109,7 +111,8 @@ public sealed class MigrationPlanTests
     [Fact]
     public void An_internal_class_that_gets_the_public_addresses_is_named()
     {
-        MigrationPlan plan = Plan(Item("shop/ingresses/web"), Item("shop/ingresses/admin", "spec: {ingressClassName: lan}"));
+        MigrationPlan plan = Plan(Item("shop/ingresses/web"),
+            Item("shop/ingresses/admin", "spec: {ingressClassName: lan}", "annotations: {a/denylist-source-range: 192.0.2.1}"));
         Assert.Empty(plan.LostGuards(["nginx"]));
         Assert.Contains("shop/admin", Assert.Single(plan.LostGuards(["nginx", "lan=nginx"])), StringComparison.Ordinal);
     }
