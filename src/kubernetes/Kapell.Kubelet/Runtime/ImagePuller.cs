@@ -35,7 +35,7 @@ internal sealed class ImagePuller(
         string name = ImageName.WithDefaultTag(spec.Image);
         string policy = spec.ImagePullPolicy;
         Image? present = policy == "Always" ? null : await StatusAsync(name, cancellation);
-        if (present is not null && options.VerifiesPulls && !await Private.AllowsAsync(present.Id, pod.Namespace, cancellation))
+        if (present is not null && !await MayUseAsync(pod, name, present, cancellation))
         {
             events.Normal(pod, "ImageIsPrivate", $"Container image \"{spec.Image}\" came to this node with another namespace's pull "
                 + "Secret, so this pod must pull it too (kubelet setting: image-pull-credentials-verification-policy)", spec);
@@ -73,6 +73,16 @@ internal sealed class ImagePuller(
         (await cri.Images.ImageStatusAsync(new ImageStatusRequest { Image = new ImageSpec { Image = name } },
             cancellationToken: cancellation)).Image;
 
+    private async Task<bool> MayUseAsync(Pod pod, string name, Image image, CancellationToken cancellation)
+    {
+        if (!options.VerifiesPulls || await Private.AllowsAsync(image.Id, [pod.Namespace], cancellation))
+        {
+            return true;
+        }
+
+        return await Private.AllowsAsync(image.Id, (await OfPodAsync(pod, name, cancellation)).Select(PrivateImages.NameOf), cancellation);
+    }
+
     private async Task<Image> PullAsync(Pod pod, ContainerSpec spec, string name, PodSandboxConfig sandbox, CancellationToken cancellation)
     {
         string key = $"{pod.Uid}_{spec.Image}";
@@ -102,7 +112,8 @@ internal sealed class ImagePuller(
             PullImageResponse pulled = await PullWithAnyAsync(request, logins, cancellation);
             Image image = await StatusAsync(pulled.ImageRef, cancellation) ?? await StatusAsync(name, cancellation)
                 ?? throw new StartException("ErrImagePull", $"image \"{name}\" was pulled but the runtime does not have it");
-            await Private.GrantAsync(image.Id, ofPod.Contains(request.Auth) ? pod.Namespace : null, cancellation);
+            string[] users = ofPod.Contains(request.Auth) ? [pod.Namespace, PrivateImages.NameOf(request.Auth)] : [PrivateImages.Everybody];
+            await Private.GrantAsync(image.Id, users, cancellation);
             string took = GoDuration.Format(Milliseconds(time.GetElapsedTime(begun)));
             string waited = GoDuration.Format(Milliseconds(time.GetElapsedTime(asked)));
             events.Normal(

@@ -11,29 +11,35 @@ namespace Kapell.Kubelet.Runtime;
 /// registry decides. An image without a record is open to all: it was imported, or pulled without a Secret.
 /// </summary>
 /// <remarks>
-/// A record has one namespace in each line. An intent is written before a pull, with the image's name and the IDs that the node had, so
-/// that neither a concurrent start nor a crash finds the new image without a record.
+/// A record has one namespace or login in each line. An intent is written before a pull, with the image's name and the IDs that the node
+/// had, so that neither a concurrent start nor a crash finds the new image without a record.
 /// </remarks>
 internal sealed class PrivateImages(CriClient cri, Func<string, CancellationToken, Task<Image?>> statusOf, string folder)
 {
-    private const string Everybody = "*", RecordEnding = ".pulled", IntentEnding = ".pulling";
+    public const string Everybody = "*";
+    private const int NamesMax = 1000; // Some registries' passwords change twice a day.
+    private const string RecordEnding = ".pulled", IntentEnding = ".pulling";
     private readonly SemaphoreSlim _turn = new(1); // guards the folder and _running
     private readonly HashSet<string> _running = [];
 
-    public async Task<bool> AllowsAsync(string imageId, string space, CancellationToken cancellation)
+    /// <summary>The name of a login in a record, by which a copy of the Secret in another namespace needs no pull.</summary>
+    public static string NameOf(AuthConfig login) =>
+        "login:" + Digest($"{login.Username}\n{login.Password}\n{login.Auth}\n{login.IdentityToken}\n{login.RegistryToken}");
+
+    public async Task<bool> AllowsAsync(string imageId, IEnumerable<string> names, CancellationToken cancellation)
     {
         bool isAllowed = false;
-        await InTurnAsync(() => isAllowed = Read(imageId) is not { } users || users.Contains(space) || users.Contains(Everybody),
+        await InTurnAsync(() => isAllowed = Read(imageId) is not { } users || names.Append(Everybody).Any(users.Contains),
             cancellation);
         return isAllowed;
     }
 
-    /// <param name="space">The namespace whose Secret the registry has accepted; null if the pull needed none.</param>
-    public Task GrantAsync(string imageId, string? space, CancellationToken cancellation) => InTurnAsync(() =>
+    /// <param name="names">The namespace and the login that the registry has accepted; <see cref="Everybody"/> without a Secret.</param>
+    public Task GrantAsync(string imageId, string[] names, CancellationToken cancellation) => InTurnAsync(() =>
     {
-        if (Read(imageId) is { } users && !users.Contains(space ?? Everybody))
+        if (Read(imageId) is { } users && names.Except(users).Any())
         {
-            DurableFile.WriteText(RecordOf(imageId), string.Join('\n', [.. users, space ?? Everybody]));
+            DurableFile.WriteText(RecordOf(imageId), string.Join('\n', names.Union(users).Take(NamesMax)));
         }
     }, cancellation);
 
@@ -104,6 +110,7 @@ internal sealed class PrivateImages(CriClient cri, Func<string, CancellationToke
 
     private string[]? Read(string imageId) => File.Exists(RecordOf(imageId)) ? File.ReadAllLines(RecordOf(imageId)) : null;
 
-    private string RecordOf(string imageId) =>
-        Path.Combine(folder, Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(imageId))) + RecordEnding);
+    private string RecordOf(string imageId) => Path.Combine(folder, Digest(imageId) + RecordEnding);
+
+    private static string Digest(string text) => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
 }

@@ -52,9 +52,12 @@ public sealed class ImagePullerTests
         Assert.Equal("r.example/app:1", image.Id);
 
         // Each puller stands for a restarted kubelet. Only an image that needed a Secret is closed to other namespaces.
-        Pod stranger = new(KubeObject.From(JsonNode.Parse("""
-            {"metadata":{"namespace":"stranger","name":"a","uid":"b"},"spec":{"containers":[{"name":"a","image":"r.example/app:1"}]}}
+        static Pod Elsewhere(string secrets) => new(KubeObject.From(JsonNode.Parse($$"""
+            {"metadata":{"namespace":"stranger","name":"a","uid":"b"},
+             "spec":{"imagePullSecrets":[{{secrets}}],"containers":[{"name":"a","image":"r.example/app:1"}]} }
             """)!.AsObject()));
+        Pod stranger = Elsewhere("");
+        await EnsureAsync(Puller(), Elsewhere("""{"name":"new"}"""));
         await EnsureAsync(Puller(), pod);
         await EnsureAsync(Puller(verifies: false), stranger);
         Assert.Equal(asked.Split(' '), registry.Asked);
