@@ -223,6 +223,10 @@ internal static class RestoreCommand
             {
                 output.WriteLine("warning: revoke again what was revoked after the backup: rights, tokens, machines, and the kubeconfigs "
                     + "of hosted clusters. Give a machine's own settings again, such as --bind-address and --ingress-addresses");
+                if (state.Servers.Count == 1 && state.Flags.GetValueOrDefault(CopySettings.VirtualIp) is { Length: > 0 } shared)
+                {
+                    output.WriteLine($"warning: if the former server's machine is still on, run kapell down there: it keeps {shared}");
+                }
             }
 
             string[] nodes = [nodeName, .. asNamed?.Workers ?? []];
