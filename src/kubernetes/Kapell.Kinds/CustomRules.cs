@@ -45,13 +45,13 @@ internal sealed class CustomRules
             return [];
         }
 
-        Pass pass = new(new StrictReading(old, WholeNumbers.WasFloat));
+        Pass pass = new(new StrictReading(WholeNumbers.WasFloat));
         long left = CostMax;
         Walk(obj, old, isUnchanged: false, root, FieldPath.Root, pass, ref left);
         if (pass is { Errors.Count: > 0, Reading.HasMixedKinds: true } && old is not null && MixesKinds(old, root))
         {
             // An earlier release admitted the stored object, which must stay editable.
-            pass = new(new StrictReading(old, WholeNumbers.WasFloat) { AllowsMixedKinds = true });
+            pass = new(new StrictReading(WholeNumbers.WasFloat) { AllowsMixedKinds = true });
             left = CostMax;
             Walk(obj, old, isUnchanged: false, root, FieldPath.Root, pass, ref left);
         }
@@ -61,7 +61,7 @@ internal sealed class CustomRules
 
     private bool MixesKinds(JsonObject stored, StructuralSchema root)
     {
-        Pass pass = new(new StrictReading(stored, WholeNumbers.WasFloat));
+        Pass pass = new(new StrictReading(WholeNumbers.WasFloat));
         WalkAlone(stored, root, FieldPath.Root, pass);
         return pass is { Errors.Count: > 0, Reading.HasMixedKinds: true };
     }

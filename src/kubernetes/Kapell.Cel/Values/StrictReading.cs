@@ -5,12 +5,9 @@ using Kapell.Machinery.Structural;
 namespace Kapell.Cel.Values;
 
 /// <summary>Reads a custom resource for one validation as Kubernetes does, whose rules fail on some values that its schemas take.</summary>
-/// <param name="stored">The stored object, whose values stay readable; null on create.</param>
 /// <param name="wasFloat">True for a whole number that the client wrote as 1.0 or 1e0.</param>
-internal sealed class StrictReading(JsonNode? stored, Func<JsonNode, bool> wasFloat)
+internal sealed class StrictReading(Func<JsonNode, bool> wasFloat)
 {
-    private HashSet<string>? _storedTexts;
-
     /// <summary>True makes a list or a map unequal to a value of another kind, instead of incomparable.</summary>
     public bool AllowsMixedKinds { get; init; }
 
@@ -24,22 +21,5 @@ internal sealed class StrictReading(JsonNode? stored, Func<JsonNode, bool> wasFl
         {
             throw new CelException("invalid data, expected int, got float64");
         }
-
-        // The schema demands the standard alphabet of base64, and rules decode the one for URLs.
-        if (schema.Json.Text("format") == "byte" && scalar.AsText() is { } text && text.AsSpan().ContainsAny('+', '/'))
-        {
-            _storedTexts ??= [.. TextsOf(stored)];
-            if (!_storedTexts.Contains(text))
-            {
-                throw new CelException("Invalid byte formatted string: a rule cannot read + or /");
-            }
-        }
     }
-
-    private static IEnumerable<string> TextsOf(JsonNode? node) => node switch
-    {
-        JsonObject map => map.SelectMany(static field => TextsOf(field.Value)),
-        JsonArray list => list.SelectMany(TextsOf),
-        _ => node.AsText() is { } text ? [text] : [],
-    };
 }

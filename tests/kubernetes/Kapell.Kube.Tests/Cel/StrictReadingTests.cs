@@ -16,7 +16,7 @@ public sealed class StrictReadingTests
     [InlineData(Integer, "1.0", "self.a == self.a || true", true)]
     [InlineData("{x-kubernetes-int-or-string: true}", "1.0", "has(self.a)", false)]
     [InlineData(List, "[1.0]", "size(self.a) == 1", true)]
-    [InlineData(Bytes, "\"+/+/\"", "has(self.a)", false)]
+    [InlineData(Bytes, "\"+/+/\"", "size(self.a) == 3", true)] // Upstream cannot decode this valid base64.
     [InlineData(Bytes, "\"YQ==\"", "has(self.a)", true)]
     [InlineData(Integer, "1", "!(self == dyn(true))", false)]
     [InlineData(List, "[1]", "!(self.a == dyn({'b': 1}))", false)]
