@@ -24,7 +24,7 @@ internal static class ClusterCommand
     [
         ("create", 1, OfNew), ("list", 0, "output"), ("kubeconfig", 1, "user role ttl"), ("rotate", 1, ""), ("sleep", 1, ""),
         ("invite", 1, "ttl"), ("fork", 2, OfNew + " at with-volumes hold-pods"), ("delete", 1, "purge abandon-volumes"),
-        ("restore", 1, OfNew + " at volume from"), ("manifest", 0, "image address domain"),
+        ("restore", 1, OfNew + " at volume from hold-pods"), ("manifest", 0, "image address domain"),
     ];
 
     private const string OfNew = "nodes node-kind sleep-after replicas memory";
@@ -74,7 +74,7 @@ internal static class ClusterCommand
         FlagValue<bool> withVolumes = flags.Bool("with-volumes", false,
             "With fork: run the original's node pods and applications too, with copies of their volumes as they are now.");
         FlagValue<bool> hold = flags.Bool("hold-pods", false,
-            "With fork: start no real node, and so no application, until you set spec.holdPods to false.");
+            "With fork or restore: start no real node, and so no application, until you set spec.holdPods to false.");
         FlagValue<TimeSpan> life =
             flags.Duration("ttl", TimeSpan.FromHours(24), "With invite and --user: how long the result can be used.");
         FlagValue<string> user = flags.String("user", "", "With kubeconfig: the name of a person.");

@@ -1,5 +1,8 @@
 using Kapell.Base;
+using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Hosting.Decisions;
+using Kapell.Machinery;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
 
@@ -27,6 +30,23 @@ internal static class DroppedFlags
                 throw new UpException($"the other program would start without --{name}, which it does not know",
                     $"to do without that setting, remove it from {kept.Path}");
             }
+        }
+    }
+
+    /// <exception cref="UpException">The program's manager would start the pods that a hosted cluster holds.</exception>
+    public static async Task RefuseReleaseOfPodsAsync(string program, KubeClient client, CancellationToken stopping)
+    {
+        GroupVersionResource definitions = new("apiextensions.k8s.io", "v1", "customresourcedefinitions");
+        if (await BackupObjects.FindAsync(client, definitions, new ObjectKey("", "clusters.kapell.io"), stopping) is null)
+        {
+            return;
+        }
+
+        KubeList clusters = await client.ListAsync(HostedCluster.Resource, "", stopping);
+        if (clusters.Items.FirstOrDefault(static cluster => cluster.Spec.Bool("holdPods")) is { } held
+            && !(await HostProcess.RunAsync(program, ["cluster", "--help"], stopping)).Output.Split().Contains("--hold-pods"))
+        {
+            throw new UpException($"the other program would start the pods that the cluster {held.Key} holds", "release or delete it");
         }
     }
 }

@@ -3,7 +3,9 @@ using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Settings;
+using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Cluster.Upgrades;
 using Kapell.Lifecycle;
 using Kapell.Node.Runtime;
@@ -46,7 +48,8 @@ internal static class UpgradeCommand
         }
 
         string file = Path.GetFullPath(flags.Arguments[0]);
-        await TryAsync(file, layout, accepts.Value, output, stopping);
+        using KubeClient client = ClusterRequests.AsAdministrator(layout, (int)facts["securePort"]!, time);
+        await TryAsync(file, layout, client, accepts.Value, output, stopping);
         string digest = await new ProgramFolder(layout, time).AddAsync(file, stopping);
         await RunningServer.Runner(layout, facts, time, output).RunAsync(new ClusterUpgrade(digest), stopping);
         return 0;
@@ -56,7 +59,7 @@ internal static class UpgradeCommand
     /// Runs the new program's <c>version</c> from an empty folder, which proves that it is self-contained and runs on this machine.
     /// Then has it check the stored objects.
     /// </summary>
-    private static async Task TryAsync(string file, ClusterLayout layout, bool acceptsBreakage, TextWriter output,
+    private static async Task TryAsync(string file, ClusterLayout layout, KubeClient client, bool acceptsBreakage, TextWriter output,
         CancellationToken stopping)
     {
         if (!File.Exists(file))
@@ -87,6 +90,7 @@ internal static class UpgradeCommand
             }
 
             await DroppedFlags.RefuseAsync(alone, layout, stopping);
+            await DroppedFlags.RefuseReleaseOfPodsAsync(alone, client, stopping);
             output.WriteLine($"{said.Output.Trim()} takes the place of {VersionCommand.Line}");
             ProcessResult check = await HostProcess.RunAsync(alone, [UpgradeCheckCommand.Name, layout.DataDir], stopping);
             UpgradeCheckCommand.Judge(check, acceptsBreakage, output);

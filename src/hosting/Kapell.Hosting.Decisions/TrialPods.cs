@@ -37,8 +37,10 @@ internal static class TrialPods
             now.Version = now.Members.Select(static r => r.Version).Except(["", cluster.Version]).FirstOrDefault(cluster.Version);
         }
 
+        // Replicas that no machine takes have nothing to lose by a new placement, and may hold the quota that a trial pod needs.
+        bool isStranded = isTried && now.Members.All(static r => r.Pod is { } pod && PodFacts.Unschedulable(pod) is not null);
         int passed = now.Members.Count(r => Find(now, r) is { } pod && IsCurrent(now, pod) && pod.Status.Text("phase") == "Succeeded");
-        if (2 * passed <= now.Members.Length)
+        if (!isStranded && 2 * passed <= now.Members.Length)
         {
             return null;
         }

@@ -571,6 +571,7 @@ public sealed class ManagerTests : IAsyncLifetime
         await UntilAsync("a", Phases.Ready, "spec.holdPods");
         Assert.Equal(2, (await Client.ListAsync(Resources.PersistentVolumeClaims, "default", None)).Items.Count);
         Assert.Empty(await NodesAsync());
+        await ManagingCluster.FailsAsync("default/a holds", () => Cli.Up.DroppedFlags.RefuseReleaseOfPodsAsync("true", Client, None));
         await EditAsync(new { holdPods = false });
         await Wait.ForAsync(NodesAsync, static nodes => nodes == "small-a");
     }
@@ -597,6 +598,22 @@ public sealed class ManagerTests : IAsyncLifetime
         // The control plane needs its keys and its store. A node needs an invitation, its volumes, and the right to run containers.
         Assert.Equal([$"secret {volume}", $"claim {volume}", "unprivileged"], RightsOf(pods[0]));
         Assert.Equal([$"secret {volume}-join", $"claim {volume}-small-a", "privileged"], RightsOf(pods[1]));
+    }
+
+    [Fact]
+    public async Task A_control_plane_that_no_machine_takes_gets_a_new_placement_without_a_trial()
+    {
+        await CreateAsync("a");
+        KubeObject pod = await FirstPodAsync();
+        await using (await PlayAsync(pod, static _ => Healthy.ToJson()))
+        {
+            await UntilAsync("a", Phases.Ready);
+        }
+
+        await Client.DeleteAsync(Resources.Pods, pod.Key, new() { PreconditionUid = pod.Uid }, None);
+        await SetStatusAsync(await FirstPodAsync(), new { conditions = new[] { new { type = "PodScheduled", status = "False" } } });
+        await CreateAsync("a", "{nodeSelector: {pool: next}}");
+        await Wait.ForAsync(FirstPodAsync, next => next.Name == pod.Name && next.Spec.Has("nodeSelector"));
     }
 
     /// <summary>Answers the manager in place of a first replica's control plane.</summary>
