@@ -46,6 +46,9 @@ internal sealed class LogHead
 /// <summary>Recovers a member from its newest intact checkpoint and the log after it, or initializes a new member.</summary>
 internal static class ReplicaLoader
 {
+    // Exists in the checkpoints' directory until the first start has synced the identity. A damaged log can look as unused as that one.
+    private const string BootstrapMarker = "bootstrapping";
+
     /// <summary>
     /// True if a member has been started here before. Deletes the log of a first start that ended before it wrote the member's identity,
     /// and so had sent and acknowledged nothing.
@@ -61,7 +64,7 @@ internal static class ReplicaLoader
 
         string first = Segment.NameOf(1);
         disk.CreateDirectory(settings.CheckpointDirectory);
-        if (names.Except([first, Segment.SpareName]).Any() || disk.List(settings.CheckpointDirectory).Count > 0)
+        if (names.Except([first, Segment.SpareName]).Any() || disk.List(settings.CheckpointDirectory) is not [BootstrapMarker])
         {
             return true;
         }
@@ -98,6 +101,7 @@ internal static class ReplicaLoader
         LogContent content = new(checkpointIndex.Value, head?.Term ?? 0, settings.ReplayBytesMax, replayed.Apply);
         LogHead logHead = new() { Identity = (cluster, self) };
         WalOptions options = new() { SegmentBytes = settings.SegmentBytes, SegmentHead = logHead.Records };
+        MarkIfBootstrapping(disk, settings);
         WriteAheadLog log = WriteAheadLog.Open(disk, settings.WalDirectory, options, content.Take);
         if (content.Identity is { } identity)
         {
@@ -141,6 +145,8 @@ internal static class ReplicaLoader
         {
             BeginLog(log, logHead, raft, settings.Founding!.Members);
         }
+
+        EndBootstrap(disk, settings.CheckpointDirectory);
 
         // Repeat identity and hard state at every start: a crash may have cut them from the newest segment, and the older segments that
         // hold them may be released.
@@ -214,6 +220,25 @@ internal static class ReplicaLoader
             (c, i) => new Entry(new LogIndex((ulong)i + 1), raft.Term, EntryKind.ConfChange, c.Encode()));
         log.Append([.. entries.Select(LogRecords.Of), .. head.Records().Reverse()]);
         log.Sync();
+    }
+
+    private static void MarkIfBootstrapping(IDisk disk, ReplicaSettings settings)
+    {
+        disk.CreateDirectory(settings.WalDirectory);
+        if (settings.Founding is not null && disk.List(settings.WalDirectory).Count == 0)
+        {
+            disk.Open(Path.Combine(settings.CheckpointDirectory, BootstrapMarker), DiskOpen.Create).Dispose();
+            disk.SyncDirectory(settings.CheckpointDirectory);
+        }
+    }
+
+    private static void EndBootstrap(IDisk disk, string directory)
+    {
+        if (disk.List(directory).Contains(BootstrapMarker))
+        {
+            disk.Delete(Path.Combine(directory, BootstrapMarker));
+            disk.SyncDirectory(directory);
+        }
     }
 
     /// <summary>True for the records that <see cref="BeginLog"/> writes before the identity.</summary>

@@ -3,6 +3,7 @@ using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Storage;
 using Kapell.Storage.Checkpoints;
+using Kapell.Storage.Wal;
 using Xunit;
 
 namespace Kapell.Etcd.Tests.Hosting;
@@ -43,6 +44,16 @@ public sealed class InterruptedStartTests
             Start(disk);
             Assert.False(Start(disk));
         }
+    }
+
+    [Fact]
+    public void A_log_that_has_lost_its_records_is_not_taken_for_an_unused_one()
+    {
+        MemoryDisk disk = new(new Prng(1));
+        Start(disk);
+        string segment = Path.Combine(Settings.WalDirectory, Segment.NameOf(1));
+        disk.Overwrite(segment, disk.Content(segment)[..Segment.HeadBytes]);
+        Assert.True(ReplicaLoader.IsThere(disk, Settings));
     }
 
     /// <summary>Starts and stops a member as the command does; true if it was founded.</summary>
