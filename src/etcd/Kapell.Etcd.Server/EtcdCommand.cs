@@ -276,8 +276,8 @@ public static class EtcdCommand
 
         SnapshotFiles snapshots = new(disk, Path.Combine(options.DataDirectory, "member", "outgoing"));
         TaskCompletionSource opened = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using EtcdServer server = await EtcdServer.StartAsync(options, host, new PeerMetrics(transport, receiver), backups,
-            snapshots, leader, rules, comparison, prng.Split(), logs, opened.Task, stopping);
+        await using EtcdServer server = await EtcdServer.StartAsync(transport.Context.Etcd, options, host,
+            new PeerMetrics(transport, receiver), backups, snapshots, leader, rules, comparison, prng.Split(), logs, opened.Task, stopping);
         ServerLog.Serving(logger, string.Join(", ", options.ListenClientUrls));
         listening?.Invoke();
         ComparisonLoop comparing = new(host.Client, host.Shared, new PeerComparison(host.Shared, transport, connected: true), comparison,

@@ -49,7 +49,7 @@ internal sealed class EtcdServer : IAsyncDisposable
 
     /// <param name="opened">Completes when API calls may be served; health and metrics are served earlier.</param>
     /// <exception cref="IOException">A port is taken, or an address cannot be listened on.</exception>
-    public static async Task<EtcdServer> StartAsync(
+    public static async Task<EtcdServer> StartAsync(EtcdPeers? etcd,
         EtcdOptions options, ReplicaHost host, PeerMetrics peers, BackupKeeper? backups, SnapshotFiles snapshots, LeaderCalls leader,
         MembershipRules rules, ComparisonState comparison, Prng prng, ILoggerFactory logs,
         Task opened, CancellationToken cancellation)
@@ -73,7 +73,7 @@ internal sealed class EtcdServer : IAsyncDisposable
         builder.Services.AddSingleton(watches);
         Authenticator authenticator = new(host.Client, host.Shared, options.Auth);
         builder.Services.AddSingleton(authenticator);
-        builder.Services.AddSingleton(ProposerOf(options, host, authenticator, logs));
+        builder.Services.AddSingleton(ProposerOf(options, host, etcd, authenticator, logs));
         builder.Services.AddSingleton(new ColdReader(host.Shared, options.Memory));
         builder.Services.AddSingleton<RangeReader>();
         builder.Services.AddSingleton<KvService>();
@@ -194,7 +194,8 @@ internal sealed class EtcdServer : IAsyncDisposable
         _traces?.Dispose();
     }
 
-    private static Proposer ProposerOf(EtcdOptions options, ReplicaHost host, Authenticator authenticator, ILoggerFactory logs)
+    private static Proposer ProposerOf(
+        EtcdOptions options, ReplicaHost host, EtcdPeers? etcd, Authenticator authenticator, ILoggerFactory logs)
     {
         // An embedding program decides itself which writes a full disk refuses.
         DiskReserve? reserve = options.Embedding is null ? host.Reserve : null;
@@ -202,7 +203,7 @@ internal sealed class EtcdServer : IAsyncDisposable
         return new Proposer(host.Client, host.Shared, options.Limits, authenticator, logger, reserve)
         {
             Memory = options.GuardsMemory ? new MemoryGuard(options.Memory, host.Shared.Time, logger) : null,
-            FollowsEtcd = options.Membership.EtcdPeerUrls.Count > 0,
+            FollowsEtcd = etcd is null ? null : () => etcd.MayLead(host.Shared.Replica.Raft.Leader),
         };
     }
 

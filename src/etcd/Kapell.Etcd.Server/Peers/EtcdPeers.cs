@@ -12,6 +12,7 @@ namespace Kapell.Etcd.Server.Peers;
 internal sealed class EtcdPeers(MessageTranslator translator)
 {
     private readonly ConcurrentDictionary<MemberId, Outbox> _streams = new();
+    private readonly ConcurrentDictionary<MemberId, bool> _known = new();
 
     public MessageTranslator Translator => translator;
 
@@ -26,7 +27,10 @@ internal sealed class EtcdPeers(MessageTranslator translator)
 
     public bool Contains(MemberId member) => _streams.ContainsKey(member);
 
-    public void Attach(MemberId member, Outbox stream) => _streams[member] = stream;
+    /// <summary>True unless the leader is known, and has never opened a stream of etcd's.</summary>
+    public bool MayLead(MemberId leader) => leader.IsNone || _known.ContainsKey(leader);
+
+    public void Attach(MemberId member, Outbox stream) => (_known[member], _streams[member]) = (true, stream);
 
     /// <summary>Restores a live stream after a request that etcd had abandoned was handled late, took its place, and ended.</summary>
     public void AttachIfNone(MemberId member, Outbox stream) => _streams.TryAdd(member, stream);

@@ -29,8 +29,8 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
     /// <summary>Null if only the quota limits the store.</summary>
     internal MemoryGuard? Memory { get; init; }
 
-    /// <summary>True if members of etcd may apply the proposals too (<c>--follow-etcd</c>).</summary>
-    internal bool FollowsEtcd { get; init; }
+    /// <summary>Tells whether members of etcd may apply a proposal too; null without <c>--follow-etcd</c>.</summary>
+    internal Func<bool>? FollowsEtcd { get; init; }
 
     /// <summary>Creates a proposer without a <see cref="DiskReserve"/>.</summary>
     public Proposer(ReplicaClient replica, SharedStore shared, EtcdLimits limits, Authenticator authenticator, ILogger<Proposer> logger)
@@ -63,7 +63,7 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
         }
 
         Caller caller = await authenticator.IdentifyAsync(context);
-        if (FollowsEtcd && RefusalBesideEtcd(request, caller) is not null)
+        if (FollowsEtcd?.Invoke() == true && RefusalBesideEtcd(request, caller) is not null)
         {
             // This member may only lag behind a grant or a revision.
             EtcdError.ThrowIfAny(await replica.ReadBarrierAsync(context.CancellationToken));
