@@ -21,6 +21,9 @@ internal sealed record BackupContents(string File, string Phrase, DateTimeOffset
 
     public bool HasAllFilesOf(string volume) => Volumes.GetValueOrDefault(volume) is { HasFiles: true, HasFailed: false };
 
+    /// <summary>Leaves out the phrase.</summary>
+    public override string ToString() => File;
+
     private static BackupContents? TryRead(string file, IReadOnlyList<string> phrases, TimeProvider time)
     {
         try

@@ -55,7 +55,7 @@ public sealed partial class UpstreamNamesTests
 
     /// <summary>The expected counts must match docs/kubernetes/compatibility.md.</summary>
     [Theory]
-    [InlineData("kube-apiserver", 120, 41, 9)]
+    [InlineData("kube-apiserver", 121, 40, 9)]
     [InlineData("kube-controller-manager", 103, 36, 7)]
     [InlineData("kube-scheduler", 45, 14, 1)]
     [InlineData("kube-proxy", 33, 22, 1)]

@@ -102,7 +102,8 @@ public sealed class AuditLogTests : IDisposable
         listener.SetMeasurementEventCallback<long>((_, count, tags, _) =>
             lost += Environment.CurrentManagedThreadId == thread && tags[0].Value is "audit" ? count : 0);
         listener.Start();
-        AuditLog log = new(new AuditLogOptions(Current, 0, 0, 0), _time, _log);
+        AuditLog log = new(new AuditLogOptions(Current, 0, 0, 0) { Form = new(IsBatched: true) },
+            _time, _log);
         for (int i = 0; i < 10_002; i++)
         {
             Assert.True(await log.WriteAsync([], CancellationToken.None));
