@@ -339,7 +339,7 @@ internal static class RestoreCommand
             {
                 _ when files.Failed.Contains(claim.Volume) => $"with another backup: {command}",
                 _ when files.Found.Contains(claim.Volume) => $"if that node has lost them: {command}",
-                _ => "the backup has none",
+                _ => $"the backup has none, but an earlier one may: {command}",
             };
             output.WriteLine(VisibleText.Line($"left out: the files of {claim}; {advice}"));
         }

@@ -9,9 +9,9 @@ internal sealed record BackupContents(string File, string Phrase, DateTimeOffset
     /// <summary>The volumes that the backup should hold, and of which it lacks some or all files.</summary>
     public IEnumerable<string> Lacking => Volumes.Keys.Where(volume => !Covers(volume) || Volumes[volume].HasFailed);
 
-    /// <summary>Reads the backups of a folder, the newest first. Damaged ones, and those of other clusters, hold no usable copy.</summary>
-    public static List<BackupContents> In(string folder, IReadOnlyList<string> phrases, TimeProvider time) =>
-        [.. ClusterBackup.List(folder).Select(file => TryRead(file.FullName, phrases, time)).OfType<BackupContents>()
+    /// <summary>Reads backups, the newest first. Damaged ones, and those of other clusters, hold no usable copy.</summary>
+    public static List<BackupContents> Of(IEnumerable<FileInfo> files, IReadOnlyList<string> phrases, TimeProvider time) =>
+        [.. files.Select(file => TryRead(file.FullName, phrases, time)).OfType<BackupContents>()
             .OrderByDescending(static backup => backup.Time)];
 
     /// <summary>True if the volume was saved, be it empty or in part.</summary>

@@ -66,8 +66,7 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
 
         try
         {
-            IEnumerable<FileInfo> kept = new LastCopies(layout, time).Find().Select(static file => new FileInfo(file));
-            await CopyAsync([.. newest.UnionBy(kept, static file => file.Name)], server, stopping);
+            await CopyAsync(newest, server, stopping);
         }
         catch (IOException e)
         {
@@ -75,11 +74,26 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
                 $"the backup {newest[0].Name}, or the end of its log, is on this server only, and was not copied to {place}: {e.Message}",
                 "check the bucket; kapell backup copy-to URL tries again, with new credentials");
         }
+
+        // The newest go first, so that an unreadable old backup does not keep them on this disk.
+        try
+        {
+            string[] older = [.. new LastCopies(layout, time).Find().Except(newest.Select(static file => file.FullName))];
+            if (older.Length > 0)
+            {
+                await CopyAsync([.. older.Select(static file => new FileInfo(file))], server, stopping);
+            }
+        }
+        catch (IOException e)
+        {
+            throw new UpException($"an older backup, which may be a volume's last, was not copied to {place}: {e.Message}",
+                $"check the bucket, and the disk of {layout.Backups}");
+        }
     }
 
     /// <summary>
     /// Uploads the backups that the bucket lacks, and their logs if those have grown. After a new backup it deletes this server's expired
-    /// copies (<see cref="BackupExpiry"/>), except those that the local folder has kept.
+    /// copies (<see cref="BackupExpiry"/>), except one that may be the last of its kind.
     /// </summary>
     /// <exception cref="IOException">The bucket fails, or another cluster's copy has the name of a backup.</exception>
     public async Task CopyAsync(IReadOnlyList<FileInfo> backups, string server, CancellationToken stopping)
@@ -126,14 +140,14 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
             }
         }
 
-        if (!hasNew || new LastCopies(layout, time).LacksAVolume)
+        Task<byte[]> WholeHeadAsync(string name) => HeadAsync(name, SealedFile.HeadBytes);
+        foreach (string old in hasNew ? await expiry.ExpiredAsync(there.Keys, WholeHeadAsync) : [])
         {
-            return;
-        }
+            if (await expiry.MayBeLastAsync(old, WholeHeadAsync))
+            {
+                continue;
+            }
 
-        IReadOnlyList<string> expired = await expiry.ExpiredAsync(there.Keys, name => HeadAsync(name, SealedFile.HeadBytes));
-        foreach (string old in expired.Where(name => !File.Exists(Path.Combine(layout.Backups, name))))
-        {
             // The log goes first: without its backup it could never be proven ours.
             foreach (string name in ((string[])[old + BackupLog.Ending, old]).Where(there.ContainsKey))
             {

@@ -13,10 +13,14 @@ internal sealed class BackupExpiry(ClusterLayout layout, TimeProvider time)
 {
     public const string IdsName = "backup-ids";
 
+    private const int DeletedMax = 1000; // eight months, for a bucket that does not answer
     private const int KeptMin = 4; // backups kept whatever their age, as the server may have been off for weeks
     private static readonly TimeSpan Kept = TimeSpan.FromDays(7);
 
     private string IdsFile => layout.ConfFile(IdsName);
+
+    /// <summary>The names of the last backups that this folder has deleted.</summary>
+    private string DeletedFile => layout.ConfFile("backups-deleted");
 
     /// <summary>
     /// True if the cluster's recovery phrase opens the backup, or if <see cref="Remember"/> saw it under an earlier phrase.
@@ -57,6 +61,44 @@ internal sealed class BackupExpiry(ClusterLayout layout, TimeProvider time)
 
         return [.. BackupRetention.Expired(ours, now, Kept, KeptMin)];
     }
+
+    /// <summary>Deletes a local backup that is none of the <see cref="LastCopies"/>, and so lets its copy in the bucket go too.</summary>
+    public void Delete(string backup)
+    {
+        File.Delete(backup + BackupLog.Ending);
+        File.Delete(backup);
+        DurableFile.WriteText(DeletedFile, string.Join('\n', ReadDeleted().Append(Path.GetFileName(backup)).TakeLast(DeletedMax)));
+    }
+
+    /// <summary>
+    /// True if an expired copy in the bucket may be the last of a volume or a phrase. Of one from before a restore, this folder cannot tell
+    /// which volumes it has.
+    /// </summary>
+    public async Task<bool> MayBeLastAsync(string name, Func<string, Task<byte[]>> headOf)
+    {
+        if (File.Exists(Path.Combine(layout.Backups, name)))
+        {
+            return true;
+        }
+
+        if (ReadDeleted().Contains(name))
+        {
+            return false;
+        }
+
+        byte[] head = await headOf(name);
+        string? phrase = BackupPhrase.Former(layout).Append(BackupPhrase.Ensure(layout)).FirstOrDefault(p => SealedFile.Opens(head, p));
+        try
+        {
+            return phrase is not null && ClusterBackup.HasVolumes(head, phrase);
+        }
+        catch (Exception e) when (e is InvalidDataException or EndOfStreamException)
+        {
+            return false; // Nothing can be restored from a backup whose first entry is unreadable.
+        }
+    }
+
+    private string[] ReadDeleted() => File.Exists(DeletedFile) ? File.ReadAllLines(DeletedFile) : [];
 
     private bool IsRemembered(byte[] head) => File.Exists(IdsFile) && File.ReadLines(IdsFile).Contains(SealedFile.IdOf(head));
 }

@@ -132,8 +132,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             {
                 BackupFacts saved = await SaveAsync(stopping);
                 UpException? incomplete = saved.LacksClaims
-                    ? new(saved.LeftOut, "mend that, or delete the claims and volumes; then kapell backup save --backup-volumes. "
-                        + "Until then, backups that may hold their files do not expire")
+                    ? new(saved.LeftOut, "mend that, or delete the claims and volumes; then kapell backup save --backup-volumes")
                     : null;
                 _save = Now(Newest(), ShortPause, incomplete);
             }
@@ -242,8 +241,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         HashSet<string> kept = last.Find();
         foreach (string old in expired.Where(name => !kept.Contains(PathOf(name))))
         {
-            File.Delete(PathOf(old) + BackupLog.Ending);
-            File.Delete(PathOf(old));
+            expiry.Delete(PathOf(old));
         }
 
         (long bytes, long whole, int own) = (0, 0, 0);
@@ -255,8 +253,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             (whole, own) = counts ? (whole + new FileInfo(backup).Length, own + 1) : (whole, own);
             if (counts && whole > BytesMax && own > 2 && !kept.Contains(backup))
             {
-                File.Delete(backup + BackupLog.Ending);
-                File.Delete(backup);
+                expiry.Delete(backup);
             }
             else if (LogOf(new FileInfo(backup)) is { Exists: true } log && expiry.IsOurs(head) && (bytes += log.Length) > LogBytesMax)
             {

@@ -224,6 +224,15 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         }
     }
 
+    /// <summary>True if a backup was saved with volumes.</summary>
+    /// <param name="head">See <see cref="SealedFile.HeadOf"/>.</param>
+    /// <exception cref="InvalidDataException">The head is damaged, or the phrase is wrong.</exception>
+    public static bool HasVolumes(byte[] head, string phrase)
+    {
+        using GZipStream unpacked = new(SealedFile.Read(new MemoryStream(head), phrase), CompressionMode.Decompress);
+        return ReadFacts(Expect(new PaxReader(unpacked), About).ReadAll()).Facts.HasVolumes;
+    }
+
     /// <summary>Reads which volumes a backup has. In format 1 that takes reading all of it.</summary>
     /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
     public static (DateTimeOffset Time, IReadOnlyList<VolumeSection> Table) ReadTable(string file, string phrase, TimeProvider time)

@@ -7,7 +7,8 @@ namespace Kapell.Cluster.Backups;
 internal sealed class EarlierCopies(string source, string chosen, string phrase, ClusterLayout layout, TimeProvider time)
 {
     private List<BackupContents> Backups => field ??=
-        [.. BackupContents.In(source, [phrase, .. BackupPhrase.Former(layout)], time).SkipWhile(backup => backup.File != chosen)];
+        [.. BackupContents.Of(ClusterBackup.List(source), [phrase, .. BackupPhrase.Former(layout)], time)
+            .SkipWhile(backup => backup.File != chosen)];
 
     /// <returns>Null if the chosen backup has the volume, or no earlier one has files of it.</returns>
     public BackupContents? Find(string volume) =>

@@ -7,15 +7,12 @@ namespace Kapell.Cluster.Backups;
 internal sealed class LastCopies(ClusterLayout layout, TimeProvider time)
 {
     // A backup that the user has named is the user's to delete, so it stands in for none of these.
-    private readonly List<BackupContents> _backups = BackupContents
-        .In(layout.Backups, [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)], time)
-        .FindAll(static backup => ClusterBackup.TimeOf(backup.File) is not null);
+    private readonly List<BackupContents> _backups = BackupContents.Of(
+        ClusterBackup.List(layout.Backups).Where(static file => ClusterBackup.TimeOf(file.Name) is not null),
+        [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)], time);
 
     /// <summary>Has a line for each volume: the name of the last backup at which it existed, a space, and its own name.</summary>
     private string SeenFile => layout.ConfFile("backup-volumes");
-
-    /// <summary>True if no backup here has a volume that the newest lacks. After a restore, only the bucket may still have it.</summary>
-    public bool LacksAVolume => _backups is [var newest, ..] && newest.Lacking.Any(volume => !_backups.Exists(b => b.Covers(volume)));
 
     /// <summary>Notes which volumes exist. A deleted one counts for the usual retention, in which a mistake can be undone.</summary>
     /// <param name="existing">The cluster's volumes; null if they are unknown.</param>

@@ -334,6 +334,12 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Equal((true, true), Places());
         await SaveAsync(5, isComplete: true);
         Assert.Equal((false, false), Places());
+
+        // After the loss of its disk, the server does not know what the bucket's backups hold.
+        last = Backup;
+        Storage.FolderTree.Delete(_layout.Backups);
+        await SaveAsync(6, isComplete: true);
+        Assert.Equal((false, true), Places());
     }
 
     [Fact]
