@@ -6,14 +6,15 @@ namespace Kapell.Client.Models;
 /// <summary>Deletes a webhook configuration that another release has left. Without a server behind it, it refuses all writes.</summary>
 internal sealed class StaleWebhooks(KubeClient client, string name, TimeProvider time, ILogger log)
 {
-    /// <summary>Longer than the period in which a last replica of the other release registers again.</summary>
-    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(45);
+    /// <summary>Longer than two periods in which a live replica of the other release renews the configuration.</summary>
+    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(70);
 
     /// <summary>Ends once the configuration is absent, so that it leaves that of the next upgrade alone.</summary>
     public async Task RemoveAsync(string stage, CancellationToken leading)
     {
         GroupVersionResource resource = WebhookStages.ResourceOf(stage);
         ObjectKey key = new("", WebhookStages.ConfigurationName(name, client.Config.Namespace));
+        string? lastVersion = null;
         while (true)
         {
             try
@@ -23,8 +24,14 @@ internal sealed class StaleWebhooks(KubeClient client, string name, TimeProvider
                     return;
                 }
 
-                await client.DeleteAsync(resource, key, new DeleteOptions { PreconditionUid = stale.Uid }, leading).ConfigureAwait(false);
-                OperatorLog.WebhooksRemoved(log, resource.Resource, key.Name);
+                if (stale.ResourceVersion == lastVersion)
+                {
+                    DeleteOptions unchanged = new() { PreconditionUid = stale.Uid, PreconditionResourceVersion = lastVersion };
+                    await client.DeleteAsync(resource, key, unchanged, leading).ConfigureAwait(false);
+                    OperatorLog.WebhooksRemoved(log, resource.Resource, key.Name);
+                }
+
+                lastVersion = stale.ResourceVersion;
             }
             catch (Exception e) when (!leading.IsCancellationRequested)
             {

@@ -53,6 +53,9 @@ internal sealed class WebhookRegistrar(KubeClient client, WebhookManifests manif
         foreach (string stage in manifests.Stages)
         {
             JsonObject configuration = manifests.Configuration(stage, _namespace, bundle);
+
+            // The change shows an older replica that the configuration is in use; see StaleWebhooks.
+            configuration.ObjectOrNew("metadata").ObjectOrNew("annotations")["kapell.io/renewal"] = Guid.NewGuid().ToString();
             await SetOwnerAsync(configuration, stage, cancellation).ConfigureAwait(false);
             RequestOptions forced = _writing with { Force = true };
             await client.PatchAsync(WebhookStages.ResourceOf(stage), key, PatchKind.Apply, configuration, forced, cancellation)

@@ -30,10 +30,17 @@ public sealed class WebhookTests
         static void Third(IServiceCollection services) => Second(services.AddKubeValidator<Site<Page>, SiteOperator<Page>>());
         await using TestCluster cluster = await TestCluster.StartAsync(Server);
         IKubeApi kube = cluster.CreateClient().Typed("test");
+        async Task<T> LaterAsync<T>(Func<Task<T>> read)
+        {
+            await cluster.AdvanceAsync(TimeSpan.FromSeconds(3));
+            return await read();
+        }
+
         await (await TestOperator.StartAsync(cluster, Third)).DisposeAsync();
         await using (await TestOperator.StartAsync(cluster, Second))
         {
-            await cluster.UntilAsync(() => kube.ListAsync<V1ValidatingWebhookConfiguration>(), static all => all.Count == 0);
+            Assert.Single(await LaterAsync(() => kube.ListAsync<V1ValidatingWebhookConfiguration>())); // It may be in a rollout.
+            await cluster.UntilAsync(() => LaterAsync(() => kube.ListAsync<V1ValidatingWebhookConfiguration>()), all => all.Count == 0);
 
             // A tool that prunes the manifests deletes this owner.
             V1OwnerReference owner = (await kube.ListAsync<V1MutatingWebhookConfiguration>()).Single().OwnerReferences().Single();
@@ -41,7 +48,7 @@ public sealed class WebhookTests
         }
 
         await using TestOperator first = await TestOperator.StartAsync(cluster, First);
-        await cluster.UntilAsync(() => kube.ListAsync<V1MutatingWebhookConfiguration>(), static all => all.Count == 0);
+        await cluster.UntilAsync(() => LaterAsync(() => kube.ListAsync<V1MutatingWebhookConfiguration>()), all => all.Count == 0);
     }
 
     [Fact]
