@@ -74,7 +74,7 @@ internal static class ClusterCommand
         FlagValue<bool> withVolumes = flags.Bool("with-volumes", false,
             "With fork: run the original's node pods and applications too, with copies of their volumes as they are now.");
         FlagValue<bool> hold = flags.Bool("hold-pods", false,
-            "With fork or restore: start no real node, and so no application, until you set spec.holdPods to false.");
+            "With fork or restore: start no node pod until you set spec.holdPods to false.");
         FlagValue<TimeSpan> life =
             flags.Duration("ttl", TimeSpan.FromHours(24), "With invite and --user: how long the result can be used.");
         FlagValue<string> user = flags.String("user", "", "With kubeconfig: the name of a person.");
@@ -119,6 +119,7 @@ internal static class ClusterCommand
         if (hold.Value)
         {
             spec["holdPods"] = true;
+            output.WriteLine("only node pods are held: a machine that has joined this cluster runs its pods");
         }
 
         if (memory.Value.Length > 0)
