@@ -64,30 +64,31 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
             return;
         }
 
+        // The newest go first, so that an unreadable old backup does not keep them on this disk. Nothing expires before all are there.
+        bool hasNewest = false;
+        IEnumerable<FileInfo> Older()
+        {
+            hasNewest = true;
+            foreach (string file in new LastCopies(layout, time).Find().Except(newest.Select(static file => file.FullName)))
+            {
+                yield return new FileInfo(file);
+            }
+        }
+
         try
         {
-            await CopyAsync(newest, server, stopping);
+            await CopyAsync(newest.Concat(Older()), server, stopping);
+        }
+        catch (IOException e) when (hasNewest)
+        {
+            throw new UpException($"older backups were not copied to {place}, or not expired there: {e.Message}",
+                $"check the bucket, and the disk of {layout.Backups}");
         }
         catch (IOException e)
         {
             throw new UpException(
                 $"the backup {newest[0].Name}, or the end of its log, is on this server only, and was not copied to {place}: {e.Message}",
                 "check the bucket; kapell backup copy-to URL tries again, with new credentials");
-        }
-
-        // The newest go first, so that an unreadable old backup does not keep them on this disk.
-        try
-        {
-            string[] older = [.. new LastCopies(layout, time).Find().Except(newest.Select(static file => file.FullName))];
-            if (older.Length > 0)
-            {
-                await CopyAsync([.. older.Select(static file => new FileInfo(file))], server, stopping);
-            }
-        }
-        catch (IOException e)
-        {
-            throw new UpException($"an older backup, which may be a volume's last, was not copied to {place}: {e.Message}",
-                $"check the bucket, and the disk of {layout.Backups}");
         }
     }
 
@@ -96,7 +97,7 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
     /// copies (<see cref="BackupExpiry"/>), except one that may be the last of its kind.
     /// </summary>
     /// <exception cref="IOException">The bucket fails, or another cluster's copy has the name of a backup.</exception>
-    public async Task CopyAsync(IReadOnlyList<FileInfo> backups, string server, CancellationToken stopping)
+    public async Task CopyAsync(IEnumerable<FileInfo> backups, string server, CancellationToken stopping)
     {
         using IBucket bucket = Open(Settings());
         BackupExpiry expiry = new(layout, time);

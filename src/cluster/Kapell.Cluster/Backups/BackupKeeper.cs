@@ -244,6 +244,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             expiry.Delete(PathOf(old));
         }
 
+        last.Save();
         (long bytes, long whole, int own) = (0, 0, 0);
         foreach (string backup in names.Select(PathOf).Where(File.Exists))
         {

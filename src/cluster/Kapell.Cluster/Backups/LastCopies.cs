@@ -11,7 +11,9 @@ internal sealed class LastCopies(ClusterLayout layout, TimeProvider time)
         ClusterBackup.List(layout.Backups).Where(static file => ClusterBackup.TimeOf(file.Name) is not null),
         [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)], time);
 
-    /// <summary>Has a line for each volume: the name of the last backup at which it existed, a space, and its own name.</summary>
+    private (string Backup, string Volume)[]? _seen;
+
+    /// <summary>Has a line for each volume: the time when it last existed, written as a backup's name, a space, and its own name.</summary>
     private string SeenFile => layout.ConfFile("backup-volumes");
 
     /// <summary>Notes which volumes exist. A deleted one counts for the usual retention, in which a mistake can be undone.</summary>
@@ -20,19 +22,26 @@ internal sealed class LastCopies(ClusterLayout layout, TimeProvider time)
     public void Note(IEnumerable<string>? existing, IReadOnlyList<string> expired)
     {
         string[] saved = [.. _backups.SelectMany(static backup => backup.Volumes.Keys).Distinct()];
-        string[] retained = [.. _backups.Select(static backup => Path.GetFileName(backup.File)).Except(expired)];
-        IEnumerable<(string Backup, string Volume)> seen = saved.Intersect(existing ?? saved).Select(volume => (retained[0], volume));
-        seen = seen.UnionBy(ReadSeen().Where(line => retained.Contains(line.Backup)), static line => line.Volume);
-        if (saved.Length > 0 && retained.Length > 0)
+        string newest = ClusterBackup.NameAt(time.GetUtcNow());
+        string? lastExpired = expired.Max(StringComparer.Ordinal);
+        _seen = [.. saved.Intersect(existing ?? saved).Select(volume => (Backup: newest, Volume: volume))
+            .UnionBy(ReadSeen().Where(line => string.CompareOrdinal(line.Backup, lastExpired) > 0), static line => line.Volume)];
+    }
+
+    /// <summary>Saves what <see cref="Note"/> has found. Call it after the deletions, which make room for that.</summary>
+    public void Save()
+    {
+        if (_seen is not null && !_seen.SequenceEqual(ReadSeen()))
         {
-            DurableFile.WriteText(SeenFile, string.Join('\n', seen.Select(static line => $"{line.Backup} {line.Volume}")));
+            DurableFile.WriteText(SeenFile, string.Join('\n', _seen.Select(static line => $"{line.Backup} {line.Volume}")));
         }
     }
 
     /// <returns>The paths of the backups to keep.</returns>
     public HashSet<string> Find()
     {
-        IEnumerable<string> wanted = ReadSeen().Select(static line => line.Volume).Union(_backups.FirstOrDefault()?.Lacking ?? []);
+        IEnumerable<string> wanted = (_seen ?? ReadSeen()).Select(static line => line.Volume)
+            .Union(_backups.FirstOrDefault()?.Lacking ?? []);
         List<BackupContents?> kept = [];
         foreach (string volume in wanted)
         {

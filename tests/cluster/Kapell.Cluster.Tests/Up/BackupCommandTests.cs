@@ -330,6 +330,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         await _client.DeleteAsync(Resources.PersistentVolumeClaims, new ObjectKey("shop", "saved"), DeleteOptions.None, None);
         await _client.DeleteAsync(Resources.PersistentVolumes, new ObjectKey("", "pvc-saved"), DeleteOptions.None, None);
         await UntilAsync(Resources.PersistentVolumes, "pvc-saved", static volume => volume is null);
+        File.Delete(Backup); // as an owner might, to make room
         await SaveAsync(1, isComplete: true);
         Assert.Equal((true, true), Places());
         await SaveAsync(5, isComplete: true);
