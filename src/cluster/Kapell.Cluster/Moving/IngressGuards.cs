@@ -27,6 +27,8 @@ internal static partial class IngressGuards
 
         return kind switch
         {
+            "TLSOption" when item.Name == "default" && item.Spec.Has("clientAuth") =>
+                "it demands client certificates for all sites, which the built-in ingress cannot; install Traefik, or guard each Ingress",
             _ when !IsOfController(item) => null,
             "Service" when item.Spec.Items("loadBalancerSourceRanges").Any() || InternalBalancer().IsMatch(string.Concat(item.Annotations))
                 => $"it admits only some addresses to all sites, {Lost}",
@@ -68,7 +70,8 @@ internal static partial class IngressGuards
     private static partial Regex Comment();
 
     // Traefik's flags and variables, a list in its files and chart values, and ingress-nginx's chart values and snippets.
-    [GeneratedRegex(@"entrypoints[._][-\w]+[._]http[._]middlewares|middlewares""? ?[:=](\\n| )*(-|\[ ?[^ \]])|global-auth-url"
-        + @"|list-source-range|auth_basic|auth_request|deny( |\\t)+all|ssl_verify_client|access_by_lua", RegexOptions.IgnoreCase)]
+    [GeneratedRegex(@"entrypoints[._][-\w]+[._]http[._]middlewares|middlewares""? *[:=](\\[nrt]| )*(-|\[ *[^ \]])|global-auth-url"
+        + @"|list-source-range|auth_basic|auth_request|deny( |\\t)+all|ssl_verify_client|access_by_lua|clientAuthType",
+        RegexOptions.IgnoreCase)]
     private static partial Regex GlobalGuard();
 }

@@ -99,10 +99,13 @@ public sealed class MigrationPlanTests
     [InlineData("HelmChartConfig", "spec: {valuesContent: 'middlewares: []'}", false)]
     [InlineData("HelmChartConfig", "spec: {valuesContent: \"middlewares: # for all\\n- login\"}", true)]
     [InlineData("ConfigMap", "data: {server-snippet: 'deny  all;'}", true)]
+    [InlineData("ConfigMap", "data: {a: \"middlewares:\\r\\n- login\"}", true)]
+    [InlineData("ConfigMap", "data: {a: 'middlewares   = [\"login\"]'}", true)]
+    [InlineData("TLSOption", "spec: {clientAuth: {clientAuthType: RequireAndVerifyClientCert}}", true)]
     [InlineData("Service", "spec: {loadBalancerSourceRanges: [192.0.2.0/24]}", true)]
     public void A_guard_for_all_sites_is_not_dropped_silently(string kind, string fields, bool isLost)
     {
-        BackupObject item = Item("kube-system/things/traefik", fields);
+        BackupObject item = Item(kind == "TLSOption" ? "shop/things/default" : "kube-system/things/traefik", fields);
         item = item with { Resource = item.Resource with { Kind = kind } };
         Assert.Equal(isLost, Plan(item, Item("shop/ingresses/web")).LostGuards([]).Any());
         Assert.Empty(Plan(item).LostGuards([]));
