@@ -47,7 +47,7 @@ internal static partial class EnvPasswords
         _ => [],
     };
 
-    [GeneratedRegex("(passw(or)?d|passphrase|(^|_)pass|_pwd?|secret|token|(_|api|access|secret|private)key|key_base)$",
+    [GeneratedRegex("(passw(or)?d|passphrase|(?<!by)pass|_auth|_pwd?|secret|token|(_|api|access|secret|private)key|key_base)$",
         RegexOptions.IgnoreCase)]
     private static partial Regex SecretName();
 
@@ -55,6 +55,10 @@ internal static partial class EnvPasswords
     private static partial Regex Harmless();
 
     // The password in a URL, or in a connection string.
-    [GeneratedRegex(@"(?<=://[^/:@\s]{0,100}:)[^@/\s]{1,300}(?=@)|(?<=\b(password|pwd)=)[^;&\s]+", RegexOptions.IgnoreCase)]
+    [GeneratedRegex("""
+        (?<=://[^/:@\s]{0,100}:) (?!\d+/) [^@\s]{1,300} (?=@)
+        | (?<=^[^/:@\s]{1,100}:) .{1,300} (?=@(tcp|unix)\()
+        | (?<=\b(password|pwd)=) ('[^']*' | "[^"]*" | [^;&\s]+)
+        """, RegexOptions.IgnoreCase | RegexOptions.IgnorePatternWhitespace)]
     private static partial Regex InnerPassword();
 }

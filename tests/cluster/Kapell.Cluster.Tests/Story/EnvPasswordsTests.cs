@@ -15,6 +15,10 @@ public sealed class EnvPasswordsTests
     [InlineData("ConnectionStrings__Shop", "Host=db;Password=sesame;Port=1", "Host=db;Password=(not-recorded);Port=1")]
     [InlineData("POSTGRES_PASSWORD_FILE", "/run/password", "/run/password")]
     [InlineData("API", "http://api:8080/a@b", "http://api:8080/a@b")]
+    [InlineData("DBPASS", "sesame", "(not-recorded)")]
+    [InlineData("DSN", "root:sesame@tcp(db:3306)/shop", "root:(not-recorded)@tcp(db:3306)/shop")]
+    [InlineData("DSN", "Password='open sesame';Port=1", "Password=(not-recorded);Port=1")]
+    [InlineData("URL", "pg://shop:ses/ame@db", "pg://shop:(not-recorded)@db")]
     [InlineData("REQUIRE_TOKEN", "false", "false")]
     [InlineData("DATABASE_URL", "pg://shop:$(PASSWORD)@db", "pg://shop:$(PASSWORD)@db")]
     public void A_password_is_not_recorded(string name, string value, string recorded)
