@@ -56,6 +56,12 @@ internal sealed class MigrationPlan
             .Select(static deployment => $"the Deployment {deployment.Key} is paused, and would get no pods; resume it"));
         PlanDoomedClaims();
         Notes.AddRange(Moving.SelectMany(NotesOn));
+        if (MovingOf("ingresses").Any())
+        {
+            Notes.Add("for the built-in ingress, all that restricts sites outside their Ingresses: the old controller's settings and "
+                + "files, and firewalls in front of it. Put such restrictions on each Ingress first");
+        }
+
         if (DnsPassesPolicies)
         {
             Notes.AddRange(MovingOf("networkpolicies").Where(static policy => PolicyMatch.Restricts(policy, "Egress"))

@@ -27,14 +27,14 @@ internal static partial class IngressGuards
 
         return kind switch
         {
-            "TLSOption" when item.Name == "default" && item.Spec.Has("clientAuth") =>
-                "it demands client certificates for all sites, which the built-in ingress cannot; install Traefik, or guard each Ingress",
+            "TLSOption" when item.Spec.Has("clientAuth") =>
+                "it demands client certificates, which the built-in ingress cannot; install Traefik, or guard each Ingress",
             _ when !IsOfController(item) => null,
-            "Service" when item.Spec.Items("loadBalancerSourceRanges").Any() || InternalBalancer().IsMatch(string.Concat(item.Annotations))
-                => $"it admits only some addresses to all sites, {Lost}",
+            "Service" when item.Spec.Items("loadBalancerSourceRanges").Any() || item.Spec.Has("loadBalancerClass")
+                || InternalBalancer().IsMatch(string.Concat(item.Annotations)) => $"it may admit only some addresses to all sites, {Lost}",
             "ConfigMap" or "Deployment" or "DaemonSet" or "HelmChart" or "HelmChartConfig" or "HelmRelease"
                 when GlobalGuard().IsMatch(Comment().Replace(item.Root.GetRawText(), ""))
-                => $"it has a Middleware, login or allow list for all sites, {Lost}",
+                => $"it may have a Middleware, login or allow list for all sites, {Lost}",
             _ => null,
         };
     }
@@ -56,7 +56,7 @@ internal static partial class IngressGuards
     public static string SharedAddresses(string name) =>
         $"the class {name} is served on the same addresses as all others; if it was internal, its Ingresses need an allow list";
 
-    [GeneratedRegex("traefik|ingress-nginx|nginx-ingress|nginx-configuration")]
+    [GeneratedRegex("traefik|ingress-nginx|nginx-ingress|nginx-configuration|nginx-load-balancer")]
     private static partial Regex ControllerName();
 
     [GeneratedRegex("load-balancer-(source-ranges|internal)|load-balancer-(scheme|type), internal", RegexOptions.IgnoreCase)]
@@ -69,8 +69,8 @@ internal static partial class IngressGuards
     [GeneratedRegex(@"#([^""\\]|\\[^n])*")]
     private static partial Regex Comment();
 
-    // Traefik's flags and variables, a list in its files and chart values, and ingress-nginx's chart values and snippets.
-    [GeneratedRegex(@"entrypoints[._][-\w]+[._]http[._]middlewares|middlewares""? *[:=](\\[nrt]| )*(-|\[ *[^ \]])|global-auth-url"
+    // Any mention counts, in whatever syntax: a false alarm costs a flag, and a miss opens a site.
+    [GeneratedRegex(@"middlewares(?![\\"": =]*\[ *\])|-snippet\b(?!-)|global-auth-url"
         + @"|list-source-range|auth_basic|auth_request|deny( |\\t)+all|ssl_verify_client|access_by_lua|clientAuthType",
         RegexOptions.IgnoreCase)]
     private static partial Regex GlobalGuard();

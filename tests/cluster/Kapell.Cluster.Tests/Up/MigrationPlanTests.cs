@@ -102,10 +102,13 @@ public sealed class MigrationPlanTests
     [InlineData("ConfigMap", "data: {a: \"middlewares:\\r\\n- login\"}", true)]
     [InlineData("ConfigMap", "data: {a: 'middlewares   = [\"login\"]'}", true)]
     [InlineData("TLSOption", "spec: {clientAuth: {clientAuthType: RequireAndVerifyClientCert}}", true)]
+    [InlineData("ConfigMap", "data: {a: 'middlewares: &guards'}", true)]
+    [InlineData("ConfigMap", "data: {allow-snippet-annotations: 'true'}", false)]
+    [InlineData("Service", "spec: {loadBalancerClass: tailscale}", true)]
     [InlineData("Service", "spec: {loadBalancerSourceRanges: [192.0.2.0/24]}", true)]
     public void A_guard_for_all_sites_is_not_dropped_silently(string kind, string fields, bool isLost)
     {
-        BackupObject item = Item(kind == "TLSOption" ? "shop/things/default" : "kube-system/things/traefik", fields);
+        BackupObject item = Item(kind == "TLSOption" ? "shop/things/mtls" : "kube-system/things/traefik", fields);
         item = item with { Resource = item.Resource with { Kind = kind } };
         Assert.Equal(isLost, Plan(item, Item("shop/ingresses/web")).LostGuards([]).Any());
         Assert.Empty(Plan(item).LostGuards([]));
