@@ -179,8 +179,8 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
         }
 
         WritePrivate(ClusterLayout.FormerPhrasesName, string.Join('\n', present.Union(LinesOf(ClusterLayout.FormerPhrasesName))));
+        File.Delete(layout.PhraseShownFile); // first, because a repetition after a kill returns above
         WritePrivate(ClusterLayout.PhraseName, phrase + "\n");
-        File.Delete(layout.PhraseShownFile);
     }
 
     private string[] BlocksOf(string name) => File.Exists(layout.PkiFile(name))
