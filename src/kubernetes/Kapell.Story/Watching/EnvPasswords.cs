@@ -56,9 +56,9 @@ internal static partial class EnvPasswords
 
     // The password in a URL, or in a connection string.
     [GeneratedRegex("""
-        (?<=://[^/:@\s]{0,100}:) (?!\d+/) [^@\s]{1,300} (?=@)
+        (?<=://[^/:@\s]{0,100}:) (?!\d+/) \S{1,300} (?=@)
         | (?<=^[^/:@\s]{1,100}:) .{1,300} (?=@(tcp|unix)\()
-        | (?<=\b(password|pwd)=) ('[^']*' | "[^"]*" | [^;&\s]+)
+        | (?<=\b(password|pwd)\ ?=\ ?) ('[^']*' | "[^"]*" | [^;&\s]+)
         """, RegexOptions.IgnoreCase | RegexOptions.IgnorePatternWhitespace)]
     private static partial Regex InnerPassword();
 }
