@@ -170,7 +170,8 @@ internal sealed class ServerRole : MachineRole
 
         // The mark outlives a first start that is interrupted.
         string newClusterMark = Layout.ConfFile("new-cluster");
-        if (!Directory.Exists(Layout.Etcd) && Layout.Record.Read().Seed is null && (Options.HasNoNode || _nodes.Gateway(range) is not null))
+        bool neverHadStore = !Directory.Exists(Layout.Etcd) && Layout.Record.Read() is { Seed: null, Store: 0 };
+        if (neverHadStore && (Options.HasNoNode || _nodes.Gateway(range) is not null))
         {
             PrivateFile.Write(newClusterMark, [], Options.Durable);
         }

@@ -55,12 +55,18 @@ internal static class ClusterDns
         return isThere ? null : text;
     }
 
-    /// <summary>Makes egress policies apply to DNS. In an existing cluster that could cut pods off, so its owner decides.</summary>
-    public static Task MakeStrictAsync(KubeClient client, CancellationToken stopping)
+    /// <summary>Makes egress policies apply to DNS. Where a policy exists, that could cut pods off, so the owner decides.</summary>
+    public static async Task MakeStrictAsync(KubeClient client, CancellationToken stopping)
     {
+        GroupVersionResource policies = new("networking.k8s.io", "v1", "networkpolicies");
+        if ((await client.ListAsync(policies, "", stopping)).Items.Count > 0)
+        {
+            return;
+        }
+
         JsonObject patch = [];
         patch.ObjectOrNew("metadata").ObjectOrNew("labels")[BuiltInPeers.StrictDnsLabel] = "true";
-        return client.PatchAsync(Resources.Namespaces, new ObjectKey("", BuiltInPeers.Home), PatchKind.Merge, patch, stopping);
+        await client.PatchAsync(Resources.Namespaces, new ObjectKey("", BuiltInPeers.Home), PatchKind.Merge, patch, stopping);
     }
 
     /// <summary>Lists the keys of <c>coredns-custom</c> that the DNS servers leave out.</summary>
