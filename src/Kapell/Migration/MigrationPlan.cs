@@ -56,7 +56,7 @@ internal sealed class MigrationPlan
             .Select(static deployment => $"the Deployment {deployment.Key} is paused, and would get no pods; resume it"));
         PlanDoomedClaims();
         Notes.AddRange(Moving.SelectMany(NotesOn));
-        if (MovingOf("ingresses").Any())
+        if (HasSites)
         {
             Notes.Add("for the built-in ingress, all that restricts sites outside their Ingresses: the old controller's settings and "
                 + "files, and firewalls in front of it. Put such restrictions on each Ingress first");
@@ -85,6 +85,8 @@ internal sealed class MigrationPlan
 
     public IReadOnlySet<string> Namespaces => field ??= MovingOf("namespaces").Select(static space => space.Name).ToHashSet();
 
+    private bool HasSites => Moving.Exists(static item => item.Resource.Id.Resource is "ingresses" or "httproutes");
+
     /// <summary>True for a cluster of Kapell without strict DNS.</summary>
     private bool DnsPassesPolicies => Of("endpointslices").Any(static slice => slice.Name == "kube-dns-kapell")
         && Of("namespaces").All(static space => space.Labels.GetValueOrDefault(BuiltInPeers.StrictDnsLabel) is null or "false");
@@ -107,7 +109,7 @@ internal sealed class MigrationPlan
     /// <param name="classes">The target's <c>--ingress-class</c>.</param>
     public IEnumerable<string> LostGuards(IReadOnlyList<string> classes)
     {
-        if (!Moving.Exists(static item => item.Resource.Id.Resource is "ingresses" or "httproutes"))
+        if (!HasSites)
         {
             yield break;
         }

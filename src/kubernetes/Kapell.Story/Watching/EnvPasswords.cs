@@ -58,7 +58,7 @@ internal static partial class EnvPasswords
     [GeneratedRegex("""
         (?<=://[^/:@\s]{0,100}:) (?!\d+/) \S{1,300} (?=@)
         | (?<=^[^/:@\s]{1,100}:) .{1,300} (?=@(tcp|unix)\()
-        | (?<=\b(password|pwd)\ ?=\ ?) ('[^']*' | "[^"]*" | [^;&\s]+)
+        | (?<=(password|pwd|accountkey)\ ?=\ ?) ('[^']*' | "[^"]*" | [^;\s][^;]{0,300}(?=;) | [^;&\s]+)
         """, RegexOptions.IgnoreCase | RegexOptions.IgnorePatternWhitespace)]
     private static partial Regex InnerPassword();
 }

@@ -21,6 +21,8 @@ public sealed class EnvPasswordsTests
     [InlineData("URL", "pg://shop:ses/ame@db", "pg://shop:(not-recorded)@db")]
     [InlineData("URL", "pg://shop:ses@me@db", "pg://shop:(not-recorded)@db")]
     [InlineData("DSN", "Password = sesame;", "Password = (not-recorded);")]
+    [InlineData("JAVA_OPTS", "-DkeyStorePassword=sesame -Xmx1g", "-DkeyStorePassword=(not-recorded) -Xmx1g")]
+    [InlineData("DSN", "Password=open sesame;Port=1", "Password=(not-recorded);Port=1")]
     [InlineData("REQUIRE_TOKEN", "false", "false")]
     [InlineData("DATABASE_URL", "pg://shop:$(PASSWORD)@db", "pg://shop:$(PASSWORD)@db")]
     public void A_password_is_not_recorded(string name, string value, string recorded)
