@@ -70,7 +70,7 @@ internal static partial class IngressGuards
     private static partial Regex Comment();
 
     // Any mention counts, in whatever syntax: a false alarm costs a flag, and a miss opens a site.
-    [GeneratedRegex(@"middlewares(?![\\"": =]*\[ *\])|-snippets?\b(?!-)|bind-address""|global-auth-url"
+    [GeneratedRegex(@"middlewares(?![\\"": =]*\[ *\])|(?<!enable)-snippets?\b(?!-)|bind-address""|global-auth-url"
         + @"|list-source-range|auth_basic|auth_request|deny( |\\t)+all|ssl_verify_client|access_by_lua|clientAuthType",
         RegexOptions.IgnoreCase)]
     private static partial Regex GlobalGuard();
