@@ -103,6 +103,14 @@ public sealed class FileDiskTests : IDisposable
     }
 
     [Fact]
+    public void A_write_without_space_on_a_local_disk_counts_as_full_and_not_as_failed()
+    {
+        string link = File.CreateSymbolicLink(Path.Combine(_directory, "full"), "/dev/full").FullName;
+        using IDiskFile file = new FileDisk().Open(link, DiskOpen.ReadWrite);
+        Assert.Throws<DiskFullException>(() => file.Write(0, "x"u8));
+    }
+
+    [Fact]
     public void A_second_holder_of_a_directory_is_told_who_has_it()
     {
         using (DirectoryLock.Acquire(_directory))
