@@ -62,7 +62,7 @@ internal static class SourceObjects
         draft.Commit();
     }
 
-    /// <summary>Also reads the unencrypted file of a move that an earlier release has begun.</summary>
+    /// <summary>Reads the saved objects. The file is unencrypted if an earlier release began the move.</summary>
     public static List<BackupObject> Load(MigrationRecord record)
     {
         bool isSealed = SealedFile.IdOf(SealedFile.HeadOf(record.ObjectsFile)) is not null;

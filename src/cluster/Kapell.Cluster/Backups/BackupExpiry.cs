@@ -62,7 +62,7 @@ internal sealed class BackupExpiry(ClusterLayout layout, TimeProvider time)
         return [.. BackupRetention.Expired(ours, now, Kept, KeptMin)];
     }
 
-    /// <summary>Deletes a local backup that is none of the <see cref="LastCopies"/>, and so lets its copy in the bucket go too.</summary>
+    /// <summary>Deletes a local backup and records its name, which allows its copy in the bucket to expire.</summary>
     public void Delete(string backup)
     {
         File.Delete(backup + BackupLog.Ending);

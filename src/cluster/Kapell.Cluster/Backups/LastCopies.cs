@@ -49,7 +49,7 @@ internal sealed class LastCopies(ClusterLayout layout, TimeProvider time)
             kept.Add(_backups.Find(backup => backup.HasAllFilesOf(volume)));
         }
 
-        // Until somebody has seen the present phrase, only a former one is written down.
+        // The owner knows only a former recovery phrase until the current one is shown: keep the newest backup of each phrase.
         if (!File.Exists(layout.PhraseShownFile))
         {
             kept.AddRange(_backups.DistinctBy(static backup => backup.Phrase));

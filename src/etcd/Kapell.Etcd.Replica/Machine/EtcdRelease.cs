@@ -29,7 +29,7 @@ internal readonly record struct EtcdRelease(byte Minor, byte Patch)
     /// <summary>True if a simple token ends with the index before that of its entry.</summary>
     public bool NumbersTokensByPreviousEntry => Minor == 5 && Patch >= 3;
 
-    /// <exception cref="InvalidDataException">The text is no version of etcd 3.</exception>
+    /// <exception cref="InvalidDataException">The version does not have the form 3.MINOR.PATCH.</exception>
     public static EtcdRelease Parse(string? version)
     {
         if (version?.Split('.', '-', '+') is ["3", var second, var third, ..]

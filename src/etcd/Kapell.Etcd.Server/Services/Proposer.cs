@@ -65,7 +65,7 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
         Caller caller = await authenticator.IdentifyAsync(context);
         if (FollowsEtcd?.Invoke() == true && RefusalBesideEtcd(request, caller) is not null)
         {
-            // This member may only lag behind a grant or a revision.
+            // The refusal may come from stale local state: check again after a read barrier.
             EtcdError.ThrowIfAny(await replica.ReadBarrierAsync(context.CancellationToken));
             caller = await authenticator.IdentifyAsync(context);
             EtcdError.ThrowIfAny(RefusalBesideEtcd(request, caller));
