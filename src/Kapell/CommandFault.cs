@@ -1,10 +1,8 @@
 using System.Net.Sockets;
 using System.Text.Json;
+using Kapell.Base;
 using Kapell.Client;
-using Kapell.Cluster.DataFolder;
-using Kapell.Lab;
 using Kapell.Machinery;
-using Kapell.Node.Runtime;
 
 namespace Kapell.Cli;
 
@@ -13,19 +11,20 @@ internal static class CommandFault
 {
     private const string IsItUp = "kapell status shows whether the cluster is up";
 
-    /// <param name="isVerbose">True if the caller also prints the stack trace.</param>
-    public static string Explain(Exception e, bool isVerbose) => e switch
+    /// <returns>Null for an unexpected error.</returns>
+    public static ProblemException? Explain(Exception e, string command) => e switch
     {
-        UpException or CommandFailedException or LabException => e.Message,
-        DirectoryNotFoundException => $"{e.Message}\n  next: create the folder, or mount its disk; no part of its path may be a file",
-        InvalidDataException => $"{e.Message}\n  next: if the file is damaged, use another copy",
-        IOException => $"{e.Message}\n  next: is the disk full, or does the folder belong to another user?",
-        UnauthorizedAccessException => $"{e.Message}\n  next: run it as the user who started the cluster, or with sudo",
-        KubeconfigException => $"{e.Message}\n  next: name another file with --kubeconfig or KUBECONFIG",
-        StatusException or TimeoutException => $"{e.Message}\n  next: {IsItUp}",
-        HttpRequestException or SocketException => $"the cluster does not answer: {e.GetBaseException().Message}\n  next: {IsItUp}",
-        OperationCanceledException => $"a request was not answered in time\n  next: the same command again; {IsItUp}",
-        JsonException => $"what was read is not valid JSON: {e.Message}\n  next: {IsItUp}",
-        _ => $"{e.GetBaseException().Message}{(isVerbose ? "" : "\n  next: the same command with --v=4 shows where it happened")}",
+        ProblemException problem => problem,
+        FlagException flag => new(e.Message + (flag.Meant is null ? "" : $"; did you mean {flag.Meant}?"), $"kapell {command} --help"),
+        DirectoryNotFoundException => new(e.Message, "create the folder, or mount its disk; no part of its path may be a file"),
+        InvalidDataException => new(e.Message, "if the file is damaged, use another copy"),
+        IOException => new(e.Message, "is the disk full, or does the folder belong to another user?"),
+        UnauthorizedAccessException => new(e.Message, "run it as the user who started the cluster, or with sudo"),
+        KubeconfigException => new(e.Message, "name another file with --kubeconfig or KUBECONFIG"),
+        StatusException or TimeoutException => new(e.Message, IsItUp),
+        HttpRequestException or SocketException => new($"the cluster does not answer: {e.GetBaseException().Message}", IsItUp),
+        OperationCanceledException => new("a request was not answered in time", $"the same command again; {IsItUp}"),
+        JsonException => new($"what was read is not valid JSON: {e.Message}", IsItUp),
+        _ => null,
     };
 }

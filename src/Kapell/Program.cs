@@ -79,35 +79,32 @@ internal static class Program
     internal static async Task<int> RunAsync(string command, string[] args, TextWriter output, TextWriter errors)
     {
         bool isVerbose = Verbosity.Take(command, ref args) >= Verbosity.Debug;
-        (int code, string message, Exception? cause) = (1, "", null);
+        Exception cause;
         try
         {
             return await DispatchAsync(command, args, output, errors);
         }
-        catch (FlagException e)
-        {
-            (code, message, cause) = (UsageError,
-                $"{e.Message}{(e.Meant is null ? "" : $"; did you mean {e.Meant}?")}\n  next: kapell {command} --help", e);
-        }
         catch (Exception e)
         {
-            (message, cause) = (CommandFault.Explain(e, isVerbose), e);
+            cause = e;
         }
 
-        message = await SettingsCheck.ExplainAsync(cause, MachineClock.Current) ?? message;
+        ProblemException problem = await SettingsCheck.ExplainAsync(cause, MachineClock.Current) ?? CommandFault.Explain(cause, command)
+            ?? new(cause.GetBaseException().Message,
+                $"{(isVerbose ? "the trace" : "the same command with --v=4")} shows where it happened");
 
         // Stack frames keep the form that editors link to.
         string trace = !isVerbose ? "" : "\n" + VisibleText.Entry($"{cause}").Replace("\n  |    at ", "\n   at ", StringComparison.Ordinal);
         try
         {
-            await errors.WriteLineAsync($"kapell {command}: {UpException.Show(message)}{trace}");
+            await errors.WriteLineAsync($"kapell {command}: {ProblemException.Show(problem)}{trace}");
         }
         catch (IOException)
         {
             // The terminal is closed, so only the exit code can tell.
         }
 
-        return code;
+        return cause is FlagException ? UsageError : 1;
     }
 
     private static bool IsHelpWanted(string[] args) =>

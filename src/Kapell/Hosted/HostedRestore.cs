@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Cli.Up;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
@@ -68,7 +69,7 @@ internal sealed class HostedRestore(KubeClient live, BucketOpener openBucket, bo
         }
         catch (Exception e) when (e is UpException or StatusException or HttpRequestException or TimeoutException or InvalidDataException)
         {
-            report.Failed(title, e.Message.Replace("\n  next:", ";", StringComparison.Ordinal));
+            report.Failed(title, ProblemException.Inline(e));
         }
     }
 

@@ -241,7 +241,7 @@ internal static class ImagesCommand
         }
         catch (InvalidDataException e)
         {
-            throw new CommandFailedException(e.Message);
+            throw new UpException(e.Message, "kapell images import --help names the archives and flags");
         }
         finally
         {

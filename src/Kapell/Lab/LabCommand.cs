@@ -45,7 +45,7 @@ internal static class LabCommand
         }
         catch (LabException e)
         {
-            errors.WriteLine("kapell lab: " + UpException.Show(e.Message));
+            errors.WriteLine("kapell lab: " + ProblemException.Show(e));
             return 1;
         }
         catch (FlagException e)

@@ -110,9 +110,9 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             output.WriteLine("  " + warning);
         }
 
-        foreach (string fault in await Firewall.OpenAsync(_layout, podRange, mend: true, stopping))
+        foreach (Exception fault in await Firewall.OpenAsync(_layout, podRange, mend: true, stopping))
         {
-            output.WriteLine($"  {fault.Replace("; next: ", "\n  next: ", StringComparison.Ordinal)}");
+            output.WriteLine($"  {fault.Message}");
         }
 
         _hasNetwork = true;
@@ -164,7 +164,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         string? note = MachinePaths.LinkOf(_layout)?.Ensure();
         if (note is not null && note != _linkNote)
         {
-            output.WriteLine("  " + UpException.Show(note));
+            output.WriteLine("  " + note);
         }
 
         _linkNote = note;

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Hosting.Decisions;
@@ -110,7 +111,7 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
             or UnauthorizedAccessException)
         {
             _failed.Add(item);
-            report.Failed(item.Title, e.Message.Replace("\n  next:", ";", StringComparison.Ordinal));
+            report.Failed(item.Title, ProblemException.Inline(e));
         }
     }
 

@@ -12,7 +12,7 @@ namespace Kapell.Cli.Up;
 internal static class SettingsCheck
 {
     /// <returns>A message with all problems; null if the exception is about something else, or names the only problem.</returns>
-    public static async Task<string?> ExplainAsync(Exception first, TimeProvider time)
+    public static async Task<ProblemException?> ExplainAsync(Exception first, TimeProvider time)
     {
         if (RefusedSettings.Of(first) is not { } settings)
         {
@@ -31,7 +31,7 @@ internal static class SettingsCheck
         }
 
         return problems.Count == 1 ? null
-            : $"the settings have {problems.Count} problems:\n{string.Join('\n', problems)}\n  next: correct them; see kapell up --help";
+            : new($"the settings have {problems.Count} problems:\n{string.Join('\n', problems)}", "correct them; see kapell up --help");
     }
 
     /// <param name="items">Settings of <c>kapell up</c>. Each item of a list is one of its own.</param>

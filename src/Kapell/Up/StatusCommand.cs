@@ -103,12 +103,12 @@ internal static class StatusCommand
         bool well = await (facts["server"] is null ? ShowPartsAsync(layout, facts, time, output) : ShowJoinedAsync(layout, facts, output));
         if (Platform.IsLinux && (int?)facts["mirrorPort"] > 0 && MachinePaths.LinkOf(layout)?.Problem() is { } problem)
         {
-            Write(output, "kubelet", [UpException.Show(problem)]); // a cluster without drivers is healthy
+            Write(output, "kubelet", [problem]); // a cluster without drivers is healthy
         }
 
-        foreach ((string duty, string fault) in Duties.FaultsOf(layout).Where(static f => f.Key != "disk")) // shown above, as it is now
+        foreach ((string duty, Exception fault) in Duties.FaultsOf(layout).Where(static f => f.Key != "disk")) // shown above
         {
-            Write(output, duty, ["fails: " + UpException.Show(fault)]);
+            Write(output, duty, ["fails: " + ProblemException.Show(fault)]);
             well = false;
         }
 
@@ -264,11 +264,11 @@ internal static class StatusCommand
         }
 
         string podRange = PodCidrFiles.Kept(layout) is { Length: > 0 } kept ? kept : "0.0.0.0/32";
-        IReadOnlyList<string> keptBack = Environment.IsPrivilegedProcess
+        IReadOnlyList<Exception> keptBack = Environment.IsPrivilegedProcess
             ? await Firewall.OpenAsync(layout, podRange, mend: false, CancellationToken.None) : [];
-        foreach (string fault in keptBack)
+        foreach (Exception fault in keptBack)
         {
-            output.WriteLine($"{"firewall",-8} {fault.Replace("; next: ", "\n  next: ", StringComparison.Ordinal)}");
+            output.WriteLine($"{"firewall",-8} {fault.Message}");
         }
 
         return containerd is not null;

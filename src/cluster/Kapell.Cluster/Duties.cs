@@ -3,6 +3,7 @@ using System.Diagnostics.Metrics;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
@@ -50,12 +51,13 @@ internal sealed record Duty(string Name, string Reason, TimeSpan Every, Func<Can
 internal sealed class Duties(ClusterLayout layout, string node, TimeProvider time, Action<string> say, Func<string, string, Task> warn)
     : IAsyncDisposable
 {
+    private const string SeeLogs = "see kapell logs";
     private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan TransientFor = TimeSpan.FromMinutes(1), WarnAgainAfter = TimeSpan.FromHours(1);
 
     /// <summary>The duties of all machines in this process: 1 while one fails, otherwise 0.</summary>
     private static readonly ConcurrentDictionary<(Duties Owner, string Node, string Duty), long> Failing = Observed();
-    private readonly ConcurrentDictionary<string, string> _faults = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, ProblemException> _faults = new(StringComparer.Ordinal);
     private readonly CancellationTokenSource _stopping = new();
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly SemaphoreSlim _turn = new(1);
@@ -65,9 +67,19 @@ internal sealed class Duties(ClusterLayout layout, string node, TimeProvider tim
     /// <summary>Fails with the error of a duty that stops the machine.</summary>
     public Task Ended => _ended.Task;
 
-    /// <summary>Reads what the running machine has saved for <c>kapell status</c>: the message of each failing duty, by its name.</summary>
-    public static IReadOnlyDictionary<string, string> FaultsOf(ClusterLayout layout) => File.Exists(layout.FaultsFile)
-        ? JsonElement.Parse(File.ReadAllBytes(layout.FaultsFile)).TextMap("duties") : new Dictionary<string, string>();
+    /// <summary>Reads what the running machine has saved for <c>kapell status</c>: the fault of each failing duty, by its name.</summary>
+    public static Dictionary<string, ProblemException> FaultsOf(ClusterLayout layout)
+    {
+        if (!File.Exists(layout.FaultsFile))
+        {
+            return [];
+        }
+
+        // Earlier releases write and read only the whole messages.
+        JsonElement saved = JsonElement.Parse(File.ReadAllBytes(layout.FaultsFile));
+        return saved.TextMap("duties").ToDictionary(static f => f.Key, f => new ProblemException(
+            saved.TextMap("reasons").GetValueOrDefault(f.Key, f.Value), saved.TextMap("nextSteps").GetValueOrDefault(f.Key, SeeLogs)));
+    }
 
     public void Start(Duty duty) => _loops.Add(LoopAsync(duty, _stopping.Token));
 
@@ -116,10 +128,10 @@ internal sealed class Duties(ClusterLayout layout, string node, TimeProvider tim
                     failingSince ??= time.GetTimestamp();
                     if (!Polling.IsTransient(e, stopping) || time.GetElapsedTime(failingSince.Value) >= TransientFor)
                     {
-                        string message = e is UpException ? e.Message : $"{Polling.Reason(e)}\n  next: see kapell logs";
-                        Show(duty, message);
+                        ProblemException fault = e as ProblemException ?? new(Polling.Reason(e), SeeLogs);
+                        Show(duty, fault);
                         bool isDue = warnedAt is not { } at || time.GetElapsedTime(at) > WarnAgainAfter;
-                        warnedAt = isDue && await TryWarnAsync(duty, message) ? time.GetTimestamp() : warnedAt;
+                        warnedAt = isDue && await TryWarnAsync(duty, fault.Message) ? time.GetTimestamp() : warnedAt;
                     }
                 }
             }
@@ -164,7 +176,7 @@ internal sealed class Duties(ClusterLayout layout, string node, TimeProvider tim
         void ShowStall(object? state)
         {
             Failing[(this, node, duty.Name)] = 1;
-            Show(duty, $"stalled: a round has not ended within {limit.TotalMinutes:0} minutes\n  next: see kapell logs");
+            Show(duty, new ProblemException($"stalled: a round has not ended within {limit.TotalMinutes:0} minutes", SeeLogs));
         }
 
         await using ITimer stall = time.CreateTimer(ShowStall, null, limit, Timeout.InfiniteTimeSpan);
@@ -172,11 +184,11 @@ internal sealed class Duties(ClusterLayout layout, string node, TimeProvider tim
     }
 
     /// <param name="fault">Null if the duty works.</param>
-    private void Show(Duty duty, string? fault)
+    private void Show(Duty duty, ProblemException? fault)
     {
         lock (_faults)
         {
-            string? before = _faults.GetValueOrDefault(duty.Name);
+            string? before = _faults.GetValueOrDefault(duty.Name)?.Message;
             if (fault is null)
             {
                 _faults.TryRemove(duty.Name, out _);
@@ -188,10 +200,10 @@ internal sealed class Duties(ClusterLayout layout, string node, TimeProvider tim
 
             if ((fault is null) != (before is null)) // a message may change with each round, as one with a number does
             {
-                say($"{duty.Name}: {fault ?? "works again"}");
+                say($"{duty.Name}: {fault?.Message ?? "works again"}");
             }
 
-            _isUnsaved = (_isUnsaved || fault != before) && !TrySave();
+            _isUnsaved = (_isUnsaved || fault?.Message != before) && !TrySave();
         }
     }
 
@@ -199,8 +211,14 @@ internal sealed class Duties(ClusterLayout layout, string node, TimeProvider tim
     {
         try
         {
-            JsonObject all = new(_faults.Select(static f => KeyValuePair.Create(f.Key, (JsonNode?)f.Value)));
-            PrivateFile.WritePublic(layout.FaultsFile, Encoding.UTF8.GetBytes(new JsonObject { ["duties"] = all }.ToJsonString()), false);
+            JsonObject Map(Func<ProblemException, JsonNode?> part) => new(_faults.Select(f => KeyValuePair.Create(f.Key, part(f.Value))));
+            JsonObject all = new()
+            {
+                ["duties"] = Map(static f => f.Message),
+                ["reasons"] = Map(static f => f.Why),
+                ["nextSteps"] = Map(static f => f.NextStep),
+            };
+            PrivateFile.WritePublic(layout.FaultsFile, Encoding.UTF8.GetBytes(all.ToJsonString()), false);
             return true;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

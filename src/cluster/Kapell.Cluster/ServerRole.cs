@@ -286,7 +286,7 @@ internal sealed class ServerRole : MachineRole
         }
         catch (Exception e) when (e is UpException or UnauthorizedAccessException || Polling.IsTransient(e, stopping))
         {
-            return "not all applied: " + UpException.Show(e.Message);
+            return "not all applied: " + ProblemException.Show(e);
         }
     }
 

@@ -1,3 +1,4 @@
+using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Etcd.Client;
 using Kapell.Lab;
@@ -131,7 +132,7 @@ internal sealed class Guide(Stage stage, TourLab lab, Wording say, TextReader? i
         catch (Exception e) when (e is TourException or LabException or EtcdException)
         {
             stage.Stopping.ThrowIfCancellationRequested(); // Ctrl-C has ended the chapter's command too
-            output.WriteLine(say["  ✗ this could not be shown: ", "  ✗ 보여 주지 못했습니다: "] + UpException.Show(e.Message));
+            output.WriteLine(say["  ✗ this could not be shown: ", "  ✗ 보여 주지 못했습니다: "] + ProblemException.Show(e));
             return null;
         }
     }

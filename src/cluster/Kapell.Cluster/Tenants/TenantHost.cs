@@ -373,14 +373,14 @@ internal sealed class TenantHost : IDisposable
 
     private List<string> ListFaults()
     {
-        Dictionary<string, string> duties = new(Duties.FaultsOf(Layout));
+        Dictionary<string, string> duties = Duties.FaultsOf(Layout).ToDictionary(static f => f.Key, static f => f.Value.Why);
         if (_role.Postponed.Fault is { } postponed)
         {
             duties.TryAdd(PostponedSetup.DutyName, postponed);
         }
 
         // A duty's next step names commands of a server, which a tenant lacks.
-        List<string> faults = [.. duties.Select(static f => $"{f.Key}: {f.Value.Split("\n  next:")[0]}")];
+        List<string> faults = [.. duties.Select(static f => $"{f.Key}: {f.Value}")];
         if (duties.ContainsKey(StoreRoom.DutyName))
         {
             faults.Add("delete objects, or raise spec.memory and spec.storageMax");

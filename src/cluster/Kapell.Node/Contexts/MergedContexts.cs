@@ -72,7 +72,7 @@ internal sealed class MergedContexts(ClusterLayout layout, string name, TimeProv
         }
         catch (Exception e) when (IsOfFile(e))
         {
-            output.WriteLine($"  the context {name} was not added: {UpException.Show(e.Message)}");
+            output.WriteLine($"  the context {name} was not added: {ProblemException.Show(e)}");
             return layout.Kubeconfig;
         }
     }

@@ -29,8 +29,8 @@ internal sealed class DebianPackages : IDisposable
         if (HostProcess.Find("apt-get") is null)
         {
             throw new CommandFailedException(
-                "images are built from Debian packages, and this machine has no apt-get\n  next: build them on a Debian or Ubuntu machine "
-                    + "and copy the folder");
+                "images are built from Debian packages, and this machine has no apt-get",
+                "build them on a Debian or Ubuntu machine and copy the folder");
         }
 
         string debs = Path.Combine(_work, "debs");

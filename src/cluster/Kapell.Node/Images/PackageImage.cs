@@ -53,7 +53,7 @@ internal sealed class PackageImage(PackageImageOptions options, TextWriter outpu
         if (!Environment.IsPrivilegedProcess)
         {
             throw new CommandFailedException(
-                "the packages' scripts run as root in a folder of their own\n  next: run this command as root");
+                "the packages' scripts run as root in a folder of their own", "run this command as root");
         }
 
         output.WriteLine($"fetching {string.Join(' ', options.Packages.DefaultIfEmpty("Debian's base packages"))} and what they need");

@@ -167,7 +167,7 @@ internal sealed class SavedImages : IDisposable
     private static async Task<FileStream> UnpackAsync(string packer, string packed, string work, CancellationToken stopping)
     {
         string plain = Path.Combine(work, "plain.tar"), program = HostProcess.Find(packer)
-            ?? throw new CommandFailedException($"the archive is compressed with {packer}\n  next: install the program {packer}");
+            ?? throw new CommandFailedException($"the archive is compressed with {packer}", $"install the program {packer}");
         ProcessResult result = await HostProcess.RunAsync("sh", ["-c", "exec \"$0\" -dc <\"$1\" >\"$2\"", program, packed, plain],
             stopping);
         return result.ExitCode == 0 ? File.OpenRead(plain) : throw new InvalidDataException(result.Error.Trim());

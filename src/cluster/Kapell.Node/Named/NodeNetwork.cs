@@ -1,5 +1,6 @@
 using System.Net;
 using System.Runtime.Versioning;
+using Kapell.Base;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
@@ -47,7 +48,7 @@ internal sealed class NodeNetwork(NamedCluster cluster)
         List<string> faults = [];
         foreach (string range in hasWorkers ? ranges : [])
         {
-            faults.AddRange((await FirewallAccess.OpenAsync(Devices(range), mend: true, stopping)).Faults);
+            faults.AddRange((await FirewallAccess.OpenAsync(Devices(range), mend: true, stopping)).Faults.Select(ProblemException.Inline));
         }
 
         return faults;
@@ -85,7 +86,8 @@ internal sealed class NodeNetwork(NamedCluster cluster)
         await IpAsync(null, [.. HostFacts.HasInterface(CableOf(0)) ? [] : CableCommands(0, process), .. ofHost], stopping);
         await IpAsync(process, ["link set lo up", "link set eth0 up", .. ofNode], stopping);
         UnsyncedFile.WriteText("/proc/sys/net/ipv4/ip_forward", "1");
-        return (await FirewallAccess.OpenAsync(Devices(cluster.Block + ".0.0/16"), mend: true, stopping)).Faults;
+        return [.. (await FirewallAccess.OpenAsync(Devices(cluster.Block + ".0.0/16"), mend: true, stopping)).Faults
+            .Select(ProblemException.Inline)];
     }
 
     /// <summary>Connects the network namespace of a worker's process.</summary>

@@ -16,9 +16,9 @@ internal static class Firewall
 
     /// <param name="mend">False to only check, without changing rules.</param>
     /// <returns>The problems that still block pod traffic, each with the next step.</returns>
-    public static async Task<IReadOnlyList<string>> OpenAsync(ClusterLayout layout, string podRange, bool mend, CancellationToken stopping)
+    public static async Task<List<Exception>> OpenAsync(ClusterLayout layout, string podRange, bool mend, CancellationToken stopping)
     {
-        List<string> faults = [];
+        List<Exception> faults = [];
         foreach (string range in DualStack.Items(podRange))
         {
             try
@@ -27,7 +27,7 @@ internal static class Firewall
             }
             catch (RulesetException e)
             {
-                faults.Add(e.Message);
+                faults.Add(e);
             }
         }
 

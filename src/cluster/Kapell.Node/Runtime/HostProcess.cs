@@ -1,11 +1,12 @@
 using System.ComponentModel;
 using System.Diagnostics;
+using Kapell.Base;
 using Kapell.Storage;
 
 namespace Kapell.Node.Runtime;
 
 /// <summary>An external program is missing or has failed. The message has the command, its output and the next step.</summary>
-internal sealed class CommandFailedException(string message) : Exception(message);
+internal sealed class CommandFailedException(string why, string nextStep) : ProblemException(why, nextStep);
 
 /// <summary>Finds and runs the host's programs. A missing program has the exit code 127, as in a shell.</summary>
 internal static class HostProcess
@@ -47,7 +48,7 @@ internal static class HostProcess
             string said = (result.Error.Length > 0 ? result.Error : result.Output).Trim();
             string shown = said.Length > 600 ? said[^600..] : said;
             throw new CommandFailedException(
-                $"'{program} {string.Join(' ', arguments)}' ended with {result.ExitCode}: {shown}\n  next: {nextStep}");
+                $"'{program} {string.Join(' ', arguments)}' ended with {result.ExitCode}: {shown}", nextStep);
         }
 
         return result;

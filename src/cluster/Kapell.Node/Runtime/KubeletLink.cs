@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using System.Runtime.Versioning;
+using Kapell.Base;
 using Kapell.Storage;
 
 namespace Kapell.Node.Runtime;
@@ -91,8 +92,9 @@ internal sealed class KubeletLink(string target, string root = "/")
         }
     }
 
-    private string Describe(string why) => $"CSI drivers and device plugins do not find this kubelet in {Usual}: {why}\n"
-        + $"  next: free that path and restart their pods, or give them the folder {target}";
+    private string Describe(string why) => ProblemException.Show(new ProblemException(
+        $"CSI drivers and device plugins do not find this kubelet in {Usual}: {why}",
+        $"free that path and restart their pods, or give them the folder {target}"));
 
     private string BarOf(string unit) => Path.Join(root, $"etc/systemd/system/{unit}.service.d/kapell-kubelet-link.conf");
 

@@ -128,10 +128,9 @@ internal static class NodeChoice
         {
             await NodePackages.EnsureAsync(mayInstall, withKubectl: true, output, CancellationToken.None);
         }
-        catch (Exception e) when (e is UpException or CommandFailedException)
+        catch (ProblemException e)
         {
-            int next = e.Message.LastIndexOf("\n  next: ", StringComparison.Ordinal); // both kinds of error have one
-            return (VisibleText.Line(e.Message[..next].ReplaceLineEndings(" ")), e.Message[(next + "\n  next: ".Length)..]);
+            return (VisibleText.Line(e.Why.ReplaceLineEndings(" ")), e.NextStep);
         }
 
         return await PodBridge.HasFilterAsync(CancellationToken.None) ? null

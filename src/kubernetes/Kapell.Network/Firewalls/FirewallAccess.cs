@@ -1,3 +1,4 @@
+using Kapell.Base;
 using Kapell.Network.Proxy;
 
 namespace Kapell.Network.Firewalls;
@@ -13,7 +14,7 @@ internal static class FirewallAccess
     /// <param name="mend">True adds the missing rules; false only reports them.</param>
     /// <param name="cancellation">Cancels the operation.</param>
     /// <returns>Whether rules were added, and a message with a remedy for each chain or zone that still blocks pod traffic.</returns>
-    public static async Task<(bool Written, IReadOnlyList<string> Faults)> OpenAsync(PodDevices pods, bool mend,
+    public static async Task<(bool Written, IReadOnlyList<ProblemException> Faults)> OpenAsync(PodDevices pods, bool mend,
         CancellationToken cancellation)
     {
         (int code, string listed, string errors) = await MachineProgram.RunAsync("nft", ["--json", "list", "chains"], "", cancellation);
@@ -22,7 +23,7 @@ internal static class FirewallAccess
             throw new RulesetException($"the machine's firewalls cannot be read: {errors.Trim()}");
         }
 
-        List<string> faults = [];
+        List<ProblemException> faults = [];
         bool written = false;
         IReadOnlyList<ForeignChain> chains = ForeignChain.Read(listed, pods.Family);
         string filter = chains.Any(static c => c.IsOfIptables) || HasOldTables(pods.Family)
@@ -50,11 +51,11 @@ internal static class FirewallAccess
         }
         else
         {
-            faults.AddRange(missing.Select(
-                m => $"a firewall of this machine blocks pod traffic: {m.Chain} lacks Kapell's rule; next: {pods.Family.Iptables} -I "
-                    + $"{m.Chain} {m.Rule}"));
-            faults.AddRange(untrusted.Select(
-                static m => $"firewalld blocks pod traffic; next: firewall-cmd {string.Join(' ', Firewalld.Command(m))}"));
+            faults.AddRange(missing.Select(m => new ProblemException(
+                $"a firewall of this machine blocks pod traffic: {m.Chain} lacks Kapell's rule",
+                $"{pods.Family.Iptables} -I {m.Chain} {m.Rule}")));
+            faults.AddRange(untrusted.Select(static m =>
+                new ProblemException("firewalld blocks pod traffic", $"firewall-cmd {string.Join(' ', Firewalld.Command(m))}")));
         }
 
         foreach (ForeignChain chain in chains.Where(c => !c.IsOfFirewalld))

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.RegularExpressions;
+using Kapell.Base;
 using Kapell.Machinery;
 using Kapell.Network.Proxy;
 
@@ -43,7 +44,7 @@ internal sealed partial record ForeignChain(string Family, string Table, string 
     /// A message that says what the chain blocks and how to fix it. Null if pod traffic passes, or if a rule mentions the pods, which shows
     /// that the chain's owner has considered them.
     /// </returns>
-    public string? FaultFor(IReadOnlyList<string> rules, PodDevices pods)
+    public ProblemException? FaultFor(IReadOnlyList<string> rules, PodDevices pods)
     {
         if (!(Drops || (rules.Count > 0 && Refusal().IsMatch(rules[^1])))
             || rules.Any(r => pods.Names.Any(name => r.Contains(name, StringComparison.Ordinal))))
@@ -62,7 +63,7 @@ internal sealed partial record ForeignChain(string Family, string Table, string 
             : $"; {insert} oifname {ends} ct state established,related accept; {insert} oifname {ends} ct status dnat accept";
         string what = Hook == "input" ? "pods may reach neither names nor the API server"
             : "pods may reach neither each other nor services";
-        return $"{what}: chain {Name} of table {Family} {Table} refuses what no rule accepts; next: {from}{back}";
+        return new ProblemException($"{what}: chain {Name} of table {Family} {Table} refuses what no rule accepts", from + back);
     }
 
     /// <summary>Matches an unconditional drop or reject rule in nft or iptables syntax.</summary>

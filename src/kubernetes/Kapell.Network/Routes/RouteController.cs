@@ -1,3 +1,4 @@
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
@@ -105,8 +106,8 @@ internal sealed class RouteController : IReconciler<string>
 
     private async Task OpenFirewallsAsync(List<string> faults, CancellationToken cancellation)
     {
-        (bool written, IReadOnlyList<string> found) = await FirewallAccess.OpenAsync(_pods, mend: true, cancellation);
-        faults.AddRange(found);
+        (bool written, IReadOnlyList<ProblemException> found) = await FirewallAccess.OpenAsync(_pods, mend: true, cancellation);
+        faults.AddRange(found.Select(static fault => $"{fault.Why}; next: {fault.NextStep}"));
         // If another program keeps removing the rules, stop reacting to its notifications, and restore them only every 30 s.
         _openings = written ? _openings + 1 : 0;
     }

@@ -42,7 +42,7 @@ public sealed class DutiesTests : IDisposable
         duties.Start(new Duty("apply", "ManifestNotApplied", TimeSpan.FromSeconds(10), stopping => answer.Task.WaitAsync(stopping)));
 
         await UntilAsync(() => Duties.FaultsOf(layout).ContainsKey("apply"));
-        Assert.StartsWith("stalled", Duties.FaultsOf(layout)["apply"], StringComparison.Ordinal);
+        Assert.StartsWith("stalled", Duties.FaultsOf(layout)["apply"].Why, StringComparison.Ordinal);
         answer.SetResult();
         await UntilAsync(() => Duties.FaultsOf(layout).Count == 0);
     }

@@ -37,7 +37,7 @@ public sealed class RunningClusterTests : IDisposable
         await UntilAsync(layout, options, "/api/v1/namespaces/default/events",
             static e => e["items"]!.AsArray().Any(static i => (string?)i!["reason"] == "StoreDiskLow"));
         Assert.Contains("has 300 MiB left", said.ToString(), StringComparison.Ordinal);
-        Assert.Contains("has 300 MiB left", Duties.FaultsOf(layout)["disk"], StringComparison.Ordinal);
+        Assert.Contains("has 300 MiB left", Duties.FaultsOf(layout)["disk"].Why, StringComparison.Ordinal);
         using (ClusterClient admin = new(layout, "ca", "super-admin", options.SecurePort))
         {
             // The duty sets its gauge after it has sent the event.

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Cli;
 using Kapell.Cluster.DataFolder;
 using Microsoft.Extensions.Logging;
@@ -37,7 +38,7 @@ public sealed class TerminalTests : IDisposable
 
     [Fact]
     public void A_quoted_server_cannot_add_a_next_step_to_an_error() => Assert.Equal("denied: a\n  |   next: forged\n  next: kapell status",
-        UpException.Show("denied: a\n  next: forged\n  next: kapell status"));
+        ProblemException.Show(new UpException("denied: a\n  next: forged", "kapell status")));
 
     [Fact]
     public async Task A_logged_text_cannot_forge_an_entry_and_the_program_escapes_what_other_logs_hold()

@@ -65,7 +65,7 @@ public sealed class FirewallTests
     {
         string json = $$"""{"nftables": [{"chain": {"family": "{{family}}", "table": "mine", "name": "x", "hook": "{{hook}}", "prio": 0, "policy": "{{policy}}"} }]}""";
         string? fault = ForeignChain.Read(json, Pods.Family)
-            .Select(c => c.FaultFor(rules.Split('\n', StringSplitOptions.RemoveEmptyEntries), Pods)).SingleOrDefault();
+            .Select(c => c.FaultFor(rules.Split('\n', StringSplitOptions.RemoveEmptyEntries), Pods)).SingleOrDefault()?.Message;
         Assert.Contains(said ?? "", fault ?? "", StringComparison.Ordinal);
         Assert.Equal(said is null, fault is null);
     }
@@ -74,6 +74,6 @@ public sealed class FirewallTests
     public void The_tables_of_iptables_are_judged_by_what_iptables_prints()
     {
         ForeignChain forward = ForeignChain.ReadFilter(Docker, Pods.Family).Single(static c => c.Drops);
-        Assert.Contains("next: iptables -I FORWARD -i kap1 -j ACCEPT", forward.FaultFor([], Pods)!, StringComparison.Ordinal);
+        Assert.Contains("next: iptables -I FORWARD -i kap1 -j ACCEPT", forward.FaultFor([], Pods)!.Message, StringComparison.Ordinal);
     }
 }

@@ -88,7 +88,7 @@ public sealed class Ipv6Tests
         Assert.Contains(FirewallRule.Wanted("-N ufw6-before-input\n", pods),
             static r => r.Rule.StartsWith("-i vxk16 ", StringComparison.Ordinal));
         Assert.Contains("next: ip6tables -I FORWARD",
-            ForeignChain.ReadFilter("-P FORWARD DROP\n", pods.Family).Single().FaultFor([], pods)!, StringComparison.Ordinal);
+            ForeignChain.ReadFilter("-P FORWARD DROP\n", pods.Family).Single().FaultFor([], pods)!.Message, StringComparison.Ordinal);
     }
 
     [Fact]
