@@ -1,6 +1,5 @@
 using System.Net.WebSockets;
 using System.Runtime.Versioning;
-using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cli.Up;
@@ -9,6 +8,7 @@ using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Machinery;
+using Kapell.Node.Status;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Migration;
@@ -61,8 +61,8 @@ internal static class MigrateCommand
         await NodeOwner.BecomeAsync(layout, time);
         using KubeClient source = new(ClusterQuestion.Load(from.Value, context.Value).WithUserAgent("kapell-migrate"), time);
         using DirectoryLock? alone = dryRun.Value ? null : MigrationRecord.Lock(layout);
-        JsonNode? server = InstanceLock.Holder(layout) is null ? null : await InviteCommand.RunningAsync(layout, stopping);
-        using KubeClient? target = server is null ? null : Connect(layout, (int)server["securePort"]!, source.Config.Timeout, time);
+        ReadyState? server = InstanceLock.Holder(layout) is null ? null : RunningServer.Of(layout);
+        using KubeClient? target = server is null ? null : Connect(layout, server.SecurePort, source.Config.Timeout, time);
         if (server is null && !dryRun.Value && !dataDir.IsGiven)
         {
             new VolumesLink(layout, ConfigFile.PathIn(ConfigFile.Usual, "local-volumes-dir") ?? "").Ensure(); // as kapell up will
@@ -72,7 +72,7 @@ internal static class MigrateCommand
             new(skip.Value, inPlace.Value, !newAddresses.Value, image.Value, timeout.Value, dryRun.Value, dropsGuards.Value);
         ClusterMigration migration = new(layout, source, target, options, time, line => output.WriteLine(VisibleText.Line(line)))
         {
-            Node = server?["nodeName"]?.ToString(),
+            Node = server?.NodeName,
             Confirm = what => new ClusterCommands(time, input, output).Confirm(what, yes.Value),
         };
         try

@@ -7,6 +7,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Lifecycle;
+using Kapell.Node.Status;
 using Kapell.S3;
 using Kapell.Storage.Backups;
 
@@ -74,7 +75,7 @@ internal static class BackupCommand
                 copies.End();
                 return 0;
             case ["copy-to", string url]:
-                JsonNode server = await InviteCommand.RunningAsync(layout, stopping);
+                ReadyState server = RunningServer.Of(layout);
                 MachineCheck.RefuseRootInUsersFolder(layout);
                 Dictionary<string, string> settings = BackupSource.SettingsOf(BackupSource.UrlOf(url)
                     ?? throw new FlagException($"\"{url}\" is not the URL of a bucket: write it like https://HOST/BUCKET/FOLDER"));
@@ -84,7 +85,7 @@ internal static class BackupCommand
                 }
 
                 await copies.SetAsync(settings, stopping);
-                await copies.CopyNewestAsync(server["nodeName"]!.ToString(), stopping);
+                await copies.CopyNewestAsync(server.NodeName, stopping);
                 output.WriteLine($"every backup of this server is copied to {url}"
                     + (settings.ContainsKey(S3Settings.SessionToken) ? ", until the session token expires" : "")
                     + (layout.IsIsolated && copies.Place is { IsLoopback: true } ? ", once you have restarted the cluster" : "")
@@ -103,25 +104,25 @@ internal static class BackupCommand
     private static async Task SaveAsync(ClusterLayout layout, string? named, bool? askedForVolumes, BackupCopies copies, TimeProvider time,
         TextWriter output, CancellationToken stopping)
     {
-        JsonNode server = await InviteCommand.RunningAsync(layout, stopping);
-        bool withVolumes = askedForVolumes ?? (bool?)server["backupVolumes"] ?? false;
+        ReadyState server = RunningServer.Of(layout);
+        bool withVolumes = askedForVolumes ?? server.BackupVolumes;
         if (named is null || Path.GetDirectoryName(Path.GetFullPath(named)) == layout.Backups)
         {
             MachineCheck.RefuseRootInUsersFolder(layout);
             Directory.CreateDirectory(layout.Backups);
         }
 
-        using KubeClient client = ClusterRequests.AsAdministrator(layout, (int)server["securePort"]!, time);
+        using KubeClient client = ClusterRequests.AsAdministrator(layout, server.SecurePort, time);
         string file = Path.GetFullPath(named ?? Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow())));
 
         // A survivor's store is worth saving before a recovery, but not under a name that dates it as current.
         ClusterBackup backup = new(layout, time)
         {
             StaleTime = named is null ? null : () => BackupKeeper.LastConfirmed(layout, time),
-            Cluster = (client, server["nodeName"]!.ToString()),
+            Cluster = (client, server.NodeName),
             Progress = Console.Error.WriteLine,
         };
-        BackupFacts saved = await backup.SaveAsync(file, (int)server["etcdPort"]!, withVolumes, stopping); // always in a ready file
+        BackupFacts saved = await backup.SaveAsync(file, server.EtcdPort, withVolumes, stopping);
         output.WriteLine($"{file}: revision {saved.Revision}, {new FileInfo(file).Length >> 10} KiB"
             + (withVolumes ? ", with volumes" : ""));
         output.Write(saved.LeftOut.Length > 0 ? saved.LeftOut + "\n" : "");
@@ -142,7 +143,7 @@ internal static class BackupCommand
 
         if (named is null)
         {
-            await copies.CopyNewestAsync(server["nodeName"]!.ToString(), stopping);
+            await copies.CopyNewestAsync(server.NodeName, stopping);
         }
 
         if (saved.LacksClaims)

@@ -8,6 +8,7 @@ using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Etcd.Client;
 using Kapell.Lifecycle;
+using Kapell.Node.Status;
 using Kapell.Storage.Backups;
 using Kapell.Storage.Memory;
 
@@ -83,7 +84,7 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
             return "not compared: it is of another cluster, or from before a key rotation, recovery or restore";
         }
 
-        int port = (int)(await InviteCommand.RunningAsync(layout, stopping))["etcdPort"]!; // always in a server's ready file
+        int port = RunningServer.Of(layout).EtcdPort;
         StoreMembers members = new(layout, port, time);
         await using EtcdClient store = new(members.Options([members.LocalUrl]) with { CallTimeout = TimeSpan.FromSeconds(30) }, time);
         EtcdRange range = EtcdRange.Prefix(BackupLogWriter.Registry.ToArray()) with

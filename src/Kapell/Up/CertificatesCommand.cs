@@ -1,4 +1,3 @@
-using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Client;
@@ -6,6 +5,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Keys;
 using Kapell.Cluster.Objects;
 using Kapell.Lifecycle;
+using Kapell.Node.Status;
 
 namespace Kapell.Cli.Up;
 
@@ -45,23 +45,23 @@ internal static class CertificatesCommand
         }
 
         ClusterLayout layout = new(dataDir.Value);
-        JsonNode facts = await InviteCommand.RunningAsync(layout, stopping);
+        ReadyState facts = RunningServer.Of(layout);
         if (isRotation)
         {
-            await RunningServer.Runner(layout, facts, time, output).RunAsync(new KeyRotation(finish.Value), stopping);
+            await RunningServer.Runner(layout, facts, time, output.WriteLine).RunAsync(new KeyRotation(finish.Value), stopping);
             return 0;
         }
 
         return await ListAsync(layout, facts, format, time, output, stopping);
     }
 
-    private static async Task<int> ListAsync(ClusterLayout layout, JsonNode facts, ReportFormat format, TimeProvider time,
+    private static async Task<int> ListAsync(ClusterLayout layout, ReadyState facts, ReportFormat format, TimeProvider time,
         TextWriter output, CancellationToken stopping)
     {
         CertificateList list = new(layout, time);
-        string name = facts["nodeName"]?.ToString() ?? "";
+        string name = facts.NodeName;
         bool isWhole = true;
-        int securePort = (int)facts["securePort"]!, etcdPort = (int)facts["etcdPort"]!;
+        int securePort = facts.SecurePort, etcdPort = facts.EtcdPort;
         List<CertificateFacts> all = [.. list.Own(name)];
         try
         {

@@ -1,5 +1,4 @@
 using System.Runtime.Versioning;
-using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cluster;
 using Kapell.Cluster.Backups;
@@ -8,6 +7,7 @@ using Kapell.Cluster.Objects;
 using Kapell.Lab.Keeper;
 using Kapell.Node.Named;
 using Kapell.Node.Runtime;
+using Kapell.Node.Status;
 
 namespace Kapell.Cli.Up;
 
@@ -94,13 +94,13 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
             return 0;
         }
 
-        JsonNode server = await InviteCommand.RunningAsync(cluster.Layout, CancellationToken.None);
+        ReadyState server = RunningServer.Of(cluster.Layout);
         if (states.Names.Contains(state))
         {
             Confirm($"saving replaces the earlier state \"{state}\" of {name}", yes.Value);
         }
 
-        BackupFacts facts = await states.SaveAsync(state, (int)server["etcdPort"]!, CancellationToken.None); // always in a ready file
+        BackupFacts facts = await states.SaveAsync(state, server.EtcdPort, CancellationToken.None);
         output.Write(facts.LeftOut.Length > 0 ? facts.LeftOut + "\n" : "");
         if (facts.LacksClaims)
         {

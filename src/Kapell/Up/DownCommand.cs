@@ -4,6 +4,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Lifecycle;
 using Kapell.Node.Named;
 using Kapell.Node.Runtime;
+using Kapell.Node.Status;
 using Kapell.Node.Traffic;
 
 namespace Kapell.Cli.Up;
@@ -93,12 +94,12 @@ internal static class DownCommand
     /// </summary>
     private static async Task<string?> WhyNotAsync(ClusterLayout layout, TimeProvider time)
     {
-        if (await StatusCommand.ReadyFactsAsync(layout) is not { } ready || ready["etcdPort"] is null)
+        if (ReadyState.Read(layout.ReadyFile) is not { Server: null } ready)
         {
             return null; // a worker node, or a server that has not come up
         }
 
-        Facts facts = await RunningServer.Runner(layout, ready, time, TextWriter.Null).ObserveAsync(new ClusterStatus(withApi: false),
+        Facts facts = await RunningServer.Runner(layout, ready, time, static _ => { }).ObserveAsync(new ClusterStatus(withApi: false),
             default);
         return ServerReport.Of(facts).WhyNotStop(facts.Name);
     }

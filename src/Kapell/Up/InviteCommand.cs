@@ -1,5 +1,4 @@
 using System.Runtime.Versioning;
-using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
@@ -7,6 +6,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
 using Kapell.Node.Named;
 using Kapell.Node.Runtime;
+using Kapell.Node.Status;
 
 namespace Kapell.Cli.Up;
 
@@ -60,8 +60,8 @@ internal static class InviteCommand
         ClusterLayout layout = new(dataDir.Value);
         try
         {
-            JsonNode facts = await RunningAsync(layout, stopping);
-            bool hasNoNode = (bool?)facts["noNode"] == true;
+            ReadyState facts = RunningServer.Of(layout);
+            bool hasNoNode = facts.NoNode;
             if (hasNoNode && isForServer.Value)
             {
                 throw new UpException("a cluster that began with --no-node has one server", "leave out --control-plane, for worker nodes");
@@ -74,7 +74,7 @@ internal static class InviteCommand
             }
 
             JoinCommandLine command =
-                await new Invitation(layout, (int)facts["securePort"]!, Settings(layout, facts),
+                await new Invitation(layout, facts.SecurePort, Settings(layout, facts),
                     time) { IsForServer = isForServer.Value }.MakeAsync(address, until, stopping);
             if (Platform.IsLinux && layout.IsIsolated)
             {
@@ -124,39 +124,14 @@ internal static class InviteCommand
             && uri.UserInfo.Length == 0 && uri.Fragment.Length == 0 ? uri
             : throw new FlagException($"--server=\"{text}\": write it like https://192.0.2.10:6443");
 
-    /// <summary>Reads the ready file of a running server, and throws if the folder has none.</summary>
-    public static async Task<JsonNode> RunningAsync(ClusterLayout layout, CancellationToken stopping)
-    {
-        if (!Directory.Exists(layout.DataDir))
-        {
-            throw new UpException($"{layout.DataDir} holds no cluster", "name its folder with --data-dir, or make one with kapell up");
-        }
-
-        _ = Directory.GetFiles(layout.DataDir); // throws without access, so that a hidden lock is not taken for none
-        if (InstanceLock.Holder(layout) is null)
-        {
-            throw new UpException($"no kapell runs on {layout.DataDir}", $"kapell up {NamedCluster.FlagOf(layout)}");
-        }
-
-        JsonNode? facts = File.Exists(layout.ReadyFile) ? JsonNode.Parse(await File.ReadAllTextAsync(layout.ReadyFile, stopping)) : null;
-        if (facts?["server"] is { } elsewhere)
-        {
-            throw new UpException($"this machine has joined the cluster at {elsewhere}",
-                "run the command on one of that cluster's servers");
-        }
-
-        return facts ?? throw new UpException("the cluster is starting, and not ready yet", $"try again in a moment; see {layout.Logs}");
-    }
-
-    private static NodeSettings Settings(ClusterLayout layout, JsonNode facts) =>
-        facts["serviceCidr"] is { } services && ((bool?)facts["noNode"] == true
+    private static NodeSettings Settings(ClusterLayout layout, ReadyState facts) =>
+        facts.ServiceCidr is { } services && (facts.NoNode
             ? File.ReadAllText(SimulatedMachine.RangeFile(layout)).Trim() : PodCidrFiles.Kept(layout)) is { Length: > 0 } pods
         ? new NodeSettings
         {
-            // The list of disabled components has no null entries.
-            ClusterCidr = pods, ServiceCidr = services.ToString(),
-            Disabled = [.. (facts["disabled"]?.AsArray() ?? []).Select(static d => d!.ToString())],
-            SeccompDefault = (bool?)facts["seccompDefault"] ?? false, Tunnel = (bool?)facts["noNode"] ?? false,
+            ClusterCidr = pods, ServiceCidr = services,
+            Disabled = [.. facts.Disabled],
+            SeccompDefault = facts.SeccompDefault, Tunnel = facts.NoNode,
         }
         : throw new UpException("an older kapell started this cluster, and it cannot invite",
             "stop it with kapell down, and start it again with kapell up");

@@ -1,4 +1,3 @@
-using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
@@ -8,6 +7,7 @@ using Kapell.Component.Pki;
 using Kapell.Lifecycle;
 using Kapell.Node.Contexts;
 using Kapell.Node.Named;
+using Kapell.Node.Status;
 
 namespace Kapell.Cli.Up;
 
@@ -47,14 +47,14 @@ internal static class KubeconfigCommand
 
         Check(flags, user.Value, groups.Value, life.Value);
         ClusterLayout layout = new(dataDir.Value);
-        JsonNode facts = await InviteCommand.RunningAsync(layout, stopping);
+        ReadyState facts = RunningServer.Of(layout);
         if (merge.Value)
         {
             UserFile file = await UserFile.OfCallerAsync(stopping);
             string context = NamedCluster.ContextOf(layout);
             try
             {
-                await new MergedContexts(layout, context, time, remarks).MergeAsync(file, (int)facts["securePort"]!, stopping);
+                await new MergedContexts(layout, context, time, remarks).MergeAsync(file, facts.SecurePort, stopping);
             }
             catch (FormatException e)
             {
@@ -112,10 +112,10 @@ internal static class KubeconfigCommand
     }
 
     /// <summary>Lists the kubeconfig's contexts: the virtual IP first, then the ready servers, then the remaining ones.</summary>
-    private static async Task<IReadOnlyList<(string Name, string Url)>> ServersAsync(ClusterLayout layout, JsonNode facts,
+    private static async Task<IReadOnlyList<(string Name, string Url)>> ServersAsync(ClusterLayout layout, ReadyState facts,
         CancellationToken stopping)
     {
-        int port = (int)facts["securePort"]!; // always in a server's ready file
+        int port = facts.SecurePort;
         if (layout.IsIsolated && !ClusterLayout.IsRoot)
         {
             // No route leads to an ordinary user's node.

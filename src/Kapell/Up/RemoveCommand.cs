@@ -3,6 +3,7 @@ using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Lifecycle;
+using Kapell.Node.Status;
 
 namespace Kapell.Cli.Up;
 
@@ -34,7 +35,7 @@ internal static class RemoveCommand
         }
 
         ClusterLayout layout = new(dataDir.Value);
-        OperationRunner runner = RunningServer.Runner(layout, await InviteCommand.RunningAsync(layout, stopping), time, output);
+        OperationRunner runner = RunningServer.Runner(layout, RunningServer.Of(layout), time, output.WriteLine);
         Removal removal = new(flags.Arguments[0], keep.Value, timeout.Value) { AbandonsVolumes = abandons.Value };
         await runner.RunAsync(removal, stopping);
         if (removal.IsRotationDue)

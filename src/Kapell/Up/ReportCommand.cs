@@ -129,15 +129,14 @@ internal static class ReportCommand
 
     private static async Task WriteMetricsAsync(ClusterLayout layout, TextWriter text)
     {
-        if (InstanceLock.Holder(layout) is null || await StatusCommand.ReadyFactsAsync(layout) is not { } facts
-            || (int?)facts["etcdPort"] is not { } storePort || (int?)facts["securePort"] is not { } apiPort)
+        if (InstanceLock.Holder(layout) is null || ReadyState.Read(layout.ReadyFile) is not { Server: null } facts)
         {
             text.WriteLine("no server is ready on this machine");
             return;
         }
 
-        using ClusterClient store = new(layout, "etcd-ca", "apiserver-etcd-client", storePort);
-        using ClusterClient api = new(layout, "ca", "super-admin", apiPort);
+        using ClusterClient store = new(layout, "etcd-ca", "apiserver-etcd-client", facts.EtcdPort);
+        using ClusterClient api = new(layout, "ca", "super-admin", facts.SecurePort);
         text.WriteLine((await store.TryGetAsync("/metrics", CancellationToken.None)).Text);
         text.WriteLine((await api.TryGetAsync("/metrics", CancellationToken.None)).Text);
     }

@@ -1,9 +1,9 @@
-using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Node.Status;
 
 namespace Kapell.Cli.Up;
 
@@ -37,7 +37,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
     /// <param name="typedPhrase">Null takes <see cref="BackupSource.PhraseOn"/>.</param>
     public async Task<int> RunAsync(string source, DateTimeOffset? at, string? typedPhrase, BackupCopier copy)
     {
-        JsonNode server = await InviteCommand.RunningAsync(layout, CancellationToken.None);
+        ReadyState server = RunningServer.Of(layout);
         await AsideCluster.UseScratchAsync(layout, source, async (scratch, stopping) =>
         {
             string phrase = typedPhrase ?? BackupSource.PhraseOn(layout);
@@ -49,15 +49,13 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
                 Path.Combine(scratch, "cluster"), file, phrase, at, time, stopping, acceptDamage, volumes: listed);
             BackupSource.WarnOfGap(aside.Facts, at, output);
             RestoreReport report = new(output);
-
-            // A server's ready file always has its port and its node's name.
-            using KubeClient live = ClusterRequests.AsAdministrator(layout, (int)server["securePort"]!, time);
+            using KubeClient live = ClusterRequests.AsAdministrator(layout, server.SecurePort, time);
             using BackupVolumes files = new(layout.Volumes, file, phrase, listed.MayHold, progress, output)
             {
                 Earlier = new EarlierCopies(source, file, phrase, layout, time),
             };
             ClaimRestore ClaimsOf(BackupObjects backup) =>
-                new(backup, live, files, new NodeVolumes(live, layout, time), server["nodeName"]!.ToString(), time, isDryRun);
+                new(backup, live, files, new NodeVolumes(live, layout, time), server.NodeName, time, isDryRun);
             await copy(aside.Client, live, ClaimsOf, report, stopping);
             report.End(aside.Facts.Time, isDryRun);
         });

@@ -14,6 +14,7 @@ using Kapell.Machinery;
 using Kapell.Node.Images;
 using Kapell.Node.Named;
 using Kapell.Node.Runtime;
+using Kapell.Node.Status;
 
 namespace Kapell.Cli.Up;
 
@@ -91,7 +92,7 @@ internal static class StatusCommand
         output.WriteLine($"kapell   process {pid}{(layout.IsInNode ? " of an isolated node" : "")}, "
             + $"{HostFacts.ResidentBytes(pid) >> 20} MiB resident, data in {layout.DataDir}");
         Write(output, "certs", dates);
-        JsonNode? facts = await ReadyFactsAsync(layout);
+        ReadyState? facts = ReadyState.Read(layout.ReadyFile);
         if (facts is null)
         {
             output.WriteLine(File.Exists(layout.WaitingFile)
@@ -100,8 +101,8 @@ internal static class StatusCommand
             return 1;
         }
 
-        bool well = await (facts["server"] is null ? ShowPartsAsync(layout, facts, time, output) : ShowJoinedAsync(layout, facts, output));
-        if (Platform.IsLinux && (int?)facts["mirrorPort"] > 0 && MachinePaths.LinkOf(layout)?.Problem() is { } problem)
+        bool well = await (facts.Server is null ? ShowPartsAsync(layout, facts, time, output) : ShowJoinedAsync(layout, facts, output));
+        if (Platform.IsLinux && facts.MirrorPort > 0 && MachinePaths.LinkOf(layout)?.Problem() is { } problem)
         {
             Write(output, "kubelet", [problem]); // a cluster without drivers is healthy
         }
@@ -115,22 +116,10 @@ internal static class StatusCommand
         return well && valid ? 0 : 1;
     }
 
-    public static async Task<JsonNode?> ReadyFactsAsync(ClusterLayout layout)
+    private static async Task<bool> ShowPartsAsync(ClusterLayout layout, ReadyState facts, TimeProvider time, TextWriter output)
     {
-        try
-        {
-            return File.Exists(layout.ReadyFile) ? JsonNode.Parse(await File.ReadAllTextAsync(layout.ReadyFile)) : null;
-        }
-        catch (JsonException e)
-        {
-            throw new UpException($"{layout.ReadyFile} is damaged: {e.Message}", "kapell down and kapell up write it anew");
-        }
-    }
-
-    private static async Task<bool> ShowPartsAsync(ClusterLayout layout, JsonNode facts, TimeProvider time, TextWriter output)
-    {
-        int etcdPort = (int)facts["etcdPort"]!;
-        int securePort = (int)facts["securePort"]!;
+        int etcdPort = facts.EtcdPort;
+        int securePort = facts.SecurePort;
         bool ours = MayRead(layout.PkiFile("super-admin.key"));
         using ClusterClient api = new(layout, "ca", ours ? "super-admin" : "", securePort);
         using ClusterClient? store = ours ? new(layout, "etcd-ca", "apiserver-etcd-client", etcdPort) : null;
@@ -139,7 +128,7 @@ internal static class StatusCommand
             || Show(output, "store", $"https://127.0.0.1:{etcdPort}", await store.TryGetAsync("/health", CancellationToken.None));
         if (ours)
         {
-            Facts seen = await RunningServer.Runner(layout, facts, time, output)
+            Facts seen = await RunningServer.Runner(layout, facts, time, output.WriteLine)
                 .ObserveAsync(new ClusterStatus(withApi: true), CancellationToken.None);
             ServerReport servers = ServerReport.Of(seen);
             string[] others = [.. ClusterStatus.OtherStores(seen)];
@@ -164,7 +153,7 @@ internal static class StatusCommand
         bool answers = Show(output, "API", $"https://127.0.0.1:{securePort}", await ready);
         well &= answers;
         bool isSimulated = !Platform.IsLinux || NodeChoice.HasSimulatedNode(layout);
-        Write(output, "runtime", (bool?)facts["noNode"] == true ? ["none: this server has no node"]
+        Write(output, "runtime", facts.NoNode ? ["none: this server has no node"]
             : isSimulated ? ["simulated: pods only seem to run"] : []);
         well &= isSimulated || await ShowContainersAsync(output, layout, facts);
         if (!answers)
@@ -194,7 +183,7 @@ internal static class StatusCommand
 
         string[] conflicts = [.. NodeRange.Conflicts((nodes?["items"]?.AsArray() ?? []).OfType<JsonObject>())];
         Write(output, "node", conflicts);
-        if (!isSimulated && facts["disabled"]?.AsArray().Any(static part => (string?)part == "dns") != true)
+        if (!isSimulated && !facts.Disabled.Contains("dns"))
         {
             Write(output, "DNS", [.. (await ClusterDns.CustomFaultsAsync(api, CancellationToken.None)).Select(VisibleText.Line)]);
         }
@@ -211,7 +200,7 @@ internal static class StatusCommand
         : "the recovery phrase was never shown here, and no backup can be restored without it";
 
     /// <summary>Shows the status of a worker node, which reports only on itself.</summary>
-    private static async Task<bool> ShowJoinedAsync(ClusterLayout layout, JsonNode facts, TextWriter output)
+    private static async Task<bool> ShowJoinedAsync(ClusterLayout layout, ReadyState facts, TextWriter output)
     {
         bool well = await ShowContainersAsync(output, layout, facts);
         if (!MayRead(layout.ConfFile("kubelet.kubeconfig")))
@@ -222,15 +211,15 @@ internal static class StatusCommand
 
         using KubeClient own = new(Kubeconfig.LoadRestConfig(layout.ConfFile("kubelet.kubeconfig")) with { Timeout = AnswersWithin },
             TimeProvider.System);
-        string name = facts["nodeName"]!.ToString();
+        string name = facts.NodeName;
         try
         {
             KubeObject node = await own.GetAsync(Resources.Nodes, new ObjectKey("", name), CancellationToken.None);
-            return ShowNode(output, node.ToNode()) && Show(output, "cluster", facts["server"]!.ToString(), (true, "")) && well;
+            return ShowNode(output, node.ToNode()) && Show(output, "cluster", facts.Server!, (true, "")) && well;
         }
         catch (Exception e) when (Polling.IsTransient(e, CancellationToken.None))
         {
-            _ = Show(output, "cluster", facts["server"]!.ToString(), (false, e.GetBaseException().Message));
+            _ = Show(output, "cluster", facts.Server!, (false, e.GetBaseException().Message));
             output.WriteLine("  next: is the cluster up? kapell status, on its machine, shows it. The pods here go on meanwhile");
             return false;
         }
@@ -250,15 +239,15 @@ internal static class StatusCommand
         return good && pressures.Length == 0;
     }
 
-    private static async Task<bool> ShowContainersAsync(TextWriter output, ClusterLayout layout, JsonNode facts)
+    private static async Task<bool> ShowContainersAsync(TextWriter output, ClusterLayout layout, ReadyState facts)
     {
         int? containerd = new ContainerdRunner(layout, TimeProvider.System).FindRunning();
         string runtime = containerd is { } id ? $"containerd, process {id}, {HostFacts.ResidentBytes(id) >> 20} MiB"
             : "containerd is not running";
         output.WriteLine($"{"runtime",-8} {runtime}");
-        output.WriteLine($"{"images",-8} http://127.0.0.1:{facts["mirrorPort"]} from "
-            + $"{facts["images"]}{((bool)facts["offline"]! ? ", offline" : "")}");
-        foreach ((string image, string why) in await FallbackImages.ReadAsync((int)facts["mirrorPort"]!, CancellationToken.None))
+        output.WriteLine($"{"images",-8} http://127.0.0.1:{facts.MirrorPort} from "
+            + $"{facts.Images}{(facts.Offline ? ", offline" : "")}");
+        foreach ((string image, string why) in await FallbackImages.ReadAsync(facts.MirrorPort, CancellationToken.None))
         {
             output.WriteLine($"{"",-8} {image} was built on this machine, because its registry did not answer ({VisibleText.Line(why)})");
         }

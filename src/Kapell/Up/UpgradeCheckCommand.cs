@@ -1,9 +1,9 @@
-using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Upgrades;
+using Kapell.Node.Status;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
@@ -28,8 +28,8 @@ internal static class UpgradeCheckCommand
 
         output.WriteLine(Greeting);
         ClusterLayout layout = new(dataDir);
-        JsonNode server = await InviteCommand.RunningAsync(layout, stopping);
-        using KubeClient client = ClusterRequests.AsAdministrator(layout, (int)server["securePort"]!, time); // always in a ready file
+        ReadyState server = RunningServer.Of(layout);
+        using KubeClient client = ClusterRequests.AsAdministrator(layout, server.SecurePort, time);
         List<string> findings = await new StoredObjectCheck(client, time).RunAsync(stopping);
         findings.ForEach(finding => output.WriteLine(VisibleText.Line(finding)));
         return findings.Count > 0 ? WouldBreak : 0;

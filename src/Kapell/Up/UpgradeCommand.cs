@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
-using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Client;
@@ -9,6 +8,7 @@ using Kapell.Cluster.Objects;
 using Kapell.Cluster.Upgrades;
 using Kapell.Lifecycle;
 using Kapell.Node.Runtime;
+using Kapell.Node.Status;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
@@ -41,17 +41,17 @@ internal static class UpgradeCommand
 
         ClusterLayout layout = new(dataDir.Value);
         await NodeChoice.RefuseForeignAsync(layout);
-        JsonNode facts = await InviteCommand.RunningAsync(layout, stopping);
+        ReadyState facts = RunningServer.Of(layout);
         if (await ConfigCommand.FaultOfNextStartAsync(layout, time) is { } fault)
         {
             throw new UpException($"nothing is upgraded, because this server would not start again: {fault}", "see kapell config");
         }
 
         string file = Path.GetFullPath(flags.Arguments[0]);
-        using KubeClient client = ClusterRequests.AsAdministrator(layout, (int)facts["securePort"]!, time);
+        using KubeClient client = ClusterRequests.AsAdministrator(layout, facts.SecurePort, time);
         await TryAsync(file, layout, client, accepts.Value, output, stopping);
         string digest = await new ProgramFolder(layout, time).AddAsync(file, stopping);
-        await RunningServer.Runner(layout, facts, time, output).RunAsync(new ClusterUpgrade(digest), stopping);
+        await RunningServer.Runner(layout, facts, time, output.WriteLine).RunAsync(new ClusterUpgrade(digest), stopping);
         return 0;
     }
 

@@ -1,5 +1,4 @@
 using System.Text;
-using System.Text.Json.Nodes;
 using Grpc.Core;
 using Kapell.Base;
 using Kapell.Client;
@@ -111,15 +110,15 @@ internal sealed class ClusterHost : IAsyncDisposable
         }
 
         await output.FlushAsync(stopping);
-        JsonObject facts = new()
+        ReadyState facts = new()
         {
-            ["pid"] = Environment.ProcessId, ["nodeName"] = options.NodeName, ["kubeletPort"] = options.KubeletPort,
-            ["mirrorPort"] = Nodes.MirrorPort, ["offline"] = options.Offline, ["images"] = options.Images,
+            Pid = Environment.ProcessId, NodeName = options.NodeName, KubeletPort = options.KubeletPort,
+            MirrorPort = Nodes.MirrorPort, Offline = options.Offline, Images = options.Images,
         };
         _role.Describe(facts);
 
         // The ready file comes last: --detach prints the output so far when it appears.
-        PrivateFile.WritePublic(_layout.ReadyFile, Encoding.UTF8.GetBytes(facts.ToJsonString()));
+        facts.Write(_layout.ReadyFile);
         FormatStamp.Write(_layout, BuildFacts.Version); // not before, because an upgrade rolls back until the machine is ready
     }
 

@@ -1,4 +1,3 @@
-using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
@@ -56,7 +55,7 @@ internal abstract class MachineRole(ClusterOptions options, TimeProvider time, T
     public abstract void SaveSettings();
 
     /// <summary>Adds the role's own facts to the ready file.</summary>
-    public abstract void Describe(JsonObject facts);
+    public abstract void Describe(ReadyState facts);
 
     /// <summary>Connects to the API server with this machine's rights.</summary>
     public abstract KubeClient Connect();

@@ -1,5 +1,4 @@
 using System.Net;
-using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
@@ -243,18 +242,14 @@ internal sealed class ServerRole : MachineRole
         }
     }
 
-    public override void Describe(JsonObject facts)
+    public override void Describe(ReadyState facts)
     {
-        (facts["etcdPort"], facts["securePort"], facts["serviceCidr"]) = (Options.EtcdPort, Options.SecurePort, Options.ServiceCidr);
-        facts["backupVolumes"] = Options.BackupVolumes;
-        if (_nodes.Traffic is not null)
-        {
-            facts[TrafficProcesses.ReadyField] = true;
-        }
-
-        (facts["disabled"], facts["seccompDefault"]) = (new JsonArray([.. Options.Disabled.Select(static d => (JsonNode)d)]),
-            Options.SeccompDefault);
-        facts["noNode"] = Options.HasNoNode;
+        (facts.EtcdPort, facts.SecurePort, facts.ServiceCidr) = (Options.EtcdPort, Options.SecurePort, Options.ServiceCidr);
+        facts.BackupVolumes = Options.BackupVolumes;
+        facts.Traffic = _nodes.Traffic is not null;
+        facts.Disabled = [.. Options.Disabled];
+        facts.SeccompDefault = Options.SeccompDefault;
+        facts.NoNode = Options.HasNoNode;
     }
 
     public override KubeClient Connect() => ClusterRequests.AsAdministrator(Layout, Options.SecurePort, Time);

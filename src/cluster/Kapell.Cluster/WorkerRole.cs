@@ -1,6 +1,5 @@
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
-using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
@@ -97,7 +96,7 @@ internal sealed class WorkerRole(
         new KeptFlags(Layout).Write(new Dictionary<string, string>(), Options.InForce);
     }
 
-    public override void Describe(JsonObject facts) => facts["server"] = _cluster!.Server;
+    public override void Describe(ReadyState facts) => facts.Server = _cluster!.Server;
 
     public override KubeClient Connect() => ClusterRequests.AsNode(Layout, Time);
 
