@@ -5,7 +5,6 @@ using Kapell.Cli.Browser;
 using Kapell.Cli.Hosted;
 using Kapell.Cli.Images;
 using Kapell.Cli.Lab;
-using Kapell.Cli.Migration;
 using Kapell.Cli.Settings;
 using Kapell.Cli.Tour;
 using Kapell.Cli.Up;

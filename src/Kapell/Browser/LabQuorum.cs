@@ -1,8 +1,8 @@
-using Kapell.Cli.Lab.Replays;
 using Kapell.Lab;
 using Kapell.Lab.Keeper;
 using Kapell.WebConsole.Live;
 using Kapell.WebConsole.Quorum;
+using Kapell.WebConsole.Replays;
 
 namespace Kapell.Cli.Browser;
 

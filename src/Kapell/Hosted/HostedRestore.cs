@@ -4,6 +4,7 @@ using Kapell.Base;
 using Kapell.Cli.Up;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Restoring;
 using Kapell.Hosting;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;

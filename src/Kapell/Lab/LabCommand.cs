@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
 using Kapell.Base;
-using Kapell.Cli.Lab.Replays;
 using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
 using Kapell.Etcd.Server.Commands;
@@ -10,6 +9,7 @@ using Kapell.Lab.Facts;
 using Kapell.Lab.Keeper;
 using Kapell.Lab.Members;
 using Kapell.WebConsole.Quorum;
+using Kapell.WebConsole.Replays;
 
 namespace Kapell.Cli.Lab;
 

@@ -1,8 +1,8 @@
 using System.Text;
 using System.Text.Json;
 using Kapell.Base;
-using Kapell.Cli.Lab.Replays;
 using Kapell.Lab.Facts;
+using Kapell.WebConsole.Replays;
 
 namespace Kapell.Cli.Lab;
 

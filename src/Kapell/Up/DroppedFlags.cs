@@ -1,6 +1,7 @@
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Restoring;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
 using Kapell.Node.Runtime;

@@ -3,6 +3,7 @@ using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Cluster.Restoring;
 using Kapell.Node.Status;
 
 namespace Kapell.Cli.Up;

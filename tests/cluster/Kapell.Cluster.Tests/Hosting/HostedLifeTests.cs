@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Kapell.Cli.Hosted;
 using Kapell.Cli.Up;
 using Kapell.Client;
+using Kapell.Cluster.Restoring;
 using Kapell.Cluster.Servers;
 using Kapell.Cluster.Tenants;
 using Kapell.Component;

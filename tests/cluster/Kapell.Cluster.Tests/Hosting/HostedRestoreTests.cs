@@ -3,6 +3,7 @@ using Kapell.Cli.Up;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Restoring;
 using Kapell.Hosting;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;

@@ -1,5 +1,5 @@
-using Kapell.Cli.Lab.Replays;
 using Kapell.WebConsole.Quorum;
+using Kapell.WebConsole.Replays;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Story;

@@ -5,6 +5,7 @@ using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Cluster.Restoring;
 using Kapell.Machinery;
 using Kapell.Storage.Backups;
 using Kapell.Testing;

@@ -1,8 +1,9 @@
 using System.Text;
-using Kapell.Cli.Migration;
 using Kapell.Cli.Up;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Manifests;
+using Kapell.Cluster.Migration;
+using Kapell.Cluster.Restoring;
 using Kapell.Machinery;
 using Kapell.TestKit;
 using Xunit;

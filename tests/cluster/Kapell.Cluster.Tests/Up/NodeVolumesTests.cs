@@ -4,13 +4,14 @@ using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Cluster.Restoring;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Storage;
-using Kapell.TestKit;
 using Kapell.Testing;
+using Kapell.TestKit;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Cli.Up;
+using Kapell.Cluster.Restoring;
 using Xunit;
 
 namespace Kapell.Cluster.Tests.Up;

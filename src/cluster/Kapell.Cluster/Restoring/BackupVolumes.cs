@@ -1,0 +1,81 @@
+using Kapell.Base;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Kubelet.LocalPath;
+using Kapell.Lifecycle;
+using Kapell.Storage;
+
+namespace Kapell.Cluster.Restoring;
+
+/// <summary>Brings back single local-path volumes from a backup. Each appears whole or not at all, and no file is overwritten.</summary>
+/// <param name="folder">This server's folder of volumes.</param>
+/// <param name="isSaved">See <see cref="VolumeRestore.MayHold"/>.</param>
+internal sealed class BackupVolumes(
+    string folder, string backup, string phrase, Func<string, bool> isSaved, VolumeProgress progress, TextWriter output) : IDisposable
+{
+    // The staging folder is on the volumes' file system, so that a rename completes a volume. No volume's name begins with a dot.
+    private readonly string _staging = Path.Combine(folder, VolumeRestore.Staging);
+
+    public EarlierCopies? Earlier { get; init; }
+
+    public string PathOf(string volume) => Path.Combine(folder, volume);
+
+    public bool IsOnDisk(string volume) => VolumeFolder.HasFiles(PathOf(volume));
+
+    public VolumeContent Look(string volume)
+    {
+        if (!Directory.Exists(PathOf(volume)))
+        {
+            return VolumeContent.Missing;
+        }
+
+        return IsOnDisk(volume) ? VolumeContent.Files : VolumeContent.Empty;
+    }
+
+    public bool IsSaved(string volume) => isSaved(volume) || Earlier?.Find(volume) is not null;
+
+    /// <summary>Restores a volume on another node.</summary>
+    public async Task SendAsync(LocalClaim claim, NodeVolumes nodes, CancellationToken stopping)
+    {
+        Stage(claim.Volume, stopping);
+        if (!Platform.IsLinux)
+        {
+            throw new PlatformNotSupportedException("local volumes need Linux");
+        }
+
+        if (await nodes.FillAsync(claim, _staging, stopping) is { } difference)
+        {
+            output.WriteLine(VisibleText.Line($"warning: the volume {claim.Volume} may differ from its original: {difference}"));
+        }
+    }
+
+    public async Task RestoreAsync(string volume, CancellationToken stopping)
+    {
+        await Task.Run(() => Stage(volume, stopping), stopping);
+        VolumeFolder.Vacate(PathOf(volume));
+        DurableFile.Rename(Path.Combine(_staging, volume), PathOf(volume));
+    }
+
+    public void Dispose() => FolderTree.Delete(_staging);
+
+    /// <summary>Extracts one volume at a time, because those of all nodes may not fit on this disk.</summary>
+    private void Stage(string volume, CancellationToken stopping)
+    {
+        Dispose(); // The last volume, or an interrupted restore, may have left files.
+        VolumeRestore restore = new(_staging, progress, stopping) { IsWanted = name => name == volume };
+        if (Earlier?.Find(volume) is { } earlier)
+        {
+            restore.ReadEarlier(volume, earlier);
+        }
+        else
+        {
+            ClusterBackup.Extract(backup, phrase, null, restore);
+        }
+
+        restore.Warnings.ForEach(output.WriteLine);
+        if (!Path.Exists(Path.Combine(_staging, volume)))
+        {
+            throw new UpException(restore.Faults.FirstOrDefault($"the backup has no volume {volume}"), "choose another backup");
+        }
+    }
+}
