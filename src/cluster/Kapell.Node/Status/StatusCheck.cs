@@ -1,0 +1,275 @@
+using System.Text.Json.Nodes;
+using Kapell.Base;
+using Kapell.Client;
+using Kapell.Cluster;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Cluster.Pki;
+using Kapell.Cluster.Servers;
+using Kapell.Lifecycle;
+using Kapell.Machinery;
+using Kapell.Node.Images;
+using Kapell.Node.Named;
+using Kapell.Node.Runtime;
+
+namespace Kapell.Node.Status;
+
+/// <summary>Examines the server or worker of a data folder. It must run in that node's namespaces.</summary>
+internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
+{
+    private const string NotYours = "only the user who started the cluster can see this";
+    private static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(5);
+
+    /// <summary>The findings so far, also after <see cref="RunAsync"/> has failed.</summary>
+    public StatusReport Report { get; } = new() { Folder = layout.DataDir };
+
+    public async Task RunAsync()
+    {
+        Report.Pid = InstanceLock.Holder(layout);
+        if (Report.Pid is not { } pid)
+        {
+            Report.Items.Add(new("kapell", $"no kapell runs on {layout.DataDir}"
+                + (NodePath.HasPods(layout) ? ", but its containers do; kapell down stops them" : "")
+                + (File.Exists(layout.StopReasonFile) ? $"\n  it has stopped because {File.ReadAllText(layout.StopReasonFile)}" : "")
+                + $"\n  next: kapell {(File.Exists(layout.JoinedFile) ? "join" : "up")} {NamedCluster.FlagOf(layout)}", false, ""));
+            return;
+        }
+
+        Add("kapell", $"process {pid}{(layout.IsInNode ? " of an isolated node" : "")}, "
+            + $"{HostFacts.ResidentBytes(pid) >> 20} MiB resident, data in {layout.DataDir}");
+        (bool valid, IReadOnlyList<string> dates) = CertificateDates.Read(layout, time);
+        Check.That(valid || dates.Count > 0, "an invalid certificate has a line");
+        Add("certs", dates, valid);
+        if (ReadyState.Read(layout.ReadyFile) is not { } ready)
+        {
+            string[] waiting = File.Exists(layout.WaitingFile) ? File.ReadAllText(layout.WaitingFile).Split('\n', 2) : [];
+            Report.Items.Add(waiting is [_, { Length: > 0 } why] ? new("starting", why.TrimEnd(), false, "starting: ")
+                : new("starting", $"not ready yet\n  next: see {layout.Logs}", false, "starting, "));
+            return;
+        }
+
+        await (ready.Server is { } server ? CheckJoinedAsync(ready, server) : CheckServerAsync(ready));
+        if (Platform.IsLinux && ready.MirrorPort > 0 && MachinePaths.LinkOf(layout)?.Problem() is { } problem)
+        {
+            Add("kubelet", problem); // a cluster without drivers is healthy
+        }
+
+        foreach ((string duty, Exception fault) in Duties.FaultsOf(layout).Where(static f => f.Key != "disk")) // measured anew above
+        {
+            Add(duty, "fails: " + ProblemException.Show(fault), healthy: false);
+        }
+    }
+
+    private async Task CheckServerAsync(ReadyState ready)
+    {
+        bool ours = MayRead(layout.PkiFile("super-admin.key"));
+        using ClusterClient api = new(layout, "ca", ours ? "super-admin" : "", ready.SecurePort);
+        Task<(bool, string)> apiHealth = api.TryGetAsync("/readyz", default); // in parallel with etcd: either may time out
+        if (ours)
+        {
+            await CheckStoreAsync(ready);
+        }
+
+        if (DiskSpace.Of(layout) is { IsLow: true } room)
+        {
+            Add("disk", room.Warning.Message, healthy: false);
+        }
+
+        bool answers = AddAnswer("API", $"https://127.0.0.1:{ready.SecurePort}", await apiHealth);
+        bool isSimulated = !Platform.IsLinux || NodeChoice.HasSimulatedNode(layout);
+        if (ready.NoNode || isSimulated)
+        {
+            Add("runtime", ready.NoNode ? "none: this server has no node" : "simulated: pods only seem to run");
+        }
+
+        if (!isSimulated)
+        {
+            await CheckContainersAsync(ready);
+        }
+
+        if (ours)
+        {
+            await CheckNeighborsAsync();
+        }
+
+        if (!answers)
+        {
+            if (new ApiServers(layout).Known.Count > 1 && Setting("virtual-ip") is { Length: > 0 })
+            {
+                Add("address", "only a server with a quorum holds the virtual IP; sites also answer at each server's address");
+            }
+
+            Continue($"  next: see {layout.Logs}; kapell down and kapell up start the cluster anew, with all that it holds");
+        }
+        else if (ours)
+        {
+            await CheckObjectsAsync(api, hasDns: !isSimulated && !ready.Disabled.Contains("dns"));
+        }
+        else
+        {
+            Add("nodes", NotYours);
+            Add("pods", NotYours);
+        }
+    }
+
+    private async Task CheckStoreAsync(ReadyState ready)
+    {
+        using ClusterClient store = new(layout, "etcd-ca", "apiserver-etcd-client", ready.EtcdPort);
+        AddAnswer("store", $"https://127.0.0.1:{ready.EtcdPort}", await store.TryGetAsync("/health", default));
+        Facts seen = await RunningServer.Runner(layout, ready, time, Continue).ObserveAsync(new ClusterStatus(withApi: true), default);
+        ServerReport servers = ServerReport.Of(seen);
+        Add("servers", servers.IsWell ? servers.Lines : servers.Lines.DefaultIfEmpty("the store is not well"), servers.IsWell);
+        Add("servers", ClusterStatus.OtherStores(seen), healthy: false);
+        Add("keys", ClusterStatus.KeyWarnings(seen));
+        Add("clock", ClusterStatus.ClockWarnings(seen), healthy: false);
+        Add("backup", BackupKeeper.List(layout).Take(1).Select(b => $"of {b.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z in {layout.Backups}"));
+        if (!File.Exists(layout.PhraseShownFile))
+        {
+            Add("backup", UnseenPhrase() + ": kapell backup phrase");
+        }
+    }
+
+    /// <summary>Checks workers and Consul. Neither decides the health: a worker counts by its node, and pods run without Consul.</summary>
+    private async Task CheckNeighborsAsync()
+    {
+        foreach (Worker worker in NamedCluster.In(layout) is { } named ? Worker.Of(named) : [])
+        {
+            bool runs = InstanceLock.Holder(worker.Data) is not null;
+            Report.Workers.Add(new(worker.Name, runs));
+            Add("worker", runs ? $"{worker.Name} runs, data in {worker.Data.DataDir}"
+                : $"{worker.Name} does not run\n  next: kapell logs {worker.Name}; kapell down and kapell up start it anew");
+        }
+
+        if (Setting("consul") == "true")
+        {
+            Report.Consul = await ConsulStatus.AskAsync(layout, AnswersWithin);
+            Add("consul", Report.Consul switch
+            {
+                (null, var why) => "not checked: " + why,
+                (var address, null) => address + " well",
+                var (address, fault) => $"{address} ill: {fault}\n  next: kapell logs consul",
+            });
+        }
+    }
+
+    private async Task CheckObjectsAsync(ClusterClient api, bool hasDns)
+    {
+        if (await api.TryReadAsync("/api/v1/nodes", default) is JsonObject list)
+        {
+            JsonObject[] nodes = [.. list.Items("items")];
+            Report.Nodes = [.. nodes.Select(AddNode)];
+            Add("node", NodeRange.Conflicts(nodes), healthy: false);
+        }
+        else
+        {
+            Add("nodes", "cannot be listed", healthy: false);
+        }
+
+        Add("DNS", hasDns ? (await ClusterDns.CustomFaultsAsync(api, default)).Select(VisibleText.Line) : []);
+        Report.Pods = await CountPhasesAsync(api, "pods", "/api/v1/pods");
+        if (Setting("hosting") == "true")
+        {
+            Report.HostedClusters = await CountPhasesAsync(api, "hosted", "/apis/kapell.io/v1alpha1/clusters");
+        }
+    }
+
+    private async Task<Dictionary<string, int>?> CountPhasesAsync(ClusterClient api, string part, string path)
+    {
+        JsonObject? list = await api.TryReadAsync(path, default) as JsonObject;
+        Dictionary<string, int>? phases = list?.Items("items").CountBy(static o => (string?)o["status"]?["phase"] ?? "Unknown")
+            .ToDictionary();
+        IEnumerable<string> counts = phases?.Select(static p => $"{p.Value} {p.Key}") ?? ["cannot be listed"];
+        Add(part, VisibleText.Line(string.Join(", ", counts.DefaultIfEmpty("none"))));
+        return phases;
+    }
+
+    private string UnseenPhrase() => BackupPhrase.Former(layout).Length > 0
+        ? "the recovery phrase has changed, and was never shown here. The former one opens only the backups from before"
+        : "the recovery phrase was never shown here, and no backup can be restored without it";
+
+    /// <summary>Checks a worker node, which reports only on itself.</summary>
+    private async Task CheckJoinedAsync(ReadyState ready, string server)
+    {
+        await CheckContainersAsync(ready);
+        string kubeconfig = layout.ConfFile("kubelet.kubeconfig");
+        if (!MayRead(kubeconfig))
+        {
+            Add("node", NotYours);
+            return;
+        }
+
+        using KubeClient own = new(Kubeconfig.LoadRestConfig(kubeconfig) with { Timeout = AnswersWithin }, TimeProvider.System);
+        try
+        {
+            Report.Nodes = [AddNode((await own.GetAsync(Resources.Nodes, new ObjectKey("", ready.NodeName), default)).ToNode())];
+            if (Report.Items[^1].Healthy)
+            {
+                AddAnswer("cluster", server, (true, ""));
+            }
+        }
+        catch (Exception e) when (Polling.IsTransient(e, default))
+        {
+            AddAnswer("cluster", server, (false, e.GetBaseException().Message));
+            Continue("  next: is the cluster up? kapell status, on its machine, shows it. The pods here go on meanwhile");
+        }
+    }
+
+    private NodeStatus AddNode(JsonObject node)
+    {
+        JsonObject[] conditions = [.. (node["status"]?["conditions"]?.AsArray() ?? []).OfType<JsonObject>()];
+        string[] holding = [.. conditions.Where(static c => c.Text("status") == "True").Select(static c => c.Text("type"))];
+        string[] pressures = [.. holding.Where(static type => type.EndsWith("Pressure", StringComparison.Ordinal))];
+        NodeStatus status = new($"{node["metadata"]?["name"]}", holding.Contains("Ready"), pressures);
+        string room = pressures.Length > 0 ? $", and takes no more pods: {string.Join(", ", pressures)}" : "";
+        string why = $"{Array.Find(conditions, static c => c.Text("type") == "Ready")?["message"]}";
+        Add("node", VisibleText.Line($"{status.Name} {(status.Ready ? "Ready" + room : "not Ready: " + why)}"), status is (_, true, []));
+        return status;
+    }
+
+    private async Task CheckContainersAsync(ReadyState ready)
+    {
+        int? containerd = new ContainerdRunner(layout, TimeProvider.System).FindRunning();
+        Add("runtime", containerd is { } id ? $"containerd, process {id}, {HostFacts.ResidentBytes(id) >> 20} MiB"
+            : "containerd is not running", healthy: containerd is not null);
+        Add("images", $"http://127.0.0.1:{ready.MirrorPort} from {ready.Images}{(ready.Offline ? ", offline" : "")}");
+        foreach ((string image, string why) in await FallbackImages.ReadAsync(ready.MirrorPort, default))
+        {
+            Continue($"{"",-8} {image} was built on this machine, because its registry did not answer ({VisibleText.Line(why)})");
+        }
+
+        if (Environment.IsPrivilegedProcess)
+        {
+            string podRange = PodCidrFiles.Kept(layout) is { Length: > 0 } kept ? kept : "0.0.0.0/32";
+            Add("firewall", (await Firewall.OpenAsync(layout, podRange, mend: false, default)).Select(ProblemException.Show));
+        }
+    }
+
+    private string? Setting(string name) => new KeptFlags(layout).ReadInForce().FirstOrDefault(s => s.Name == name)?.Text;
+
+    private bool AddAnswer(string part, string address, (bool Good, string Text) answer)
+    {
+        Add(part, $"{address} {(answer.Good ? "well" : "ill: " + VisibleText.Entry(answer.Text.Trim()))}", answer.Good);
+        return answer.Good;
+    }
+
+    private void Add(string part, string text, bool healthy = true) => Report.Items.Add(new(part, text, healthy));
+
+    private void Add(string part, IEnumerable<string> texts, bool healthy = true) =>
+        Report.Items.AddRange(texts.Select(text => new StatusItem(part, text, healthy)));
+
+    private void Continue(string line) => Report.Items[^1] = Report.Items[^1] with { Text = $"{Report.Items[^1].Text}\n{line}" };
+
+    private static bool MayRead(string file)
+    {
+        try
+        {
+            using FileStream probe = File.OpenRead(file);
+            return true;
+        }
+        catch (Exception e) when (e is UnauthorizedAccessException or FileNotFoundException)
+        {
+            return false;
+        }
+    }
+}
