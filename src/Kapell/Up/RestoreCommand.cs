@@ -5,12 +5,10 @@ using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
-using Kapell.Cluster.Pki;
-using Kapell.Cluster.Servers;
-using Kapell.Kubelet.LocalPath;
 using Kapell.Lab.Processes;
 using Kapell.Lifecycle;
 using Kapell.Node.Named;
+using Kapell.Node.Restoring;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
 using Kapell.Storage.Backups;
@@ -70,45 +68,59 @@ internal static class RestoreCommand
             throw new FlagException("--hold-pods is for a whole restore with --copy");
         }
 
-        if (isWhole && flags.WasSet("name") && ClusterCatalog.FindVisible(flags.ValueOf("name")) is null)
+        if (hosted.Value && (only.Value.Length > 0 || isCopy.Value))
         {
-            return await InNewClusterAsync(flags.ValueOf("name"), () => RunAsync(args, hostedOf, time, output, input), time);
+            throw new FlagException("--hosted excludes --only and --copy");
         }
 
-        ClusterLayout layout = new(dataDir.Value);
-        await NodeOwner.BecomeAsync(layout, time);
+        if (dryRun.Value && !hosted.Value && only.Value.Length == 0)
+        {
+            throw new FlagException("--dry-run needs --only; kapell backup verify FILE tries a whole restore in a scratch folder");
+        }
+
         DateTimeOffset? at = moment.Value.Trim().ToLowerInvariant() switch
         {
             "" => null,
             "now" => Timeline.End,
             _ => PastTime.Parse(moment.Value, time.GetUtcNow(), time.LocalTimeZone),
         };
-        string source = flags.Arguments is [var given] ? given : flags.Arguments.Count == 0 && at is not null ? layout.Backups
-            : throw new FlagException("name the one backup, or a moment with --at");
-        Action<string>? acceptDamage = acceptsDamage.Value ? why => output.WriteLine($"warning: {why}") : null;
-        RestoreObjectsCommand objects = new(layout, dryRun.Value, acceptDamage, time, output);
-        if (hosted.Value)
+        if (flags.Arguments.Count > 1 || (flags.Arguments.Count == 0 && at is null))
         {
-            if (only.Value.Length > 0 || isCopy.Value)
+            throw new FlagException("name the one backup, or a moment with --at");
+        }
+
+        bool isNew = isWhole && flags.WasSet("name") && ClusterCatalog.FindVisible(flags.ValueOf("name")) is null;
+        return await (isNew ? InNewClusterAsync(flags.ValueOf("name"), RestoreAsync, time) : RestoreAsync());
+
+        async Task<int> RestoreAsync()
+        {
+            ClusterLayout layout = new(dataDir.Value);
+            await NodeOwner.BecomeAsync(layout, time);
+            string source = flags.Arguments.FirstOrDefault(layout.Backups);
+            Action<string>? acceptDamage = acceptsDamage.Value ? why => output.WriteLine($"warning: {why}") : null;
+            if (isWhole)
             {
-                throw new FlagException("--hosted excludes --only and --copy");
+                string name = NamedCluster.In(layout) is { } named && !flags.WasSet("node-name") ? named.NodeName(0) : node.Value;
+                string? ip = address.Value.Length > 0 ? address.Value : null;
+                await RestoreServerAsync(layout, new(source, at, name, ip, isCopy.Value, holds.Value, acceptDamage), time, output, input);
+                return 0;
+            }
+
+            RestoreObjectsCommand objects = new(layout, dryRun.Value, acceptDamage, time, output);
+            if (!hosted.Value)
+            {
+                return await objects.RunAsync(source, at, only.Value);
             }
 
             await objects.RunAsync(source, at, Phrase(output, input), hostedOf(dryRun.Value));
             output.WriteLine("  next: kubectl get clusters --all-namespaces");
             return 0;
         }
+    }
 
-        if (only.Value.Length > 0)
-        {
-            return await objects.RunAsync(source, at, only.Value);
-        }
-
-        if (dryRun.Value)
-        {
-            throw new FlagException("--dry-run needs --only; kapell backup verify FILE tries a whole restore in a scratch folder");
-        }
-
+    private static async Task RestoreServerAsync(
+        ClusterLayout layout, RestoreOptions options, TimeProvider time, TextWriter output, TextReader input)
+    {
         NamedCluster? named = NamedCluster.In(layout);
         if (Directory.Exists(layout.Etcd) || File.Exists(layout.JoinedFile))
         {
@@ -117,15 +129,12 @@ internal static class RestoreCommand
                 : $"use --copy and a new name; or keep the backup and its phrase elsewhere, and run kapell delete {named.Name}");
         }
 
-        if (named is not null && address.Value.Length > 0)
+        if (named is not null && options.NodeIp is not null)
         {
             throw new FlagException("--node-ip is not for a named cluster, whose nodes have addresses inside this machine");
         }
 
-        string nodeName = named is null || flags.WasSet("node-name") ? node.Value : named.NodeName(0);
-        NamedRestore? asNamed = named is null || Directory.Exists(layout.Containerd) ? null : new(named, nodeName);
-        bool takesAllVolumes = isCopy.Value || asNamed is not null;
-
+        ServerRestore restore = new(layout, options, () => MemberOf(layout, named), time, output.WriteLine);
         new VolumesLink(layout).CheckRestore();
         await NodeOwner.BecomeForRestoreAsync();
         string phrase = Phrase(output, input);
@@ -137,132 +146,67 @@ internal static class RestoreCommand
             PrivateFile.SetMode(layout.DataDir, DurableFile.Private | UnixFileMode.UserExecute); // as its isolated node's start does
         }
 
-        string file = await BackupSource.FetchAsync(source, layout.DataDir, withLog: at is not null, CancellationToken.None);
-        Dictionary<string, string> own = new() { ["node-name"] = nodeName };
-        if (address.Value.Length > 0)
-        {
-            own["node-ip"] = address.Value;
-        }
-
+        string file = await BackupSource.FetchAsync(options.Source, layout.DataDir, withLog: options.At is not null, default);
         try
         {
-            file = BackupSource.Choose(file, phrase, at, acceptDamage);
-            ClusterState state = ClusterBackup.ReadHead(file, phrase).State;
-            if (!isCopy.Value)
-            {
-                RefuseBesideIsolatedOriginal(state);
-            }
-
-            BackupFacts facts = null!; // set by BuildAsync
-            IReadOnlyList<LocalClaim> claims = [];
-            VolumeRestore files = new(layout.Volumes, new VolumeProgress(time, Console.Error.WriteLine))
-            {
-                WithOtherNodes = takesAllVolumes,
-            };
-            async Task BuildAsync(HostStep step, CancellationToken stopping)
-            {
-                if (step is ReplaceIdentity)
-                {
-                    IEnumerable<string> dropped = new CopyIdentity(layout).Replace().Select(static flag => "--" + flag);
-                    output.WriteLine("the copy gets its own CAs and recovery phrase. Left with the original: "
-                        + string.Join(", ", ["its nodes", "its invitations", .. dropped]));
-                    return;
-                }
-
-                new CopyIdentity(layout).Forget();
-                FolderTree.Delete(layout.NextEtcd); // left by an interrupted restore
-                ClusterBackup reader = new(layout, time) { AcceptDamage = acceptDamage, Volumes = files };
-                facts = await reader.RestoreAsync(file, phrase, at, own, async (snapshot, changes) =>
-                {
-                    if (!isCopy.Value && asNamed?.AdoptNodes(snapshot) is [_, ..] lost)
-                    {
-                        output.WriteLine(VisibleText.Line($"{nodeName} takes the place of {string.Join(", ", lost)}"));
-                    }
-
-                    asNamed?.SaveSettings();
-                    BackupReplay.Run(snapshot, changes);
-                    TakeEarlierCopies(BackupReplay.Claims(snapshot), new EarlierCopies(source, file, phrase, layout, time), files, layout);
-                    VolumeRelocation volumes = new(layout.Volumes, takesAllVolumes)
-                    {
-                        Node = takesAllVolumes ? nodeName : null,
-                        Sharing = asNamed?.Workers ?? [],
-                        Failed = files.Failed,
-                    };
-                    BackupReplay.Run(snapshot, new Dictionary<string, byte[]?>(), volumes);
-                    if (isCopy.Value)
-                    {
-                        Detach(snapshot, nodeName, holds.Value, time, output);
-                    }
-
-                    claims = BackupReplay.Claims(snapshot);
-                    ClusterOptions options = UpOptions.AsLastStarted(layout);
-                    string pods = PodCidrFiles.Kept(layout);
-                    string host = named is null || pods.Length == 0 ? MachineNode.AddressOf(options, pods) : named.NodeAddresses(pods, 0);
-                    await StoreRestore.RunAsync(snapshot, layout.NextEtcd, options.NodeName,
-                        "https://" + DualStack.WithPort(host, options.EtcdPeerPort));
-                });
-            }
-
-            // The backup's servers are asked with a certificate from the backup's CA, before anything in the folder is replaced.
-            using (ScratchFolder scratch = ScratchFolder.Take(layout))
-            {
-                ClusterLayout keys = new(scratch.Path);
-                state.Write(keys, new Dictionary<string, string>());
-                new ClusterPki(keys, time).EnsureStoreClient();
-                ClusterOptions machine = new() { DataDir = layout.DataDir, NodeName = nodeName };
-                await new OperationRunner(machine, time, output.WriteLine)
-                {
-                    Members = new StoreMembers(keys, state.PortOf("etcd-port", machine.EtcdPort), time),
-                    Member = static () => MemberState.Stopped, PerformHostStep = BuildAsync,
-                }.RunAsync(new Restoration(state.Servers, state.Epoch, isCopy.Value), CancellationToken.None);
-            }
-
-            BackupSource.WarnOfGap(facts, at, output);
-            files.Report(output);
-            if (!isCopy.Value)
-            {
-                output.WriteLine("warning: revoke again what was revoked after the backup: rights, tokens, machines, and the kubeconfigs "
-                    + "of hosted clusters. Give a machine's own settings again, such as --bind-address and --ingress-addresses");
-                if (state.Servers.Count == 1 && state.Flags.GetValueOrDefault(CopySettings.VirtualIp) is { Length: > 0 } shared)
-                {
-                    output.WriteLine($"warning: if the former server's machine is still on, run kapell down there: it keeps {shared}");
-                }
-            }
-
-            string[] nodes = [nodeName, .. asNamed?.Workers ?? []];
-            LocalClaim[] leftOut = [.. claims.Where(c => !nodes.Contains(c.Node) || !Path.Exists(Path.Combine(layout.Volumes, c.Volume)))];
-            NameClaimsLeftOut(leftOut, files, output);
-            string ofVolumes = leftOut.Length == 0 ? ", with volumes" : ", without the volumes above";
-            output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "
-                + $"{layout.DataDir}{(facts.HasVolumes ? ofVolumes : "")}, epoch {state.Epoch.Number + 1}\n"
-                + $"  next: kapell up {NamedCluster.FlagOf(layout)}"
-                + (named is null ? "" : "\n  give the images again, and kind's file or --port, --mount, --registry and --tls-san"));
-            if (at is not null && !File.Exists(file + BackupLog.Ending))
-            {
-                output.WriteLine($"  no later change is restored: {Path.GetFileName(file)}{BackupLog.Ending} is not beside the backup");
-            }
-
-            if (at is null && File.Exists(file + BackupLog.Ending))
-            {
-                output.WriteLine($"  the backup has a log of later changes; for those, move {layout.Etcd} away and restore with --at now");
-            }
-
-            if (BackupSource.UrlOf(source) is { } copy && !isCopy.Value)
-            {
-                output.WriteLine($"  new backups go to no bucket until you run kapell backup copy-to {new Uri(copy, ".")}");
-            }
-
-            if (files.Faults.Count > 0 && !acceptsDamage.Value)
-            {
-                throw new UpException("the cluster is restored, but without the volumes above",
-                    "kapell up; then kapell restore FILE --only NAMESPACE/pvc/NAME takes a claim's files from another backup");
-            }
-
-            return 0;
+            file = BackupSource.Choose(file, phrase, options.At, options.AcceptDamage);
+            Report(await restore.RunAsync(file, phrase, new VolumeProgress(time, Console.Error.WriteLine)), options, file, layout, output);
         }
         catch (InvalidDataException e)
         {
-            throw new UpException($"{source} cannot be restored: {e.Message}", "kapell backup list, on a server, shows others");
+            throw new UpException($"{options.Source} cannot be restored: {e.Message}", "kapell backup list, on a server, shows others");
+        }
+    }
+
+    private static (string Name, string Url) MemberOf(ClusterLayout layout, NamedCluster? named)
+    {
+        ClusterOptions options = UpOptions.AsLastStarted(layout);
+        string pods = PodCidrFiles.Kept(layout);
+        string host = named is null || pods.Length == 0 ? MachineNode.AddressOf(options, pods) : named.NodeAddresses(pods, 0);
+        return (options.NodeName, "https://" + DualStack.WithPort(host, options.EtcdPeerPort));
+    }
+
+    private static void Report(RestoreResult result, RestoreOptions options, string file, ClusterLayout layout, TextWriter output)
+    {
+        (BackupFacts facts, VolumeRestore files, DateTimeOffset? at) = (result.Facts, result.Files, options.At);
+        BackupSource.WarnOfGap(facts, at, output);
+        files.Report(output);
+        if (!options.IsCopy)
+        {
+            output.WriteLine("warning: revoke again what was revoked after the backup: rights, tokens, machines, and the kubeconfigs "
+                + "of hosted clusters. Give a machine's own settings again, such as --bind-address and --ingress-addresses");
+            if (result.FormerAddress is { Length: > 0 } shared)
+            {
+                output.WriteLine($"warning: if the former server's machine is still on, run kapell down there: it keeps {shared}");
+            }
+        }
+
+        NameClaimsLeftOut(result.LeftOut, files, output);
+        string ofVolumes = result.LeftOut.Length == 0 ? ", with volumes" : ", without the volumes above";
+        output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "
+            + $"{layout.DataDir}{(facts.HasVolumes ? ofVolumes : "")}, epoch {result.Epoch}\n"
+            + $"  next: kapell up {NamedCluster.FlagOf(layout)}"
+            + (NamedCluster.In(layout) is null ? ""
+                : "\n  give the images again, and kind's file or --port, --mount, --registry and --tls-san"));
+        if (at is not null && !File.Exists(file + BackupLog.Ending))
+        {
+            output.WriteLine($"  no later change is restored: {Path.GetFileName(file)}{BackupLog.Ending} is not beside the backup");
+        }
+
+        if (at is null && File.Exists(file + BackupLog.Ending))
+        {
+            output.WriteLine($"  the backup has a log of later changes; for those, move {layout.Etcd} away and restore with --at now");
+        }
+
+        if (BackupSource.UrlOf(options.Source) is { } copy && !options.IsCopy)
+        {
+            output.WriteLine($"  new backups go to no bucket until you run kapell backup copy-to {new Uri(copy, ".")}");
+        }
+
+        if (files.Faults.Count > 0 && options.AcceptDamage is null)
+        {
+            throw new UpException("the cluster is restored, but without the volumes above",
+                "kapell up; then kapell restore FILE --only NAMESPACE/pvc/NAME takes a claim's files from another backup");
         }
     }
 
@@ -283,49 +227,6 @@ internal static class RestoreCommand
             if (!Directory.Exists(cluster.Layout.Etcd))
             {
                 catalog.Remove(name);
-            }
-        }
-    }
-
-    /// <summary><see cref="Restoration"/> asks the backup's servers, but no route leads to an ordinary user's node.</summary>
-    private static void RefuseBesideIsolatedOriginal(ClusterState state)
-    {
-        foreach (ClusterLayout other in ClusterCatalog.Own.Layouts.Append(new ClusterLayout(ClusterLayout.DefaultDataDir)))
-        {
-            bool runs = other.IsIsolated && File.Exists(other.ReadyFile) && InstanceLock.Holder(other) is not null;
-            if (runs && File.ReadAllText(other.PkiFile("ca.crt")) == state.Files.GetValueOrDefault("pki/ca.crt"))
-            {
-                throw new UpException($"the backup's cluster still runs, in {other.DataDir}, and has newer data than the backup",
-                    "for a second cluster beside it, add --copy; for deleted objects, restore there with --only NAMESPACE");
-            }
-        }
-    }
-
-    private static void Detach(string snapshot, string node, bool holdsPods, TimeProvider time, TextWriter output)
-    {
-        List<string> lines = [.. CopyObjects.Detach(snapshot, node)];
-        if (holdsPods)
-        {
-            lines.AddRange(CopyObjects.HoldPods(snapshot, time.GetUtcNow()));
-            lines.Add($"the copy's pods are held: {PodHold.Release}");
-        }
-        else
-        {
-            lines.Add("warning: the copy's pods will run with the original's Secrets, and reach its outside databases. "
-                + "To change that first, restore with --hold-pods");
-        }
-
-        lines.ForEach(line => output.WriteLine(VisibleText.Line(line)));
-    }
-
-    /// <summary>Files that are still on this disk are newer than any earlier copy, and stay.</summary>
-    private static void TakeEarlierCopies(IEnumerable<LocalClaim> claims, EarlierCopies copies, VolumeRestore files, ClusterLayout layout)
-    {
-        foreach (LocalClaim claim in claims.Where(claim => !VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume))))
-        {
-            if (copies.Find(claim.Volume) is { } earlier)
-            {
-                files.ReadEarlier(claim.Volume, earlier);
             }
         }
     }

@@ -1,0 +1,152 @@
+using System.Runtime.Versioning;
+using Kapell.Base;
+using Kapell.Cluster;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Cluster.Pki;
+using Kapell.Cluster.Servers;
+using Kapell.Kubelet.LocalPath;
+using Kapell.Lifecycle;
+using Kapell.Node.Named;
+using Kapell.Storage;
+
+namespace Kapell.Node.Restoring;
+
+/// <param name="Source">The backup or folder of backups, as the user has named it.</param>
+/// <param name="AcceptDamage">See <see cref="ClusterBackup.AcceptDamage"/>.</param>
+internal sealed record RestoreOptions(
+    string Source, DateTimeOffset? At, string NodeName, string? NodeIp, bool IsCopy, bool HoldsPods, Action<string>? AcceptDamage);
+
+/// <param name="LeftOut">The claims whose files are not on this machine.</param>
+/// <param name="FormerAddress">The virtual IP that a lone former server keeps while it runs.</param>
+internal sealed record RestoreResult(BackupFacts Facts, long Epoch, VolumeRestore Files, LocalClaim[] LeftOut, string? FormerAddress);
+
+/// <summary>Makes the first server of a cluster out of a backup. The caller holds the lock of the empty data folder.</summary>
+/// <param name="member">Gives the store member's name and peer URL, once the backup's settings are in the folder.</param>
+[SupportedOSPlatform("linux")]
+internal sealed class ServerRestore(
+    ClusterLayout layout, RestoreOptions options, Func<(string Name, string Url)> member, TimeProvider time, Action<string> say)
+{
+    private readonly NamedRestore? _named =
+        NamedCluster.In(layout) is { } named && !Directory.Exists(layout.Containerd) ? new(named, options.NodeName) : null;
+
+    private IReadOnlyList<LocalClaim> _claims = [];
+    private BackupFacts? _facts;
+
+    private bool TakesAllVolumes => options.IsCopy || _named is not null;
+
+    /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
+    public async Task<RestoreResult> RunAsync(string file, string phrase, VolumeProgress progress)
+    {
+        ClusterState state = ClusterBackup.ReadHead(file, phrase).State;
+        if (!options.IsCopy)
+        {
+            RefuseBesideIsolatedOriginal(state);
+        }
+
+        VolumeRestore files = new(layout.Volumes, progress) { WithOtherNodes = TakesAllVolumes };
+
+        // The backup's servers are asked with a certificate from the backup's CA, before anything in the folder is replaced.
+        using ScratchFolder scratch = ScratchFolder.Take(layout);
+        ClusterLayout keys = new(scratch.Path);
+        state.Write(keys, new Dictionary<string, string>());
+        new ClusterPki(keys, time).EnsureStoreClient();
+        ClusterOptions machine = new() { DataDir = layout.DataDir, NodeName = options.NodeName };
+        await new OperationRunner(machine, time, say)
+        {
+            Members = new StoreMembers(keys, state.PortOf("etcd-port", machine.EtcdPort), time),
+            Member = static () => MemberState.Stopped,
+            PerformHostStep = (step, _) => PerformAsync(step, file, phrase, files),
+        }.RunAsync(new Restoration(state.Servers, state.Epoch, options.IsCopy), CancellationToken.None);
+        Check.That(_facts is not null, "a restoration builds a store");
+
+        string[] nodes = [options.NodeName, .. _named?.Workers ?? []];
+        LocalClaim[] leftOut = [.. _claims.Where(c => !nodes.Contains(c.Node) || !Path.Exists(Path.Combine(layout.Volumes, c.Volume)))];
+        string? address = state.Servers.Count == 1 ? state.Flags.GetValueOrDefault(CopySettings.VirtualIp) : null;
+        return new RestoreResult(_facts, state.Epoch.Number + 1, files, leftOut, address);
+    }
+
+    /// <summary><see cref="Restoration"/> asks the backup's servers, but no route leads to an ordinary user's node.</summary>
+    private static void RefuseBesideIsolatedOriginal(ClusterState state)
+    {
+        foreach (ClusterLayout other in ClusterCatalog.Own.Layouts.Append(new ClusterLayout(ClusterLayout.DefaultDataDir)))
+        {
+            bool runs = other.IsIsolated && File.Exists(other.ReadyFile) && InstanceLock.Holder(other) is not null;
+            if (runs && File.ReadAllText(other.PkiFile("ca.crt")) == state.Files.GetValueOrDefault("pki/ca.crt"))
+            {
+                throw new UpException($"the backup's cluster still runs, in {other.DataDir}, and has newer data than the backup",
+                    "for a second cluster beside it, add --copy; for deleted objects, restore there with --only NAMESPACE");
+            }
+        }
+    }
+
+    private async Task PerformAsync(HostStep step, string file, string phrase, VolumeRestore files)
+    {
+        if (step is ReplaceIdentity)
+        {
+            IEnumerable<string> dropped = new CopyIdentity(layout).Replace().Select(static flag => "--" + flag);
+            say("the copy gets its own CAs and recovery phrase. Left with the original: "
+                + string.Join(", ", ["its nodes", "its invitations", .. dropped]));
+            return;
+        }
+
+        Dictionary<string, string> own = new() { ["node-name"] = options.NodeName };
+        if (options.NodeIp is { } address)
+        {
+            own["node-ip"] = address;
+        }
+
+        new CopyIdentity(layout).Forget();
+        FolderTree.Delete(layout.NextEtcd); // left by an interrupted restore
+        ClusterBackup reader = new(layout, time) { AcceptDamage = options.AcceptDamage, Volumes = files };
+        _facts = await reader.RestoreAsync(file, phrase, options.At, own, async (snapshot, changes) =>
+        {
+            if (!options.IsCopy && _named?.AdoptNodes(snapshot) is [_, ..] lost)
+            {
+                say(VisibleText.Line($"{options.NodeName} takes the place of {string.Join(", ", lost)}"));
+            }
+
+            _named?.SaveSettings();
+            BackupReplay.Run(snapshot, changes);
+            PlaceVolumes(snapshot, new EarlierCopies(options.Source, file, phrase, layout, time), files);
+            if (options.IsCopy)
+            {
+                Detach(snapshot);
+            }
+
+            _claims = BackupReplay.Claims(snapshot);
+            (string name, string url) = member();
+            await StoreRestore.RunAsync(snapshot, layout.NextEtcd, name, url);
+        });
+    }
+
+    private void PlaceVolumes(string snapshot, EarlierCopies copies, VolumeRestore files)
+    {
+        foreach (LocalClaim claim in BackupReplay.Claims(snapshot))
+        {
+            // Files that are still on this disk are newer than any earlier copy, and stay.
+            if (!VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume)) && copies.Find(claim.Volume) is { } earlier)
+            {
+                files.ReadEarlier(claim.Volume, earlier);
+            }
+        }
+
+        BackupReplay.Run(snapshot, new Dictionary<string, byte[]?>(), new VolumeRelocation(layout.Volumes, TakesAllVolumes)
+        {
+            Node = TakesAllVolumes ? options.NodeName : null,
+            Sharing = _named?.Workers ?? [],
+            Failed = files.Failed,
+        });
+    }
+
+    private void Detach(string snapshot)
+    {
+        List<string> lines = [.. CopyObjects.Detach(snapshot, options.NodeName)];
+        lines.AddRange(options.HoldsPods ? CopyObjects.HoldPods(snapshot, time.GetUtcNow()) : []);
+        lines.ForEach(line => say(VisibleText.Line(line)));
+        say(options.HoldsPods ? $"the copy's pods are held: {PodHold.Release}"
+            : "warning: the copy's pods will run with the original's Secrets, and reach its outside databases. "
+                + "To change that first, restore with --hold-pods");
+    }
+}
