@@ -3,6 +3,7 @@ using System.Runtime.InteropServices;
 using System.Text.Json.Nodes;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Machines;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
 
@@ -15,7 +16,6 @@ namespace Kapell.Cli.Up;
 internal static class Detached
 {
     public const int Interrupted = 130; // as a shell reports SIGINT
-    private const long LogBytesMax = 4 << 20;
 
     public static async Task<int> RunAsync(string command, ClusterOptions options, IReadOnlyList<string> args, TimeProvider time,
         TextWriter output)
@@ -29,13 +29,10 @@ internal static class Detached
 
         Directory.CreateDirectory(layout.Logs);
         File.Delete(layout.ReadyFile);
-        string log = Path.Combine(layout.Logs, "up.log");
-        long begin = Begin(log);
+        Daemon server = new NodeDaemons(layout).Server;
+        long begin = Begin(server);
         string[] own = [.. args.Where(a => a is not ("--detach" or "-detach" or "--detach=true" or "-detach=true"))];
-        ProcessStartInfo start = new("/bin/sh", [
-            "-c", "log=$1; shift; exec setsid \"$0\" \"$@\" >>\"$log\" 2>&1 </dev/null", Environment.ProcessPath!, log, command, .. own,
-        ]);
-        using Process child = ChildProcess.Start(start);
+        using Process child = server.Start([Environment.ProcessPath!, command, .. own]);
 
         // The terminal's Ctrl-C does not reach another session. A second one ends both processes at once.
         int interrupts = 0;
@@ -44,7 +41,7 @@ internal static class Detached
             context.Cancel = Interlocked.Increment(ref interrupts) == 1;
             Signals.Send(child.Id, Signals.Terminate);
         });
-        using FileStream shown = new(log, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+        using FileStream shown = new(server.LogFile, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
         shown.Position = begin;
         using StreamReader lines = new(shown);
         while (true)
@@ -83,14 +80,10 @@ internal static class Detached
     /// <summary>
     /// Returns the log offset at which this start's output begins. Earlier output is kept, because it may explain a restart.
     /// </summary>
-    internal static long Begin(string log)
+    internal static long Begin(Daemon server)
     {
-        if (File.Exists(log) && new FileInfo(log).Length > LogBytesMax)
-        {
-            UnsyncedFile.Rename(log, log + ".1");
-        }
-
-        using FileStream file = UnsyncedFile.Append(log);
+        server.TrimLog();
+        using FileStream file = UnsyncedFile.Append(server.LogFile);
         return file.Position;
     }
 

@@ -9,6 +9,7 @@ using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Lifecycle;
+using Kapell.Machines;
 using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 using Kapell.Storage;

@@ -7,6 +7,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Kubelet;
 using Kapell.Lab.Processes;
+using Kapell.Machines;
 using Kapell.Network.Proxy;
 using Kapell.Node.Images;
 using Kapell.Node.Runtime;
@@ -26,6 +27,9 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
 
     private readonly ClusterLayout _layout = new(options.DataDir);
     private readonly DnsStandby _names = new(new ClusterLayout(options.DataDir));
+    private readonly SemaphoreSlim _turn = new(1); // keeps a restart by _containerdWatch apart from a start with new settings
+    private DaemonWatch? _containerdWatch, _standbyWatch;
+    private Task _watching = Task.CompletedTask;
     private string _podNetwork = options.ClusterCidr;
     private MirrorServer? _mirror;
     private FileLogs? _mirrorLogs;
@@ -136,6 +140,11 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             fault => output.WriteLine("  " + VisibleText.Line(fault)), stopping);
         _hostPorts = new HostPorts(_layout, _programs.CniFolder, DualStack.Items(podRange).Select(IpFamily.Of), time, log);
         _hostPorts.Start();
+        _watching = Supervisor.RestartAsync(WatchDaemonsAsync, e =>
+        {
+            Log.WatchFailed(log, e.Message);
+            return Task.CompletedTask; // the loop begins with a pause
+        }, stopping);
         return $"registry on 127.0.0.1:{_mirror.Port}";
     }
 
@@ -170,11 +179,15 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         _linkNote = note;
     }
 
-    public void KeepNames(IReadOnlyList<string> flags) => _names.Start(flags);
+    public void KeepNames(IReadOnlyList<string> flags) => _standbyWatch = _names.Start(flags, time, output);
 
     public void LeaveNetwork() => _hasNetwork = false; // or DisposeAsync removes the network of a machine without pods
 
-    public void HandOverNames() => _names.TakeOver();
+    public void HandOverNames()
+    {
+        _standbyWatch = null;
+        _names.TakeOver();
+    }
 
     public async ValueTask DisposeAsync()
     {
@@ -183,6 +196,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             // Cancel the start, which may still be running if another component has failed.
             await _ending.CancelAsync();
             await ((Task)_starting).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await _watching;
             _ending.Dispose();
         }
 
@@ -197,6 +211,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         }
 
         await _building;
+        _turn.Dispose();
         _registries?.Dispose();
         _mirrorLogs?.Dispose();
         if (_containerd is not null)
@@ -241,9 +256,36 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             + $"that this machine built");
 
     /// <summary>Starts or adopts containerd. A running instance reloads the rewritten CNI configuration by itself.</summary>
-    private Task<bool> StartContainerdAsync(string podRange, CancellationToken stopping) => _containerd!.StartAsync(
-        _programs!, runtime with { HasOwnNetwork = options.Runs("cni"), ClusterRanges = [_podNetwork, options.ServiceCidr] },
-        _mirror!.Port, podRange, masquerade: !options.Offline && !options.Runs("routes"), stopping);
+    private Task StartContainerdAsync(string podRange, CancellationToken stopping) => InTurnAsync(async () => _containerdWatch =
+        await _containerd!.StartAsync(
+            _programs!, runtime with { HasOwnNetwork = options.Runs("cni"), ClusterRanges = [_podNetwork, options.ServiceCidr] },
+            _mirror!.Port, podRange, masquerade: !options.Offline && !options.Runs("routes"), output, stopping), stopping);
+
+    private async Task WatchDaemonsAsync(CancellationToken stopping)
+    {
+        NodeDaemons daemons = new(_layout);
+        Daemon[] all = [daemons.Server, .. daemons.OfNode];
+        while (true)
+        {
+            await time.DelayAsync(DaemonWatch.Period, stopping);
+            await InTurnAsync(() => _containerdWatch!.StepAsync(stopping), stopping); // set before this loop starts
+            await (_standbyWatch?.StepAsync(stopping) ?? Task.CompletedTask);
+            Array.ForEach(all, static daemon => daemon.TrimLog());
+        }
+    }
+
+    private async Task InTurnAsync(Func<Task> work, CancellationToken stopping)
+    {
+        await _turn.WaitAsync(stopping);
+        try
+        {
+            await work();
+        }
+        finally
+        {
+            _turn.Release();
+        }
+    }
 
     /// <returns>The error message, or null on success.</returns>
     private static async Task<string?> BuildImagesAsync(string folder, ILogger log, CancellationToken stopping)

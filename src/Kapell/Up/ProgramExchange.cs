@@ -1,10 +1,10 @@
 using System.Diagnostics;
-using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
 using Kapell.Lifecycle;
+using Kapell.Node.Runtime;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
@@ -65,13 +65,8 @@ internal static partial class ProgramExchange
     /// <summary>Starts the guard from a copy of the running program, which is known to work.</summary>
     private static void StartGuard(ClusterLayout layout, string installed, string order, IReadOnlyList<string> command)
     {
-        ProcessStartInfo start = new("/bin/sh",
-        [
-            "-c", "log=$1; shift; exec setsid \"$0\" upgrade-guard \"$@\" >>\"$log\" 2>&1 </dev/null", FormerOf(installed),
-            Path.Combine(layout.Logs, "up.log"), layout.DataDir, Environment.ProcessId.ToString(CultureInfo.InvariantCulture), installed,
-            order, HasManager() ? "service" : "process", .. command.Skip(1),
-        ]);
-        using Process guard = ChildProcess.Start(start);
+        using Process guard = new NodeDaemons(layout).Server.Start([FormerOf(installed), "upgrade-guard", layout.DataDir,
+            $"{Environment.ProcessId}", installed, order, HasManager() ? "service" : "process", .. command.Skip(1)]);
     }
 
     /// <summary>True if this process runs in one of Kapell's systemd units, such as packaging/kapell.service.</summary>

@@ -3,8 +3,8 @@ using System.Globalization;
 using System.Runtime.Versioning;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
+using Kapell.Machines;
 using Kapell.Node.Runtime;
-using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
@@ -49,10 +49,7 @@ internal static class UpgradeGuard
 
         if (manager != "service")
         {
-            ProcessStartInfo start = new("/bin/sh",
-                ["-c", "log=$1; shift; exec setsid \"$0\" \"$@\" >>\"$log\" 2>&1 </dev/null", program, Path.Combine(layout.Logs, "up.log"),
-                    .. command]);
-            using Process again = ChildProcess.Start(start);
+            using Process again = new NodeDaemons(layout).Server.Start([program, .. command]);
         }
 
         return 1;

@@ -2,6 +2,7 @@ using System.Text;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Machines;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
 

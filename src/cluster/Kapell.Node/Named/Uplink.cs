@@ -3,8 +3,8 @@ using System.Net;
 using System.Runtime.Versioning;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Machines;
 using Kapell.Node.Runtime;
-using Kapell.Storage;
 
 namespace Kapell.Node.Named;
 
@@ -48,10 +48,10 @@ internal sealed class Uplink(ClusterLayout layout, NamedCluster? named, TimeProv
             return await new NodeNetwork(named).RouteToAsync(process, Network + ".2", $"{Address}", options, pods, stopping);
         }
 
-        _slirp = ChildProcess.Start("sh",
+        _slirp = new Daemon("slirp4netns", LogFile) { HasPipes = true }.Start(
         [
-            "-c", "exec setsid slirp4netns \"$@\" 3<&0 4>&1 >\"$0\" 2>&1", LogFile, "--configure", "--disable-host-loopback", "--exit-fd=3",
-            "--ready-fd=4", $"--cidr={Network}.0/24", "--netns-type=path", $"/proc/{process}/ns/net", "eth0",
+            "slirp4netns", "--configure", "--disable-host-loopback", "--exit-fd=3", "--ready-fd=4", $"--cidr={Network}.0/24",
+            "--netns-type=path", $"/proc/{process}/ns/net", "eth0",
         ]);
         if (await _slirp.StandardOutput.ReadAsync(new char[1], stopping).AsTask().WaitAsync(Patience, time, stopping) == 0)
         {

@@ -4,16 +4,20 @@ using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Machines;
 using Kapell.Storage;
 
 namespace Kapell.Node.Runtime;
 
 /// <summary>
-/// Runs a private containerd for the cluster, with its own state, socket and configuration. It runs in its own session (setsid), so that
-/// containers survive Ctrl-C and the exit of kapell. An instance that is still running is adopted.
+/// Runs a private containerd for the cluster, with its own state, socket and configuration. An instance that is still running is adopted.
 /// </summary>
 internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
 {
+    private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(5), StopMax = TimeSpan.FromSeconds(10);
+    private static readonly byte[] Http2Preface = [.. "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8, 0, 0, 0, 4, 0, 0, 0, 0, 0]; // empty SETTINGS
+    private readonly Daemon _daemon = new NodeDaemons(layout).Containerd;
+
     /// <summary>Generous, because containerd reads all its containers first, and a failure ends it at once.</summary>
     public TimeSpan StartTimeout { get; init; } = TimeSpan.FromSeconds(90);
 
@@ -21,15 +25,13 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
 
     private string ConfigFile => ConfigFileOf(layout);
 
-    private string PidFile => Path.Combine(layout.Containerd, "containerd.pid");
-
-    private string LogFile => Path.Combine(layout.Logs, "containerd.log");
+    private string LogFile => _daemon.LogFile;
 
     /// <param name="masquerade">True if the CNI bridge plugin masquerades pod egress. False if the component routes does that, or
     /// offline.</param>
-    /// <returns>True if a running instance was adopted.</returns>
-    public async Task<bool> StartAsync(NodePrograms programs, RuntimeSettings settings, int mirrorPort, string podCidr, bool masquerade,
-        CancellationToken stopping)
+    /// <returns>The watch that restarts containerd with these settings.</returns>
+    public async Task<DaemonWatch> StartAsync(NodePrograms programs, RuntimeSettings settings, int mirrorPort, string podCidr,
+        bool masquerade, TextWriter output, CancellationToken stopping)
     {
         Directory.CreateDirectory(layout.Containerd);
         Directory.CreateDirectory(layout.RunDir);
@@ -45,13 +47,14 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         }
 
         ContainerdConfig wanted = new(layout, programs, settings);
+        DaemonWatch watch = new(_daemon, AnswersAsync, token => LaunchAsync(programs.Containerd, wanted.Variables, token), time, output);
         string config = wanted.Toml();
         bool sameConfig = File.Exists(ConfigFile) && await File.ReadAllTextAsync(ConfigFile, stopping) == config;
         if (FindRunning() is { } pid)
         {
             if (sameConfig && await AnswersAsync(stopping))
             {
-                return true;
+                return watch;
             }
 
             await StopAsync(stopping);
@@ -64,7 +67,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         try
         {
             await LaunchAsync(programs.Containerd, wanted.Variables, stopping);
-            return false;
+            return watch;
         }
         catch (UpException) when (before is not null)
         {
@@ -96,17 +99,15 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     {
         File.Delete(layout.ContainerdSocket);
         CniRecords.DeleteEmpty(layout);
+        _daemon.TrimLog();
         long logged = File.Exists(LogFile) ? new FileInfo(LogFile).Length : 0;
-        ProcessStartInfo start = new("/bin/sh", [
-            "-c", "exec setsid \"$0\" --config \"$1\" >>\"$2\" 2>&1 </dev/null", program, ConfigFile, LogFile,
-        ]);
-        foreach ((string name, string value) in variables)
+        using Process process = _daemon.Start([program, "--config", ConfigFile], start =>
         {
-            start.Environment[name] = value;
-        }
-
-        using Process process = ChildProcess.Start(start);
-        UnsyncedFile.WriteText(PidFile, process.Id.ToString());
+            foreach ((string name, string value) in variables)
+            {
+                start.Environment[name] = value;
+            }
+        });
         long began = time.GetTimestamp();
         while (!await AnswersAsync(stopping))
         {
@@ -128,51 +129,10 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     }
 
     /// <summary>Stops containerd. The containers and their shims keep running.</summary>
-    public async Task StopAsync(CancellationToken stopping)
-    {
-        if (FindRunning() is not { } pid)
-        {
-            return;
-        }
-
-        using Process process = Process.GetProcessById(pid);
-        Signals.Send(pid, Signals.Terminate);
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        limit.CancelAfter(TimeSpan.FromSeconds(10));
-        try
-        {
-            // Poll /proc, because an adopted containerd is not a child of this process.
-            while (Signals.IsAlive(pid))
-            {
-                await time.DelayAsync(TimeSpan.FromMilliseconds(20), limit.Token);
-            }
-        }
-        catch (OperationCanceledException) when (!stopping.IsCancellationRequested)
-        {
-            Signals.Send(pid, Signals.Kill);
-        }
-
-        File.Delete(PidFile);
-    }
+    public Task StopAsync(CancellationToken stopping) => _daemon.StopAsync(StopMax, time, stopping);
 
     /// <summary>The id of the containerd process that runs with this cluster's configuration file; otherwise null.</summary>
-    public int? FindRunning()
-    {
-        if (!File.Exists(PidFile) || !int.TryParse(File.ReadAllText(PidFile), out int pid))
-        {
-            return null;
-        }
-
-        try
-        {
-            return Signals.IsAlive(pid) && File.ReadAllText($"/proc/{pid}/cmdline").Contains(ConfigFile, StringComparison.Ordinal)
-                && (!Environment.IsPrivilegedProcess || ClusterMark.IsOf(layout, pid)) ? pid : null; // only root sees a process's files
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            return null;
-        }
-    }
+    public int? FindRunning() => File.Exists(_daemon.PidFile) ? _daemon.Find() : null; // the folder may be closed to this user
 
     private static void Check(bool holds, string why, string next)
     {
@@ -189,14 +149,19 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
             return false;
         }
 
+        // The kernel accepts connections for a frozen process too, so wait for the server's first HTTP/2 frame.
         using Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        deadline.CancelAfter(AnswerMax);
         try
         {
-            await socket.ConnectAsync(new UnixDomainSocketEndPoint(layout.ContainerdSocket), stopping);
-            return true;
+            await socket.ConnectAsync(new UnixDomainSocketEndPoint(layout.ContainerdSocket), deadline.Token);
+            await socket.SendAsync(Http2Preface, deadline.Token);
+            return await socket.ReceiveAsync(new byte[256], deadline.Token) > 0;
         }
-        catch (SocketException)
+        catch (Exception e) when (e is SocketException or OperationCanceledException)
         {
+            stopping.ThrowIfCancellationRequested();
             return false;
         }
     }

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Runtime.Versioning;
 using Kapell.Cluster.DataFolder;
-using Kapell.Storage;
+using Kapell.Machines;
 
 namespace Kapell.Node.Runtime;
 
@@ -12,27 +12,19 @@ namespace Kapell.Node.Runtime;
 [SupportedOSPlatform("linux")]
 internal sealed class DnsStandby(ClusterLayout layout)
 {
-    private const string Script = "read -r _; exec \"$0\" dns \"$@\"";
-
+    private readonly Daemon _daemon = new NodeDaemons(layout).Standby;
     private Process? _shell; // referenced so that garbage collection does not close the pipe
-
-    private string PidFile => Path.Combine(layout.NamesDir, "standby.pid");
 
     /// <summary>Starts the waiting shell, and stops an earlier process's standby. Call it once this process's DNS server answers.</summary>
     /// <param name="flags">The flags of <c>kapell dns</c>.</param>
-    public void Start(IReadOnlyList<string> flags)
+    /// <returns>The watch that restarts the shell.</returns>
+    public DaemonWatch Start(IReadOnlyList<string> flags, TimeProvider time, TextWriter output)
     {
-        int? before = FindRunning();
+        void Launch() => _shell = _daemon.Start([.. ShellScript.Command("standby.sh"), Environment.ProcessPath!, "dns", .. flags]);
+        Stop();
         Directory.CreateDirectory(layout.NamesDir);
-        string log = Path.Combine(layout.Logs, "dns-standby.log");
-        ProcessStartInfo start = new("/bin/sh",
-            ["-c", "log=$1; shift; exec setsid /bin/sh -c \"$0\" \"$@\" >\"$log\" 2>&1", Script, log, Environment.ProcessPath!, .. flags])
-        {
-            RedirectStandardInput = true, // never written to: EOF starts the standby
-        };
-        _shell = ChildProcess.Start(start);
-        UnsyncedFile.WriteText(PidFile, _shell.Id + "\n");
-        End(before);
+        Launch();
+        return new DaemonWatch(_daemon, _ => Task.FromResult(_shell is { HasExited: false }), t => Task.Run(Launch, t), time, output);
     }
 
     /// <summary>Makes the standby start serving now, because this process is about to exit.</summary>
@@ -41,32 +33,16 @@ internal sealed class DnsStandby(ClusterLayout layout)
     /// <summary>Stops the standby, once the cluster has no containers left that need DNS.</summary>
     public void Stop()
     {
-        End(FindRunning());
-        if (File.Exists(PidFile)) // after an early failure the folder may be missing
+        if (!File.Exists(_daemon.PidFile)) // after an early failure the folder may be missing
         {
-            File.Delete(PidFile);
+            return;
         }
-    }
 
-    /// <summary>The standby's process id, whether it waits or serves; null if it is not running.</summary>
-    public int? FindRunning()
-    {
-        try
-        {
-            return File.Exists(PidFile) && int.TryParse(File.ReadAllText(PidFile), out int pid)
-                && File.ReadAllText($"/proc/{pid}/cmdline").Contains(layout.NamesFile, StringComparison.Ordinal) ? pid : null;
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            return null;
-        }
-    }
-
-    private static void End(int? pid)
-    {
-        if (pid is { } running)
+        if (_daemon.Find() is { } running)
         {
             Signals.Send(running, Signals.Terminate);
         }
+
+        File.Delete(_daemon.PidFile);
     }
 }

@@ -19,4 +19,7 @@ internal static partial class Log
 
     [LoggerMessage(5, LogLevel.Error, "host ports that another program removed could not be restored: {Why}")]
     public static partial void HostPortsFailed(ILogger log, string why);
+
+    [LoggerMessage(6, LogLevel.Error, "a check of the node's daemons and their logs has failed: {Why}")]
+    public static partial void WatchFailed(ILogger log, string why);
 }

@@ -7,6 +7,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Kubelet;
 using Kapell.Kubelet.Pods;
 using Kapell.Machinery;
+using Kapell.Machines;
 using Kapell.Network.Firewalls;
 using Kapell.Network.Proxy;
 using Kapell.Network.VirtualIp;

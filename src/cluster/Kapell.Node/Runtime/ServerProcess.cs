@@ -1,4 +1,5 @@
 using Kapell.Cluster.DataFolder;
+using Kapell.Machines;
 
 namespace Kapell.Node.Runtime;
 

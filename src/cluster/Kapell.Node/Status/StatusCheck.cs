@@ -240,6 +240,8 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
 
         if (Environment.IsPrivilegedProcess)
         {
+            Add("daemons", string.Join(", ", new NodeDaemons(layout).States()
+                .Select(static d => $"{d.Name} {(d.ProcessId is null ? "is down" : "runs")}")));
             string podRange = PodCidrFiles.Kept(layout) is { Length: > 0 } kept ? kept : "0.0.0.0/32";
             Add("firewall", (await Firewall.OpenAsync(layout, podRange, mend: false, default)).Select(ProblemException.Show));
         }

@@ -43,10 +43,10 @@ internal sealed partial class TrafficAccount
     }
 
     /// <summary>Starts a process that no set-user-ID program can give rights. The setting is a thread's, and its children's.</summary>
-    public static Task<Process> StartWithoutNewPrivilegesAsync(ProcessStartInfo start) => Task.Factory.StartNew(() =>
+    public static Task<Process> StartWithoutNewPrivilegesAsync(Func<Process> start) => Task.Factory.StartNew(() =>
     {
         Demand(Control(NoNewPrivileges, 1, 0, 0, 0), "prctl");
-        return ChildProcess.Start(start);
+        return start();
     }, CancellationToken.None, TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously, TaskScheduler.Default);
 
     /// <summary>

@@ -4,6 +4,7 @@ using System.Runtime.Versioning;
 using Kapell.Base;
 using Kapell.Cluster;
 using Kapell.Component;
+using Kapell.Machines;
 using Kapell.Node.Runtime;
 using Kapell.Transport.Traffic;
 using Microsoft.Extensions.Logging;

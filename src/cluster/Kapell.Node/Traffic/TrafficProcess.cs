@@ -4,8 +4,8 @@ using System.Text;
 using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Machines;
 using Kapell.Network.Ingress;
-using Kapell.Node.Runtime;
 using Kapell.Storage;
 using Kapell.Transport.Traffic;
 
@@ -66,7 +66,7 @@ internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string>
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
-            await keeper.EndAsync(Signals.Kill, cancellation);
+            await keeper.KillAsync(cancellation);
             throw new IOException($"the traffic process has not answered within {AnswerMax.TotalSeconds} s, and was killed");
         }
     }
@@ -91,7 +91,7 @@ internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string>
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            await keeper.EndAsync(Signals.Kill, cancellation);
+            await keeper.KillAsync(cancellation);
             return $"{fault}; the traffic process is stopped, because its outdated table cannot be emptied: {e.Message}";
         }
 
@@ -119,7 +119,7 @@ internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string>
         long began = time.GetTimestamp();
         bool? isCurrent;
         while ((isCurrent = await IsCurrentAsync(cancellation)) is null && time.GetElapsedTime(began) < RestartMax
-            && keeper.FindRunning().Length > 0)
+            && keeper.Daemon.Find() is not null)
         {
             await time.DelayAsync(4 * LookEvery, cancellation); // Its shell starts it again.
         }
@@ -131,7 +131,7 @@ internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string>
 
         if (isCurrent is null)
         {
-            await keeper.EndAsync(Signals.Kill, cancellation); // a shell whose process keeps failing
+            await keeper.KillAsync(cancellation); // a shell whose process keeps failing
         }
 
         using Process shell = await keeper.StartAsync(flags, memoryBytes, $"{_settings}\n{_starter}");
@@ -145,7 +145,7 @@ internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string>
 
             if (shell.HasExited)
             {
-                return $"the traffic process has not started: {File.ReadLines(keeper.LogFile).LastOrDefault()}";
+                return $"the traffic process has not started: {File.ReadLines(keeper.Daemon.LogFile).LastOrDefault()}";
             }
 
             await time.DelayAsync(LookEvery, cancellation);

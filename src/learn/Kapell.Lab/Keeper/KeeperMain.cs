@@ -5,6 +5,7 @@ using Kapell.Base;
 using Kapell.Lab.Machines;
 using Kapell.Lab.Members;
 using Kapell.Lab.Processes;
+using Kapell.Machines;
 
 namespace Kapell.Lab.Keeper;
 

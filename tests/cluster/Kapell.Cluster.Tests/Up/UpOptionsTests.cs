@@ -77,7 +77,7 @@ public sealed class UpOptionsTests
         try
         {
             File.WriteAllText(log, "apiserver ended: the disk is full\n");
-            Assert.Equal(new FileInfo(log).Length, Detached.Begin(log));
+            Assert.Equal(new FileInfo(log).Length, Detached.Begin(new("kapell", log)));
             Assert.Equal("apiserver ended: the disk is full\n", File.ReadAllText(log));
         }
         finally

@@ -1,0 +1,55 @@
+using Kapell.Base;
+
+namespace Kapell.Machines;
+
+/// <summary>
+/// Checks a daemon, and performs the steps of its <see cref="RestartPolicy"/>. Only the holder of the data folder's lock watches, and
+/// <c>kapell down</c> ends that process first, so no restart races with it.
+/// </summary>
+/// <param name="answers">The health check, with a deadline of its own.</param>
+internal sealed class DaemonWatch(Daemon daemon, Func<CancellationToken, Task<bool>> answers, Func<CancellationToken, Task> start,
+    TimeProvider time, TextWriter output)
+{
+    public static readonly TimeSpan Period = TimeSpan.FromSeconds(2);
+    private readonly RestartPolicy _policy = new();
+
+    /// <summary>Runs one check. A failed start is reported, and tried again after the back-off.</summary>
+    public async Task StepAsync(CancellationToken stopping)
+    {
+        try
+        {
+            switch (_policy.Step(await CheckAsync(stopping)))
+            {
+                case DaemonStep.Kill:
+                    await daemon.EndAsync(Signals.Kill, Period, time, stopping);
+                    Say("did not answer, and was killed");
+                    break;
+                case DaemonStep.Start:
+                    await start(stopping);
+                    Say($"had ended, and runs again; see {daemon.LogFile}");
+                    break;
+            }
+        }
+        catch (Exception e) when (e is not (OperationCanceledException or OutOfMemoryException))
+        {
+            Say("could not be restarted: " + e.Message);
+        }
+    }
+
+    private async Task<DaemonHealth> CheckAsync(CancellationToken stopping)
+    {
+        if (await answers(stopping))
+        {
+            return DaemonHealth.Answers;
+        }
+
+        return daemon.Find() switch
+        {
+            null => DaemonHealth.Gone,
+            int pid when Signals.IsSuspended(pid) => DaemonHealth.Suspended,
+            _ => DaemonHealth.Silent,
+        };
+    }
+
+    private void Say(string text) => output.WriteLine($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z {daemon.Name} {VisibleText.Line(text)}");
+}
