@@ -1,6 +1,5 @@
 using System.Text;
 using Kapell.Machines;
-using Kapell.Node.Runtime;
 
 namespace Kapell.Cli;
 

@@ -18,7 +18,7 @@ using Kapell.Consul.Http;
 using Kapell.Etcd.Client.Members;
 using Kapell.Etcd.Server;
 using Kapell.Etcd.Server.Commands;
-using Kapell.Lab.Processes;
+using Kapell.Machines;
 using Kapell.Node.Images;
 using Kapell.Node.Runtime;
 using Kapell.Node.Traffic;

@@ -1,9 +1,8 @@
 using System.Runtime.Versioning;
 using Kapell.Base;
 using Kapell.Cli.Settings;
-using Kapell.Cli.Up;
 using Kapell.Cluster.DataFolder;
-using Kapell.Lab.Processes;
+using Kapell.Machines;
 using Kapell.Node.Images;
 using Kapell.Node.Named;
 using Kapell.Node.Runtime;
@@ -150,7 +149,6 @@ internal static class ImagesCommand
             throw new FlagException("--name, --data-dir and --dir each say where the images are: choose one");
         }
 
-        LabMachines.OnLinux machines = new(time);
         ClusterImages? cluster = null;
         if (namesCluster || flags.WasSet("data-dir"))
         {
@@ -161,18 +159,18 @@ internal static class ImagesCommand
                 throw new UpException($"{layout.DataDir} holds no cluster", "kapell list");
             }
 
-            cluster = new ClusterImages(layout, machines, time);
+            cluster = new ClusterImages(layout, time);
         }
 
         string shared = cluster?.SharedFolder ?? Path.GetFullPath(flags.ValueOf("dir"));
         if (choices == 0)
         {
             ClusterLayout usual = new(flags.Arguments is ["list"] ? DataDirFlag.Usual : DataDirFlag.Own);
-            shared = ConfigFile.PathIn(ConfigFile.Usual, "images") ?? new ClusterImages(usual, machines, time).SharedFolder;
+            shared = ConfigFile.PathIn(ConfigFile.Usual, "images") ?? new ClusterImages(usual, time).SharedFolder;
         }
 
         // Any user may add an archive to a folder, also beside root's cluster.
-        ImageTarget target = new(shared, cluster, machines, time) { MeansUsual = choices == 0 };
+        ImageTarget target = new(shared, cluster, time) { MeansUsual = choices == 0 };
         if (flags.Arguments is ["rm" or "prune", ..] || (cluster is not null && flags.Arguments is ["import", ..] or ["build", _]))
         {
             target.RefuseOutOfReach();

@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using Kapell.Base;
 using Kapell.Cli.Settings;
-using Kapell.Cluster.DataFolder;
 using Kapell.Etcd.Server.Commands;
 using Kapell.Lab;
 using Kapell.Lab.Facts;
@@ -43,7 +42,7 @@ internal static class LabCommand
                 _ => await OnLabAsync(verb, rest, time, output),
             };
         }
-        catch (LabException e)
+        catch (ProblemException e)
         {
             errors.WriteLine("kapell lab: " + ProblemException.Show(e));
             return 1;
@@ -190,7 +189,7 @@ internal static class LabCommand
             LabFacts facts = await new KeeperClient(name).FactsAsync(CancellationToken.None);
             return (name, $"{facts.Kind} of {string.Join(", ", facts.Machines.Select(static m => m.Name))}");
         }
-        catch (LabException e)
+        catch (ProblemException e)
         {
             return (name, e.Why);
         }

@@ -5,7 +5,7 @@ using Kapell.Base;
 using Kapell.Lab;
 using Kapell.Lab.Facts;
 using Kapell.Lab.Keeper;
-using Kapell.Lab.Processes;
+using Kapell.Machines;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
 

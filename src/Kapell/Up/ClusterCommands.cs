@@ -49,7 +49,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
             return 0;
         }
 
-        Teardown teardown = new(cluster, LabMachines.Create(time), time, output);
+        Teardown teardown = new(cluster, time, output);
         teardown.Check();
         Confirm($"deleting {name} loses {teardown.DescribeLoss()}, in {cluster.Layout.DataDir}", yes.Value);
         await teardown.DeleteAsync(_catalog, CancellationToken.None);
@@ -132,7 +132,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
         ClusterOptions options = next.Cluster;
         await UpCommand.CheckStartAsync(options, next.Settings, time); // a wrong setting shows before anything is stopped
         SavedStates states = new(cluster, time) { Progress = Console.Error.WriteLine };
-        Teardown teardown = new(cluster, LabMachines.Create(time), time, output);
+        Teardown teardown = new(cluster, time, output);
         teardown.Check();
         Confirm($"resetting {name} loses all changes to its objects and {teardown.DescribeVolumes()} since \"{state}\" was saved at "
             + $"{states.Check(state).Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z", yes.Value);

@@ -76,7 +76,7 @@ internal static class DownCommand
 
             if (NamedCluster.In(layout) is { } named)
             {
-                await new Teardown(named, LabMachines.Create(time), time, output)
+                await new Teardown(named, time, output)
                     .StopWorkersAsync(now.Value ? null : grace.Value, CancellationToken.None);
             }
 

@@ -6,7 +6,6 @@ using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Kubelet;
-using Kapell.Lab.Processes;
 using Kapell.Machines;
 using Kapell.Network.Proxy;
 using Kapell.Node.Images;

@@ -63,7 +63,7 @@ internal static class NamedUp
                 }
                 else
                 {
-                    await new Teardown(cluster, LabMachines.Create(time), time, output).DeleteAsync(catalog, CancellationToken.None);
+                    await new Teardown(cluster, time, output).DeleteAsync(catalog, CancellationToken.None);
                 }
             }
         }

@@ -1,6 +1,7 @@
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
-using Kapell.Lab.Processes;
+using Kapell.Machines;
+using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 
 namespace Kapell.Cli.Up;

@@ -1,6 +1,7 @@
 using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cluster.DataFolder;
+using Kapell.Node.Named;
 using Kapell.Node.Runtime;
 using Kapell.Node.Status;
 

@@ -4,6 +4,7 @@ using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Machines;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
 
@@ -16,17 +17,6 @@ namespace Kapell.Cli.Up;
 /// </summary>
 internal sealed class SudoKubeconfig(string user, ClusterOptions options, TextWriter output)
 {
-    private const string Script = """
-        set -e; umask 077
-        mkdir -p "$FOLDER"; cd "$FOLDER"
-        [ -e made-by-kapell ] || [ -z "$(ls -A)" ] || { echo "$FOLDER holds files that kapell did not write" >&2; exit 1; }
-        : >made-by-kapell
-        put() { printf '%s' "$2" >"$1.new"; mv -f "$1.new" "$1"; }
-        put ca.crt "$CA"; put admin.key "$KEY"; put admin.crt "$CERTIFICATE"
-        [ -e config ] || put config "$CONFIG"
-        [ -z "$IS_USUAL" ] || [ -e ../config ] || [ -L ../config ] || (set -C; printf '%s' "$CONFIG" >../config)
-        """;
-
     private readonly ClusterLayout _layout = new(options.DataDir);
     private string _written = "", _path = "";
 
@@ -75,7 +65,7 @@ internal sealed class SudoKubeconfig(string user, ClusterOptions options, TextWr
             : $"kapell-{_layout.Id}-{options.SecurePort}";
         string folder = Path.Combine(home, ".kube", name);
         string Place(string file) => System.Text.Json.Nodes.JsonValue.Create(Path.Combine(folder, file)).ToJsonString();
-        ProcessStartInfo start = new("/bin/sh", ["-c", Script])
+        ProcessStartInfo start = new("/bin/sh", ["-c", ShellScript.Text("user-kubeconfig.sh")])
         {
             UserName = user,
             WorkingDirectory = "/",

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Runtime.Versioning;
 using System.Text;
+using Kapell.Node.Named;
 
 namespace Kapell.Cli.Up;
 
@@ -8,7 +9,7 @@ namespace Kapell.Cli.Up;
 internal static class TokenArgument
 {
     /// <summary>The environment variable with the token; only the process's own user can read it.</summary>
-    public const string Variable = "KAPELL_JOIN_TOKEN";
+    public const string Variable = Worker.TokenVariable;
 
     /// <summary>The token from the flag or, if that is empty or masked, from <see cref="Variable"/>.</summary>
     /// <remarks>An upgrade starts the program again with the masked token. The node has joined by then, and needs none.</remarks>

@@ -3,7 +3,7 @@ using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
-using Kapell.Lab.Processes;
+using Kapell.Machines;
 using Kapell.Node.Contexts;
 using Kapell.Node.Images;
 using Kapell.Node.Named;
@@ -125,9 +125,8 @@ internal static class UpCommand
                 + ": its pods' hostPort, hostNetwork and hostPath use this machine");
         }
 
-        LabMachines.OnLinux machines = new(time);
-        await using LocalRegistry registry = new(new ClusterImages(layout, machines, time).Nodes);
-        await using NamedStart? start = named is null ? null : new(named, options.Development.Topology, cluster, pods, machines, time);
+        await using LocalRegistry registry = new(new ClusterImages(layout, time).Nodes);
+        await using NamedStart? start = named is null ? null : new(named, options.Development.Topology, cluster, pods, time);
         extensions.AddRange(start is null ? [registry] : [registry, start]);
         cluster = start?.Options ?? cluster;
         MachineNode node = new(cluster, options.Runtime, options.Install, time, output) { WantsKubectl = true };

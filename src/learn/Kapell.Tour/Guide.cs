@@ -129,7 +129,7 @@ internal sealed class Guide(Stage stage, TourLab lab, Wording say, TextReader? i
         {
             return await show();
         }
-        catch (Exception e) when (e is TourException or LabException or EtcdException)
+        catch (Exception e) when (e is TourException or ProblemException or EtcdException)
         {
             stage.Stopping.ThrowIfCancellationRequested(); // Ctrl-C has ended the chapter's command too
             output.WriteLine(say["  ✗ this could not be shown: ", "  ✗ 보여 주지 못했습니다: "] + ProblemException.Show(e));

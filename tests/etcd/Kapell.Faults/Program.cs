@@ -60,7 +60,7 @@ internal static class Program
                 done++;
             }
         }
-        catch (Exception e) when (e is FaultsFailedException or LabException)
+        catch (Exception e) when (e is FaultsFailedException or ProblemException)
         {
             Console.WriteLine($"not ok {first + done} seed {seed}: {e.Message}");
             Summarize(counts, done, begun, gapMax);

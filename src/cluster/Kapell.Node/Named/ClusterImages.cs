@@ -10,7 +10,7 @@ using Kapell.Storage;
 namespace Kapell.Node.Named;
 
 /// <summary>The images of one cluster, with or without a name: its folders, its registry, and its nodes on this machine.</summary>
-internal sealed class ClusterImages(ClusterLayout layout, IMachines? machines, TimeProvider time)
+internal sealed class ClusterImages(ClusterLayout layout, TimeProvider time)
 {
     private readonly PushedImages _pushed = new(layout, time);
 
@@ -28,13 +28,17 @@ internal sealed class ClusterImages(ClusterLayout layout, IMachines? machines, T
     /// <summary>The images that only this cluster has. The node's log reports unreadable archives.</summary>
     public IEnumerable<string> OwnReferences => new ImageStore(layout.OwnImages, static _ => { }).References.Union(_pushed.References);
 
+    /// <summary>The server's root folder as this process reaches it; null if its isolated node is off.</summary>
+    [SupportedOSPlatform("linux")]
+    private string? ServerRoot => layout.IsIsolated ? new IsolatedNode(layout, time).Root : "";
+
     /// <summary>Finds the running clusters of this network namespace that serve a folder of archives.</summary>
-    public static IEnumerable<ClusterImages> Reading(string folder, IMachines? machines, TimeProvider time) =>
+    public static IEnumerable<ClusterImages> Reading(string folder, TimeProvider time) =>
         from layout in new PodCidrFiles(PodCidrFiles.DefaultFolder).Clusters().Append(new ClusterLayout(ClusterLayout.ClusterDataDir))
             .Concat(ClusterCatalog.Visible.SelectMany(static c => c.Layouts)).Append(new ClusterLayout(ClusterLayout.DefaultDataDir))
             .DistinctBy(static l => l.DataDir)
         where InstanceLock.Holder(layout) is { } holder && NodeIdentity.SharesNetwork(holder) && File.Exists(layout.ReadyFile)
-        let cluster = new ClusterImages(layout, machines, time)
+        let cluster = new ClusterImages(layout, time)
         where cluster.Runs && MountTable.RealPath(cluster.SharedFolder) == MountTable.RealPath(folder)
         select cluster;
 
@@ -42,7 +46,7 @@ internal sealed class ClusterImages(ClusterLayout layout, IMachines? machines, T
     [SupportedOSPlatform("linux")]
     public IEnumerable<NodeRuntime> Nodes()
     {
-        if (Runs && (machines is null ? "" : machines.RootOf(layout)) is { } root)
+        if (Runs && ServerRoot is { } root)
         {
             yield return new NodeRuntime(Setting("node-name") ?? layout.DataDir, root + layout.ContainerdSocket, time);
         }
@@ -60,7 +64,7 @@ internal sealed class ClusterImages(ClusterLayout layout, IMachines? machines, T
     [SupportedOSPlatform("linux")]
     public NodeRuntime? NodeOf(Worker worker)
     {
-        if (machines?.RootOf(worker) is not { } root || InstanceLock.Holder(worker.Data) is null)
+        if (ServerRoot is not { } server || worker.Machine(time, server).Root is not { } root || InstanceLock.Holder(worker.Data) is null)
         {
             return null;
         }

@@ -9,12 +9,12 @@ namespace Kapell.Node.Named;
 /// <param name="SharedFolder">The folder of archives that any cluster may read.</param>
 /// <param name="Cluster">The one cluster that the command names; null for all that read the shared folder.</param>
 [SupportedOSPlatform("linux")]
-internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, IMachines Machines, TimeProvider Time)
+internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, TimeProvider Time)
 {
     /// <summary>The folder that gets new archives.</summary>
     public string Folder => Cluster?.Layout.OwnImages ?? SharedFolder;
 
-    private ClusterImages[] Clusters => Cluster is null ? [.. ClusterImages.Reading(SharedFolder, Machines, Time)] : [Cluster];
+    private ClusterImages[] Clusters => Cluster is null ? [.. ClusterImages.Reading(SharedFolder, Time)] : [Cluster];
 
     /// <summary>True if the command names neither a cluster nor a folder.</summary>
     public bool MeansUsual { get; init; }
@@ -22,7 +22,7 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
     /// <summary>A cluster that the command is meant for, and whose nodes only root reaches; null for root.</summary>
     private ClusterLayout? OutOfReach => ClusterLayout.IsRoot || (MeansUsual && Clusters.Any(static c => !c.IsOfRoot)) ? null
         : (MeansUsual ? new PodCidrFiles(PodCidrFiles.DefaultFolder).Clusters().Concat(ClusterCatalog.Visible.SelectMany(c => c.Layouts))
-            : Clusters.Select(static c => c.Layout)).FirstOrDefault(layout => new ClusterImages(layout, Machines, Time).IsOfRoot);
+            : Clusters.Select(static c => c.Layout)).FirstOrDefault(layout => new ClusterImages(layout, Time).IsOfRoot);
 
     /// <exception cref="UpException">The user is not root, and the clusters that the command is meant for are.</exception>
     public void RefuseOutOfReach()

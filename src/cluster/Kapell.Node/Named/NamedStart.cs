@@ -17,12 +17,11 @@ internal sealed class NamedStart : IStartExtension, IAsyncDisposable
     private readonly List<string> _notes = [];
     private readonly NamedCluster _cluster;
     private readonly Topology _topology;
-    private readonly IMachines _machines;
 
     /// <param name="pods">The pods' ranges, whose families the nodes get.</param>
-    public NamedStart(NamedCluster cluster, Topology topology, ClusterOptions options, string pods, IMachines machines, TimeProvider time)
+    public NamedStart(NamedCluster cluster, Topology topology, ClusterOptions options, string pods, TimeProvider time)
     {
-        (_cluster, _machines) = (cluster, machines);
+        _cluster = cluster;
         _topology = IsOnHost ? topology : topology with { MountSources = NodeShares.MountSources };
         Options = options with
         {
@@ -75,7 +74,7 @@ internal sealed class NamedStart : IStartExtension, IAsyncDisposable
                 client => ClusterStorage.EnsureClassAsync(client, "standard", isDefault: false, stopping), stopping);
         }
 
-        await new WorkerStart(_cluster, _topology, _machines, role).RunAsync(stopping);
+        await new WorkerStart(_cluster, _topology, role).RunAsync(stopping);
         foreach (string note in _notes)
         {
             role.Output.WriteLine("  " + VisibleText.Line(note));

@@ -10,7 +10,7 @@ using Kapell.Storage;
 namespace Kapell.Node.Named;
 
 /// <summary>Stops and deletes a named cluster. Each step can be repeated, and the folder, which proves the rest, goes last.</summary>
-internal sealed class Teardown(NamedCluster cluster, IMachines? machines, TimeProvider time, TextWriter output)
+internal sealed class Teardown(NamedCluster cluster, TimeProvider time, TextWriter output)
 {
     private static readonly TimeSpan StopMax = TimeSpan.FromSeconds(30);
 
@@ -31,7 +31,7 @@ internal sealed class Teardown(NamedCluster cluster, IMachines? machines, TimePr
     /// <summary>Names what a deletion loses.</summary>
     public string DescribeLoss()
     {
-        int images = new ClusterImages(Layout, machines, time).OwnReferences.Count();
+        int images = new ClusterImages(Layout, time).OwnReferences.Count();
         string[] states = [.. new SavedStates(cluster, time).Names];
         return $"all objects, {CountedNoun.Of(Worker.Of(cluster).Length + 1, "node")}, {DescribeVolumes()}, "
             + $"{CountedNoun.Of(images, "image")}, {CountedNoun.Of(ClusterBackup.List(Layout.Backups).Count, "backup")} and "
@@ -74,9 +74,9 @@ internal sealed class Teardown(NamedCluster cluster, IMachines? machines, TimePr
         InstanceLock locked = InstanceLock.Take(Layout);
         try
         {
-            if (Layout.IsIsolated && machines is not null)
+            if (Platform.IsLinux && Layout.IsIsolated)
             {
-                await machines.KillAsync(Layout, stopping);
+                await new IsolatedNode(Layout, time).KillAsync(stopping);
             }
             else if (Platform.IsLinux && ClusterLayout.IsRoot)
             {
@@ -101,17 +101,16 @@ internal sealed class Teardown(NamedCluster cluster, IMachines? machines, TimePr
     [SupportedOSPlatform("linux")]
     public async Task StopWorkersAsync(TimeSpan? graceMax, CancellationToken stopping)
     {
-        ArgumentNullException.ThrowIfNull(machines);
         NodeNetwork network = new(cluster);
         await Task.WhenAll(Worker.Of(cluster).Select(async worker =>
         {
-            if (graceMax is { } grace && machines.ProcessOf(worker) is not null
-                && await machines.RunAsync(worker, ["down", $"--grace-max={GoDuration.Format(grace)}"], null) is (not 0, var said))
+            if (graceMax is { } grace && worker.Machine(time).ProcessId is not null
+                && await worker.RunAsync(["down", $"--grace-max={GoDuration.Format(grace)}"], time) is (not 0, var said))
             {
                 output.WriteLine(VisibleText.Line($"the pods of {worker.Name} get no grace period: {said}"));
             }
 
-            await machines.KillAsync(worker, stopping);
+            await worker.Machine(time).KillAsync(stopping);
             await network.DetachAsync(worker.Number, stopping);
         }));
         await network.RemoveAsync(stopping);

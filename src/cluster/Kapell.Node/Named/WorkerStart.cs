@@ -8,6 +8,7 @@ using Kapell.Cluster.Objects;
 using Kapell.Component;
 using Kapell.Kubelet.Model;
 using Kapell.Machinery;
+using Kapell.Machines;
 using Kapell.Node.Images;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
@@ -16,7 +17,7 @@ namespace Kapell.Node.Named;
 
 /// <summary>Boots the workers of a named cluster, and joins them with the real <c>kapell join</c>.</summary>
 [SupportedOSPlatform("linux")]
-internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMachines machines, ServerRole server)
+internal sealed class WorkerStart(NamedCluster cluster, Topology topology, ServerRole server)
 {
     private const int KeptMax = 200; // each path is a flag
 
@@ -88,7 +89,7 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
         string[] flags = FlagsOf(worker);
         string planFile = PlanFileOf(worker);
         string plan = string.Join('\n', [BuildFacts.Version, Options.Images, .. flags, .. SharesOf(worker).Select(static s => s.Source)]);
-        bool runs = machines.ProcessOf(worker) is not null && InstanceLock.Holder(worker.Data) is not null;
+        bool runs = worker.Machine(server.Time).ProcessId is not null && InstanceLock.Holder(worker.Data) is not null;
         if (runs && invitation is null && File.Exists(planFile) && await File.ReadAllTextAsync(planFile, stopping) == plan)
         {
             await CatchUpAsync(worker, stopping);
@@ -97,7 +98,7 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
 
         await RebootAsync(worker, stopping);
         string[] invited = invitation is null ? [] : [invitation.Server, "--ca-hash=" + invitation.AuthorityHash];
-        (int code, string said) = await machines.RunAsync(worker, ["join", .. invited, .. flags], invitation?.Token);
+        (int code, string said) = await worker.RunAsync(["join", .. invited, .. flags], server.Time, invitation?.Token);
         if (code != 0)
         {
             throw new UpException($"{worker.Name} did not join: {said}", $"see {worker.Data.Logs}");
@@ -110,7 +111,7 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
     private async Task CatchUpAsync(Worker worker, CancellationToken stopping)
     {
         ImageStore archives = new(Options.Images, server.Parts.Say) { OwnFolder = cluster.Layout.OwnImages };
-        if (new ClusterImages(cluster.Layout, machines, server.Time).NodeOf(worker) is { } node)
+        if (new ClusterImages(cluster.Layout, server.Time).NodeOf(worker) is { } node)
         {
             await NodeCatchUp.LoadImagesAsync(node, archives, new PushedImages(cluster.Layout, server.Time), server.Parts.Say, stopping);
         }
@@ -119,7 +120,7 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
     private async Task RebootAsync(Worker worker, CancellationToken stopping)
     {
         NodeNetwork network = new(cluster);
-        await machines.KillAsync(worker, stopping);
+        await worker.Machine(server.Time).KillAsync(stopping);
         await network.DetachAsync(worker.Number, stopping);
         foreach ((string source, string target, _) in SharesOf(worker))
         {
@@ -135,7 +136,13 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
         }
 
         IEnumerable<string> named = NodeShares.NamedBy(Options.InForce.Where(s => s.Name == "worker-arg" || Inherited.Contains(s.Name)));
-        int process = await machines.BootAsync(worker, DualStack.Primary(AddressesOf(worker)), SharesOf(worker), named, stopping);
+        BootSettings boot = new(worker.Name, DualStack.Primary(AddressesOf(worker)), worker.Disk, Hidden: cluster.Layout.DataDir)
+        {
+            Mounts = SharesOf(worker),
+            OwnRootShares = cluster.Layout.IsInNode ? named.Select(static path => (path, path)) : null,
+            WritesOpt = true,
+        };
+        int process = await worker.Machine(server.Time).BootAsync(boot, stopping);
         await network.AttachAsync(worker.Number, process, Options.NodeIp, stopping);
         if (!Options.Offline && File.Exists(MachinePaths.ResolverFile()))
         {
@@ -164,7 +171,7 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
     {
         foreach (string folder in ((string[])["/mnt", "/srv", "/data"]).Except(topology.MountsOf(worker.Number).Select(m => m.NodePath)))
         {
-            yield return new($"{machines.DiskInside}/host-paths{folder}", folder, IsReadOnly: false);
+            yield return new($"{NamespaceMachine.Disk}/host-paths{folder}", folder, IsReadOnly: false);
             string[] present = Directory.Exists(folder) ? Directory.GetFileSystemEntries(folder) : [];
             foreach (string path in present.Where(static p => !p.AsSpan().ContainsAny(",:\"\n"))
                 .Order(StringComparer.Ordinal).Take(KeptMax))
@@ -180,12 +187,12 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, IMach
     private string[] FlagsOf(Worker worker) =>
     [
         "--detach", "--install=false", $"--node-name={worker.Name}", $"--node-ip={AddressesOf(worker)}",
-        $"--images={machines.DiskInside}/images",
+        $"--images={NamespaceMachine.Disk}/images",
         .. Topology.WorkerFlags.Select(static name => $"--{name}="), // drops the values that an earlier start saved
         .. (cluster.Layout.IsInNode ? [] : OwnFolders(worker)).Select(static m => $"--kubelet-arg=host-path-map={m}"),
         .. Options.InForce.Where(static s => Inherited.Contains(s.Name))
             .SelectMany(s => InheritedText(s).Split('\n').Select(value => $"--{s.Name}={value}")),
-        .. topology.MountsOf(worker.Number).Select((m, index) => m with { Source = MountPoint(machines.DiskInside, m, index) })
+        .. topology.MountsOf(worker.Number).Select((m, index) => m with { Source = MountPoint(NamespaceMachine.Disk, m, index) })
             .Select(static m => $"--kubelet-arg=host-path-map={m}"),
         .. topology.ArgumentsOf(worker.Number),
     ];

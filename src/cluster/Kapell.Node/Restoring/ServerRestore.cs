@@ -3,7 +3,6 @@ using Kapell.Base;
 using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
 using Kapell.Kubelet.LocalPath;

@@ -2,8 +2,8 @@ using System.Diagnostics;
 using System.Net.Sockets;
 using System.Text.Json;
 using Kapell.Lab.Facts;
-using Kapell.Lab.Machines;
 using Kapell.Lab.Processes;
+using Kapell.Machines;
 
 namespace Kapell.Lab.Keeper;
 
@@ -90,10 +90,12 @@ public sealed class KeeperClient(string name)
             ProcessRecord.KillAll(_folder);
             if (OperatingSystem.IsLinux())
             {
-                await ControlGroup.DeleteLabAsync(name, time, cancellation);
+                await ControlGroup.DeleteAsync(name, time, cancellation);
             }
 
-            if (!Environment.IsPrivilegedProcess && File.Exists(Path.Combine(_folder, "boot.sh")))
+            // An earlier release kept one boot.sh for all machines.
+            bool hasMachines = Directory.Exists(Path.Combine(_folder, "machines")) || File.Exists(Path.Combine(_folder, "boot.sh"));
+            if (!Environment.IsPrivilegedProcess && hasMachines)
             {
                 // The files of containers belong to subordinate IDs, and overlayfs leaves folders without any permission.
                 Tool.Run([.. UserNamespace.Prefix(), "sh", "-c", "chown -hR 0:0 \"$0\" && chmod -R u+rwX \"$0\"", _folder]);

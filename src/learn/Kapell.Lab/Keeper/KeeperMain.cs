@@ -4,7 +4,6 @@ using System.Text.Json;
 using Kapell.Base;
 using Kapell.Lab.Machines;
 using Kapell.Lab.Members;
-using Kapell.Lab.Processes;
 using Kapell.Machines;
 
 namespace Kapell.Lab.Keeper;
@@ -50,7 +49,7 @@ public static class KeeperMain
             await new KeeperServer(lab).ServeAsync(listener);
             return 0;
         }
-        catch (LabException e) when (!isUp)
+        catch (ProblemException e) when (!isUp)
         {
             Tell(output, new LabReply { Error = e.Why, NextStep = e.NextStep });
             return 1;

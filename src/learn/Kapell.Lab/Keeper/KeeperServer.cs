@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net.Sockets;
 using System.Text.Json;
+using Kapell.Base;
 
 namespace Kapell.Lab.Keeper;
 
@@ -101,7 +102,7 @@ internal sealed class KeeperServer(ILab lab)
                     NextStep = "kapell lab down, then kapell lab up" },
             };
         }
-        catch (LabException e)
+        catch (ProblemException e)
         {
             return new LabReply { Error = e.Why, NextStep = e.NextStep };
         }

@@ -1,4 +1,4 @@
-using Kapell.Lab.Processes;
+using Kapell.Machines;
 using Kapell.Storage;
 
 namespace Kapell.Lab.Keeper;

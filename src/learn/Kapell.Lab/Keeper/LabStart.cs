@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Text.Json;
 using Kapell.Lab.Facts;
 using Kapell.Lab.Processes;
+using Kapell.Machines;
 using Kapell.Storage;
 
 namespace Kapell.Lab.Keeper;

@@ -11,7 +11,6 @@ namespace Kapell.Lab.Links;
 [SupportedOSPlatform("linux")]
 internal static partial class LinkNative
 {
-    private const int OpenReadOnly = 0;
     private const int OpenReadWrite = 2;
     private const int OpenCloseOnExec = 0x80000;
 
@@ -26,7 +25,6 @@ internal static partial class LinkNative
     private const int PacketIgnoreOutgoing = 23;
     private const ushort AllProtocols = 0x0003;
     private const short PollIn = 1;
-    private const int NetworkNamespace = 0x40000000; // CLONE_NEWNET
 
     /// <summary>
     /// Creates a TAP interface. Each frame starts with the 10-byte virtio-net header for checksum and segmentation offload.
@@ -71,20 +69,8 @@ internal static partial class LinkNative
     public static void WriteFrame(SafeFileHandle handle, byte[] frame) =>
         _ = Write((int)handle.DangerousGetHandle(), ref frame[0], frame.Length); // A failed write is treated as packet loss.
 
-    /// <summary>Moves the calling thread, and only that thread, into another network namespace.</summary>
-    /// <param name="file">The namespace's file, such as <c>/run/netns/NAME</c>.</param>
-    public static void EnterNetwork(string file)
-    {
-        int opened = Demand(Open(file, OpenReadOnly | OpenCloseOnExec), "open " + file);
-        using SafeFileHandle space = new(opened, ownsHandle: true);
-        Demand(SetNamespace(opened, NetworkNamespace), "setns " + file);
-    }
-
     private static int Demand(int result, string what) =>
         result >= 0 ? result : throw new Win32Exception(Marshal.GetLastPInvokeError(), what);
-
-    [LibraryImport("libc", EntryPoint = "setns", SetLastError = true)]
-    private static partial int SetNamespace(int file, int kind);
 
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Open(string path, int flags);

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
+using Kapell.Base;
 using Kapell.Transport.Relays;
 
 namespace Kapell.Lab.Links;
@@ -63,7 +64,7 @@ internal sealed class LoopbackForwarder(NetworkSpace space) : IAsyncDisposable
             await using NetworkStream far = new(server);
             await ByteRelay.RunAsync(near, far, TimeSpan.Zero, TimeProvider.System, _stopping.Token);
         }
-        catch (Exception e) when (e is IOException or SocketException or OperationCanceledException or LabException)
+        catch (Exception e) when (e is IOException or SocketException or OperationCanceledException or ProblemException)
         {
             // One side disconnected; the other side's connection is closed too.
         }

@@ -1,5 +1,5 @@
 using System.Runtime.Versioning;
-using Kapell.Lab.Processes;
+using Kapell.Machines;
 
 namespace Kapell.Lab.Links;
 
@@ -42,26 +42,5 @@ public sealed class NetworkSpace(string? name)
     public void Nft(string rules) => Tool.Run(name is null ? ["nft", "-f", "-"] : ["nsenter", "--net=" + File, "nft", "-f", "-"], rules);
 
     /// <summary>Runs a function inside the namespace. The sockets and TAP interfaces that it opens stay in the namespace.</summary>
-    public T Run<T>(Func<T> open) => name is null ? open() : Run(File, open);
-
-    /// <summary>Runs a function inside the namespace of this file.</summary>
-    internal static T Run<T>(string file, Func<T> open)
-    {
-        // Use a dedicated thread, because setns changes the namespace of the calling thread.
-        TaskCompletionSource<T> done = new();
-        Thread thread = new(() =>
-        {
-            try
-            {
-                LinkNative.EnterNetwork(file);
-                done.SetResult(open());
-            }
-            catch (Exception e)
-            {
-                done.SetException(e);
-            }
-        });
-        thread.Start();
-        return done.Task.GetAwaiter().GetResult();
-    }
+    public T Run<T>(Func<T> open) => name is null ? open() : NetworkNamespace.Run(File, open);
 }

@@ -1,7 +1,7 @@
 using System.Runtime.Versioning;
 using System.Text;
 using Kapell.Base;
-using Kapell.Lab.Processes;
+using Kapell.Machines;
 
 namespace Kapell.Lab.Links;
 

@@ -9,6 +9,7 @@ using Kapell.Etcd.Client;
 using Kapell.Lab.Links;
 using Kapell.Lab.Processes;
 using Kapell.Machinery;
+using Kapell.Machines;
 using Kapell.Storage;
 
 namespace Kapell.Lab.Machines;
@@ -38,8 +39,8 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
     {
         Dictionary<string, string> all = new()
         {
-            ["HOME"] = "/tmp", ["PATH"] = $"{BootScript.Programs}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-            [MachineClock.Variable] = BootScript.ClockFile,
+            ["HOME"] = "/tmp", ["PATH"] = $"{NamespaceMachine.Programs}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+            [MachineClock.Variable] = NamespaceMachine.ClockFile,
         };
         if (isServer)
         {

@@ -5,6 +5,7 @@ using Kapell.Lab.Facts;
 using Kapell.Lab.Faults;
 using Kapell.Lab.Links;
 using Kapell.Lab.Members;
+using Kapell.Machines;
 
 namespace Kapell.Lab.Machines;
 
@@ -260,7 +261,6 @@ public sealed class ClusterLab : ILab
         foreach (Machine machine in All)
         {
             await machine.KillAsync(CancellationToken.None);
-            machine.Dispose();
             if (Directory.Exists(machine.Disk.Path))
             {
                 machine.Disk.Unmount();
@@ -268,7 +268,7 @@ public sealed class ClusterLab : ILab
         }
 
         _switch.Dispose();
-        await ControlGroup.DeleteLabAsync(_plan.Name, _time, CancellationToken.None);
+        await ControlGroup.DeleteAsync(_plan.Name, _time, CancellationToken.None);
     }
 
     private Machine Plan(string name) => new(name, NextAddresses(), _plan, _switch, _time);
@@ -311,7 +311,7 @@ public sealed class ClusterLab : ILab
     private static void Join(Machine node, string[]? invitation) => Kapell(node, ["join", .. invitation ?? [], .. Flags(node)]);
 
     private static string[] Flags(Machine machine) =>
-        ["--detach", "--offline", "--install=false", "--images", BootScript.Images, "--node-name", machine.Name, "--node-ip",
+        ["--detach", "--offline", "--install=false", "--images", NamespaceMachine.Images, "--node-name", machine.Name, "--node-ip",
             machine.Addresses];
 
     private static string Kapell(Machine machine, IReadOnlyList<string> arguments)

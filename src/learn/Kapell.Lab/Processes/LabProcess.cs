@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Kapell.Machines;
 using Kapell.Storage;
 
 namespace Kapell.Lab.Processes;

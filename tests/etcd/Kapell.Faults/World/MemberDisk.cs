@@ -1,5 +1,5 @@
 using System.Globalization;
-using Kapell.Lab.Processes;
+using Kapell.Machines;
 
 namespace Kapell.Faults.World;
 

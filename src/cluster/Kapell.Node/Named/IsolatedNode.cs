@@ -1,17 +1,14 @@
+using System.ComponentModel;
 using System.Diagnostics;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Upgrades;
-using Kapell.Lab;
-using Kapell.Lab.Links;
-using Kapell.Lab.Machines;
-using Kapell.Lab.Processes;
-using Kapell.Node.Named;
+using Kapell.Machines;
 using Kapell.Node.Runtime;
 using Kapell.Storage;
 
-namespace Kapell.Cli.Up;
+namespace Kapell.Node.Named;
 
 /// <summary>
 /// The machine in which a cluster's server runs, with its workers' machines inside it. It has the data folder at the host's path, and
@@ -20,9 +17,9 @@ namespace Kapell.Cli.Up;
 [SupportedOSPlatform("linux")]
 internal sealed class IsolatedNode(ClusterLayout layout, TimeProvider time)
 {
-    private readonly DetachedMachine _machine = new(layout.Machine, layout.Id + ".0", Environment.ProcessPath!, time);
+    private readonly NamespaceMachine _machine = new(layout.Machine, layout.Id + ".0", Environment.ProcessPath!, time);
 
-    /// <inheritdoc cref="DetachedMachine.ProcessId"/>
+    /// <inheritdoc cref="NamespaceMachine.ProcessId"/>
     public int? ProcessId => _machine.ProcessId;
 
     /// <summary>The node's root folder as the host reaches it; null if the node is off.</summary>
@@ -58,7 +55,7 @@ internal sealed class IsolatedNode(ClusterLayout layout, TimeProvider time)
         Directory.CreateDirectory(layout.Machine, DurableFile.Private | UnixFileMode.UserExecute);
         Directory.CreateDirectory(disk);
         File.Delete(PlanFile);
-        await _machine.BootAsync(name, address, disk, [], hidden: layout.DataDir, shares, stopping);
+        await _machine.BootAsync(new BootSettings(name, address, disk, Hidden: layout.DataDir) { OwnRootShares = shares }, stopping);
         UnsyncedFile.WriteText(PlanFile, plan);
         return true;
     }
@@ -72,7 +69,7 @@ internal sealed class IsolatedNode(ClusterLayout layout, TimeProvider time)
             $"{ClusterLayout.NodeVariable}={layout.DataDir}", $"{EndWithParent.Variable}=1",
             $"{UserNamespace.Variable}={(ClusterLayout.IsRoot ? 0 : 1)}",
         ];
-        string[] line = [.. UserNamespace.Prefix(ProcessId), .. _machine.Prefix, "sh", "-c", "mkdir -p \"$0\" && cd \"$0\"; exec \"$@\"",
+        string[] line = [.. UserNamespace.Prefix(ProcessId), .. _machine.Prefix, .. ShellScript.Command("in-folder.sh"),
             folder, "env", .. variables, Program, .. arguments, "--data-dir=" + layout.DataDir];
         ProcessStartInfo start = new("setsid", line) { RedirectStandardInput = true, RedirectStandardOutput = capturesOutput };
         return ChildProcess.Start(start);
@@ -97,9 +94,9 @@ internal sealed class IsolatedNode(ClusterLayout layout, TimeProvider time)
         try
         {
             int process = ProcessId ?? throw new SocketException((int)SocketError.HostDown);
-            return NetworkSpace.Run($"/proc/{process}/ns/net", () => PortForwarder.OpenHere(family, type));
+            return NetworkNamespace.Run($"/proc/{process}/ns/net", () => PortForwarder.OpenHere(family, type));
         }
-        catch (Exception e) when (e is LabException or IOException)
+        catch (Exception e) when (e is Win32Exception or IOException)
         {
             throw new SocketException((int)SocketError.HostDown, e.Message); // the node has just ended
         }

@@ -1,11 +1,11 @@
 using System.Diagnostics;
 
-namespace Kapell.Lab.Processes;
+namespace Kapell.Machines;
 
 /// <summary>
 /// Kills a process when its parent exits, on every OS: standard input is a pipe from the parent, which closes when the parent dies.
 /// </summary>
-public static class EndWithParent
+internal static class EndWithParent
 {
     /// <summary>The environment variable that a parent sets to 1 to enable this for a child.</summary>
     public const string Variable = "KAPELL_END_WITH_PARENT";
@@ -32,7 +32,8 @@ public static class EndWithParent
 
             using Process self = Process.GetCurrentProcess();
             self.Kill();
-        }) { IsBackground = true, Name = "parent" };
+        })
+        { IsBackground = true, Name = "parent" };
         thread.Start();
     }
 }

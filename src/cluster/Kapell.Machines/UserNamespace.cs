@@ -1,8 +1,9 @@
 using System.Collections;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
+using Kapell.Base;
 
-namespace Kapell.Lab.Processes;
+namespace Kapell.Machines;
 
 /// <summary>
 /// Makes an ordinary user root of a user namespace that has the user's subordinate IDs. A process there keeps the host's files and
@@ -13,21 +14,13 @@ internal static partial class UserNamespace
     /// <summary>Set in such a process, whose default folders stay the user's. <c>ClusterLayout</c> reads it too.</summary>
     public const string Variable = "KAPELL_ROOTLESS";
 
-    private const string ScopeVariable = "KAPELL_CGROUP";
-
-    // A cgroup that enables controllers for its children must hold no process itself.
-    private const string MoveToLeaf = $"""
-        export {ScopeVariable}="/sys/fs/cgroup$(sed -n s/^0:://p /proc/self/cgroup)"
-        mkdir "${ScopeVariable}/command" && echo 0 >"${ScopeVariable}/command/cgroup.procs" && exec "$@"
-        """;
-
     public static bool IsEntered => Environment.GetEnvironmentVariable(Variable) == "1";
 
     /// <summary>True in a server's isolated node, which owns the cgroups that it sees.</summary>
-    public static bool IsInNode => Environment.GetEnvironmentVariable("KAPELL_NODE_OF") is not null;
+    public static bool OwnsCgroups => Environment.GetEnvironmentVariable("KAPELL_NODE_OF") is not null;
 
     /// <summary>The folder of the cgroup that systemd has delegated to this process; null without one.</summary>
-    public static string? Scope => Environment.GetEnvironmentVariable(ScopeVariable);
+    public static string? Scope => Environment.GetEnvironmentVariable("KAPELL_CGROUP");
 
     /// <summary>The words before a command that run it as root, with the same PID; none if this process is root.</summary>
     /// <param name="member">A process whose user namespace to enter; null for a new one.</param>
@@ -40,7 +33,7 @@ internal static partial class UserNamespace
 
         string[] entry = member is null ? ["unshare", "--map-auto", "--map-root-user"]
             : ["nsenter", $"--user=/proc/{member}/ns/user", "--preserve-credentials"];
-        return [.. ScopePrefix(), .. entry, "sh", "-c", $"unset SUDO_USER; {Variable}=1 PATH=\"$PATH:/usr/sbin:/sbin\" exec \"$@\"", "sh"];
+        return [.. ScopePrefix(), .. entry, .. ShellScript.Command("as-root.sh")];
     }
 
     /// <summary>Replaces this process by a <c>kapell</c> command as root. Returns only if the process is root already.</summary>
@@ -57,7 +50,7 @@ internal static partial class UserNamespace
         DeleteDiagnosticFiles();
         IEnumerable<string> variables = Environment.GetEnvironmentVariables().Cast<DictionaryEntry>().Select(v => $"{v.Key}={v.Value}");
         _ = execvpe(program, [.. prefix, Environment.ProcessPath, .. arguments, null], [.. variables, null]);
-        throw new LabException($"{program} cannot be started: {Marshal.GetLastPInvokeErrorMessage()}", "install util-linux");
+        throw new ProblemException($"{program} cannot be started: {Marshal.GetLastPInvokeErrorMessage()}", "install util-linux");
     }
 
     /// <summary>.NET deletes these at an exit, but not at an exec. Their names have this process's ID and start time.</summary>
@@ -84,7 +77,7 @@ internal static partial class UserNamespace
         string[] run = ["systemd-run", "--user", "--scope", "--quiet", "--collect", "--description=Kapell", "--property=Delegate=yes",
             "--expand-environment=no"];
         return Array.Find([run, run[..^1]], static line => Tool.Try([.. line, "true"]).Code == 0) is { } working
-            ? [.. working, "sh", "-c", MoveToLeaf, "sh"] : [];
+            ? [.. working, .. ShellScript.Command("in-scope.sh")] : [];
     }
 
     [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]

@@ -2,13 +2,13 @@ using System.Globalization;
 using System.Text;
 using Kapell.Storage;
 
-namespace Kapell.Lab.Processes;
+namespace Kapell.Machines;
 
 /// <summary>
 /// The clock of a lab machine. A file holds the wall clock's offset from the real time, so that it can jump while processes run. Timers and
 /// timestamps stay monotonic, as on a real machine whose date is set.
 /// </summary>
-public sealed class MachineClock : TimeProvider
+internal sealed class MachineClock : TimeProvider
 {
     /// <summary>The environment variable that gives a machine's processes the path of the offset file.</summary>
     public const string Variable = "KAPELL_CLOCK_OFFSET_FILE";

@@ -1,8 +1,8 @@
 using System.Runtime.Versioning;
-using Kapell.Lab.Processes;
+using Kapell.Base;
 using Kapell.Storage;
 
-namespace Kapell.Lab.Machines;
+namespace Kapell.Machines;
 
 /// <summary>
 /// A machine's cgroup, in every v1 hierarchy or in the unified v2 hierarchy. It holds all the machine's processes, limits their memory and
@@ -76,20 +76,11 @@ internal sealed class ControlGroup(string path)
         }
     }
 
-    /// <summary>Deletes the cgroup and the child cgroups that containers left. All processes must have exited.</summary>
-    public void Delete()
-    {
-        foreach (string folder in Folders.Where(Directory.Exists))
-        {
-            DeleteTree(folder);
-        }
-    }
-
     /// <summary>The name of a lab's parent cgroup. Labs share no parent, because one may be removed while another starts.</summary>
     public static string NameOf(string lab) => "kapell-lab-" + lab;
 
-    /// <summary>Deletes all cgroups of a lab.</summary>
-    public static async Task DeleteLabAsync(string lab, TimeProvider time, CancellationToken cancellation)
+    /// <summary>Deletes the cgroup of a lab or machine, and those that its containers left.</summary>
+    public static async Task DeleteAsync(string lab, TimeProvider time, CancellationToken cancellation)
     {
         // Processes that were killed with their lab may take a moment to exit.
         string[] left = [.. Hierarchies.Select(h => Path.Combine(h, NameOf(lab))).Where(Directory.Exists)];
@@ -111,7 +102,7 @@ internal sealed class ControlGroup(string path)
             return [scope];
         }
 
-        bool isOrdinaryUser = !Environment.IsPrivilegedProcess || (UserNamespace.IsEntered && !UserNamespace.IsInNode);
+        bool isOrdinaryUser = !Environment.IsPrivilegedProcess || (UserNamespace.IsEntered && !UserNamespace.OwnsCgroups);
         if (isOrdinaryUser || !Directory.Exists(Mount))
         {
             return [];
@@ -151,7 +142,7 @@ internal sealed class ControlGroup(string path)
         string? folder = IsVersion2 ? Folders.ElementAtOrDefault(0)
             : Folders.FirstOrDefault(f => f[(Mount.Length + 1)..].Split('/')[0].Split(',').Contains(controller));
         return folder is not null && File.Exists(Path.Combine(folder, file)) ? Path.Combine(folder, file)
-            : throw new LabException($"this machine's control groups have no {(controller.Length > 0 ? controller : file)}",
+            : throw new ProblemException($"this machine's control groups have no {(controller.Length > 0 ? controller : file)}",
                 "leave out the flag or command that needs it");
     }
 }

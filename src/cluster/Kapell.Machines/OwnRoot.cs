@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
-namespace Kapell.Lab.Machines;
+namespace Kapell.Machines;
 
 /// <summary>Lists what a machine with a root folder of its own gets of the host's files.</summary>
 internal static class OwnRoot
@@ -12,7 +12,7 @@ internal static class OwnRoot
     /// <summary>The kubelet pulls with the credentials of <c>docker login</c>.</summary>
     private static string DockerSettings => Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".docker");
 
-    /// <summary>Formats the variable SHARES of <see cref="BootScript.Boot"/>: the host's programs read-only, and these paths.</summary>
+    /// <summary>Formats the variable SHARES of boot.sh: the host's programs read-only, and these paths.</summary>
     /// <param name="writable">Paths of the host, each with its path in the machine. Missing ones are left out.</param>
     public static string Shares(IEnumerable<(string Source, string Target)> writable)
     {
@@ -33,6 +33,6 @@ internal static class OwnRoot
 
         // A folder directly in the root, such as /tmp, stays the machine's own.
         return folders.Where(Path.IsPathRooted).Select(static f => Path.GetFullPath(f).TrimEnd('/'))
-            .Where(static f => f.Split('/') is ["", not ("usr" or "snap" or "nix"), _, ..] && f != BootScript.Programs);
+            .Where(static f => f.Split('/') is ["", not ("usr" or "snap" or "nix"), _, ..] && f != NamespaceMachine.Programs);
     }
 }

@@ -1,24 +1,25 @@
 using System.ComponentModel;
 using System.Diagnostics;
+using Kapell.Base;
 using Kapell.Storage;
 
-namespace Kapell.Lab.Processes;
+namespace Kapell.Machines;
 
 /// <summary>Runs system tools to completion, with a timeout.</summary>
-public static class Tool
+internal static class Tool
 {
     private static readonly TimeSpan Limit = TimeSpan.FromMinutes(3); // longer than the timeouts of kapell up and join
 
     /// <summary>Runs a command and returns its output. A command given as one string is split at spaces.</summary>
     /// <returns>The tool's standard output and standard error.</returns>
-    /// <exception cref="LabException">The tool is missing or failed.</exception>
+    /// <exception cref="ProblemException">The tool is missing or failed.</exception>
     public static string Run(string command, string? input = null) => Run(command.Split(' ', StringSplitOptions.RemoveEmptyEntries), input);
 
     /// <inheritdoc cref="Run(string, string?)"/>
     public static string Run(IReadOnlyList<string> command, string? input = null)
     {
         (int code, string said) = Try(command, input);
-        return code == 0 ? said : throw new LabException($"`{string.Join(' ', command)}` ended with {code}: {said}",
+        return code == 0 ? said : throw new ProblemException($"`{string.Join(' ', command)}` ended with {code}: {said}",
             "see what it says, or run kapell lab down and up again");
     }
 
@@ -34,12 +35,12 @@ public static class Tool
         }
         catch (Win32Exception)
         {
-            throw new LabException($"the program {command[0]} is not on this machine",
+            throw new ProblemException($"the program {command[0]} is not on this machine",
                 "on Debian: apt-get install iproute2 nftables util-linux e2fsprogs");
         }
         catch (TimeoutException)
         {
-            throw new LabException($"`{string.Join(' ', command)}` did not end within {Limit.TotalSeconds:0} s",
+            throw new ProblemException($"`{string.Join(' ', command)}` did not end within {Limit.TotalSeconds:0} s",
                 "is this machine very busy? Run the command again");
         }
     }
