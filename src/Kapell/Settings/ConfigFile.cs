@@ -13,7 +13,7 @@ internal static class ConfigFile
 {
     public const string OfMachine = "/etc/kapell/config.yaml";
     public const string NextStep = "correct the file, whose keys are the flags of kapell up --help";
-    private static readonly string[] OnlyFlags = ["config", "detach", "name", "ignore-unsupported"];
+    private static readonly string[] OnlyFlags = ["config", "detach", "dry-run", "name", "ignore-unsupported"];
 
     /// <summary>The file that is read without <c>--config</c>, if it exists.</summary>
     public static string Usual => ClusterLayout.IsRoot && OperatingSystem.IsLinux() ? OfMachine : Path.Combine(

@@ -15,7 +15,7 @@ internal static class ConfigCommand
 {
     /// <summary>Flags that say nothing about a machine once it runs.</summary>
     private static readonly string[] OfOneStart =
-        ["name", "ignore-unsupported", "detach", "install", "ready-timeout", "token", "ca-hash", "control-plane"];
+        ["name", "ignore-unsupported", "detach", "dry-run", "install", "ready-timeout", "token", "ca-hash", "control-plane"];
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output)
     {

@@ -31,8 +31,7 @@ internal static class Detached
         File.Delete(layout.ReadyFile);
         Daemon server = new NodeDaemons(layout).Server;
         long begin = Begin(server);
-        string[] own = [.. args.Where(a => a is not ("--detach" or "-detach" or "--detach=true" or "-detach=true"))];
-        using Process child = server.Start([Environment.ProcessPath!, command, .. own]);
+        using Process child = server.Start([Environment.ProcessPath!, command, .. WithoutFlag(args)]);
 
         // The terminal's Ctrl-C does not reach another session. A second one ends both processes at once.
         int interrupts = 0;
@@ -76,6 +75,9 @@ internal static class Detached
             await Task.Delay(TimeSpan.FromMilliseconds(50), time);
         }
     }
+
+    public static string[] WithoutFlag(IEnumerable<string> args) =>
+        [.. args.Where(static a => a is not ("--detach" or "-detach" or "--detach=true" or "-detach=true"))];
 
     /// <summary>
     /// Returns the log offset at which this start's output begins. Earlier output is kept, because it may explain a restart.

@@ -47,14 +47,9 @@ internal sealed class DevelopmentFlags
     private string? NeedsName => _workers.Value != 0 ? "workers" : OfTopology.FirstOrDefault(name => _all.Items(name).Any());
 
     /// <summary>Adds what was chosen for a named cluster to the settings that the user has not given.</summary>
-    public static StartSettings Complete(StartSettings settings)
+    public static StartSettings Complete(StartSettings settings, NamedCluster cluster)
     {
         string? TextOf(string name) => settings.Values.FirstOrDefault(s => s.Name == name)?.Text;
-        if (NamedCluster.In(new ClusterLayout(TextOf("data-dir")!)) is not { } cluster) // every start has a folder
-        {
-            return settings;
-        }
-
         List<(string Name, string Text)> chosen = [.. cluster.Ports.Select(static p => (p.Flag, $"{p.Port}"))];
         chosen.Add(("node-name", cluster.NodeName(0)));
         if (!Directory.Exists(cluster.Layout.Etcd) && !File.Exists(cluster.Layout.FormatFile)) // later, the folder has the ranges
@@ -69,7 +64,7 @@ internal sealed class DevelopmentFlags
     }
 
     /// <exception cref="FlagException">A value is invalid, or does not suit the cluster.</exception>
-    public void Check(ClusterLayout layout)
+    public void Check(NamedCluster? cluster)
     {
         Topology.Check();
         if (_registryPort.Value is < 1 or > ushort.MaxValue)
@@ -77,7 +72,6 @@ internal sealed class DevelopmentFlags
             throw new FlagException($"--registry-port={_registryPort.Value}: must be from 1 to {ushort.MaxValue}");
         }
 
-        NamedCluster? cluster = NamedCluster.In(layout);
         bool isolatesAnyway = Platform.IsLinux && !ClusterLayout.IsRoot && NeedsName == "port";
         if (cluster is null && NeedsName is { } ofNamed && !isolatesAnyway)
         {

@@ -12,6 +12,7 @@ using Kapell.Lifecycle;
 using Kapell.Machines;
 using Kapell.Node.Named;
 using Kapell.Node.Runtime;
+using Kapell.Node.Starting;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
@@ -23,8 +24,8 @@ namespace Kapell.Cli.Up;
 /// <param name="pods">The pods' ranges.</param>
 /// <param name="share">See <see cref="ClusterOptions.ShareKubeconfig"/>.</param>
 [SupportedOSPlatform("linux")]
-internal sealed class IsolatedUp(UpOptions options, string pods, Func<CancellationToken, Task<string>>? share, TimeProvider time,
-    TextWriter output)
+internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods, Func<CancellationToken, Task<string>>? share,
+    TimeProvider time, TextWriter output)
 {
     private const int HttpWithoutName = 15080, HttpsWithoutName = 15443;
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20), Period = TimeSpan.FromSeconds(10);
@@ -43,12 +44,12 @@ internal sealed class IsolatedUp(UpOptions options, string pods, Func<Cancellati
     private async Task<int> RunLockedAsync()
     {
         using InstanceLock locked = InstanceLock.Take(_layout);
-        if (!ClusterLayout.IsRoot)
+        if (plan.Privilege != Privilege.Root)
         {
             PrivateFile.SetMode(_layout.DataDir, DurableFile.Private | UnixFileMode.UserExecute);
         }
 
-        bool isNew = !_layout.IsIsolated;
+        bool isNew = !Directory.Exists(_layout.Machine);
         int code = 0;
         try
         {
@@ -77,7 +78,7 @@ internal sealed class IsolatedUp(UpOptions options, string pods, Func<Cancellati
     private async Task<int> ServeAsync(CancellationToken stopping)
     {
         (ClusterOptions cluster, Topology topology) = (options.Cluster, options.Development.Topology);
-        NamedCluster? named = NamedCluster.In(_layout);
+        NamedCluster? named = options.Named;
         await using Uplink uplink = new(_layout, named, time);
         (string Name, IPAddress Address) NodeOf(int number) => named?.Node(pods, number) ?? (cluster.NodeName, uplink.Address);
         await using NodePorts ports = new(cluster, _node.Open, time);
@@ -142,7 +143,7 @@ internal sealed class IsolatedUp(UpOptions options, string pods, Func<Cancellati
     /// <summary>The command line's settings, without those that only concern the host's process.</summary>
     private IEnumerable<string> TypedFlags() =>
         from setting in options.Settings.Values
-        where setting is { From: StartSettings.CommandLine, Name: not ("name" or "detach" or "data-dir") }
+        where setting is { From: StartSettings.CommandLine, Name: not ("name" or "detach" or "dry-run" or "data-dir") }
         from value in setting.Text.Split('\n')
         select $"--{setting.Name}={value}";
 

@@ -5,6 +5,7 @@ using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Lifecycle;
 using Kapell.Node.Runtime;
+using Kapell.Node.Starting;
 
 namespace Kapell.Cli.Up;
 
@@ -26,7 +27,8 @@ internal static class JoinCommand
         }
 
         ClusterLayout layout = new(options.Cluster.DataDir);
-        await NodeChoice.ChooseAsync(NodeChoice.Real, layout, options.Install, "", output);
+        StartPlan plan = await new StartProbe(layout, options.Install, onlyLooks: true, output)
+            .PlanAsync(new StartFacts(layout.DataDir, NodeChoice.Real) { Detaches = options.Detach });
         await UpCommand.CheckStartAsync(options.Cluster, options.Settings, time);
         if (options.Request is { Token: var token })
         {
@@ -34,7 +36,7 @@ internal static class JoinCommand
             args = TokenArgument.Masked(args, token);
         }
 
-        if (options.Detach)
+        if (plan.Role == ProcessRole.Launcher)
         {
             Environment.SetEnvironmentVariable(TokenArgument.Variable, options.Request?.Token);
             return await Detached.RunAsync("join", options.Cluster, args, time, output);
@@ -50,7 +52,7 @@ internal static class JoinCommand
         RefuseServerSettings(options);
         WorkerRole worker = new(options.Cluster, options.Request, options.Flags,
             cluster => new MachineNode(cluster, options.Runtime, options.Install, time, output), time, output);
-        return await UpCommand.RunAsync("join", new ClusterHost(worker), layout, output);
+        return await UpCommand.RunAsync("join", new ClusterHost(worker), plan, layout, output);
     }
 
     /// <exception cref="UpException">The configuration file has a setting that would have no effect on a worker.</exception>

@@ -1,3 +1,4 @@
+using System.Net;
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machinery.Settings;
@@ -32,10 +33,20 @@ internal static class NamedUp
 
         ClusterCommands.RefuseOfRoot(name);
         bool detaches = flags.WasSet("detach") ? flags.ValueOf("detach") == "true" : Platform.IsLinux;
+        string[] FlagsOf(NamedCluster named) =>
+        [
+            .. kind is null ? args : [.. kind.FlagsFor(named, [.. typed.Development.Topology.Ports]), .. args, "--config="],
+            $"--name={name}", $"--data-dir={named.Layout.DataDir}", .. detaches ? InBackground : [],
+        ];
+        if (typed.DryRun.Value)
+        {
+            NamedCluster planned = catalog.Find(name) ?? catalog.Choose(name, Networks());
+            return await UpCommand.RunAsync(FlagsOf(planned), time, output, planned);
+        }
+
         using IDisposable? turn = detaches ? await catalog.LockAsync(name, time, Console.Error, CancellationToken.None) : null;
         NamedCluster? existing = catalog.Find(name);
-        NamedCluster cluster = existing
-            ?? await catalog.CreateAsync(name, [.. ServiceRange.Networks().Select(static n => n.Range)], time, CancellationToken.None);
+        NamedCluster cluster = existing ?? await catalog.CreateAsync(name, Networks(), time, CancellationToken.None);
         if (InstanceLock.Holder(cluster.Layout) is not null)
         {
             throw new UpException($"the cluster {name} runs already", $"kapell down --name {name}, to start it with other flags");
@@ -44,10 +55,7 @@ internal static class NamedUp
         int code = 0;
         try
         {
-            IEnumerable<string> given = kind is null ? args
-                : [.. kind.FlagsFor(cluster, [.. typed.Development.Topology.Ports]), .. args, "--config="];
-            code = await UpCommand.RunAsync(
-                [.. given, $"--name={name}", $"--data-dir={cluster.Layout.DataDir}", .. detaches ? InBackground : []], time, output);
+            code = await UpCommand.RunAsync(FlagsOf(cluster), time, output);
             return code;
         }
         finally
@@ -56,7 +64,7 @@ internal static class NamedUp
             if (existing is null && catalog.Find(name) is not null
                 && (code == Detached.Interrupted || !Directory.Exists(cluster.Layout.Etcd)))
             {
-                if (cluster.Layout.IsIsolated && !Environment.IsPrivilegedProcess)
+                if (NodeOwner.LacksRights(cluster.Layout))
                 {
                     turn?.Dispose(); // for the command, which enters the user namespace
                     await HostProcess.MustRunAsync(Environment.ProcessPath!, ["delete", name, "--yes"], $"kapell delete {name}", default);
@@ -68,6 +76,8 @@ internal static class NamedUp
             }
         }
     }
+
+    private static IPNetwork[] Networks() => [.. ServiceRange.Networks().Select(static n => n.Range)];
 
     /// <returns>Null unless <c>--config</c> names kind's file.</returns>
     private static KindFile? ReadKindFile(FlagSet flags, TextWriter output)

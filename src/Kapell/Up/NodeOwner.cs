@@ -9,6 +9,8 @@ namespace Kapell.Cli.Up;
 /// <summary>Gives a command the rights over an isolated node's files, some of which belong to its user's subordinate IDs.</summary>
 internal static class NodeOwner
 {
+    public static bool LacksRights(ClusterLayout layout) => layout.IsIsolated && !Environment.IsPrivilegedProcess;
+
     /// <summary>
     /// For an ordinary user's isolated node, runs the present command again in the node's user namespace, and does not return. Call it
     /// before the command prints or reads anything.

@@ -19,15 +19,8 @@ internal static partial class ProgramExchange
     /// <summary>
     /// Replaces the running program. Call it after all components have stopped. It throws if the exec fails.
     /// </summary>
-    /// <returns>Only in a server's isolated node, which leaves the exchange to the host's process: the exit code.</returns>
     public static async Task<int> RunAsync(ClusterLayout layout, TryProgram next, TextWriter output)
     {
-        if (layout.IsInNode)
-        {
-            UnsyncedFile.WriteText(layout.NextProgramFile, $"{next.Digest} {next.OrderId}");
-            return 0;
-        }
-
         string installed = ProgramTrial.Installed, program = ProgramTrial.OnTrialFor(installed);
         string[] command = File.ReadAllText("/proc/self/cmdline").TrimEnd('\0').Split('\0');
         try
@@ -54,6 +47,13 @@ internal static partial class ProgramExchange
         output.Flush();
         _ = execv(program, [installed, .. command.Skip(1), null]);
         throw new UpException($"{program} cannot be started: error {Marshal.GetLastPInvokeError()}", $"{installed} is started again");
+    }
+
+    /// <summary>Leaves an isolated server's exchange to the host's process, and returns the server's exit code.</summary>
+    public static int Request(ClusterLayout layout, TryProgram next)
+    {
+        UnsyncedFile.WriteText(layout.NextProgramFile, $"{next.Digest} {next.OrderId}");
+        return 0;
     }
 
     /// <summary>The exchange that an isolated server has left to the host; null if it has ended for another reason.</summary>

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
@@ -8,91 +9,101 @@ using Kapell.Node.Contexts;
 using Kapell.Node.Images;
 using Kapell.Node.Named;
 using Kapell.Node.Runtime;
+using Kapell.Node.Starting;
 using Kapell.Storage;
 
 namespace Kapell.Cli.Up;
 
-/// <summary><c>kapell up</c>: runs a server in the foreground, or with <c>--detach</c> in the background.</summary>
+/// <summary><c>kapell up</c>: finds the <see cref="StartPlan"/>, and performs this process's role in it.</summary>
 internal static class UpCommand
 {
-    public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output)
+    /// <param name="planned">In a dry run, the named cluster that a start would create.</param>
+    public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, NamedCluster? planned = null)
     {
-        UpOptions? options = UpOptions.Parse(args, output);
+        UpOptions? options = UpOptions.Parse(args, output, planned);
         if (options is null)
         {
             return 0;
         }
 
-        await NodeChoice.RefuseForeignAsync(new ClusterLayout(options.Cluster.DataDir));
-        FixedRanges.ForgetUnused(new ClusterLayout(options.Cluster.DataDir));
+        ClusterLayout layout = new(options.Cluster.DataDir);
+        await NodeChoice.RefuseForeignAsync(layout);
+        if (!options.IsDryRun)
+        {
+            FixedRanges.ForgetUnused(layout);
+        }
+
         string pods = IpFamilies.Check(options.Cluster);
         await CheckStartAsync(options.Cluster, options.Settings, time);
-        if (options.Detach)
-        {
-            if (!Platform.IsLinux)
-            {
-                throw new UpException("--detach needs Linux", "start it without, in a terminal of its own");
-            }
 
-            return await Detached.RunAsync("up", options.Cluster, args, time, output);
+        // A launcher leaves installing to its child, whose output is logged and which Ctrl-C stops cleanly.
+        StartProbe probe = new(layout, options.Install, onlyLooks: options.IsDryRun || options.Detach, output);
+        StartPlan plan = await probe.PlanAsync(options.ToFacts(pods, Detached.WithoutFlag(args)));
+        if (options.IsDryRun)
+        {
+            PrintPlan(plan, probe.Pending, layout, output);
+            return 0;
         }
 
+        probe.HandOn(plan);
+        switch (plan.Role)
+        {
+            case ProcessRole.Launcher:
+                return await Detached.RunAsync("up", options.Cluster, args, time, output);
+            case ProcessRole.NamespaceEntry when Platform.IsLinux:
+                UserNamespace.Enter(new IsolatedNode(layout, time).ProcessId, ["up", .. args]);
+                throw new UnreachableException();
+            case ProcessRole.NodeSupervisor when Platform.IsLinux:
+                return await new IsolatedUp(options, plan, pods, Sharing(options, time, output), time, output).RunAsync();
+            default:
+                return await ServeAsync(options, plan, pods, time, output);
+        }
+    }
+
+    private static void PrintPlan(StartPlan plan, List<string> pending, ClusterLayout layout, TextWriter output)
+    {
+        void Line(string part, string text) => output.WriteLine($"{part,-10} {VisibleText.Line(text)}");
+        Line("folder", layout.DataDir + (Directory.Exists(layout.Etcd) ? "" : ", for a new cluster"));
+        Line("node", $"{(plan.Node == NodeKind.Host ? "this machine" : $"{plan.Node}".ToLowerInvariant())}, because {plan.Why}");
+        if (plan is { Node: NodeKind.Simulated, Obstacle.Next: var next })
+        {
+            Line("", "for real containers: " + next);
+        }
+
+        Line("privilege", plan.Privilege switch
+        {
+            Privilege.Root => "root",
+            Privilege.User => "this user's",
+            _ => "this user's, as root of a user namespace",
+        });
+        pending.ForEach(change => Line("first", change + "; if that fails, no container can run"));
+        foreach ((int index, ProcessRole role) in plan.Roles.Index())
+        {
+            Line($"process {index + 1}", role switch
+            {
+                ProcessRole.Launcher => "starts the next one in the background, and returns when the node is Ready",
+                ProcessRole.NamespaceEntry => "enters the user namespace",
+                ProcessRole.NodeSupervisor => "boots the isolated node, holds the folder's lock and relays the ports",
+                _ => "runs the cluster's components",
+            });
+        }
+
+        output.WriteLine("dry run: nothing was changed" + (InstanceLock.Holder(layout) is null ? ""
+            : $"; the cluster runs, so a start needs kapell down {NamedCluster.FlagOf(layout)} first"));
+    }
+
+    private static async Task<int> ServeAsync(UpOptions options, StartPlan plan, string pods, TimeProvider time, TextWriter output)
+    {
+        Check.That(plan.Role == ProcessRole.Server);
         ClusterLayout layout = new(options.Cluster.DataDir);
-
-        // Root's cluster is another one, in root's own folder, unless this folder has a real node already.
-        string withSudo = CalledAs.Again("sudo", "up", options.Node == NodeChoice.Real || NodeChoice.HasRealNode(layout) ? args
-            : options.Settings.File.Length > 0 ? ["--config", options.Settings.File] : []);
-        NamedCluster? named = NamedCluster.In(layout);
-        if (named is not null)
+        NamedCluster? named = options.Named;
+        if (plan is { Node: NodeKind.Simulated, Obstacle.Next: var next })
         {
-            withSudo = $"create {named.Name} with sudo instead";
-        }
-
-        if (options.Cluster.HasNoNode && Platform.IsLinux && NodeChoice.HasRealNode(layout))
-        {
-            throw new UpException($"{layout.DataDir} has a real node, whose pods --no-node would abandon",
-                "choose another folder with --data-dir");
-        }
-
-        if (layout.IsIsolated && options.FlagOfHost is { } ofHost)
-        {
-            throw new FlagException($"--{ofHost} is not for this cluster, whose node is isolated; "
-                + "give the flag at a new cluster's first start");
-        }
-
-        (string Why, string Next)? simulated = await NodeChoice.ChooseAsync(options.Cluster.HasNoNode ? NodeChoice.Simulated : options.Node,
-            layout, options.Install, withSudo, output, options.FlagOfHost);
-        if (simulated is { } obstacle && options.Development.NeedsRealNode is { } flag)
-        {
-            throw new UpException($"--{flag} needs a real node, and this cluster would have none, because {obstacle.Why}", obstacle.Next);
-        }
-
-        if (simulated is (string why, string next) && !options.Cluster.HasNoNode)
-        {
-            if (options.Cluster.HostingImage.Length > 0)
-            {
-                throw new UpException($"hosted clusters need a real node, and this one would be simulated, because {why}", next);
-            }
-
-            if (DualStack.HasIpv6(pods))
-            {
-                throw new UpException($"IPv6 needs a real node, and this one would be simulated, because {why}", next);
-            }
-
-            output.WriteLine($"the node is simulated, because {why}: pods are scheduled and seem to run, but no container starts\n"
+            output.WriteLine($"the node is simulated, because {plan.Why}: pods are scheduled and seem to run, but no container starts\n"
                 + $"  for real containers: {next.Replace("run: ", "", StringComparison.Ordinal)}");
         }
 
-        // A node that has run on the host stays there, with the files of its hostPath volumes.
-        bool wantsIsolation = (named is not null || !ClusterLayout.IsRoot) && options.FlagOfHost is null
-            && !NodeChoice.HasPlacedNode(layout);
-        if (Platform.IsLinux && simulated is null && (layout.IsIsolated || wantsIsolation))
-        {
-            UserNamespace.Enter(new IsolatedNode(layout, time).ProcessId, ["up", .. args]);
-            return await new IsolatedUp(options, pods, Sharing(options, named, time, output), time, output).RunAsync();
-        }
-
-        if (Platform.IsLinux && DualStack.HasIpv6(pods) && !options.Cluster.HasNoNode)
+        if (Platform.IsLinux && DualStack.HasIpv6(pods) && plan.IsReal)
         {
             // Check the kernel before the store is founded, which fixes the cluster's families.
             await NodePackages.EnsureAsync(options.Install, withKubectl: true, output, CancellationToken.None);
@@ -109,19 +120,22 @@ internal static class UpCommand
 
         (string services, string fault) = ServiceRange.Choose(layout, options.Cluster.ServiceCidr, ServiceRange.Networks(), pods);
         output.Write(fault.Length > 0 ? fault + "\n" : "");
-        ClusterOptions cluster = options.Cluster with { ServiceCidr = services, ShareKubeconfig = Sharing(options, named, time, output) };
+        ClusterOptions cluster = options.Cluster with
+        {
+            ServiceCidr = services,
+            ShareKubeconfig = plan.IsInNode ? null : Sharing(options, time, output),
+        };
         List<IStartExtension> extensions = named is null ? [] : [new SavedStates(named, time)];
-        if (simulated is not null || !Platform.IsLinux)
+        if (!plan.IsReal || !Platform.IsLinux)
         {
             SimulatedMachine machine = new(cluster, time);
             ClusterHost host = new(machine.Options, machine, time, output) { Extensions = extensions };
-            return await RunAsync("up", host, layout, output);
+            return await RunAsync("up", host, plan, layout, output);
         }
 
-        if (named is not null && !layout.IsInNode)
+        if (named is not null && plan.Node == NodeKind.Host)
         {
-            output.WriteLine($"{named.NodeName(0)} is not isolated, because "
-                + (options.FlagOfHost is { } needs ? $"of --{needs}" : "it has run on this machine itself")
+            output.WriteLine($"{named.NodeName(0)} is not isolated, because {plan.Why}"
                 + ": its pods' hostPort, hostNetwork and hostPath use this machine");
         }
 
@@ -130,17 +144,16 @@ internal static class UpCommand
         extensions.AddRange(start is null ? [registry] : [registry, start]);
         cluster = start?.Options ?? cluster;
         MachineNode node = new(cluster, options.Runtime, options.Install, time, output) { WantsKubectl = true };
-        return await RunAsync("up", new ClusterHost(cluster, node, time, output) { Extensions = extensions }, layout, output);
+        return await RunAsync("up", new ClusterHost(cluster, node, time, output) { Extensions = extensions }, plan, layout, output);
     }
 
     /// <summary>Chooses <see cref="ClusterOptions.ShareKubeconfig"/>. Only a start with <c>--name</c> switches kubectl's context.</summary>
-    private static Func<CancellationToken, Task<string>>? Sharing(UpOptions options, NamedCluster? named, TimeProvider time,
-        TextWriter output)
+    private static Func<CancellationToken, Task<string>>? Sharing(UpOptions options, TimeProvider time, TextWriter output)
     {
         ClusterLayout layout = new(options.Cluster.DataDir);
         MergedContexts contexts = new(layout, NamedCluster.ContextOf(layout), time, output);
-        SudoKubeconfig? copy = named is null ? SudoKubeconfig.OfCaller(options.Cluster, output) : null;
-        if (layout.IsInNode || (named is null && copy is null && !contexts.Exist))
+        SudoKubeconfig? copy = options.Named is null ? SudoKubeconfig.OfCaller(options.Cluster, output) : null;
+        if (options.Named is null && copy is null && !contexts.Exist)
         {
             return null;
         }
@@ -173,7 +186,7 @@ internal static class UpCommand
     }
 
     /// <summary>Runs a machine until a signal stops it, or an upgrade replaces this process.</summary>
-    public static async Task<int> RunAsync(string command, ClusterHost host, ClusterLayout layout, TextWriter output)
+    public static async Task<int> RunAsync(string command, ClusterHost host, StartPlan plan, ClusterLayout layout, TextWriter output)
     {
         ServiceManager manager = ServiceManager.Take();
         host.CheckSettings = () => ConfigCommand.FaultOfNextStartAsync(layout, TimeProvider.System);
@@ -198,10 +211,10 @@ internal static class UpCommand
 
         if (host.NextProgram is { } next && Platform.IsLinux)
         {
-            return await ProgramExchange.RunAsync(layout, next, output);
+            return plan.IsInNode ? ProgramExchange.Request(layout, next) : await ProgramExchange.RunAsync(layout, next, output);
         }
 
-        output.WriteLine(Platform.IsLinux && NodeChoice.HasRealNode(layout)
+        output.WriteLine(plan.IsReal
             ? $"stopping; containers go on and are taken over by the next kapell {command} (kapell down stops them too)" : "stopping");
         return 0;
     }

@@ -19,6 +19,20 @@ namespace Kapell.Cli.Up;
 internal sealed class UpFlags
 {
     private const int SimulatedNodesMax = 20_000;
+    private const string Everyday = """
+        Everyday flags:
+            --name NAME       a cluster of its own for development, in the background
+            --workers N       with --name: further nodes on this machine
+            --port 8080:80    with --name: forward a port of localhost to the node
+            --registry        accept pushes of images on localhost
+            --apply FOLDER    apply these manifests, and again when they change
+            --config FILE     take the settings from a file, which may be kind's
+            --data-dir DIR    the folder of a cluster without a name
+            --detach          run in the background
+            --tls-san NAME    another name or address for the API server's certificate
+            --dry-run         print how the cluster would start, and why
+        """;
+
     private readonly FlagValue<bool> _consul, _noNode, _hosting;
     private readonly FlagValue<string> _cluster, _service, _disable, _virtualIp, _simulated, _apply, _hostingImage, _hostingDomain;
     private readonly FlagValue<string> _kubeconfigMode, _kubeconfigGroup;
@@ -33,11 +47,12 @@ internal sealed class UpFlags
             "Brings up a whole cluster on this machine: store, API server, scheduler, controllers and one node. The node runs real "
                 + "containers where it can, which needs Linux, and simulates them elsewhere.\n"
                 + "Run again after a stop or a crash, everything is still there. The flags of a start that succeeds are saved for later "
-                + "ones. kapell config shows what is in force.");
+                + "ones. kapell config shows what is in force.\n\n" + Everyday);
         All = new SettingFlags(flags);
         Kind = flags.Choice("node", NodeChoice.Auto, [NodeChoice.Auto, NodeChoice.Real, NodeChoice.Simulated],
             "real, simulated, or auto: simulated where containers cannot run, unless the data folder has had a real node."
                 + " Without root, a simulated node stays so until this says real.");
+        DryRun = flags.Bool("dry-run", false, "Print the kind of node, the privilege and the processes of this start; change nothing.");
         _noNode = flags.Bool("no-node", false, "Run only the control plane, which needs no root. Machines that join get a tunnel to it.");
         Node = new NodeFlags(All, "The cluster's data folder; the kubeconfig is DIR/kubeconfig, the process id DIR/kapell.pid.");
         Development = new DevelopmentFlags(All);
@@ -106,6 +121,8 @@ internal sealed class UpFlags
     public NodeFlags Node { get; }
 
     public DevelopmentFlags Development { get; }
+
+    public FlagValue<bool> DryRun { get; }
 
     /// <summary>The value of <c>--node</c>.</summary>
     public FlagValue<string> Kind { get; }

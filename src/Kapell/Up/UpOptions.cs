@@ -2,8 +2,10 @@ using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Node.Named;
 using Kapell.Node.Runtime;
+using Kapell.Node.Starting;
 
 namespace Kapell.Cli.Up;
 
@@ -14,7 +16,7 @@ internal sealed record UpOptions
 
     /// <summary>Flags that are not saved for the next start. The cluster and service CIDRs are saved in their own files.</summary>
     private static readonly string[] Passing =
-        ["name", "ignore-unsupported", "detach", "data-dir", "install", "ready-timeout", "cluster-cidr", "service-cidr", "v"];
+        ["name", "ignore-unsupported", "detach", "dry-run", "data-dir", "install", "ready-timeout", "cluster-cidr", "service-cidr", "v"];
 
     /// <summary>A flag that needs the host as the node, mostly for one of its addresses; null if there is none.</summary>
     public string? FlagOfHost =>
@@ -25,6 +27,8 @@ internal sealed record UpOptions
     public required StartSettings Settings { get; init; }
     public required DevelopmentFlags Development { get; init; }
     public required bool Detach { get; init; }
+    public required bool IsDryRun { get; init; }
+    public required NamedCluster? Named { get; init; }
 
     /// <summary>The value of <c>--node</c>.</summary>
     public required string Node { get; init; }
@@ -54,7 +58,7 @@ internal sealed record UpOptions
     }
 
     /// <summary>Parses the arguments. Returns null after printing the help for <c>--help</c>.</summary>
-    public static UpOptions? Parse(IReadOnlyList<string> args, TextWriter output)
+    public static UpOptions? Parse(IReadOnlyList<string> args, TextWriter output, NamedCluster? planned = null)
     {
         SettingFlags typed = new UpFlags().All;
         typed.Set.Parse(args);
@@ -71,23 +75,24 @@ internal sealed record UpOptions
 
         StartSettings settings = StartSettings.Resolve(typed, typed, Passing, static layout =>
             new KeptFlags(layout) is var kept ? kept.Read().Select(f => new SettingValue(f.Key, f.Value, kept.Path)) : []);
-        settings = DevelopmentFlags.Complete(settings);
+        ClusterLayout folder = new(settings.Values.First(static s => s.Name == "data-dir").Text);
+        NamedCluster? named = planned ?? NamedCluster.In(folder);
+        settings = named is null ? settings : DevelopmentFlags.Complete(settings, named);
         UpFlags flags = new();
         settings.Fill(flags.All);
         try
         {
             ClusterOptions cluster = flags.Read();
-            ClusterLayout folder = new(cluster.DataDir);
             if (folder.IsInNode)
             {
-                cluster = HostAddresses.InNode(cluster, NamedCluster.In(folder));
+                cluster = HostAddresses.InNode(cluster, named);
             }
             else
             {
                 NodeFlags.CheckInterface(settings);
             }
 
-            flags.Development.Check(folder);
+            flags.Development.Check(named);
 
             // A folder that was saved or filed may be gone, and that must not keep the cluster down.
             NodeFlags.CheckEach("apply", typed.Set.WasSet("apply") ? [cluster.ApplyFolder] : [],
@@ -105,13 +110,33 @@ internal sealed record UpOptions
             {
                 Cluster = cluster with { KeptFlags = settings.ToSave, InForce = settings.Values }, Runtime = flags.Node.ReadRuntime(),
                 Settings = settings, Detach = flags.Node.Detach.Value, Install = flags.Node.Install.Value, Node = flags.Kind.Value,
-                Development = flags.Development,
+                Development = flags.Development, IsDryRun = flags.DryRun.Value, Named = named,
             };
         }
         catch (FlagException e)
         {
             throw settings.Located(e);
         }
+    }
+
+    /// <summary>The flags' part of the facts for the <see cref="StartPlan"/>.</summary>
+    /// <param name="pods">The pods' ranges.</param>
+    public StartFacts ToFacts(string pods, string[] args)
+    {
+        // Root's cluster is another one, in root's own folder, unless this folder has a real node already.
+        bool keepsFolder = Node == NodeChoice.Real || NodeChoice.HasRealNode(new ClusterLayout(Cluster.DataDir));
+        string[] config = Settings.File.Length > 0 ? ["--config", Settings.File] : [];
+        return new StartFacts(Cluster.DataDir, Node)
+        {
+            HasNoNode = Cluster.HasNoNode,
+            Detaches = Detach,
+            IsNamed = Named is not null,
+            HostsClusters = Cluster.HostingImage.Length > 0,
+            HasIpv6 = DualStack.HasIpv6(pods),
+            FlagOfHost = FlagOfHost,
+            FlagOfRealNode = Development.NeedsRealNode,
+            WithSudo = Named is null ? CalledAs.Again("sudo", "up", keepsFolder ? args : config) : $"create {Named.Name} with sudo instead",
+        };
     }
 
     private bool NeedsHost(SettingValue setting) => setting.Name switch

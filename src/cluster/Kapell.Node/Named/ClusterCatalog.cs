@@ -59,9 +59,20 @@ internal sealed class ClusterCatalog(string folder)
     public async Task<NamedCluster> CreateAsync(string name, IReadOnlyList<IPNetwork> networks, TimeProvider time,
         CancellationToken stopping)
     {
-        ClusterLayout layout = new(PathOf(name)), draft = new(PathOf(name) + ".kapell-new");
+        ClusterLayout draft = new(PathOf(name) + ".kapell-new");
         Directory.CreateDirectory(Folder);
         using IDisposable choosing = await LockFile.TakeAsync(Path.Combine(Folder, ".lock"), time, stopping);
+        NamedCluster cluster = Choose(name, networks);
+        Directory.CreateDirectory(draft.DataDir);
+        cluster.WriteRecord(draft.NameFile);
+        DurableFile.Rename(draft.DataDir, cluster.Layout.DataDir);
+        return cluster;
+    }
+
+    /// <summary>Chooses the ports and addresses for <see cref="CreateAsync"/>, and reserves nothing.</summary>
+    public NamedCluster Choose(string name, IReadOnlyList<IPNetwork> networks)
+    {
+        ClusterLayout layout = new(PathOf(name));
         if (Path.Exists(layout.DataDir))
         {
             throw new UpException($"{layout.DataDir} exists, and this command has not created it", "choose another name, or move it away");
@@ -77,11 +88,7 @@ internal sealed class ClusterCatalog(string folder)
             throw new UpException("this machine has no free ports or addresses for another cluster", "kapell list, and kapell delete");
         }
 
-        NamedCluster cluster = new(layout, port, block);
-        Directory.CreateDirectory(draft.DataDir);
-        cluster.WriteRecord(draft.NameFile);
-        DurableFile.Rename(draft.DataDir, layout.DataDir);
-        return cluster;
+        return new NamedCluster(layout, port, block);
     }
 
     /// <summary>The folder that a cluster has during its deletion.</summary>

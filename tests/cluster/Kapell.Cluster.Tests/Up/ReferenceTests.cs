@@ -45,8 +45,8 @@ public sealed partial class ReferenceTests
     public async Task The_page_of_settings_is_current() => Check("settings.md", $"""
         # Settings of kapell up
 
-        Each flag, without its dashes, is also a key of the [configuration file](../cluster/settings.md), except `config`, `detach`, `name`
-        and `ignore-unsupported`. Default paths are those of root on Linux.
+        Each flag, without its dashes, is also a key of the [configuration file](../cluster/settings.md), except `config`, `detach`, `name`,
+        `dry-run` and `ignore-unsupported`. Default paths are those of root on Linux.
         {await DescribeAsync("up")}
         """);
 
