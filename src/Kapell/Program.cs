@@ -69,6 +69,14 @@ internal static class Program
             WebPage.Files = ConsulPage.TryServeAsync;
         }
 
+        // A command that changes a cluster starts the progress itself. A script may parse both streams of one that only reports.
+        using Progress progress = Progress.OfProcess = new(Console.Error, TimeProvider.System);
+        if (!Console.IsErrorRedirected && command is "status" or "report" or "why" or "check" or "backup" or "certificates" or "cluster"
+            or "invite" or "kubeconfig" or "member")
+        {
+            progress.Start();
+        }
+
         int code = await RunAsync(command, rest, output, Console.Error);
         await output.FlushAsync();
         return code;
@@ -78,6 +86,7 @@ internal static class Program
     internal static async Task<int> RunAsync(string command, string[] args, TextWriter output, TextWriter errors)
     {
         bool isVerbose = Verbosity.Take(command, ref args) >= Verbosity.Debug;
+        ClusterHints.Begin();
         Exception cause;
         try
         {
@@ -91,6 +100,7 @@ internal static class Program
         ProblemException problem = await SettingsCheck.ExplainAsync(cause, MachineClock.Current) ?? CommandFault.Explain(cause, command)
             ?? new(cause.GetBaseException().Message,
                 $"{(isVerbose ? "the trace" : "the same command with --v=4")} shows where it happened");
+        problem = new(problem.Why, ClusterHints.Address(problem.NextStep));
 
         // Stack frames keep the form that editors link to.
         string trace = !isVerbose ? "" : "\n" + VisibleText.Entry($"{cause}").Replace("\n  |    at ", "\n   at ", StringComparison.Ordinal);

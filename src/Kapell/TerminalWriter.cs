@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.RegularExpressions;
 using Kapell.Base;
+using Kapell.Cli.Settings;
 
 namespace Kapell.Cli;
 
@@ -29,10 +30,21 @@ internal sealed partial class TerminalWriter(TextWriter terminal, bool hasColor 
 
     public override void Write(char[] buffer, int index, int count) => Write(new string(buffer, index, count));
 
-    public override void Write(string? value) => terminal.Write(VisibleText.Of(value ?? ""));
+    public override void Write(string? value)
+    {
+        if (value is [.., char last])
+        {
+            Progress.OfProcess?.Wrote(endsLine: last == '\n');
+            terminal.Write(VisibleText.Of(value));
+        }
+    }
 
     // One write for the line and its end, so that the lines of several processes do not mix.
-    public override void WriteLine(string? value) => terminal.WriteLine(Colored(VisibleText.Of(value ?? "")));
+    public override void WriteLine(string? value)
+    {
+        Progress.OfProcess?.Wrote(endsLine: true);
+        terminal.WriteLine(Colored(VisibleText.Of(value ?? "")));
+    }
 
     public override void Flush() => terminal.Flush();
 

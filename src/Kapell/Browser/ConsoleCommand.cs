@@ -1,4 +1,5 @@
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Cli.Up;
 using Kapell.Cli.Why;
 using Kapell.Client;
@@ -25,7 +26,7 @@ internal static class ConsoleCommand
         FlagSet flags = new("kapell console",
             "Serves a web page that shows why workloads do not run, what has changed, and the store's leader. The link works once, and " +
                 "on this machine only.");
-        ContextFlags kubeconfig = new(flags);
+        ClusterFlags kubeconfig = new(flags);
         FlagValue<string> labName = flags.String("lab", "",
             "The lab to show, with buttons that inject and heal faults. Without --kubeconfig, the one that kapell lab up made.");
         FlagValue<int> port = flags.Int("port", 0, "Port on 127.0.0.1; 0 takes a free one.");
@@ -53,14 +54,14 @@ internal static class ConsoleCommand
             context = "";
         }
 
-        bool hasCluster = ClusterQuestion.Files(file).Any(File.Exists);
+        bool hasCluster = ClusterFlags.Files(file).Any(File.Exists);
         if (lab is null && !hasCluster)
         {
             throw new UpException($"there is nothing to show: no cluster ({file}) and no lab", "kapell up, or kapell lab up");
         }
 
         using KubeClient? client = !hasCluster ? null
-            : new KubeClient(ClusterQuestion.Load(file, context).WithUserAgent("kapell-console") with { Timeout = AnswersWithin }, time);
+            : new KubeClient(ClusterFlags.Load(file, context).WithUserAgent("kapell-console") with { Timeout = AnswersWithin }, time);
         await Foreground.RunAsync(stopping => ServeAsync(client, lab, port.Value, time, output, stopping));
         return 0;
     }

@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Client.Operators;
 using Kapell.Cluster.DataFolder;
@@ -72,9 +73,9 @@ internal sealed class ClusterAccess(ClusterNamespace space, TimeProvider time, T
 
             return cluster.Object.Status.Long(GenerationField) >= next ? null : $"{MessageOf(cluster)} {MessageOf(cluster, "Degraded")}";
         });
-        output.WriteLine($"all kubeconfigs of cluster {name} are revoked\n"
+        output.WriteLine(ClusterHints.Address($"all kubeconfigs of cluster {name} are revoked\n"
             + "  tokens and certificates that were made with them stay valid; a fork has new keys\n"
-            + $"  next: kapell cluster kubeconfig {name}{space.Flag} >{name}.yaml");
+            + $"  next: kapell cluster kubeconfig {name}{space.Flag} >{name}.yaml"));
     }
 
     public async Task InviteAsync(string name, TimeSpan life)

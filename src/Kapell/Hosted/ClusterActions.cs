@@ -57,15 +57,15 @@ internal sealed class ClusterActions(ClusterNamespace space, TimeProvider time, 
                 _ => cluster.Version.Length > 0 ? null : MessageOf(cluster),
             };
         });
-        output.WriteLine($"cluster {name} is ready after {time.GetElapsedTime(began).TotalSeconds:0.0} s\n"
-            + $"  next: kapell cluster kubeconfig {name}{space.Flag} >{name}.yaml; kubectl --kubeconfig {name}.yaml get nodes");
+        output.WriteLine(ClusterHints.Address($"cluster {name} is ready after {time.GetElapsedTime(began).TotalSeconds:0.0} s\n"
+            + $"  next: kapell cluster kubeconfig {name}{space.Flag} >{name}.yaml; kubectl --kubeconfig {name}.yaml get nodes"));
         foreach (string fault in MessageOf(cluster, "Degraded").Split('\n', StringSplitOptions.RemoveEmptyEntries))
         {
             Warn(fault);
         }
     }
 
-    public void Warn(string text) => output.WriteLine($"warning: {VisibleText.Line(text)}");
+    public void Warn(string text) => output.WriteLine(ClusterHints.Address($"warning: {VisibleText.Line(text)}"));
 
     /// <summary>Returns the newest volume of a deleted Cluster, and tells the user of the others.</summary>
     public async Task<string> ChooseVolumeAsync(string name)

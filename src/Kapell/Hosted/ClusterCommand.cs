@@ -56,7 +56,7 @@ internal static class ClusterCommand
                 + "  delete NAME        delete it; its volume, with data and backups, stays\n"
                 + "  restore NAME       bring a deleted one back, with its keys and its spec\n"
                 + "  manifest           print the objects that install hosting on any cluster");
-        ContextFlags kubeconfig = new(flags);
+        ClusterFlags kubeconfig = new(flags);
         FlagValue<string> space = flags.String("namespace", "", "The namespace; empty takes the kubeconfig's.");
         flags.Alias("n", "namespace");
         FlagValue<string> nodes = flags.String("nodes", "", "With create, fork and restore: a node group of this size, N or MIN:MAX.");
@@ -148,6 +148,11 @@ internal static class ClusterCommand
             "kapell cluster list shows the clusters; kapell up --hosting installs their kind", time, client =>
         {
             ClusterNamespace clusters = new(client, space.Value.Length > 0 ? space.Value : client.Config.Namespace, time);
+            if (verb is not ("list" or "kubeconfig" or "invite"))
+            {
+                ClusterFlags.Announce($"at {client.Config.Server.Authority}, namespace {clusters.Name}");
+            }
+
             ClusterActions actions = new(clusters, time, output);
             ClusterAccess access = new(clusters, time, output);
             ClusterCopies copies = new(clusters, actions);

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
@@ -60,16 +61,16 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
 
         if (!cluster.HasServed || await ClaimsOfAsync(cluster) is [])
         {
-            output.WriteLine($"cluster {name} is deleted; it has no data to restore\n"
-                + $"  next: kapell cluster list{space.Flag} shows the volumes that are left");
+            output.WriteLine(ClusterHints.Address($"cluster {name} is deleted; it has no data to restore\n"
+                + $"  next: kapell cluster list{space.Flag} shows the volumes that are left"));
             return;
         }
 
         // A volume that was taken over need not be the newest of this name.
         string volume = cluster.TakesOver ? $" --volume {cluster.Volume}" : "";
-        output.WriteLine($"cluster {name} is deleted; its volume {cluster.Volume} stays\n"
+        output.WriteLine(ClusterHints.Address($"cluster {name} is deleted; its volume {cluster.Volume} stays\n"
             + $"  next: kapell cluster restore {name}{space.Flag}{volume} brings it back, and kapell cluster delete {name}{space.Flag} "
-            + "--purge frees the disk");
+            + "--purge frees the disk"));
     }
 
     private static bool IsUnusedCopy(HostedCluster cluster) => cluster.Object.Spec.Has("from") && !cluster.HasServed;

@@ -1,3 +1,4 @@
+using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Component;
@@ -28,7 +29,12 @@ internal sealed class ClusterNamespace(KubeClient client, string space, TimeProv
 
     /// <summary>See <see cref="Polling.UntilAsync"/>.</summary>
     public Task UntilAsync(string what, string next, Func<Task<string?>> attempt) =>
-        new Polling(time, TimeSpan.FromMinutes(2)) { Interval = TimeSpan.FromMilliseconds(50) }.UntilAsync(what, next, attempt, default);
+        new Polling(time, TimeSpan.FromMinutes(2)) { Interval = TimeSpan.FromMilliseconds(50) }.UntilAsync(what, next, async () =>
+        {
+            string? reason = await attempt();
+            Progress.OfProcess?.Reason = reason;
+            return reason;
+        }, default);
 
     public async Task<HostedCluster> GetAsync(string name) => new(await client.GetAsync(HostedCluster.Resource, new(space, name), default));
 

@@ -28,10 +28,9 @@ internal static class ImagesCommand
                 + "standard input.\n" +
             "rm removes a tag, also from the registry and the nodes. prune frees the content that has no tag and no container.");
         flags.String("dir", ClusterLayout.DefaultImages, "The folder of image archives.");
-        flags.String("name", "",
+        ClusterFlags chosen = new(flags, "The same for a cluster without a name.", ClusterFlags.OfThisMachine,
             "The one cluster to work on, instead of all that read the folder. For import it counts as --as, unless you have "
                 + "such a cluster and the archive names its images.");
-        flags.String("data-dir", "", "The same for a cluster without a name.");
         flags.Group("build NAME");
         FlagValue<IReadOnlyList<string>> packages = flags.List("package", [], "Debian packages to install, with their dependencies.");
         FlagValue<IReadOnlyList<string>> copies = flags.List("copy", [], "DIR:/path puts the content of a folder into the image.",
@@ -73,14 +72,19 @@ internal static class ImagesCommand
         }
 
         format.RefuseUnless(flags.Arguments is ["list"], "kapell images list");
+        if (flags.Arguments[0] != "list")
+        {
+            Progress.OfProcess?.Start();
+        }
+
         if (flags.Arguments[0] == "import")
         {
             string file = argument ?? throw new FlagException("say which file: kapell images import FILE");
-            await ImportAsync(file, flags, time, output, stopping);
+            await ImportAsync(file, flags, chosen, time, output, stopping);
             return 0;
         }
 
-        ImageTarget target = TargetOf(flags, flags.WasSet("name"), time);
+        ImageTarget target = TargetOf(flags, chosen, time);
         if (flags.Arguments[0] == "build" && node.Value && !Environment.IsPrivilegedProcess && await RootlessCheck.ObstacleAsync() is null)
         {
             UserNamespace.Enter(member: null, ["images", .. args]);
@@ -141,19 +145,18 @@ internal static class ImagesCommand
         }
     }
 
-    private static ImageTarget TargetOf(FlagSet flags, bool namesCluster, TimeProvider time)
+    private static ImageTarget TargetOf(FlagSet flags, ClusterFlags chosen, TimeProvider time)
     {
-        int choices = new[] { namesCluster, flags.WasSet("data-dir"), flags.WasSet("dir") }.Count(static isGiven => isGiven);
-        if (choices > 1)
+        bool meansUsual = !chosen.IsGiven && !flags.WasSet("dir");
+        if (chosen.IsGiven && flags.WasSet("dir"))
         {
             throw new FlagException("--name, --data-dir and --dir each say where the images are: choose one");
         }
 
         ClusterImages? cluster = null;
-        if (namesCluster || flags.WasSet("data-dir"))
+        if (chosen.IsGiven)
         {
-            ClusterLayout layout = namesCluster ? ClusterCatalog.Get(flags.ValueOf("name")).Layout
-                : new ClusterLayout(NodePath.For(flags.ValueOf("data-dir")));
+            ClusterLayout layout = chosen.Layout();
             if (!Directory.Exists(layout.Conf))
             {
                 throw new UpException($"{layout.DataDir} holds no cluster", "kapell list");
@@ -163,17 +166,18 @@ internal static class ImagesCommand
         }
 
         string shared = cluster?.SharedFolder ?? Path.GetFullPath(flags.ValueOf("dir"));
-        if (choices == 0)
+        if (meansUsual)
         {
-            ClusterLayout usual = new(flags.Arguments is ["list"] ? DataDirFlag.Usual : DataDirFlag.Own);
+            ClusterLayout usual = new(flags.Arguments is ["list"] ? ClusterFlags.Usual : ClusterFlags.Own);
             shared = ConfigFile.PathIn(ConfigFile.Usual, "images") ?? new ClusterImages(usual, time).SharedFolder;
         }
 
         // Any user may add an archive to a folder, also beside root's cluster.
-        ImageTarget target = new(shared, cluster, time) { MeansUsual = choices == 0 };
+        ImageTarget target = new(shared, cluster, time) { MeansUsual = meansUsual };
         if (flags.Arguments is ["rm" or "prune", ..] || (cluster is not null && flags.Arguments is ["import", ..] or ["build", _]))
         {
             target.RefuseOutOfReach();
+            ClusterFlags.Announce(cluster is null ? $"or clusters that read {shared}" : $"in {cluster.Layout.DataDir}");
         }
 
         return target;
@@ -216,7 +220,8 @@ internal static class ImagesCommand
         return true;
     }
 
-    private static async Task ImportAsync(string file, FlagSet flags, TimeProvider time, TextWriter output, CancellationToken stopping)
+    private static async Task ImportAsync(
+        string file, FlagSet flags, ClusterFlags chosen, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
         ImageTarget target;
         IReadOnlyList<string> references;
@@ -225,7 +230,8 @@ internal static class ImagesCommand
         {
             using SavedImages saved = await SavedImages.OpenAsync(file, work.FullName, stopping);
             bool namesImage = NamesImage(flags, saved);
-            target = TargetOf(flags, flags.WasSet("name") && !namesImage, time);
+            chosen.TakesName = !namesImage;
+            target = TargetOf(flags, chosen, time);
             Directory.CreateDirectory(target.Folder);
             references = saved.WriteTo(target.Folder, flags.ValueOf(namesImage ? "name" : "as"));
             foreach (string reference in references)

@@ -30,7 +30,7 @@ internal sealed record StartSettings(IReadOnlyList<SettingValue> Values, IReadOn
             new SettingValue(name, SettingFlags.Absolute(name, typed.TextOf(name), Environment.CurrentDirectory), CommandLine))];
         string? named = TextOf(given, "config");
         string folder = TextOf(given, "data-dir")
-            ?? (named is { Length: > 0 } ? ConfigFile.PathIn(named, "data-dir") ?? ClusterLayout.DefaultDataDir : DataDirFlag.Own);
+            ?? (named is { Length: > 0 } ? ConfigFile.PathIn(named, "data-dir") ?? ClusterLayout.DefaultDataDir : ClusterFlags.Own);
         folder = NodePath.For(folder.Length > 0 ? folder : throw new FlagException("--data-dir is empty"));
         SettingValue[] kept = [.. read(new ClusterLayout(folder))];
         if (Array.Find(kept, s => !typed.Set.Names.Contains(s.Name) && !ofFile.Set.Names.Contains(s.Name)) is { } unknown)

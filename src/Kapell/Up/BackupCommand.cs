@@ -34,7 +34,7 @@ internal static class BackupCommand
                 + $"{S3Settings.AddressingVariable}=virtual. The variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN and "
                 + $"AWS_REGION hold the credentials. {S3Settings.RoleVariable}=web-identity, container or instance uses a role instead, "
                 + "with the variables that AWS defines for it.");
-        DataDirFlag dataDir = new(flags, "The server's folder.");
+        ClusterFlags dataDir = new(flags, "The server's folder.");
         FlagValue<bool> volumes = flags.Bool("backup-volumes", false,
             "With save: include the local-path volumes of all nodes. Without the flag, the server's setting of that name counts.");
         FlagValue<int> lockDays = flags.Int("lock-days", 0, "With copy-to: protect each copy with S3 Object Lock for this many days.");
@@ -56,8 +56,13 @@ internal static class BackupCommand
         }
 
         format.RefuseUnless(flags.Arguments is ["list"], "kapell backup list");
-        ClusterLayout layout = new(dataDir.Value);
+        ClusterLayout layout = dataDir.Layout();
         await NodeOwner.BecomeAsync(layout, time);
+        if (flags.Arguments is ["save" or "copy-to" or "verify", ..])
+        {
+            ClusterFlags.Announce(layout);
+        }
+
         BackupCopies copies = new(layout, time, BackupSource.OpenBucket);
         switch (flags.Arguments)
         {
@@ -126,7 +131,8 @@ internal static class BackupCommand
         output.WriteLine($"{file}: revision {saved.Revision}, {new FileInfo(file).Length >> 10} KiB"
             + (withVolumes ? ", with volumes" : ""));
         output.Write(saved.LeftOut.Length > 0 ? saved.LeftOut + "\n" : "");
-        output.Write(File.Exists(layout.PhraseShownFile) ? "" : "Only the recovery phrase opens it\n  next: kapell backup phrase\n");
+        output.Write(File.Exists(layout.PhraseShownFile) ? ""
+            : ClusterHints.Address("Only the recovery phrase opens it\n  next: kapell backup phrase\n"));
         if (saved.IsStale)
         {
             throw new UpException($"the backup is saved, but may be stale: this server has no quorum. It is dated "

@@ -20,7 +20,7 @@ internal static class CertificatesCommand
             "Lists the certificates of all machines with their expiry dates. Kapell renews them by itself. Run it on a server.\n" +
             $"  {Rotate}   rotate the CAs, the service account key and the encryption key for secrets, one server at a time. Former keys " +
             "are accepted until they are no longer in use. After any failure the same command resumes");
-        DataDirFlag dataDir = new(flags, "The server's folder.");
+        ClusterFlags dataDir = new(flags, "The server's folder.");
         FlagValue<bool> finish = flags.Bool("finish", false,
             $"With {Rotate}: retire the former keys even if a pod, or a node that is down, may still use them.");
         ReportFormat format = new(flags);
@@ -44,11 +44,12 @@ internal static class CertificatesCommand
             throw new FlagException($"--finish is for kapell certificates {Rotate}");
         }
 
-        ClusterLayout layout = new(dataDir.Value);
+        ClusterLayout layout = dataDir.Layout();
         ReadyState facts = RunningServer.Of(layout);
         if (isRotation)
         {
-            await RunningServer.Runner(layout, facts, time, output.WriteLine).RunAsync(new KeyRotation(finish.Value), stopping);
+            ClusterFlags.Announce(layout);
+            await RunningServer.Runner(layout, facts, time, ClusterHints.Printer(output)).RunAsync(new KeyRotation(finish.Value), stopping);
             return 0;
         }
 
@@ -74,7 +75,8 @@ internal static class CertificatesCommand
         {
             isWhole = false;
             (format.IsJson ? Console.Error : output).WriteLine(
-                $"the other machines cannot be listed now: {e.GetBaseException().Message}\n  next: kapell status");
+                $"the other machines cannot be listed now: {e.GetBaseException().Message}\n  next: "
+                    + ClusterHints.Address("kapell status"));
         }
 
         DateTime now = time.GetUtcNow().UtcDateTime;

@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
@@ -185,7 +186,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
     /// <returns>Null after printing the help.</returns>
     private (string Name, string State)? Parse(FlagSet flags, IReadOnlyList<string> args, bool hasState)
     {
-        FlagValue<string> name = flags.String("name", "", "The cluster, instead of the argument NAME.");
+        ClusterFlags chosen = new(flags, "The cluster's folder.", ClusterFlags.OfThisMachine, "The cluster, instead of the argument NAME.");
         flags.Parse(args);
         if (flags.HelpWanted)
         {
@@ -193,7 +194,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
             return null;
         }
 
-        List<string> words = flags.WasSet("name") ? [name.Value, .. flags.Arguments] : flags.Arguments;
+        List<string> words = chosen.IsGiven ? [chosen.Name(), .. flags.Arguments] : flags.Arguments;
         if (words.Count == 0)
         {
             throw new FlagException("name the cluster; kapell list shows them");
@@ -205,6 +206,8 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
         }
 
         RefuseOfRoot(words[0]);
+        ClusterFlags.HintsOf(new ClusterLayout(Path.Combine(_catalog.Folder, words[0]))).Use();
+        Progress.OfProcess?.Start();
         return (words[0], words.ElementAtOrDefault(1) ?? SavedStates.DefaultName);
     }
 
@@ -222,5 +225,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
         {
             throw new UpException("nothing was changed", "answer y, or add --yes");
         }
+
+        Progress.OfProcess?.Wrote(endsLine: true);
     }
 }

@@ -22,7 +22,7 @@ internal static class ConfigCommand
         FlagSet flags = new("kapell config",
             "Shows the settings that are in force, and where each came from: the command line, else the configuration file, else the flags "
                 + "that an earlier start saved, else the default. It checks the file, and shows what the next start would change.");
-        DataDirFlag dataDir = new(flags, "The cluster's folder.");
+        ClusterFlags dataDir = new(flags, "The cluster's folder.");
         FlagValue<string> file = flags.String("config", "", "Check this file, instead of the one that the next start would read.");
         FlagValue<string> k3s = flags.String("from-k3s", "",
             "Print a configuration file for k3s' config.yaml, its drop-ins and registries.yaml in this folder.");
@@ -42,7 +42,8 @@ internal static class ConfigCommand
             return 0;
         }
 
-        ClusterLayout layout = new((dataDir.IsGiven ? null : ConfigFile.PathIn(file.Value, "data-dir")) ?? dataDir.Value);
+        ClusterLayout layout = new((dataDir.IsGiven ? null : ConfigFile.PathIn(file.Value, "data-dir"))
+            ?? dataDir.Layout().DataDir);
         bool isWorker = File.Exists(layout.JoinedFile), runs = InstanceLock.Holder(layout) is not null && File.Exists(layout.ReadyFile);
         FlagSet known = (isWorker ? JoinOptions.Declare().All : new UpFlags().All).Set;
         SettingValue[] now = runs ? All(known, layout, new KeptFlags(layout).ReadInForce()) : [];

@@ -16,7 +16,7 @@ internal static class DownCommand
     {
         FlagSet flags = new("kapell down",
             "Stops the cluster of a data folder and its containers. The data stays: kapell up brings everything back.");
-        DataDirFlag dataDir = new(flags, "The cluster's folder.");
+        ClusterFlags dataDir = new(flags, "The cluster's folder.");
         FlagValue<bool> keep = flags.Bool("keep-containers", false,
             "Leave the containers and the ingress running; the next kapell up takes them over.");
         FlagValue<bool> now = flags.Bool("now", false, "Kill the containers at once, without preStop hooks and grace periods.");
@@ -37,13 +37,14 @@ internal static class DownCommand
             throw new FlagException("--now kills the containers and --keep-containers leaves them running: choose one");
         }
 
-        ClusterLayout layout = new(dataDir.Value);
+        ClusterLayout layout = dataDir.Layout();
         if (!Directory.Exists(layout.DataDir))
         {
             throw new UpException($"{layout.DataDir} holds no cluster", "name its folder with --data-dir");
         }
 
         await NodeChoice.RefuseForeignAsync(layout);
+        ClusterFlags.Announce(layout);
         int? holder = InstanceLock.Holder(layout);
         if (holder is > 0 && !force.Value && await WhyNotAsync(layout, time) is { } why)
         {

@@ -26,7 +26,7 @@ internal static class InviteCommand
             "Prints the command that another machine joins the cluster of a data folder with. Run it where kapell up runs.\n" +
             "The first time it also creates the RBAC bindings for joining machines and nodes: kubectl get clusterrolebindings shows "
                 + "them.");
-        DataDirFlag dataDir = new(flags, "The cluster's folder.");
+        ClusterFlags dataDir = new(flags, "The cluster's folder.");
         FlagValue<bool> isForServer = flags.Bool("control-plane", false,
             "Invite one more server instead of worker nodes. The command works once, within an hour, and gives that machine the cluster's "
                 + "keys.");
@@ -57,7 +57,7 @@ internal static class InviteCommand
         }
 
         Uri? address = server.Value.Length == 0 ? null : Address(server.Value);
-        ClusterLayout layout = new(dataDir.Value);
+        ClusterLayout layout = dataDir.Layout();
         try
         {
             ReadyState facts = RunningServer.Of(layout);

@@ -27,7 +27,7 @@ internal static class KubeconfigCommand
             "Prints a kubeconfig for machines outside the cluster, with a new certificate and a context for each server. The current "
                 + "context is the virtual address if there is one (kapell up --virtual-ip), else a server that is ready.\n"
                 + "Run it on a server.");
-        DataDirFlag dataDir = new(flags, "The server's folder.");
+        ClusterFlags dataDir = new(flags, "The server's folder.");
         FlagValue<string> user = flags.String("user", Administrator,
             "The user that the certificate names. Without --group, others than " + Administrator + " have only the permissions of their " +
                 "role bindings.");
@@ -46,7 +46,7 @@ internal static class KubeconfigCommand
         }
 
         Check(flags, user.Value, groups.Value, life.Value);
-        ClusterLayout layout = new(dataDir.Value);
+        ClusterLayout layout = dataDir.Layout();
         ReadyState facts = RunningServer.Of(layout);
         if (merge.Value)
         {
@@ -76,8 +76,8 @@ internal static class KubeconfigCommand
 
         if (member.Length == 0)
         {
-            remarks.WriteLine($"{user.Value} has only the rights that are bound to that name\n"
-                + $"  next: kubectl create rolebinding {user.Value}-view --clusterrole=view --user={user.Value} -n NAMESPACE");
+            remarks.WriteLine(ClusterHints.Address($"{user.Value} has only the rights that are bound to that name\n"
+                + $"  next: kubectl create rolebinding {user.Value}-view --clusterrole=view --user={user.Value} -n NAMESPACE"));
         }
 
         return 0;

@@ -25,7 +25,7 @@ internal static class ListCommand
 
         IEnumerable<ClusterSummary> labs = LabFolders.Names().Select(static name => new ClusterSummary(name, "lab",
             new KeeperClient(name).HasKeeper ? "running" : "killed", null, null, null, LabFolders.Of(name)));
-        ClusterSummary[] all = [.. ClusterSummary.OfMachine([DataDirFlag.Own, DataDirFlag.Usual]), .. labs];
+        ClusterSummary[] all = [.. ClusterSummary.OfMachine([ClusterFlags.Own, ClusterFlags.Usual]), .. labs];
         int[] widths = [.. Heading.Select((title, column) => all.Select(c => Cells(c)[column]).Append(title).Max(static c => c.Length))];
         string Line(string[] cells) => string.Join("  ", cells.Select((cell, column) => cell.PadRight(widths[column]))).TrimEnd();
         if (!format.IsJson)

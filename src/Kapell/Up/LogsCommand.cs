@@ -16,7 +16,7 @@ internal static class LogsCommand
         FlagSet flags = new("kapell logs [PART]",
             "Shows what one part of the cluster has logged: apiserver, etcd, kubelet, containerd, up. Without PART: all parts of kapell, "
                 + "in the order of time.");
-        DataDirFlag dataDir = new(flags, "The cluster's folder.");
+        ClusterFlags dataDir = new(flags, "The cluster's folder.");
         FlagValue<int> tail = flags.Int("tail", 50, "How many of the last lines to show; -1 for all.");
         FlagValue<bool> follow = flags.Bool("follow", false, "Keep printing new lines until Ctrl-C.");
         flags.Examples.Add("kapell logs kubelet --tail 200");
@@ -32,7 +32,7 @@ internal static class LogsCommand
             throw new FlagException($"unexpected argument \"{flags.Arguments[1]}\"");
         }
 
-        ClusterLayout layout = new(dataDir.Value);
+        ClusterLayout layout = dataDir.Layout();
         try
         {
             LogFile[] files = [.. Choose(layout, flags.Arguments.FirstOrDefault())];

@@ -2,7 +2,6 @@ using System.Net.WebSockets;
 using System.Runtime.Versioning;
 using Kapell.Base;
 using Kapell.Cli.Settings;
-using Kapell.Cli.Why;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Migration;
@@ -26,7 +25,7 @@ internal static class MigrateCommand
                 + "code is 3 if everything is saved, and kapell up must run before the rest.");
         FlagValue<string> from = flags.String("from", "", "An administrator's kubeconfig of the old cluster.");
         FlagValue<string> context = flags.String("context", "", "That kubeconfig's context; empty takes the current one.");
-        DataDirFlag dataDir = new(flags, "The folder of the new cluster.", isOwnByDefault: true);
+        ClusterFlags dataDir = new(flags, "The folder of the new cluster.", isOwnByDefault: true);
         FlagValue<bool> dryRun = flags.Bool("dry-run", false, "Only show the plan, with the name of every object.");
         FlagValue<bool> yes = flags.Bool("yes", false, "Do not ask before pods are stopped.");
         FlagValue<IReadOnlyList<string>> skip = flags.List("skip", [], "Namespaces to leave out, or objects as --dry-run names them.");
@@ -57,9 +56,10 @@ internal static class MigrateCommand
             throw new FlagException(timeout.Value <= TimeSpan.Zero ? "--timeout must be more than 0" : "--undo has no --dry-run");
         }
 
-        ClusterLayout layout = new(dataDir.Value);
+        ClusterLayout layout = dataDir.Layout();
         await NodeOwner.BecomeAsync(layout, time);
-        using KubeClient source = new(ClusterQuestion.Load(from.Value, context.Value).WithUserAgent("kapell-migrate"), time);
+        ClusterFlags.Announce(layout);
+        using KubeClient source = new(ClusterFlags.Load(from.Value, context.Value).WithUserAgent("kapell-migrate"), time);
         using DirectoryLock? alone = dryRun.Value ? null : MigrationRecord.Lock(layout);
         ReadyState? server = InstanceLock.Holder(layout) is null ? null : RunningServer.Of(layout);
         using KubeClient? target = server is null ? null : Connect(layout, server.SecurePort, source.Config.Timeout, time);
@@ -70,7 +70,8 @@ internal static class MigrateCommand
 
         MigrationOptions options =
             new(skip.Value, inPlace.Value, !newAddresses.Value, image.Value, timeout.Value, dryRun.Value, dropsGuards.Value);
-        ClusterMigration migration = new(layout, source, target, options, time, line => output.WriteLine(VisibleText.Line(line)))
+        void Say(string line) => output.WriteLine(VisibleText.Line(ClusterHints.Address(line)));
+        ClusterMigration migration = new(layout, source, target, options, time, Say)
         {
             Node = server?.NodeName,
             Confirm = what => new ClusterCommands(time, input, output).Confirm(what, yes.Value),

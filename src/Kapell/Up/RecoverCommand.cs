@@ -21,7 +21,7 @@ internal static class RecoverCommand
             "Continues the cluster with this server alone, after the permanent loss of a majority of the servers (quorum loss).\n" +
             "Without --lost it only says what would be lost. Nothing old is deleted, and a server that comes back joins again by "
                 + "itself.");
-        DataDirFlag dataDir = new(flags, "The server's folder.");
+        ClusterFlags dataDir = new(flags, "The server's folder.");
         FlagValue<IReadOnlyList<string>> lost = flags.List("lost", [],
             "The names of the servers that are lost, separated by commas: all that do not answer.");
         flags.Examples.Add("kapell recover --lost=server2,server3");
@@ -32,7 +32,8 @@ internal static class RecoverCommand
             return 0;
         }
 
-        ClusterLayout layout = new(dataDir.Value);
+        ClusterLayout layout = dataDir.Layout();
+        ClusterFlags.Announce(layout);
         if (File.Exists(layout.JoinedFile))
         {
             throw new UpException($"{layout.DataDir} holds a node, which has no store", "run kapell recover on a server that is left");
@@ -62,7 +63,7 @@ internal static class RecoverCommand
             locked = InstanceLock.Take(layout);
         }
 
-        runner = new OperationRunner(options, time, output.WriteLine)
+        runner = new OperationRunner(options, time, ClusterHints.Printer(output))
         {
             Member = () => locked is null && InstanceLock.Holder(layout) is not null ? MemberState.Running : MemberState.Stopped,
             PerformHostStep = PerformAsync,

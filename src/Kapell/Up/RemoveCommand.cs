@@ -15,7 +15,7 @@ internal static class RemoveCommand
         FlagSet flags = new("kapell remove NODE",
             "Removes a machine from the cluster permanently, also one that is lost: its pods are evicted and its certificates revoked. " +
                 "Run it on a server.");
-        DataDirFlag dataDir = new(flags, "The folder of this server.");
+        ClusterFlags dataDir = new(flags, "The folder of this server.");
         FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromMinutes(5), "How long the eviction of its pods may take.");
         FlagValue<bool> keep = flags.Bool("keep-keys", false,
             "Do not rotate the cluster's keys after removing a server. Safe only if you control that server's disk, which holds them.");
@@ -34,8 +34,9 @@ internal static class RemoveCommand
             throw new FlagException("name exactly one machine to remove, as kubectl get nodes shows it");
         }
 
-        ClusterLayout layout = new(dataDir.Value);
-        OperationRunner runner = RunningServer.Runner(layout, RunningServer.Of(layout), time, output.WriteLine);
+        ClusterLayout layout = dataDir.Layout();
+        ClusterFlags.Announce(layout);
+        OperationRunner runner = RunningServer.Runner(layout, RunningServer.Of(layout), time, ClusterHints.Printer(output));
         Removal removal = new(flags.Arguments[0], keep.Value, timeout.Value) { AbandonsVolumes = abandons.Value };
         await runner.RunAsync(removal, stopping);
         if (removal.IsRotationDue)

@@ -22,7 +22,7 @@ internal static class ReportCommand
         FlagSet flags = new("kapell report [FILE]",
             "Collects this machine's status, settings, metrics and latest logs into a .tar.gz file, also while the cluster is down. "
                 + "It leaves out objects, keys and the pods' logs, removes what looks like a secret, and sends nothing.");
-        DataDirFlag dataDir = new(flags, "The cluster's folder.");
+        ClusterFlags dataDir = new(flags, "The cluster's folder.");
         flags.Examples.Add("sudo kapell report");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -42,7 +42,7 @@ internal static class ReportCommand
             throw new UpException($"{file} exists", "name another file");
         }
 
-        ClusterLayout layout = new(dataDir.Value);
+        ClusterLayout layout = dataDir.Layout();
         try
         {
             DurableFile.Write(Path.GetFullPath(file), await PackAsync(layout, time));

@@ -31,7 +31,7 @@ internal static class RestoreCommand
                 + "starts it.\n" +
             "With --at, FILE may be a folder of backups; without FILE it is this server's.\n" +
             $"Asks for the recovery phrase; scripts put it into the variable {PhraseVariable}.");
-        DataDirFlag dataDir = new(flags, "The folder to fill.", isOwnByDefault: true);
+        ClusterFlags dataDir = new(flags, "The folder to fill.", isOwnByDefault: true);
         FlagValue<string> node = flags.String("node-name", NodeFlags.MachineName,
             "Name of this machine's node. The name of the former server keeps its pods and local volumes.");
         FlagValue<string> address = flags.String("node-ip", "",
@@ -94,8 +94,9 @@ internal static class RestoreCommand
 
         async Task<int> RestoreAsync()
         {
-            ClusterLayout layout = new(dataDir.Value);
+            ClusterLayout layout = dataDir.Layout();
             await NodeOwner.BecomeAsync(layout, time);
+            ClusterFlags.Announce(layout);
             string source = flags.Arguments.FirstOrDefault(layout.Backups);
             Action<string>? acceptDamage = acceptsDamage.Value ? why => output.WriteLine($"warning: {why}") : null;
             if (isWhole)
@@ -113,7 +114,7 @@ internal static class RestoreCommand
             }
 
             await objects.RunAsync(source, at, Phrase(output, input), hostedOf(dryRun.Value));
-            output.WriteLine("  next: kubectl get clusters --all-namespaces");
+            output.WriteLine(ClusterHints.Address("  next: kubectl get clusters --all-namespaces"));
             return 0;
         }
     }
@@ -134,7 +135,7 @@ internal static class RestoreCommand
             throw new FlagException("--node-ip is not for a named cluster, whose nodes have addresses inside this machine");
         }
 
-        ServerRestore restore = new(layout, options, () => MemberOf(layout, named), time, output.WriteLine);
+        ServerRestore restore = new(layout, options, () => MemberOf(layout, named), time, ClusterHints.Printer(output));
         new VolumesLink(layout).CheckRestore();
         await NodeOwner.BecomeForRestoreAsync();
         string phrase = Phrase(output, input);
@@ -200,7 +201,8 @@ internal static class RestoreCommand
 
         if (BackupSource.UrlOf(options.Source) is { } copy && !options.IsCopy)
         {
-            output.WriteLine($"  new backups go to no bucket until you run kapell backup copy-to {new Uri(copy, ".")}");
+            output.WriteLine(ClusterHints.Address(
+                $"  new backups go to no bucket until you run kapell backup copy-to {new Uri(copy, ".")}"));
         }
 
         if (files.Faults.Count > 0 && options.AcceptDamage is null)
@@ -242,7 +244,7 @@ internal static class RestoreCommand
                 _ when files.Found.Contains(claim.Volume) => $"if that node has lost them: {command}",
                 _ => $"the backup has none, but an earlier one may: {command}",
             };
-            output.WriteLine(VisibleText.Line($"left out: the files of {claim}; {advice}"));
+            output.WriteLine(ClusterHints.Address(VisibleText.Line($"left out: the files of {claim}; {advice}")));
         }
     }
 
@@ -255,6 +257,8 @@ internal static class RestoreCommand
     {
         output.Write("recovery phrase: ");
         output.Flush();
-        return input.ReadLine() ?? "";
+        string answer = input.ReadLine() ?? "";
+        Progress.OfProcess?.Wrote(endsLine: true);
+        return answer;
     }
 }

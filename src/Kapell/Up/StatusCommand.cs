@@ -18,7 +18,7 @@ internal static class StatusCommand
         FlagSet flags = new("kapell status",
             "Shows whether the cluster of a data folder is up and its components are healthy. Exit code 0: healthy, 1: unhealthy, 3: not "
                 + "running.");
-        DataDirFlag dataDir = new(flags, "The cluster's folder.");
+        ClusterFlags dataDir = new(flags, "The cluster's folder.");
         ReportFormat format = new(flags);
         flags.Examples.Add("kapell status --data-dir /tmp/one");
         flags.ParseFlagsOnly(args);
@@ -28,7 +28,7 @@ internal static class StatusCommand
             return 0;
         }
 
-        ClusterLayout layout = new(dataDir.Value);
+        ClusterLayout layout = dataDir.Layout();
         try
         {
             return await ShowAsync(layout, format.IsJson, time, output);
@@ -63,7 +63,7 @@ internal static class StatusCommand
         {
             foreach (StatusItem item in isJson ? [] : report.Items)
             {
-                output.WriteLine((item.Lead ?? $"{item.Part,-8} ") + item.Text);
+                output.WriteLine(ClusterHints.Address((item.Lead ?? $"{item.Part,-8} ") + item.Text));
             }
         }
 

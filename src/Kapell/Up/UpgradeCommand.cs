@@ -23,7 +23,7 @@ internal static class UpgradeCommand
             "A rolling upgrade of all machines to a new kapell: first the servers, one at a time, then the nodes. Containers keep " +
                 "running.\n" +
                 "A machine on which it does not become ready rolls back, and the upgrade stops there. Run it on a server.");
-        DataDirFlag dataDir = new(flags, "The server's folder.");
+        ClusterFlags dataDir = new(flags, "The server's folder.");
         FlagValue<bool> accepts = flags.Bool(UpgradeCheckCommand.AcceptFlag, false,
             "Upgrade although the new program names stored objects that would stop working, or fails to check them.");
         flags.Examples.Add("kapell upgrade /tmp/kapell-new");
@@ -39,7 +39,8 @@ internal static class UpgradeCommand
             throw new FlagException("name exactly one file, the new program");
         }
 
-        ClusterLayout layout = new(dataDir.Value);
+        ClusterLayout layout = dataDir.Layout();
+        ClusterFlags.Announce(layout);
         await NodeChoice.RefuseForeignAsync(layout);
         ReadyState facts = RunningServer.Of(layout);
         if (await ConfigCommand.FaultOfNextStartAsync(layout, time) is { } fault)
@@ -51,7 +52,7 @@ internal static class UpgradeCommand
         using KubeClient client = ClusterRequests.AsAdministrator(layout, facts.SecurePort, time);
         await TryAsync(file, layout, client, accepts.Value, output, stopping);
         string digest = await new ProgramFolder(layout, time).AddAsync(file, stopping);
-        await RunningServer.Runner(layout, facts, time, output.WriteLine).RunAsync(new ClusterUpgrade(digest), stopping);
+        await RunningServer.Runner(layout, facts, time, ClusterHints.Printer(output)).RunAsync(new ClusterUpgrade(digest), stopping);
         return 0;
     }
 

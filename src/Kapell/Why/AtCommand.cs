@@ -3,6 +3,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.RegularExpressions;
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Storage;
@@ -19,13 +20,13 @@ internal static partial class AtCommand
         int own = 0;
         while (own < args.Count && args[own].StartsWith('-'))
         {
-            own += ContextFlags.Names.Contains(args[own].TrimStart('-')) ? 2 : 1;
+            own += ClusterFlags.Names.Contains(args[own].TrimStart('-')) ? 2 : 1;
         }
 
         FlagSet flags = new("kapell at TIME get ...",
             $"Shows the cluster as it was at an earlier time of the last week: runs kubectl get or kubectl describe on the past. A time is "
                 + $"{PastTime.Examples}.");
-        ContextFlags kubeconfig = new(flags);
+        ClusterFlags kubeconfig = new(flags);
         flags.Examples.Add("kapell at \"10 minutes ago\" get pods -o wide");
         flags.Examples.Add("kapell at yesterday describe deployment web");
         flags.Parse([.. args.Take(own), .. ContextAmong([.. args.Skip(own)])]);
@@ -37,7 +38,7 @@ internal static partial class AtCommand
 
         DateTimeOffset moment = PastTime.Parse(args[own], time.GetUtcNow(), time.LocalTimeZone);
         (string file, string context) = kubeconfig.Choose();
-        RestConfig config = ClusterQuestion.Load(file, context);
+        RestConfig config = ClusterFlags.Load(file, context);
         string server = string.Create(CultureInfo.InvariantCulture,
             $"{config.Server.ToString().TrimEnd('/')}/kapell/at/{moment.ToUnixTimeMilliseconds()}");
         DirectoryInfo cache = Directory.CreateTempSubdirectory("kapell-at"); // kubectl keeps a cache for each server address
@@ -55,8 +56,8 @@ internal static partial class AtCommand
             await Task.WhenAll(CopyAsync(kubectl.StandardError, errors),
                 start.RedirectStandardOutput ? CopyAsync(kubectl.StandardOutput, output) : Task.CompletedTask);
             await kubectl.WaitForExitAsync();
-            errors.Write(kubectl.ExitCode == 0 ? ""
-                : "  next: kapell status shows whether the cluster is up, and kapell changes what its history holds\n");
+            errors.Write(ClusterHints.Address(kubectl.ExitCode == 0 ? ""
+                : "  next: kapell status shows whether the cluster is up, and kapell changes what its history holds\n"));
             return kubectl.ExitCode;
         }
         catch (Win32Exception)

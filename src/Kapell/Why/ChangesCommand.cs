@@ -20,7 +20,7 @@ internal static class ChangesCommand
             "Shows what has changed in the cluster, and who did it. Without --all, each object has one line with the difference between "
                 + "then and "
                 + "now, and objects with nothing but another status are only counted.");
-        ContextFlags kubeconfig = new(flags);
+        ClusterFlags kubeconfig = new(flags);
         FlagValue<string> since = flags.String("since", "10m",
             $"The start of the period: {PastTime.Examples}. The history is a week long.");
         FlagValue<string> space = flags.String("namespace", "", "Only this namespace; for KIND/NAME the default is \"default\".");

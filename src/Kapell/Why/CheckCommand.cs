@@ -15,7 +15,7 @@ internal static class CheckCommand
         FlagSet flags = new("kapell check",
             "Lists what in manifests, or in a running cluster of any make, would behave differently here: ingress classes, annotations, "
                 + "storage classes, missing kinds, what add-ons need. It only reads. The exit code is 1 if it finds something.");
-        ContextFlags cluster = new(flags);
+        ClusterFlags cluster = new(flags);
         FlagValue<IReadOnlyList<string>> classes =
             flags.List("ingress-class", [], "The value that kapell up will get for this flag.", IngressClasses.FaultOf);
         FlagValue<string> space = flags.String("namespace", "default", "The namespace of objects in files that name none. Short: -n.");

@@ -8,22 +8,10 @@ using Kapell.Story.Asking;
 
 namespace Kapell.Cli.Why;
 
-/// <summary>Shared code of the commands that query a cluster: finding the kubeconfig, and error messages.</summary>
+/// <summary>Shared code of the commands that query a cluster: connecting, and error messages.</summary>
 internal static class ClusterQuestion
 {
     private static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(10);
-
-    /// <summary>Chooses the kubeconfig as kubectl does. Where that would find none, it is that of <c>kapell up</c>.</summary>
-    public static string FileOf(string named) => named.Length > 0 ? named
-        : Environment.GetEnvironmentVariable("KUBECONFIG") is { Length: > 0 } wanted ? wanted
-        : Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".kube", "config") is var usual
-            && File.Exists(usual) ? usual
-        : new ClusterLayout(DataDirFlag.Usual).Kubeconfig;
-
-    /// <summary>The files that a result of <see cref="FileOf"/> names.</summary>
-    public static string[] Files(string file) => File.Exists(file) ? [file] : file.Split(Path.PathSeparator);
-
-    public static RestConfig Load(string file, string context) => Kubeconfig.LoadAll(Files(file)).ToRestConfig(context);
 
     /// <summary>Splits KIND/NAME.</summary>
     /// <param name="usualKind">The default kind for a bare NAME; null to refuse a bare name.</param>
@@ -40,13 +28,13 @@ internal static class ClusterQuestion
 
     /// <param name="agent">The user agent of the requests.</param>
     /// <param name="notFound">The next step to suggest if the object does not exist.</param>
-    public static async Task AskAsync(ContextFlags cluster, string agent, string notFound, TimeProvider time, Func<KubeClient, Task> ask)
+    public static async Task AskAsync(ClusterFlags cluster, string agent, string notFound, TimeProvider time, Func<KubeClient, Task> ask)
     {
         (string file, string context) = cluster.Choose();
         string server = "";
         try
         {
-            RestConfig config = Load(file, context).WithUserAgent(agent) with { Timeout = AnswersWithin };
+            RestConfig config = ClusterFlags.Load(file, context).WithUserAgent(agent) with { Timeout = AnswersWithin };
             server = config.Server.GetLeftPart(UriPartial.Authority);
             if (config is { Authorities.Count: > 0, Proxy: null })
             {

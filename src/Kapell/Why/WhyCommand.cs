@@ -28,7 +28,7 @@ internal sealed class WhyCommand(KubeClient client, Wording say, TimeProvider ti
             "Explains why an object does not work: the first cause, its evidence, and the next step. Without an object it lists what does "
                 + "not work in the cluster, or in one namespace. To check a Service, it sends one HTTP request to a pod's port; "
                 + "for a URL, also a GET of its path.");
-        ContextFlags kubeconfig = new(flags);
+        ClusterFlags kubeconfig = new(flags);
         FlagValue<string> space = flags.String("namespace", "", "The namespace; for an object by default the kubeconfig's.");
         FlagValue<bool> history = flags.Bool("history", false, "Also list the writes that led to this state, and the steps of a pod.");
         FlagValue<bool> check = flags.Bool("check", false, "Exit with 1 unless everything was checked and works.");
@@ -281,7 +281,7 @@ internal sealed class WhyCommand(KubeClient client, Wording say, TimeProvider ti
         }
     }
 
-    private string Next(string command) => say["next: ", "다음: "] + command;
+    private string Next(string command) => say["next: ", "다음: "] + ClusterHints.Address(command);
 
     private static string Verdict(string kind, string ns, string name, Finding finding) =>
         $"{kind}/{name}{(ns.Length > 0 ? " in " + ns : "")}: {finding.Text}";

@@ -27,6 +27,10 @@ internal sealed class Stage(Wording say, string lab, TextWriter output, TimeProv
     private const int LinesMax = 14;
     private const int ColumnsMax = 400;
     private const string ClientLog = "{\"level\":"; // etcdctl logs its retries as JSON
+
+    /// <summary>Lines of standard error that would only distract after a command has ended.</summary>
+    private static readonly string[] Remarks = [ClientLog, "using the cluster ", "still working after "];
+
     // A write in flight to a dead leader is never answered, so the client retries after this timeout.
     private static readonly TimeSpan AnswersWithin = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(100);
@@ -123,7 +127,7 @@ internal sealed class Stage(Wording say, string lab, TextWriter output, TimeProv
     public async Task PrintAsync(string said, bool isCut = true)
     {
         string[] lines = [.. said.TrimEnd().Replace("\r\n", "\n", StringComparison.Ordinal).Split('\n')
-            .Where(static l => l.Length > 0 && !l.StartsWith(ClientLog, StringComparison.Ordinal))];
+            .Where(static l => l.Length > 0 && !Array.Exists(Remarks, r => l.StartsWith(r, StringComparison.Ordinal)))];
         string[] shown = lines.Length <= LinesMax || !isCut ? lines : [.. lines[..(LinesMax - 4)], "...", .. lines[^3..]];
         foreach (string one in shown)
         {

@@ -419,7 +419,8 @@ public sealed class MistakesTests(ClusterFixture cluster) : IClassFixture<Cluste
     private static async Task<(int Code, string Text)> RunAsync(string kubeconfig, params string[] args)
     {
         using StringWriter output = new();
-        return (await Program.RunAsync("why", ["--kubeconfig", kubeconfig, "--lang=en", .. args], output, output), output.ToString());
+        int code = await Program.RunAsync("why", ["--kubeconfig", kubeconfig, "--lang=en", .. args], output, output);
+        return (code, output.ToString().Replace(" --kubeconfig " + kubeconfig, "", StringComparison.Ordinal));
     }
 
     private async Task DefineAsync(string group, string version, string kind)
