@@ -75,19 +75,28 @@ internal static class DownCommand
                     CancellationToken.None); // while DNS still answers
             }
 
+            int stopped = 0;
             if (NamedCluster.In(layout) is { } named)
             {
+                stopped = Worker.Of(named).Sum(worker => PodsOf(worker, time));
                 await new Teardown(named, time, output)
                     .StopWorkersAsync(now.Value ? null : grace.Value, CancellationToken.None);
             }
 
             new DnsStandby(layout).Stop();
             await TrafficKeeper.StopAllAsync(layout, time, CancellationToken.None);
-            int stopped = await NodeCleaner.StopContainersAsync(layout, time, output, CancellationToken.None);
+            stopped += await NodeCleaner.StopContainersAsync(layout, time, output, CancellationToken.None);
             output.WriteLine($"{CountedNoun.Of(stopped, "pod")} stopped");
         }
 
         return 0;
+    }
+
+    /// <summary>Counts the sockets of a worker's containerd shims, one for each pod. That needs no answer from its runtime.</summary>
+    private static int PodsOf(Worker worker, TimeProvider time)
+    {
+        string? sockets = Platform.IsLinux && worker.Machine(time).Root is { } root ? root + "/run/containerd/s" : null;
+        return Directory.Exists(sockets) ? Directory.GetFiles(sockets).Length : 0;
     }
 
     /// <summary>

@@ -2,6 +2,7 @@ using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Node.Status;
 
 namespace Kapell.Cli.Up;
 
@@ -15,7 +16,7 @@ internal static class LogsCommand
     {
         FlagSet flags = new("kapell logs [PART]",
             "Shows what one part of the cluster has logged: apiserver, etcd, kubelet, containerd, up. Without PART: all parts of kapell, "
-                + "in the order of time.");
+                + "in the order of time. A named cluster's worker is NODE, and one of its parts NODE/PART.");
         ClusterFlags dataDir = new(flags, "The cluster's folder.");
         FlagValue<int> tail = flags.Int("tail", 50, "How many of the last lines to show; -1 for all.");
         FlagValue<bool> follow = flags.Bool("follow", false, "Keep printing new lines until Ctrl-C.");
@@ -35,7 +36,7 @@ internal static class LogsCommand
         ClusterLayout layout = dataDir.Layout();
         try
         {
-            LogFile[] files = [.. Choose(layout, flags.Arguments.FirstOrDefault())];
+            LogFile[] files = Choose(layout, flags.Arguments.FirstOrDefault());
             Write(output, files, tail.Value);
             while (follow.Value)
             {
@@ -53,23 +54,34 @@ internal static class LogsCommand
         }
     }
 
-    private static IEnumerable<LogFile> Choose(ClusterLayout layout, string? part)
+    /// <summary>The machine's own folder with an empty prefix, and those of a named cluster's workers with <c>NODE/</c>.</summary>
+    public static (string Prefix, ClusterLayout Data)[] NodesOf(ClusterLayout layout) =>
+        [("", layout), .. StatusCheck.WorkersOf(layout).Select(static w => (w.Name + "/", w.Data))];
+
+    /// <summary>The log files of <see cref="NodesOf"/>, by the names of their parts.</summary>
+    public static IEnumerable<(string Part, string Path)> FilesOf(ClusterLayout layout) =>
+        from node in NodesOf(layout)
+        where Directory.Exists(node.Data.Logs)
+        from file in Directory.GetFiles(node.Data.Logs, "*.log").OrderBy(Path.GetFileNameWithoutExtension, StringComparer.Ordinal)
+        select (node.Prefix + Path.GetFileNameWithoutExtension(file), file);
+
+    private static LogFile[] Choose(ClusterLayout layout, string? part)
     {
-        string[] parts = Directory.Exists(layout.Logs)
-            ? [.. Directory.GetFiles(layout.Logs, "*.log").Select(static f => Path.GetFileNameWithoutExtension(f)!)
-                .Order(StringComparer.Ordinal)] : [];
-        if (parts.Length == 0)
+        (string Part, string Path)[] all = [.. FilesOf(layout)];
+        if (all.Length == 0)
         {
             throw new UpException($"{layout.DataDir} holds no logs", "name the cluster's folder with --data-dir");
         }
 
-        if (part is not null && !parts.Contains(part))
+        bool IsMerged(string name) => Path.GetFileName(name) != "access" && (part is null || Path.GetDirectoryName(name) == part);
+        LogFile[] chosen =
+            [.. all.Where(f => f.Part == part || IsMerged(f.Part)).Select(f => new LogFile(f.Path, f.Part == part ? "" : f.Part))];
+        if (part is not null && chosen.Length == 0)
         {
-            throw new UpException($"there is no part \"{part}\"", "choose one of " + string.Join(", ", parts));
+            throw new UpException($"there is no part \"{part}\"", "choose one of " + string.Join(", ", all.Select(static f => f.Part)));
         }
 
-        return parts.Where(p => part is null ? p != "access" : p == part)
-            .Select(p => new LogFile(Path.Combine(layout.Logs, p + ".log"), part is null ? p : ""));
+        return chosen;
     }
 
     private static void Write(TextWriter output, LogFile[] files, int tail)

@@ -61,7 +61,7 @@ internal static class ReportCommand
 
     private static async Task<byte[]> PackAsync(ClusterLayout layout, TimeProvider time)
     {
-        Redactor redactor = Redactor.OfFolders(layout.Pki, layout.Conf);
+        Redactor redactor = Redactor.OfFolders([.. LogsCommand.NodesOf(layout).SelectMany(static n => new[] { n.Data.Pki, n.Data.Conf })]);
         using MemoryStream packed = new();
         await using (TarWriter archive = new(new GZipStream(packed, CompressionLevel.Optimal)))
         {
@@ -82,12 +82,12 @@ internal static class ReportCommand
         yield return ("status.txt", text => StatusCommand.RunAsync(place, time, text));
         yield return ("settings.txt", text => ConfigCommand.RunAsync(place, time, text));
         yield return ("metrics.txt", text => WriteMetricsAsync(layout, text));
-        foreach (string log in Directory.Exists(layout.Logs) ? Directory.GetFiles(layout.Logs, "*.log") : [])
+        foreach ((string part, string log) in LogsCommand.FilesOf(layout))
         {
             // The audit and access logs, and their rotated copies, hold users' requests.
             if (Path.GetFileName(log).Split('.', '-')[0] is not ("audit" or "access"))
             {
-                yield return ("log/" + Path.GetFileName(log), text => WriteTailAsync(log, text));
+                yield return ($"log/{part}.log", text => WriteTailAsync(log, text));
             }
         }
     }

@@ -24,6 +24,9 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
     /// <summary>The findings so far, also after <see cref="RunAsync"/> has failed.</summary>
     public StatusReport Report { get; } = new() { Folder = layout.DataDir };
 
+    /// <summary>Finds a named cluster's workers by their folders, so that a damaged record does not prevent a diagnosis.</summary>
+    public static Worker[] WorkersOf(ClusterLayout layout) => Worker.Of(new NamedCluster(layout, FirstPort: 0, Block: ""));
+
     public async Task RunAsync()
     {
         Report.Pid = InstanceLock.Holder(layout);
@@ -133,7 +136,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
     /// <summary>Checks workers and Consul. Neither decides the health: a worker counts by its node, and pods run without Consul.</summary>
     private async Task CheckNeighborsAsync()
     {
-        foreach (Worker worker in NamedCluster.In(layout) is { } named ? Worker.Of(named) : [])
+        foreach (Worker worker in WorkersOf(layout))
         {
             bool runs = InstanceLock.Holder(worker.Data) is not null;
             Report.Workers.Add(new(worker.Name, runs));
@@ -141,7 +144,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
                 : $"{worker.Name} does not run\n  next: kapell logs {worker.Name}; kapell down and kapell up start it anew");
         }
 
-        if (Setting("consul") == "true")
+        if (IsOn("consul"))
         {
             Report.Consul = await ConsulStatus.AskAsync(layout, AnswersWithin);
             Add("consul", Report.Consul switch
@@ -168,7 +171,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
 
         Add("DNS", hasDns ? (await ClusterDns.CustomFaultsAsync(api, default)).Select(VisibleText.Line) : []);
         Report.Pods = await CountPhasesAsync(api, "pods", "/api/v1/pods");
-        if (Setting("hosting") == "true")
+        if (IsOn("hosting"))
         {
             Report.HostedClusters = await CountPhasesAsync(api, "hosted", "/apis/kapell.io/v1alpha1/clusters");
         }
@@ -248,6 +251,8 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
     }
 
     private string? Setting(string name) => new KeptFlags(layout).ReadInForce().FirstOrDefault(s => s.Name == name)?.Text;
+
+    private bool IsOn(string name) => Setting(name) is ['1' or 't' or 'T', ..];
 
     private bool AddAnswer(string part, string address, (bool Good, string Text) answer)
     {
