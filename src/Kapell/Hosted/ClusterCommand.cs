@@ -23,7 +23,7 @@ internal static class ClusterCommand
     private static readonly (string Verb, int Names, string Flags)[] Forms =
     [
         ("create", 1, OfNew), ("list", 0, "output"), ("kubeconfig", 1, "user role ttl"), ("rotate", 1, ""), ("sleep", 1, ""),
-        ("invite", 1, "ttl"), ("fork", 2, OfNew + " at with-volumes hold-pods"), ("delete", 1, "purge abandon-volumes"),
+        ("invite", 1, "ttl"), ("fork", 2, OfNew + " at with-volumes hold-pods"), ("delete", 1, "purge abandon-volumes dry-run"),
         ("restore", 1, OfNew + " at volume from hold-pods"), ("manifest", 0, "image address domain"),
     ];
 
@@ -71,6 +71,7 @@ internal static class ClusterCommand
         FlagValue<bool> purge = flags.Bool("purge", false,
             "With delete: also delete all volumes of that name, with their backups and keys.");
         FlagValue<bool> abandon = flags.Bool("abandon-volumes", false, "With delete: give up the volumes of node pods that have no claim.");
+        FlagValue<bool> dryRun = flags.Bool("dry-run", false, "With delete: only name what would be deleted.");
         FlagValue<bool> withVolumes = flags.Bool("with-volumes", false,
             "With fork: run the original's node pods and applications too, with copies of their volumes as they are now.");
         FlagValue<bool> hold = flags.Bool("hold-pods", false,
@@ -168,7 +169,7 @@ internal static class ClusterCommand
                 "fork" => copies.ForkAsync(names[0], names[1], spec, past, withVolumes.Value),
                 "restore" when backup is not null => copies.RestoreAsync(names[0], backup, spec, past),
                 "restore" => copies.RestoreAsync(names[0], volume.Value, spec, past),
-                _ => new ClusterDeletion(clusters, output).DeleteAsync(names[0], purge.Value, abandonsVolumes),
+                _ => new ClusterDeletion(clusters, output, dryRun.Value).DeleteAsync(names[0], purge.Value, abandonsVolumes),
             };
         });
         return 0;

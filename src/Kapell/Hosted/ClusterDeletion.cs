@@ -10,8 +10,10 @@ using static Kapell.Cli.Hosted.ClusterNamespace;
 namespace Kapell.Cli.Hosted;
 
 /// <summary><c>kapell cluster delete</c>.</summary>
-internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
+internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output, bool isDryRun = false)
 {
+    private string IsDeleted => isDryRun ? "would be deleted" : "is deleted";
+
     /// <param name="abandonsVolumes">True gives up the applications' files on node pods without a claim.</param>
     public async Task DeleteAsync(string name, bool purges, bool abandonsVolumes)
     {
@@ -35,6 +37,7 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
         bool hidesSource = !purges && IsUnusedCopy(cluster) && (await space.ClaimsAsync()).Any(claim => claim.Name == cluster.SourceClaim);
         DeleteOptions same = new()
         {
+            DryRun = isDryRun,
             PreconditionUid = cluster.Object.Uid,
             PreconditionResourceVersion = hidesSource ? cluster.Object.ResourceVersion : "",
         };
@@ -54,21 +57,21 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
 
         if (purges || hidesSource)
         {
-            output.WriteLine($"cluster {name} is deleted");
+            output.WriteLine($"cluster {name} {IsDeleted}");
             await PurgeAsync(name, cluster);
             return;
         }
 
         if (!cluster.HasServed || await ClaimsOfAsync(cluster) is [])
         {
-            output.WriteLine(ClusterHints.Address($"cluster {name} is deleted; it has no data to restore\n"
+            output.WriteLine(ClusterHints.Address($"cluster {name} {IsDeleted}; it has no data to restore\n"
                 + $"  next: kapell cluster list{space.Flag} shows the volumes that are left"));
             return;
         }
 
         // A volume that was taken over need not be the newest of this name.
         string volume = cluster.TakesOver ? $" --volume {cluster.Volume}" : "";
-        output.WriteLine(ClusterHints.Address($"cluster {name} is deleted; its volume {cluster.Volume} stays\n"
+        output.WriteLine(ClusterHints.Address($"cluster {name} {IsDeleted}; its volume {cluster.Volume} stays\n"
             + $"  next: kapell cluster restore {name}{space.Flag}{volume} brings it back, and kapell cluster delete {name}{space.Flag} "
             + "--purge frees the disk"));
     }
@@ -183,11 +186,11 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
             foreach (KubeObject part in volume)
             {
                 GroupVersionResource resource = keys.Contains(part) ? Resources.Secrets : Resources.PersistentVolumeClaims;
-                await space.Client.DeleteAsync(resource, part.Key, new DeleteOptions { PreconditionUid = part.Uid }, default);
+                await space.Client.DeleteAsync(resource, part.Key, new() { PreconditionUid = part.Uid, DryRun = isDryRun }, default);
             }
 
             HostedCluster? fork = Array.Find(others, c => c.Source == volume.Key && c.Object.Status.Text("phase") != Phases.Sleeping);
-            output.WriteLine($"the volume {volume.Key} is deleted, with its backups and keys"
+            output.WriteLine($"the volume {volume.Key} {IsDeleted}, with its backups and keys"
                 + (fork is null ? "" : $"; its disk is freed once the fork {fork.Name} has slept or restarted"));
         }
     }
@@ -204,7 +207,7 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output)
             }
 
             long last = leaving.Where(other => other.Authority == keys.Authority).Append(keys).Max(static k => k.Generation);
-            if (last > keys.Generation)
+            if (last > keys.Generation && !isDryRun)
             {
                 JsonObject patch = new() { ["data"] = (keys with { Generation = last }).ToData() };
                 patch.ObjectOrNew("metadata")["resourceVersion"] = secret.ResourceVersion;

@@ -95,6 +95,7 @@ internal static class LabCommand
     {
         FlagSet flags = LabHelp.FlagsOf(verb, out FlagValue<string> name);
         FlagValue<bool> oneWay = verb == "cut" ? flags.Bool("one-way", false, "They hear the others, which do not hear them.") : new(false);
+        FlagValue<bool> dryRun = verb is "down" or "wipe" ? flags.Bool("dry-run", false, "Only name what would be lost.") : new(false);
         FlagValue<string> language = verb is "list" or "env" or "wal" ? new("") : UserLanguage.Flag(flags, UserLanguage.OfLab);
         ReportFormat format = new(verb is "status" or "list" or "write" or "election" ? flags : new FlagSet("", ""));
         // A negative offset such as -1h is an argument, not a flag.
@@ -117,6 +118,12 @@ internal static class LabCommand
         KeeperClient lab = new(name.Value);
         switch (verb)
         {
+            case "down" or "wipe" when dryRun.Value:
+                Expect(flags, verb == "wipe" ? 1 : 0, "a machine, as in: wipe a");
+                output.WriteLine(!LabFolders.Names().Contains(name.Value) ? lab.Title + " is not there"
+                    : $"{lab.Title} would lose the data of {flags.Arguments.FirstOrDefault("all machines")}, in "
+                        + LabFolders.Of(name.Value));
+                return 0;
             case "status":
                 Expect(flags, 0);
                 LabFacts facts = await lab.FactsAsync(CancellationToken.None);

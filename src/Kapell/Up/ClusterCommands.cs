@@ -15,6 +15,8 @@ namespace Kapell.Cli.Up;
 /// <summary><c>kapell delete</c>, <c>save</c> and <c>reset</c>, for the clusters of <c>up --name</c>.</summary>
 internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextWriter output)
 {
+    public const string NothingChanged = "dry run: nothing was changed";
+
     private readonly ClusterCatalog _catalog = ClusterCatalog.Own;
 
     /// <exception cref="UpException">Only root has a cluster of this name, and the caller is another user.</exception>
@@ -30,7 +32,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
     {
         FlagSet flags = new("kapell delete NAME",
             "Deletes a cluster of kapell up --name with its containers, volumes, images, saved states and context.");
-        FlagValue<bool> yes = flags.Bool("yes", false, "Do not ask.");
+        flags.Bool("yes", false, "Do not ask.");
         flags.Examples.Add("kapell delete --name dev");
         if (Parse(flags, args, hasState: false) is not (string name, _))
         {
@@ -40,7 +42,11 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
         using IDisposable turn = await TakeTurnAsync(name);
         if (_catalog.Find(name) is not { } cluster)
         {
-            _catalog.Remove(name);
+            if (!IsDryRun(flags))
+            {
+                _catalog.Remove(name);
+            }
+
             if (LabFolders.Names().Contains(name))
             {
                 throw new UpException($"{name} is a lab", $"kapell lab down --name {name}");
@@ -52,7 +58,11 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
 
         Teardown teardown = new(cluster, time, output);
         teardown.Check();
-        Confirm($"deleting {name} loses {teardown.DescribeLoss()}, in {cluster.Layout.DataDir}", yes.Value);
+        if (!GoesOn($"deleting {name} loses {teardown.DescribeLoss()}, in {cluster.Layout.DataDir}", flags))
+        {
+            return 0;
+        }
+
         await teardown.DeleteAsync(_catalog, CancellationToken.None);
         output.WriteLine($"deleted {name}");
         return 0;
@@ -62,7 +72,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
     {
         FlagSet flags = new("kapell save NAME [STATE]",
             "Saves the objects and local volumes of a cluster of kapell up --name, for kapell reset. Pods go on meanwhile.");
-        FlagValue<bool> yes = flags.Bool("yes", false, "Replace or delete a state without asking.");
+        flags.Bool("yes", false, "Replace or delete a state without asking.");
         FlagValue<bool> list = flags.Bool("list", false, "List the cluster's states instead.");
         FlagValue<bool> delete = flags.Bool("delete", false, "Delete the state instead.");
         flags.Examples.Add("kapell save dev seeded");
@@ -89,16 +99,26 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
         if (delete.Value)
         {
             FileInfo file = states.Get(state);
-            Confirm($"deleting loses the state \"{state}\" of {name}", yes.Value);
+            if (!GoesOn($"deleting loses the state \"{state}\" of {name}", flags))
+            {
+                return 0;
+            }
+
             file.Delete();
             output.WriteLine($"deleted the state \"{state}\" of {name}");
             return 0;
         }
 
         ReadyState server = RunningServer.Of(cluster.Layout);
-        if (states.Names.Contains(state))
+        if (states.Names.Contains(state) && !GoesOn($"saving replaces the earlier state \"{state}\" of {name}", flags))
         {
-            Confirm($"saving replaces the earlier state \"{state}\" of {name}", yes.Value);
+            return 0;
+        }
+
+        if (IsDryRun(flags))
+        {
+            output.WriteLine($"{name} has no state \"{state}\" to replace\n{NothingChanged}");
+            return 0;
         }
 
         BackupFacts facts = await states.SaveAsync(state, server.EtcdPort, CancellationToken.None);
@@ -118,7 +138,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
     {
         FlagSet flags = new("kapell reset NAME [STATE]",
             "Puts a cluster's objects and local volumes back to a state of kapell save, and starts all its pods anew. Images stay.");
-        FlagValue<bool> yes = flags.Bool("yes", false, "Do not ask.");
+        flags.Bool("yes", false, "Do not ask.");
         FlagValue<bool> acceptsDamage = flags.Bool(ClusterBackup.AcceptDamageFlag, false, "Do without the state's damaged volumes.");
         flags.Examples.Add("kapell reset dev seeded --yes");
         if (Parse(flags, args, hasState: true) is not (string name, string state))
@@ -135,8 +155,12 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
         SavedStates states = new(cluster, time) { Progress = Console.Error.WriteLine };
         Teardown teardown = new(cluster, time, output);
         teardown.Check();
-        Confirm($"resetting {name} loses all changes to its objects and {teardown.DescribeVolumes()} since \"{state}\" was saved at "
-            + $"{states.Check(state).Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z", yes.Value);
+        string loss = $"resetting {name} loses all changes to its objects and {teardown.DescribeVolumes()} since \"{state}\" was saved at "
+            + $"{states.Check(state).Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z";
+        if (!GoesOn(loss, flags))
+        {
+            return 0;
+        }
 
         long began = time.GetTimestamp();
         string address = NodeChoice.HasRealNode(cluster.Layout) ? cluster.NodeAddresses(PodCidrFiles.Kept(cluster.Layout), 0)
@@ -186,6 +210,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
     /// <returns>Null after printing the help.</returns>
     private (string Name, string State)? Parse(FlagSet flags, IReadOnlyList<string> args, bool hasState)
     {
+        flags.Bool("dry-run", false, "Only name what would be lost.");
         ClusterFlags chosen = new(flags, "The cluster's folder.", ClusterFlags.OfThisMachine, "The cluster, instead of the argument NAME.");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -209,6 +234,16 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
         ClusterFlags.HintsOf(new ClusterLayout(Path.Combine(_catalog.Folder, words[0]))).Use();
         Progress.OfProcess?.Start();
         return (words[0], words.ElementAtOrDefault(1) ?? SavedStates.DefaultName);
+    }
+
+    private static bool IsDryRun(FlagSet flags) => !flags.HasDefault("dry-run");
+
+    /// <summary>Names a loss, and asks. Returns false in a dry run.</summary>
+    private bool GoesOn(string loss, FlagSet flags)
+    {
+        Confirm(loss, isConfirmed: IsDryRun(flags) || !flags.HasDefault("yes"));
+        output.Write(IsDryRun(flags) ? NothingChanged + "\n" : "");
+        return !IsDryRun(flags);
     }
 
     internal void Confirm(string loss, bool isConfirmed)

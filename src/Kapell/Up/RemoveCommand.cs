@@ -21,6 +21,7 @@ internal static class RemoveCommand
             "Do not rotate the cluster's keys after removing a server. Safe only if you control that server's disk, which holds them.");
         FlagValue<bool> abandons = flags.Bool("abandon-volumes", false,
             "Remove the machine although it has local volumes. Their files stay on its disk, out of the cluster's reach.");
+        FlagValue<bool> dryRun = flags.Bool("dry-run", false, "Only check the removal, and name the volumes that would stay behind.");
         flags.Examples.Add("kapell remove server3");
         flags.Parse(args);
         if (flags.HelpWanted)
@@ -38,6 +39,19 @@ internal static class RemoveCommand
         ClusterFlags.Announce(layout);
         OperationRunner runner = RunningServer.Runner(layout, RunningServer.Of(layout), time, ClusterHints.Printer(output));
         Removal removal = new(flags.Arguments[0], keep.Value, timeout.Value) { AbandonsVolumes = abandons.Value };
+        if (dryRun.Value)
+        {
+            output.WriteLine(VisibleText.Line(removal.Next(await runner.ObserveAsync(removal, stopping)) switch
+            {
+                Refuse refusal => throw new UpException(refusal.Why, refusal.Next),
+                Wait wait => throw new UpException(wait.Why, wait.Next),
+                Say loss => $"{flags.Arguments[0]} would be removed; {loss.Says}",
+                _ => $"{flags.Arguments[0]} would be removed; it has no local volumes",
+            }));
+            output.WriteLine(ClusterCommands.NothingChanged);
+            return 0;
+        }
+
         await runner.RunAsync(removal, stopping);
         if (removal.IsRotationDue)
         {
