@@ -61,6 +61,8 @@ internal static partial class Completion
             ["consul", .. var rest] => ClientCommands.WordsAfter(rest),
             ["lab"] => LabHelp.Verbs,
             ["lab", var verb, ..] when typed is ['-', ..] => LabHelp.Verbs.Contains(verb) ? await FlagsAsync("lab", verb) : [],
+            [("cluster" or "backup" or "images") and var command, [not '-', ..] verb, ..] when typed is ['-', ..] =>
+                await FlagsAsync(command, verb),
             [var command, ..] when typed is ['-', ..] => await FlagsAsync(command),
             ["tour", .. var rest] => rest.Contains("--exercises") ? Exercise.All(new Wording(false)).Select(static e => e.Name)
                 : TourCommand.Chapters(new Wording(false)).Select(static c => c.Name),

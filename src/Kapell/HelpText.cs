@@ -8,21 +8,35 @@ internal static class HelpText
         .Where(static l => l.Length > 2 && l.StartsWith("  ", StringComparison.Ordinal) && char.IsAsciiLetterLower(l[2]))
         .Select(static l => l.Split(' ', StringSplitOptions.RemoveEmptyEntries)[0]);
 
+    /// <summary>The help for a terminal, where the start of <see cref="All"/> would scroll away.</summary>
+    public static string FirstScreen => All[..All.IndexOf("Operating a cluster:", StringComparison.Ordinal)]
+        + "kapell help --all also lists backups, more machines, hosted clusters, the lab and tour, etcd and Consul.\n";
+
     public const string All = """
         kapell is etcd, Kubernetes, Consul and hosted clusters in one program.
 
         Usage:
           kapell COMMAND [flags]
 
-        A cluster on this machine:
-          up                  bring it up, and run it until Ctrl-C; real containers need Linux
-          join                make this machine a node of another one's cluster
-          down                stop it and its containers; the data stays
+        Every day:
+          up                  start a cluster, and run it until Ctrl-C; with --name NAME, one of several in the background
           status              show whether it is up and healthy
+          why [KIND/NAME]     list what does not work, or explain why an object does not
+          logs [PART]         show the logs of its components
+          changes             what has changed since a moment, and who changed it
+          images              build, import, list or remove the images that its nodes get without a registry
+          down                stop it and its containers; the data stays
+          list                all clusters and labs of this machine
+          delete NAME         remove a named cluster with all its data
+
+        Choose a cluster with --name, --data-dir, --kubeconfig or --context. Real containers need Linux.
+        Commands that report take -o json, and each command has --help.
+
+        Operating a cluster:
+          join                make this machine a node of another one's cluster
           config              show its settings, and where each came from; --from-k3s translates those of k3s
           check [FILE...]     list what in manifests, or in another cluster, would behave differently here
           migrate             move the objects and volumes of another cluster here
-          logs [PART]         show the logs of its components
           report [FILE]       collect logs, settings and status for a bug report, without secrets
           invite              print the command that another machine joins with, as a node or as one more server
           kubeconfig          print the file that lets kubectl on another machine use the cluster
@@ -32,16 +46,11 @@ internal static class HelpText
           recover             continue with one server after quorum loss
           backup              save the cluster; list and verify the backups; show the recovery phrase
           restore FILE        restore a server from a backup
-          why [KIND/NAME]     list what does not work, or explain why an object does not
-          changes             what has changed since a moment, and who changed it
           at TIME get ...     kubectl get, from the past: at "10 minutes ago" get pods
-          images              build, import, list or remove the images that its nodes get without a registry
 
         Clusters for development, each from up --name NAME:
-          list                all clusters and labs of this machine
           save NAME           keep its objects and volumes
           reset NAME          go back to them
-          delete NAME         remove it with all its data
 
         Clusters on request, as pods of one that runs up --hosting:
           cluster             create, list, fork, put to sleep, delete and restore them
@@ -88,9 +97,7 @@ internal static class HelpText
         The program:
           version             its version and commit
           completion SHELL    a script that completes commands and flags in bash, zsh or fish
-          help COMMAND        the same as COMMAND --help
-
-        Commands that report take -o json.
+          help COMMAND        the same as COMMAND --help; help --all shows this whole page
 
         Examples:
           kapell up

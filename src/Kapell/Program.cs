@@ -224,10 +224,10 @@ internal static class Program
             case Completion.AskVerb:
                 return await Completion.AskAsync(args, output);
             case "help" when args is [not ("help" or ['-', ..]), ..]:
-                return await DispatchAsync(args[0], [.. args.Skip(1).Take(args[0] is "lab" or "etcdutl" ? 2 : 0), "--help"], output,
-                    errors);
+                bool hasVerbs = args[0] is "lab" or "etcdutl" or "cluster" or "backup" or "images" or "certificates";
+                return await DispatchAsync(args[0], [.. args.Skip(1).Take(hasVerbs ? 2 : 0), "--help"], output, errors);
             case "help" or "--help" or "-h":
-                await output.WriteAsync(HelpText.All);
+                await output.WriteAsync(output is WrappedHelp && args is not ["--all"] ? HelpText.FirstScreen : HelpText.All);
                 return 0;
         }
 

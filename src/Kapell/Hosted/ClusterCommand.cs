@@ -93,7 +93,7 @@ internal static class ClusterCommand
         flags.Parse(args);
         if (flags.HelpWanted || flags.Arguments.Count == 0)
         {
-            output.Write(flags.Help());
+            output.Write(VerbHelp.Of(flags, Forms.Select(static f => (f.Verb, f.Flags))));
             return flags.HelpWanted ? 0 : 2;
         }
 

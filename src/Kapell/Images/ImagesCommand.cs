@@ -14,7 +14,14 @@ namespace Kapell.Cli.Images;
 [SupportedOSPlatform("linux")]
 internal static class ImagesCommand
 {
-    public static IReadOnlyList<string> Verbs { get; } = ["build", "import", "list", "rm", "prune"];
+    private static readonly (string Verb, string Flags)[] Forms =
+    [
+        ("build", "package copy command entrypoint env user node components program image-repository kubernetes-version etcd-tag "
+            + "coredns-tag pause-tag"),
+        ("import", "as"), ("list", "output"), ("rm", ""), ("prune", "all"),
+    ];
+
+    public static IReadOnlyList<string> Verbs { get; } = [.. Forms.Select(static f => f.Verb)];
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
@@ -22,11 +29,12 @@ internal static class ImagesCommand
             "kapell images (build [NAME]|import FILE|list|rm IMAGE...|prune)",
             "Fills the folder of images that kapell up serves, or lists its images. When an import returns, the running nodes of this "
                 + "machine have the new content.\n" +
-            "build makes pause, busybox and nginx, which pods then get even if their registry answers; with a name, it makes an image from "
-                + "Debian packages and your files.\n" +
-            "import takes what docker save, podman save and skopeo copy write, also compressed with gzip, zstd, xz or bzip2; - is the "
-                + "standard input.\n" +
-            "rm removes a tag, also from the registry and the nodes. prune frees the content that has no tag and no container.");
+            "  build [NAME]   make pause, busybox and nginx, which pods then get even if their registry answers; with a name, make an "
+                + "image from Debian packages and your files\n" +
+            "  import FILE    take what docker save, podman save and skopeo copy write, also compressed with gzip, zstd, xz or bzip2; - is "
+                + "the standard input\n" +
+            "  rm IMAGE...    remove a tag, also from the registry and the nodes\n" +
+            "  prune          free the content that has no tag and no container");
         flags.String("dir", ClusterLayout.DefaultImages, "The folder of image archives.");
         ClusterFlags chosen = new(flags, "The same for a cluster without a name.", ClusterFlags.OfThisMachine,
             "The one cluster to work on, instead of all that read the folder. For import it counts as --as, unless you have "
@@ -61,7 +69,7 @@ internal static class ImagesCommand
         flags.Parse(args);
         if (flags.HelpWanted || flags.Arguments.Count == 0)
         {
-            output.Write(flags.Help());
+            output.Write(VerbHelp.Of(flags, Forms));
             return flags.HelpWanted ? 0 : 2;
         }
 

@@ -18,7 +18,10 @@ internal static class BackupCommand
 {
     private const int LockDaysMax = 36_500;
 
-    public static IReadOnlyList<string> Verbs { get; } = ["save", "list", "verify", "copy-to", "phrase"];
+    private static readonly (string Verb, string Flags)[] Forms =
+        [("save", "backup-volumes"), ("list", "output"), ("verify", ""), ("copy-to", "lock-days lock-mode"), ("phrase", "")];
+
+    public static IReadOnlyList<string> Verbs { get; } = [.. Forms.Select(static f => f.Verb)];
 
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
@@ -45,7 +48,7 @@ internal static class BackupCommand
         flags.Parse(args);
         if (flags.HelpWanted)
         {
-            output.Write(flags.Help());
+            output.Write(VerbHelp.Of(flags, Forms));
             return 0;
         }
 

@@ -28,7 +28,7 @@ internal static class CertificatesCommand
         flags.Parse(args);
         if (flags.HelpWanted)
         {
-            output.Write(flags.Help());
+            output.Write(VerbHelp.Of(flags, [("", "output"), (Rotate, "finish")]));
             return 0;
         }
 
