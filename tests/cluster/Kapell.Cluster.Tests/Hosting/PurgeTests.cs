@@ -38,6 +38,11 @@ public sealed class PurgeTests
         Assert.Equal(["fork-n1", "original-n1"], (await space.NodeClaimsAsync()).Select(static claim => claim.Name));
 
         await cluster.ApplyAsync(NodeClaim("fork", isFilled: true));
+        using StringWriter said = new();
+        await new ClusterDeletion(space, said, isDryRun: true).DeleteAsync("fork", purges: true, abandonsVolumes: false);
+        Assert.Contains("the volume fork would be deleted", said.ToString(), StringComparison.Ordinal);
+        Assert.False((await space.GetAsync("fork")).Object.IsDeleting);
+
         await deletion.DeleteAsync("original", purges: true, abandonsVolumes: false);
         Assert.Equal("fork-n1", Assert.Single(await space.NodeClaimsAsync()).Name);
     }

@@ -18,9 +18,9 @@ internal sealed class LoopbackServer : IAsyncDisposable
     private readonly TestFolder _folder = new();
     private ClusterHost? _host;
 
-    public LoopbackServer()
+    public LoopbackServer(ClusterLayout? layout = null)
     {
-        Layout = new ClusterLayout(_folder.PathOf("data"));
+        Layout = layout ?? new ClusterLayout(_folder.PathOf("data"));
         Options = ClusterOptions.OnLoopback(Layout.DataDir, "one") with
         {
             Durable = false,
