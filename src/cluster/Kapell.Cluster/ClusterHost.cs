@@ -1,4 +1,3 @@
-using System.Text;
 using Grpc.Core;
 using Kapell.Base;
 using Kapell.Client;

@@ -1,5 +1,4 @@
 using Kapell.Base;
-using Kapell.Cluster.DataFolder;
 using Kapell.Etcd.Client;
 using Kapell.Lab;
 using Kapell.Story.Diagnosis;
