@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
-using System.Text.Json.Nodes;
+using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machines;
@@ -27,6 +27,7 @@ internal static class Detached
                 $"stop it with: kapell down --data-dir {layout.DataDir}; or choose another folder with --data-dir");
         }
 
+        Progress.OfProcess?.Start();
         Directory.CreateDirectory(layout.Logs);
         File.Delete(layout.ReadyFile);
         Daemon server = new NodeDaemons(layout).Server;
@@ -108,9 +109,9 @@ internal static class Detached
     {
         try
         {
-            return File.Exists(layout.ReadyFile) && (int?)JsonNode.Parse(File.ReadAllText(layout.ReadyFile))?["pid"] == pid;
+            return ReadyState.Read(layout.ReadyFile)?.Pid == pid;
         }
-        catch (System.Text.Json.JsonException)
+        catch (UpException)
         {
             return false; // the file is being written
         }

@@ -1,8 +1,6 @@
 using System.Diagnostics;
 using System.Net;
 using System.Runtime.Versioning;
-using System.Text;
-using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
@@ -149,15 +147,15 @@ internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods,
 
     private async Task AnnounceAsync(string readyInNode, List<string> notes, CancellationToken stopping)
     {
-        JsonNode facts = JsonNode.Parse(await File.ReadAllTextAsync(readyInNode, stopping))!; // the server writes an object
-        facts["pid"] = Environment.ProcessId;
+        ReadyState facts = ReadyState.Read(readyInNode) ?? throw new UpException("the server has ended", $"see {_layout.Logs}");
+        facts.Pid = Environment.ProcessId;
         notes.ForEach(note => output.WriteLine("  " + VisibleText.Line(note)));
         string kubeconfig = share is null ? _layout.Kubeconfig : await share(stopping);
         output.Write(ClusterHost.FirstSteps(options.Cluster, kubeconfig, NodePackages.KubectlHint()));
         output.Write(_manager.Ready("ready") is { } fault ? fault + "\n" : "");
         await output.FlushAsync(stopping);
         _keepsNode = true;
-        PrivateFile.WritePublic(_layout.ReadyFile, Encoding.UTF8.GetBytes(facts.ToJsonString()));
+        facts.Write(_layout.ReadyFile);
     }
 
     private async Task<bool> EndsAsync(Process server, TimeSpan within, CancellationToken stopping)
