@@ -3,7 +3,6 @@ using System.Globalization;
 using Kapell.Base;
 using Kapell.Faults.Rounds;
 using Kapell.Faults.World;
-using Kapell.Lab;
 
 namespace Kapell.Faults;
 
