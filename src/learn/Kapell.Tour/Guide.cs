@@ -1,6 +1,5 @@
 using Kapell.Base;
 using Kapell.Etcd.Client;
-using Kapell.Lab;
 using Kapell.Story.Diagnosis;
 
 namespace Kapell.Tour;
