@@ -1,4 +1,5 @@
 using Kapell.Base;
+using Kapell.Cli.Settings;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
@@ -49,7 +50,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
             await using AsideCluster aside = await AsideCluster.OpenAsync(
                 Path.Combine(scratch, "cluster"), file, phrase, at, time, stopping, acceptDamage, volumes: listed);
             BackupSource.WarnOfGap(aside.Facts, at, output);
-            RestoreReport report = new(output);
+            RestoreReport report = new(output) { Address = ClusterHints.Address };
             using KubeClient live = ClusterRequests.AsAdministrator(layout, server.SecurePort, time);
             using BackupVolumes files = new(layout.Volumes, file, phrase, listed.MayHold, progress, output)
             {

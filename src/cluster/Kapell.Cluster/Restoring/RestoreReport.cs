@@ -8,6 +8,9 @@ internal sealed class RestoreReport(TextWriter output)
 {
     private int _restored, _existing, _leftOut, _failed;
 
+    /// <summary>Adds the cluster to the commands that a line suggests.</summary>
+    public Func<string, string> Address { get; init; } = static line => line;
+
     /// <param name="note">How the object differs from the backup; empty if it does not.</param>
     public void Restored(string title, string note) => Line(ref _restored, note.Length > 0 ? $"{title}: {note}" : title);
 
@@ -17,7 +20,7 @@ internal sealed class RestoreReport(TextWriter output)
 
     public void Failed(string title, string why) => Line(ref _failed, $"{title} was not restored: {why}");
 
-    public void Note(string title, string note) => output.WriteLine(VisibleText.Line($"{title}: {note}"));
+    public void Note(string title, string note) => output.WriteLine(VisibleText.Line(Address($"{title}: {note}")));
 
     /// <exception cref="UpException">An object failed.</exception>
     public void End(DateTimeOffset asOf, bool isDryRun)
@@ -35,6 +38,6 @@ internal sealed class RestoreReport(TextWriter output)
     private void Line(ref int count, string text)
     {
         count++;
-        output.WriteLine(VisibleText.Line(text));
+        output.WriteLine(VisibleText.Line(Address(text)));
     }
 }
