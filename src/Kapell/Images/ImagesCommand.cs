@@ -18,7 +18,7 @@ internal static class ImagesCommand
     [
         ("build", "package copy command entrypoint env user node components program image-repository kubernetes-version etcd-tag "
             + "coredns-tag pause-tag"),
-        ("import", "as"), ("list", "output"), ("rm", ""), ("prune", "all"),
+        ("import", "as"), ("list", "output"), ("rm", "dry-run"), ("prune", "all dry-run"),
     ];
 
     public static IReadOnlyList<string> Verbs { get; } = [.. Forms.Select(static f => f.Verb)];
@@ -39,6 +39,7 @@ internal static class ImagesCommand
         ClusterFlags chosen = new(flags, "The same for a cluster without a name.", ClusterFlags.OfThisMachine,
             "The one cluster to work on, instead of all that read the folder. For import it counts as --as, unless you have "
                 + "such a cluster and the archive names its images.");
+        FlagValue<bool> dryRun = flags.Bool("dry-run", false, "With rm and prune: only name what would be removed.");
         flags.Group("build NAME");
         FlagValue<IReadOnlyList<string>> packages = flags.List("package", [], "Debian packages to install, with their dependencies.");
         FlagValue<IReadOnlyList<string>> copies = flags.List("copy", [], "DIR:/path puts the content of a folder into the image.",
@@ -79,6 +80,11 @@ internal static class ImagesCommand
             throw new FlagException($"unexpected argument \"{flags.Arguments[2]}\"");
         }
 
+        if (dryRun.Value && flags.Arguments[0] is not ("rm" or "prune"))
+        {
+            throw new FlagException("--dry-run is only for rm and prune");
+        }
+
         format.RefuseUnless(flags.Arguments is ["list"], "kapell images list");
         if (flags.Arguments[0] != "list")
         {
@@ -92,7 +98,7 @@ internal static class ImagesCommand
             return 0;
         }
 
-        ImageTarget target = TargetOf(flags, chosen, time);
+        ImageTarget target = TargetOf(flags, chosen, time) with { IsDryRun = dryRun.Value };
         if (flags.Arguments[0] == "build" && node.Value && !Environment.IsPrivilegedProcess && await RootlessCheck.ObstacleAsync() is null)
         {
             UserNamespace.Enter(member: null, ["images", .. args]);

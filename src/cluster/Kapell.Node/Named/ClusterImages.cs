@@ -114,7 +114,7 @@ internal sealed class ClusterImages(ClusterLayout layout, TimeProvider time)
     /// <summary>Deletes the content that has no tag, and that no container uses.</summary>
     /// <param name="withPushedTags">True to first remove the pushed tags that no pod or pod template names.</param>
     [SupportedOSPlatform("linux")]
-    public async Task PruneAsync(bool withPushedTags, TextWriter output, CancellationToken stopping)
+    public async Task PruneAsync(bool withPushedTags, bool isDryRun, TextWriter output, CancellationToken stopping)
     {
         NamedCluster? named = NamedCluster.In(layout);
         if (withPushedTags && named is not null && new SavedStates(named, time).Names.FirstOrDefault() is { } state)
@@ -135,6 +135,15 @@ internal sealed class ClusterImages(ClusterLayout layout, TimeProvider time)
         // A tag that was pushed again has left its running image, but the pod still names it.
         string[] asked = [.. used.SelectMany(static i => i.Tags), .. withPushedTags ? await ImagesOfWorkloadsAsync(stopping) : []];
         string[] dropped = withPushedTags ? [.. _pushed.References.Except(asked).Where(name => !_pushed.IsArtifact(name))] : [];
+        bool IsUnused(RuntimeImage image) => !image.IsInUse && image.Tags.All(dropped.Contains);
+        if (isDryRun)
+        {
+            Array.ForEach(dropped, image => output.WriteLine("would remove " + image));
+            output.WriteLine($"would prune {CountedNoun.Of(present.Sum(images => images.Count(IsUnused)), "image")} from the nodes, "
+                + "and the registry's unused content without a tag");
+            return;
+        }
+
         foreach (string image in dropped)
         {
             _pushed.Remove(image);
@@ -144,7 +153,7 @@ internal sealed class ClusterImages(ClusterLayout layout, TimeProvider time)
         int removed = 0;
         foreach ((NodeRuntime node, RuntimeImage[] images) in nodes.Zip(present))
         {
-            foreach (RuntimeImage image in images.Where(i => !i.IsInUse && i.Tags.All(dropped.Contains)))
+            foreach (RuntimeImage image in images.Where(IsUnused))
             {
                 await node.RemoveAsync(image, stopping);
                 removed++;

@@ -19,6 +19,9 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
     /// <summary>True if the command names neither a cluster nor a folder.</summary>
     public bool MeansUsual { get; init; }
 
+    /// <summary>True if removing and pruning only name the loss.</summary>
+    public bool IsDryRun { get; init; }
+
     /// <summary>A cluster that the command is meant for, and whose nodes only root reaches; null for root.</summary>
     private ClusterLayout? OutOfReach => ClusterLayout.IsRoot || (MeansUsual && Clusters.Any(static c => !c.IsOfRoot)) ? null
         : (MeansUsual ? new PodCidrFiles(PodCidrFiles.DefaultFolder).Clusters().Concat(ClusterCatalog.Visible.SelectMany(c => c.Layouts))
@@ -91,6 +94,19 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
         }
 
         ImageStore shared = new(SharedFolder, output.WriteLine);
+        if (IsDryRun)
+        {
+            List<string> places = Cluster is null && shared.References.Contains(image) ? [SharedFolder] : [];
+            places.AddRange(Clusters.Where(c => c.OwnReferences.Contains(image)).Select(static c => c.Layout.DataDir));
+            foreach (NodeRuntime node in Clusters.SelectMany(static c => c.Nodes()))
+            {
+                places.AddRange(await node.HasAsync(image, stopping) ? [node.Name] : []);
+            }
+
+            output.WriteLine($"would remove {image} from {string.Join(", ", places.DefaultIfEmpty("nowhere"))}");
+            return;
+        }
+
         bool wasFound = Cluster is null && shared.Remove(image);
         foreach (ClusterImages cluster in Clusters)
         {
@@ -118,7 +134,7 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
             throw new UpException($"{Clusters.Length} running clusters read {Folder}", "name one with --name or --data-dir");
         }
 
-        await cluster.PruneAsync(withPushedTags, output, stopping);
+        await cluster.PruneAsync(withPushedTags, IsDryRun, output, stopping);
     }
 
     private void Record(IReadOnlyList<string> images, bool isForAllNodes, TextWriter output)

@@ -70,7 +70,7 @@ internal sealed class NodeRuntime(string name, string socket, TimeProvider time)
             .RemovePodSandboxAsync(new RemovePodSandboxRequest { PodSandboxId = pod.Id }, cancellationToken: deadline).ResponseAsync));
     }, stopping);
 
-    private async Task<bool> HasAsync(string image, CancellationToken stopping) =>
+    public async Task<bool> HasAsync(string image, CancellationToken stopping) =>
         (await ListAsync(stopping)).Any(found => found.Tags.Contains(image));
 
     private async Task<T> CallAsync<T>(string what, Func<CriClient, CancellationToken, Task<T>> call, CancellationToken stopping)
