@@ -26,9 +26,10 @@ find_program() {
   return $code
 }
 
-# Compilers and tests live for minutes. Profiling for the JIT, optimizing each method after 30 calls, and spinning idle threads cost
-# them more than they bring. The numbers are hexadecimal.
-short_lived=(DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=200 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0)
+# Compilers and tests live for minutes. Profiling for the JIT, optimizing each method after 30 calls, spinning idle threads, and mapping
+# each page of new code twice cost them more than they bring. The numbers are hexadecimal.
+short_lived=(DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=200 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
+  DOTNET_EnableWriteXorExecute=0)
 
 # roomy COMMAND...: runs a build. With 12 GB of free memory, its compilers collect garbage rarely: by default that is a quarter of their time.
 roomy() {
