@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Kubelet.Files;
+using Kapell.Transport.Sockets;
 
 namespace Kapell.Cluster;
 
@@ -40,21 +41,17 @@ internal static class MachineCheck
     /// <summary>Returns the wanted port, or an ephemeral one if it is in use.</summary>
     public static int FreePort(int wanted)
     {
-        foreach (int port in (int[])[wanted, 0])
+        using Socket probe = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+        try
         {
-            using Socket probe = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-            try
-            {
-                probe.Bind(new IPEndPoint(IPAddress.Any, port));
-                return ((IPEndPoint)probe.LocalEndPoint!).Port;
-            }
-            catch (SocketException) when (port != 0)
-            {
-                // The port is in use; fall back to an ephemeral one.
-            }
+            probe.Bind(new IPEndPoint(IPAddress.Any, wanted));
+        }
+        catch (SocketException)
+        {
+            return EphemeralPorts.Reserve();
         }
 
-        return 0;
+        return wanted == 0 ? EphemeralPorts.Reserve() : wanted;
     }
 
     /// <exception cref="UpException">A port is in use. The message names the process and the port's flag.</exception>

@@ -7,6 +7,7 @@ using Kapell.Etcd.Client;
 using Kapell.Etcd.Server;
 using Kapell.Etcd.Server.Embedded;
 using Kapell.Storage;
+using Kapell.Transport.Sockets;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Consul.Hosting;
@@ -27,7 +28,7 @@ internal sealed class EmbeddedStore
         (string caFile, string certFile, string keyFile) =
             (Path.Combine(folder, "store-ca.crt"), Path.Combine(folder, "store.crt"), Path.Combine(folder, "store.key"));
         Array.ForEach([(caFile, authority), (certFile, certificate), (keyFile, key)], static f => DurableFile.WriteText(f.Item1, f.Item2));
-        string url = $"https://127.0.0.1:{FreePort()}";
+        string url = $"https://127.0.0.1:{EphemeralPorts.Reserve()}";
         Client = new EtcdClientOptions
         {
             Endpoints = [url],
@@ -90,13 +91,6 @@ internal sealed class EmbeddedStore
         {
             throw new IOException($"the server's store has ended: {said.ToString().Trim()}");
         }
-    }
-
-    private static int FreePort()
-    {
-        using Socket socket = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-        socket.Bind(new IPEndPoint(IPAddress.Loopback, 0));
-        return ((IPEndPoint)socket.LocalEndPoint!).Port;
     }
 
     /// <summary>Adds the address that a member's server has told in a greeting, so that moved members meet without a leader.</summary>
