@@ -167,12 +167,6 @@ internal sealed class ServerRole : MachineRole
             duties.Start(new Duty("discover", "DiscoveryFailed", TimeSpan.FromSeconds(1), answers.ServeRoundAsync) { StallsAfter = null });
         }
 
-        if (!Directory.Exists(Layout.Etcd) && Layout.Record.Read() is { Seed: null, Store: > 0, Servers.Count: <= 1 })
-        {
-            Parts.Say($"warning: {Layout.Etcd} is missing, so the cluster starts empty. To get its objects back, run kapell down, move "
-                + "the new folder away, and put the former one back or run kapell restore --at now");
-        }
-
         // The mark outlives a first start that is interrupted.
         string newClusterMark = Layout.ConfFile("new-cluster");
         bool neverHadStore = !Directory.Exists(Layout.Etcd) && Layout.Record.Read() is { Seed: null, Store: 0 };

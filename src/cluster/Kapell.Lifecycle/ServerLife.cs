@@ -92,12 +92,27 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
     private Step BeforeStart(Facts facts)
     {
         MachineRecord record = facts.Record;
+        bool isAlone = !record.HasPeers() && machineMark is null;
+        bool hadStore = record.HasRun || record.Marks.Count > 0 || record.Replaces is not null;
+        if (facts.IsStoreEmpty && (record.HasRun || (isAlone && hadStore)))
+        {
+            return new Refuse($"{facts.PathOf(Facts.StoreFolder)} held this server's store, and is empty now",
+                "is its disk mounted? If the store is lost: move that folder away, and start again to see the way back");
+        }
+
+        if (!facts.HasStore && isAlone)
+        {
+            // An empty cluster would stop all containers, and its backups would replace those of the lost one.
+            return !hadStore ? new StartMember() : new Refuse($"the cluster's store {facts.PathOf(Facts.StoreFolder)} is missing",
+                $"is its disk mounted? If the store is lost: kapell restore --at now --data-dir {facts.DataDir}. "
+                    + "For a new cluster: use an empty --data-dir");
+        }
+
         if (!facts.HasStore && (record.Seed is null || record.HasRun))
         {
-            return !record.HasPeers() && machineMark is null ? new StartMember()
-                : new Refuse($"this machine was a server of a cluster, and {facts.DataDir} holds no store",
-                    $"is its disk mounted? If it is lost: {Joining.Invite}. For a new cluster: use an empty --data-dir"
-                        + (machineMark is null ? "" : $", and rm {machineMark}"));
+            return new Refuse($"this machine was a server of a cluster, and {facts.DataDir} holds no store",
+                $"is its disk mounted? If it is lost: {Joining.Invite}. For a new cluster: use an empty --data-dir"
+                    + (machineMark is null ? "" : $", and rm {machineMark}"));
         }
 
         if (IsJustRestored(record))

@@ -175,6 +175,27 @@ public sealed class BadDayTests
         Assert.DoesNotContain(hung.Message, HungCalls.Read(TimeProvider.System));
     }
 
+    [Fact]
+    public async Task A_lone_server_whose_store_is_missing_or_empty_starts_only_once_it_is_back()
+    {
+        await using LoopbackServer server = new();
+        await server.StartAsync();
+        await server.CreateMapAsync("kept");
+        await server.StopAsync();
+        string store = server.Layout.Etcd, disk = server.Layout.DataDir + "-disk";
+        Directory.Move(store, disk);
+        Assert.Matches("is missing(?s:.*)restore --at now", (await Assert.ThrowsAsync<UpException>(() => server.StartAsync())).Message);
+        Assert.False(Directory.Exists(store));
+
+        Directory.CreateDirectory(store);
+        Assert.Matches("is empty now", (await Assert.ThrowsAsync<UpException>(() => server.StartAsync())).Message);
+        Directory.Delete(store);
+
+        Directory.Move(disk, store);
+        await server.StartAsync();
+        Assert.Equal("kept", Assert.Single((await server.Client.ListAsync(Resources.ConfigMaps, "default", None)).Items).Name);
+    }
+
     private static async Task StartCopyAsync(LoopbackServer original, LoopbackServer copy)
     {
         await original.Keeper(TimeProvider.System).CatchUpAsync(None);
