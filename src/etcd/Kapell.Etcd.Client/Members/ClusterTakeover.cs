@@ -18,7 +18,9 @@ internal sealed class ClusterTakeover(
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250);
     private readonly System.Collections.Concurrent.ConcurrentDictionary<string, ClusterAccess> _connections = new();
     private readonly HashSet<string> _said = [];
+    private readonly HashSet<ulong> _promoted = []; // by this run, so no client has been told of them
     private IReadOnlyList<Member>? _members;
+    private InvalidDataException? _difference;
     private RpcException? _lastFailure;
 
     /// <summary>True until the new members' data was found equal to the old leader's.</summary>
@@ -40,6 +42,10 @@ internal sealed class ClusterTakeover(
                     return;
                 }
             }
+            catch (DifferenceException e)
+            {
+                _difference = Refusal(e.Message);
+            }
             catch (RpcException e) when (_members is not null && e.StatusCode != StatusCode.PermissionDenied)
             {
                 // The change may have been applied anyway; the next member list shows whether it was.
@@ -54,7 +60,8 @@ internal sealed class ClusterTakeover(
             await Task.Delay(Pause, time, cancellation).ConfigureAwait(false);
         }
 
-        throw new TimeoutException($"not done within {patience.TotalSeconds:0} s; the same command takes it up again");
+        throw (Exception?)_difference
+            ?? new TimeoutException($"not done within {patience.TotalSeconds:0} s; the same command takes it up again");
     }
 
     public void Dispose()
@@ -90,6 +97,15 @@ internal sealed class ClusterTakeover(
         if (!leader.Leads)
         {
             throw NotYet("looking for the leader");
+        }
+
+        if (_difference is not null)
+        {
+            // A voter with other data could win an election, and would then send that data to etcd's members.
+            Member voter = _members.FirstOrDefault(member => _promoted.Contains(member.ID)) ?? throw _difference;
+            Say($"removing {voter.Name} again, because the new members' data differs");
+            await leader.Access.RemoveAsync(voter.ID, cancellation).ConfigureAwait(false);
+            return false;
         }
 
         CheckSides(alive, _members);
@@ -165,6 +181,7 @@ internal sealed class ClusterTakeover(
             }
 
             Say($"promoting {learner.Name}");
+            _promoted.Add(learner.ID);
             await leader.PromoteAsync(learner.ID, cancellation).ConfigureAwait(false);
             return false;
         }
@@ -199,7 +216,7 @@ internal sealed class ClusterTakeover(
         EtcdStatus[] statuses = await Task.WhenAll(all.Select(c => c.Access.StatusAsync(cancellation))).ConfigureAwait(false);
         if (statuses.Any(status => status.Revision < revision))
         {
-            throw Differs($"only some members have reached revision {revision} with the same log");
+            throw new DifferenceException($"only some members have reached revision {revision} with the same log");
         }
 
         HashKVResponse[] hashes = await Task.WhenAll(all.Select(c => c.Access.HashAsync(revision, cancellation))).ConfigureAwait(false);
@@ -235,12 +252,12 @@ internal sealed class ClusterTakeover(
             }
         }
 
-        throw Differs(lasting[0]);
+        throw new DifferenceException(lasting[0]);
     }
 
-    private static InvalidDataException Differs(string difference) => new($"{difference}, so the old members stay\n"
-        + "  next: keep clients off the new members, remove each with etcdctl member remove, and empty its data directory. Restart etcd's "
-        + "members with --snapshot-count=1, so that they send their database in place of their log, and join again");
+    private static InvalidDataException Refusal(string difference) => new($"{difference}, so the old members stay\n"
+        + "  next: keep clients off the new members, remove those that etcdctl member list still shows, and empty their data directories. "
+        + "Restart etcd's members with --snapshot-count=1, so that they send their database in place of their log, and join again");
 
     private async Task<Contact?> ProbeAsync(string url, CancellationToken cancellation)
     {
@@ -257,6 +274,8 @@ internal sealed class ClusterTakeover(
             return null;
         }
     }
+
+    private sealed class DifferenceException(string difference) : Exception(difference);
 
     private sealed record Contact(ClusterAccess Access, EtcdStatus Status)
     {

@@ -38,7 +38,7 @@ public sealed class LiveTakeoverTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task The_join_fails_if_only_the_roles_differ()
+    public async Task The_join_is_undone_if_only_the_roles_differ()
     {
         // With many permissions on one key, Go's unstable sort decides which of them etcd replaces.
         AuthHistory history = await StartAsync(Programs.Upstream("etcd"), seed: 1);
@@ -56,6 +56,9 @@ public sealed class LiveTakeoverTests : IAsyncDisposable
         }
 
         Assert.Matches("failed: only .* has role dev with", await JoinAsync());
+        MemberListResponse left = await new Kapell.Etcd.Protocol.Cluster.ClusterClient(_members[0])
+            .MemberListAsync(new(), history.Root, cancellationToken: TestContext.Current.CancellationToken);
+        Assert.Equal("m0", Assert.Single(left.Members).Name);
     }
 
     public async ValueTask DisposeAsync()
