@@ -180,6 +180,7 @@ internal sealed partial class NextKeys(ClusterLayout layout, TimeProvider time, 
 
         WritePrivate(ClusterLayout.FormerPhrasesName, string.Join('\n', present.Union(LinesOf(ClusterLayout.FormerPhrasesName))));
         File.Delete(layout.PhraseShownFile); // first, because a repetition after a kill returns above
+        DurableFile.SyncName(layout.PhraseShownFile);
         WritePrivate(ClusterLayout.PhraseName, phrase + "\n");
     }
 

@@ -35,12 +35,21 @@ internal sealed class KeptAddress(string folder)
 
     /// <summary>Takes the recorded address off this machine.</summary>
     /// <param name="except">An address that stays; null for none.</param>
+    /// <exception cref="RulesetException">The address is still there. Its record stays.</exception>
     public async Task ReleaseAsync(string? except, CancellationToken cancellation)
     {
         string[] address = File.Exists(RecordFile) ? await File.ReadAllLinesAsync(RecordFile, cancellation) : [];
         if (address is [var range, ..] && range.Split('/')[0] != except)
         {
-            await MachineProgram.RunAsync("ip", ["address", "delete", .. address], "", cancellation); // fails if it is gone already
+            // The deletion also fails for an address that is gone already.
+            ProcessResult deletion = await MachineProgram.RunAsync("ip", ["address", "delete", .. address], "", cancellation);
+            ProcessResult left = await MachineProgram.RunAsync("ip", ["address", "show", "to", range.Split('/')[0]], "", cancellation);
+            if (deletion.ExitCode != 0 && left.Output.Contains($" {range} ", StringComparison.Ordinal))
+            {
+                throw new RulesetException($"the virtual IP {range} stays on this machine: {deletion.Error.Trim()}; "
+                    + $"next: ip address delete {string.Join(' ', address)}");
+            }
+
             File.Delete(RecordFile);
         }
     }
