@@ -164,6 +164,11 @@ internal sealed class ClusterCopies(ClusterNamespace space, ClusterActions actio
         TenantKeys keys = await space.KeysOfAsync(volume);
         JsonObject spec = BucketBackup.ParseSpec(living?.Object.Spec.GetRawText() ?? keys.Spec);
         spec["storage"] = $"{gibibytes}Gi";
+        if (living is { Version.Length: > 0 } && spec.Has("version"))
+        {
+            spec["version"] = living.Version; // the wanted version may have failed its trial
+        }
+
         if (Quantity.TryParse(spec.Text("storageMax"), out Quantity max) && max.Value < gibibytes << 30)
         {
             spec.Remove("storageMax");

@@ -147,6 +147,11 @@ internal sealed class ControlPlanePod(Situation now, Replica replica, PodSize li
             settings["formerDnsNames"] = Texts(former);
         }
 
+        if (Cluster.Object.Spec.Bool("holdPods"))
+        {
+            settings["holdPods"] = true;
+        }
+
         if (generation > 0)
         {
             settings["credentialsGeneration"] = generation;

@@ -184,9 +184,12 @@ internal static class ReplicaPods
         }
 
         int attempts = 0;
+        string exposure = !now.Cluster.Object.Spec.Bool("expose") ? ""
+            : ". Routers tell it visitors' addresses unencrypted, so its allow lists rely on the network between the machines";
         CreateObject Creation(JsonObject pod) => new(ObjectKind.Pod, pod, attempts++)
         {
-            Event = ("PodStarted", $"started the pod {replica.Name}, with at most {PodSize.Of(KubeObject.From(pod), "limits")}"),
+            Event = ("PodStarted",
+                $"started the pod {replica.Name}, with at most {PodSize.Of(KubeObject.From(pod), "limits")}{exposure}"),
         };
 
         yield return Creation(wanted);

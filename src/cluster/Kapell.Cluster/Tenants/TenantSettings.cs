@@ -93,6 +93,7 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
         [
             .. Closed.ComponentFlags, new("apiserver", "bind-address", BindAddress),
             new("story", "max-megabytes", $"{(Bytes("storage") / 16) >> 20}"),
+            .. Spec.Bool("holdPods") ? WithoutEviction : [],
             .. !IsReplicated ? Alone : [new("etcd", "listen-client-urls", UrlOf(BindAddress, Ports.Store))],
             .. Simulated is not { } nodes ? (ComponentFlag[])[] : [new("simulated-nodes", "node-group", nodes.Name),
                 new("simulated-nodes", "node-cpu", nodes.Cpu), new("simulated-nodes", "node-memory", nodes.Memory)],
@@ -105,6 +106,9 @@ internal sealed record TenantSettings(string Volume, JsonElement Spec, TenantKey
         new("etcd", "heartbeat-interval", "1000"), new("etcd", "election-timeout", "5000"),
         new("apiserver", "etcd-follow-members", "false"), new("apiserver", "endpoint-reconciler-type", "single"),
     ];
+
+    /// <summary>The nodes of a held cluster are down on purpose, and an evicted pod without a controller would not return.</summary>
+    private static ComponentFlag[] WithoutEviction => [new("controller-manager", "controllers", "-taint-eviction-controller")];
 
     private IEnumerable<string> DnsNames =>
         Spec.Items("formerDnsNames").Select(static name => name.ToString()).Prepend(Spec.Text("dnsName")).Except([""]);

@@ -572,7 +572,10 @@ public sealed class ManagerTests : IAsyncLifetime
         Assert.Equal(2, (await Client.ListAsync(Resources.PersistentVolumeClaims, "default", None)).Items.Count);
         Assert.Empty(await NodesAsync());
         await ManagingCluster.FailsAsync("default/a holds", () => Cli.Up.DroppedFlags.RefuseReleaseOfPodsAsync("true", Client, None));
+        KubeObject held = await FirstPodAsync();
+        Assert.Contains("holdPods", held.Spec.GetRawText(), StringComparison.Ordinal);
         await EditAsync(new { holdPods = false });
+        await SetStatusAsync(await Wait.ForAsync(FirstPodAsync, pod => pod.Uid != held.Uid), new { podIP = "192.0.2.1" });
         await Wait.ForAsync(NodesAsync, static nodes => nodes == "small-a");
     }
 

@@ -354,6 +354,36 @@ public sealed class TenantTests
         Assert.Equal(5, table.FaultsOf(new ObjectKey("b", "y")).Count());
     }
 
+    [Fact]
+    public async Task A_held_cluster_evicts_no_pod_until_it_is_released()
+    {
+        await using HostedTenant tenant = new(more: """, "holdPods": true""");
+        await tenant.StartAsync();
+        using KubeClient client = tenant.Connect();
+        async Task<IEnumerable<KubeObject>> PodsAsync() => (await client.ListAsync(Resources.Pods, "default", None)).Items;
+        await ApplyAsync(client, """
+            # The Job's pod shows that the controllers have seen the other objects.
+            {apiVersion: v1, kind: Node, metadata: {name: one}, spec: {taints: [{key: down, effect: NoExecute}]}}
+            ---
+            {apiVersion: v1, kind: ServiceAccount, metadata: {name: default}}
+            ---
+            {apiVersion: v1, kind: Pod, metadata: {name: bare}, spec: {nodeName: one, containers: [{name: a, image: a}]}}
+            ---
+            apiVersion: batch/v1
+            kind: Job
+            metadata: {name: later}
+            spec: {template: {spec: {restartPolicy: Never, containers: [{name: a, image: a}]}}}
+            """);
+        Assert.DoesNotContain(await TestKit.Wait.ForAsync(PodsAsync, static pods => pods.Count() == 2), static pod => pod.IsDeleting);
+
+        await tenant.StopAsync();
+        JsonObject released = JsonObject.Create(tenant.Settings.Spec)!;
+        released.Remove("holdPods");
+        tenant.Settings = tenant.Settings with { Spec = JsonElement.Parse(released.ToJsonString()) };
+        await tenant.StartAsync(hasData: true);
+        await TestKit.Wait.ForAsync(PodsAsync, static pods => !pods.Any(static pod => pod is { Name: "bare", IsDeleting: false }));
+    }
+
     private static string Node(string name) => $$"""
         apiVersion: v1
         kind: Node
