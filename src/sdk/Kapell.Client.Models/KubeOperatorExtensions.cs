@@ -149,6 +149,7 @@ public static class KubeOperatorExtensions
             OptionsOf(provider).Name, JsonOf(provider))
         {
             Default = new DefaultNamespace(OptionsOf(provider), provider.GetRequiredService<ILogger<IKubeApi>>()),
+            Log = provider.GetRequiredService<ILogger<IKubeApi>>(),
         });
         services.TryAddSingleton<IKubeCache>(static provider => new TypedCache(JsonOf(provider)));
         services.AddSingleton<Manifests>().AddSingleton<OperatorService>();

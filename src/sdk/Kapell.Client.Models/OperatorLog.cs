@@ -29,6 +29,10 @@ internal static partial class OperatorLog
     [LoggerMessage(9, LogLevel.Warning, "another release may have left {Resource}/{Name}, which refuses writes; trying again: {Reason}")]
     public static partial void WebhooksKept(ILogger log, string resource, string name, string reason);
 
+    [LoggerMessage(10, LogLevel.Warning, "UpdateAsync replaces a whole {Kind}, so after a rollback it removes the fields of the later "
+        + "release; PatchAsync keeps them")]
+    public static partial void UpdateReplaces(ILogger log, string kind);
+
     [LoggerMessage(6, LogLevel.Warning, "{Key} is left out of the index {Index}: {Reason}")]
     public static partial void NotIndexed(ILogger log, string key, string index, string reason);
 }

@@ -7,6 +7,7 @@ using k8s.Models;
 using Kapell.Client.Operators;
 using Kapell.Machinery;
 using Kapell.Machinery.Patches;
+using Microsoft.Extensions.Logging;
 
 namespace Kapell.Client.Models;
 
@@ -19,6 +20,7 @@ internal sealed record TypedApi : IKubeApi
     private readonly ModelJson _json;
     private readonly RequestOptions _writing;
     private readonly ConcurrentDictionary<GroupVersionResource, bool> _namespaced = [];
+    private readonly ConcurrentDictionary<Type, bool> _replacedKinds = [];
 
     public TypedApi(KubeClient client, string fieldManager, ModelJson json)
     {
@@ -32,6 +34,9 @@ internal sealed record TypedApi : IKubeApi
 
     /// <summary>Null outside of an operator.</summary>
     public DefaultNamespace? Default { get; init; }
+
+    /// <summary>Null outside of an operator.</summary>
+    public ILogger? Log { get; init; }
 
     private string Namespace { get; init; }
 
@@ -101,6 +106,11 @@ internal sealed record TypedApi : IKubeApi
         where T : class, IKubernetesObject<V1ObjectMeta>
     {
         ObjectKey key = await KeyOfStoredAsync(model, cancellation).ConfigureAwait(false);
+        if (Log is not null && ModelJson.IsCustom(typeof(T)) && _replacedKinds.TryAdd(typeof(T), true))
+        {
+            OperatorLog.UpdateReplaces(Log, typeof(T).Name);
+        }
+
         return Read<T>(await _client.UpdateAsync(Resource<T>(), key, _json.Write(model), _writing, cancellation).ConfigureAwait(false));
     }
 

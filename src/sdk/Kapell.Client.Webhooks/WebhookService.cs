@@ -40,6 +40,7 @@ internal sealed class WebhookService(
         try
         {
             await server.StartAsync(stopping).ConfigureAwait(false);
+            WebhookLog.Serving(log, server.Urls.First());
             test?.Port = new Uri(server.Urls.Single()).Port;
             while (true)
             {

@@ -233,6 +233,19 @@ public sealed class ControllerFeatureTests : IAsyncLifetime
         Assert.Equal([true, true], await ServedAsync());
     }
 
+    [Fact]
+    public async Task The_first_replacement_of_a_custom_resource_is_warned_of()
+    {
+        Warnings log = new();
+        await using TestOperator running = await StartAsync(
+            static async (widget, kube, _) => await Record.ExceptionAsync(() => kube.UpdateAsync(widget)),
+            more: services => services.AddSingleton<ILogger<IKubeApi>>(log));
+        await CreateAsync("a");
+        await CreateAsync("b");
+        await Wait.UntilAsync(() => _calls.Distinct().Count() == 2);
+        Assert.Contains("PatchAsync keeps them", Assert.Single(log.Lines));
+    }
+
     private static Task Nothing(Widget widget, IKubeApi kube, IKubeCache cache) => Task.CompletedTask;
 
     private Task<TestOperator> StartAsync(
