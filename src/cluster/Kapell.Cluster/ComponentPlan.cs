@@ -120,6 +120,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
 
     // PodNodeSelector and PodTolerationRestriction steer the pods of a namespace to simulated nodes.
     private IEnumerable<string> Plugins() => options.AdmissionPlugins.Prepend("NodeVolumeRestriction").Prepend("NodeRestriction")
+        .Append("LossWarnings")
         .Concat(options.SimulatedNodes + options.SimulatedNodesMax > 0 ? ["PodNodeSelector", "PodTolerationRestriction"] : []).Distinct();
 
     public IReadOnlyList<string> ControllerManager() => WithOwn("controller-manager",

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Machinery;
+using Kapell.Machinery.Structural;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Client.Models;
@@ -9,34 +10,14 @@ internal sealed class DefinitionInstaller(KubeClient client, KubeOperatorOptions
 {
     public static readonly GroupVersionResource Resource = new("apiextensions.k8s.io", "v1", "customresourcedefinitions");
 
-    /// <summary>Returns the versions and fields of <paramref name="before"/> that <paramref name="after"/> cannot hold.</summary>
-    public static List<string> Dropped(JsonObject before, JsonObject after)
-    {
-        List<string> dropped = [];
-        foreach (JsonObject version in before["spec"].Items("versions"))
-        {
-            string name = version.Text("name");
-            if (after["spec"].Items("versions").FirstOrDefault(v => v.Text("name") == name) is { } successor)
-            {
-                Compare(version.Object("schema", "openAPIV3Schema"), successor.Object("schema", "openAPIV3Schema"), $"{name} ", dropped);
-            }
-            else
-            {
-                dropped.Add($"the version {name}");
-            }
-        }
-
-        return dropped;
-    }
-
     /// <exception cref="StatusException">The definition is not installed, and the installed one cannot stand in for it.</exception>
     public async Task InstallAsync(JsonObject wanted, CancellationToken cancellation)
     {
         ObjectKey key = new("", wanted["metadata"].Text("name"));
         if (!options.AllowDestructiveDefinitions && await ReadAsync(key, cancellation).ConfigureAwait(false) is { } installed)
         {
-            string dropped = string.Join(", ", Dropped(installed, wanted));
-            string missing = string.Join(", ", Dropped(wanted, installed));
+            string dropped = string.Join(", ", DefinitionChange.Dropped(installed, wanted));
+            string missing = string.Join(", ", DefinitionChange.Dropped(wanted, installed));
             if (dropped.Length > 0 && missing.Length > 0)
             {
                 string message = $"the definition {key.Name} would gain {missing}, but lose {dropped}; keep those in the classes, or set "
@@ -105,61 +86,6 @@ internal sealed class DefinitionInstaller(KubeClient client, KubeOperatorOptions
         JsonObject? service = definition.Object("spec", "conversion", "webhook", "clientConfig", "service");
         return isOwn && definition.Object("spec", "conversion").Text("strategy") == "Webhook"
             && (service is null || (service.Text("namespace"), service.Text("name")) == (client.Config.Namespace, options.Name));
-    }
-
-    private static void Compare(JsonObject? before, JsonObject? after, string path, List<string> dropped)
-    {
-        bool keepsUnknown = after.Bool(Definitions.KeepsUnknown);
-        if (before is null || (keepsUnknown && !after.Has("type")))
-        {
-            return;
-        }
-
-        (string was, string now) = (before.Text("type"), after.Text("type"));
-        bool changesType = was.Length > 0 && now.Length > 0 && was != now && (was, now) != ("integer", "number");
-        bool prunes = now is "object" or "array" && !keepsUnknown && !after.Object("items").Bool(Definitions.KeepsUnknown);
-        if (after is null || changesType || (before.Bool(Definitions.KeepsUnknown) && prunes))
-        {
-            dropped.Add(path);
-            return;
-        }
-
-        foreach ((string name, JsonNode? field) in before.Object("properties") ?? [])
-        {
-            CompareMember(field as JsonObject, after.Object("properties", name) ?? after.Object("additionalProperties"), $"{path}.{name}");
-        }
-
-        // A new property prunes the inside of a value that was kept whole while it was unknown.
-        foreach ((string name, JsonNode? field) in after.Object("properties") ?? [])
-        {
-            if (before.Bool(Definitions.KeepsUnknown) && !before.Object("properties").Has(name) && PrunesInside(field as JsonObject))
-            {
-                dropped.Add($"{path}.{name}.* (its class needs [JsonExtensionData] too)");
-            }
-        }
-
-        CompareMember(before.Object("additionalProperties"), after.Object("additionalProperties"), path + ".*");
-        CompareMember(before.Object("items"), after.Object("items"), path + "[*]");
-
-        void CompareMember(JsonObject? member, JsonObject? successor, string at)
-        {
-            if (successor is not null || !keepsUnknown)
-            {
-                Compare(member, successor, at, dropped);
-            }
-        }
-    }
-
-    private static bool PrunesInside(JsonObject? schema)
-    {
-        if (schema is null)
-        {
-            return false;
-        }
-
-        bool isClosed = schema.Text("type") == "object" && !schema.Bool(Definitions.KeepsUnknown) && !schema.Has("additionalProperties");
-        return isClosed || PrunesInside(schema.Object("items") ?? schema.Object("additionalProperties"))
-            || (schema.Object("properties") ?? []).Any(static field => PrunesInside(field.Value as JsonObject));
     }
 
     // An empty patch reads the definition with the verb that the operator's role has anyway.

@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 using Kapell.Client.Models;
+using Kapell.Machinery.Structural;
 using Xunit;
 
 namespace Kapell.Libraries.Tests;
@@ -26,7 +27,7 @@ public sealed class UnknownFieldTests
             { "spec": { "versions": [{ "name": "v1", "schema": { "openAPIV3Schema":
               { "type": "object", "{{Definitions.KeepsUnknown}}": true, "properties": {{properties}} } } }] } }
             """)!.AsObject();
-        Assert.Equal(dropped, DefinitionInstaller.Dropped(Definition("{}"), Definition($$"""{ "v": { "type": "{{type}}" } }""")).Count);
+        Assert.Equal(dropped, DefinitionChange.Dropped(Definition("{}"), Definition($$"""{ "v": { "type": "{{type}}" } }""")).Count);
     }
 
     [Fact]

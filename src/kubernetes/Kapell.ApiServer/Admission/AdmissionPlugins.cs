@@ -25,8 +25,8 @@ internal static class AdmissionPlugins
     /// <summary>The plugins that run only if they are enabled.</summary>
     public static IReadOnlyList<string> Optional { get; } =
     [
-        "AlwaysPullImages", "DenyServiceExternalIPs", "EventRateLimit", "NodeRestriction", NodeVolumeRestriction.Name, "PodNodeSelector",
-        "PodTolerationRestriction",
+        "AlwaysPullImages", "DenyServiceExternalIPs", "EventRateLimit", LossWarnings.Name, "NodeRestriction", NodeVolumeRestriction.Name,
+        "PodNodeSelector", "PodTolerationRestriction",
     ];
 
     /// <exception cref="FlagException">A plugin is unknown, both enabled and disabled, or enabled but not implemented.</exception>

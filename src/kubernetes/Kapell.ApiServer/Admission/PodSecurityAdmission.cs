@@ -31,6 +31,10 @@ internal sealed class PodSecurityAdmission(IObjectLookup objects, Func<string, I
         ["batch/jobs"] = ["spec", "template"], ["batch/cronjobs"] = ["spec", "jobTemplate", "spec", "template"],
     };
 
+    /// <summary>The path of the pod or pod template in the request's object; null for a kind without one.</summary>
+    public static string[]? PathOfPod(AdmissionRequest request) =>
+        AdmissionErrors.Is(request, "", "pods") ? [] : Templates.GetValueOrDefault(KeyOf(request));
+
     public bool Handles(AdmissionRequest request) =>
         request.Operation is AdmissionOperation.Create or AdmissionOperation.Update && (AdmissionErrors.Is(request, "", "pods")
             ? PodParts.Contains(request.Subresource)

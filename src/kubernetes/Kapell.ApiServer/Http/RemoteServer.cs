@@ -43,11 +43,11 @@ internal sealed class RemoteServer
         {
             UseProxy = false, AllowAutoRedirect = false, UseCookies = false, PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
             SslOptions = Tls(config), RequestHeaderEncodingSelector = ImpersonationConfig.SelectHeaderEncoding,
-            ConnectCallback = connect ?? (async (context, cancellation) =>
+            ConnectCallback = connect ?? ((context, cancellation) =>
             {
-                IPAddress[] addresses = await network.ResolveAsync(context.DnsEndPoint.Host, cancellation);
-                return await network.ConnectAsync(addresses.FirstOrDefault() ?? throw new SocketException((int)SocketError.HostNotFound),
-                    context.DnsEndPoint.Port, cancellation);
+                bool isVerified = context.InitialRequestMessage.RequestUri?.Scheme == Uri.UriSchemeHttps && !config.InsecureSkipTlsVerify;
+                BackendKind kind = isVerified ? BackendKind.VerifiedServer : BackendKind.UnverifiedServer;
+                return ITunnelledNetwork.DialAsync(network, context.DnsEndPoint.Host, context.DnsEndPoint.Port, kind, cancellation);
             }),
         }));
     }

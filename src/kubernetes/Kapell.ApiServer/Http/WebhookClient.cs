@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Net;
 using System.Net.Http.Headers;
 using System.Net.Security;
 using System.Net.Sockets;
@@ -116,12 +115,8 @@ internal sealed class WebhookClient(Func<ObjectKey, CancellationToken, ValueTask
         {
             UseProxy = false, AllowAutoRedirect = false, UseCookies = false, PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
             SslOptions = Trusting(bundle),
-            ConnectCallback = async (_, cancellation) =>
-            {
-                IPAddress[] addresses = await network.ResolveAsync(host, cancellation);
-                return await network.ConnectAsync(addresses.FirstOrDefault() ?? throw new SocketException((int)SocketError.HostNotFound),
-                    port, cancellation);
-            },
+            ConnectCallback = (_, cancellation) =>
+                ITunnelledNetwork.DialAsync(network, host, port, BackendKind.VerifiedServer, cancellation),
         })));
     }
 

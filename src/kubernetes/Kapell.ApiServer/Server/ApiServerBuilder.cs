@@ -82,7 +82,7 @@ internal static class ApiServerBuilder
         NodeTunnels tunnels = new(time);
         parts.Paths.Add(tunnels);
         network = new TunnelNetwork(tunnels, options.UsesOnlyTunnels ? null : network, () => Cached("nodes"), () => Cached("services"),
-            endpoints);
+            endpoints, time);
         options.Hooks?.Network = network;
         ServerContext context = new()
         {
@@ -426,6 +426,7 @@ internal static class ApiServerBuilder
         [
             ("NodeRestriction", () => new NodeRestriction(objects, access)),
             (NodeVolumeRestriction.Name, () => new NodeVolumeRestriction(objects, graph)),
+            (LossWarnings.Name, () => new LossWarnings(() => mirrors.Find("", "nodes")?.All ?? [])),
             ("PodNodeSelector", () => new PodNodeSelector(objects)),
             ("PodTolerationRestriction", () => new PodTolerationRestriction(objects)),
             ("AlwaysPullImages", static () => new AlwaysPullImages()),
