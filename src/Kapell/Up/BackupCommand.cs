@@ -217,7 +217,7 @@ internal static class BackupCommand
     /// <summary>Prints the recovery phrase, only on a terminal, so that it does not end up in logs.</summary>
     public static int ShowPhrase(ClusterLayout layout, TextWriter output)
     {
-        if (!Directory.Exists(layout.Etcd))
+        if (!BackupPhrase.IsAvailable(layout))
         {
             throw new UpException($"{layout.DataDir} holds no server", "name its folder with --data-dir");
         }

@@ -102,7 +102,7 @@ internal static class BackupSource
                 "kapell backup phrase, on a server of the cluster, shows it");
         }
 
-        if (!Directory.Exists(layout.Etcd))
+        if (!BackupPhrase.IsAvailable(layout))
         {
             throw new UpException($"{layout.DataDir} holds no server", $"name its folder with --data-dir, or set {PhraseVariable}");
         }

@@ -130,6 +130,11 @@ internal static class RestoreCommand
                 : $"use --copy and a new name; or keep the backup and its phrase elsewhere, and run kapell delete {named.Name}");
         }
 
+        if (new DirectoryInfo(layout.Etcd).LinkTarget is { } absent)
+        {
+            throw new UpException($"{layout.Etcd} is a link to {absent}, which is missing", "mount its disk, or remove the link");
+        }
+
         if (named is not null && options.NodeIp is not null)
         {
             throw new FlagException("--node-ip is not for a named cluster, whose nodes have addresses inside this machine");
@@ -138,7 +143,8 @@ internal static class RestoreCommand
         ServerRestore restore = new(layout, options, () => MemberOf(layout, named), time, ClusterHints.Printer(output));
         new VolumesLink(layout).CheckRestore();
         await NodeOwner.BecomeForRestoreAsync();
-        string phrase = Phrase(output, input);
+        bool knowsPhrase = options.ResumesIn(layout) && BackupPhrase.IsAvailable(layout);
+        string phrase = knowsPhrase ? BackupSource.PhraseOn(layout) : Phrase(output, input);
         FormatStamp.Check(layout, BuildFacts.Version);
         using InstanceLock locked = InstanceLock.Take(layout);
         MachineCheck.Prepare(layout);

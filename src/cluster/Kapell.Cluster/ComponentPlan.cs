@@ -120,8 +120,11 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
 
     // PodNodeSelector and PodTolerationRestriction steer the pods of a namespace to simulated nodes.
     private IEnumerable<string> Plugins() => options.AdmissionPlugins.Prepend("NodeVolumeRestriction").Prepend("NodeRestriction")
-        .Append("LossWarnings")
+        .Concat(Disables("LossWarnings") ? [] : ["LossWarnings"])
         .Concat(options.SimulatedNodes + options.SimulatedNodesMax > 0 ? ["PodNodeSelector", "PodTolerationRestriction"] : []).Distinct();
+
+    private bool Disables(string plugin) =>
+        options.ComponentFlags.Any(f => f.Name == "disable-admission-plugins" && f.Value.Split(',').Contains(plugin));
 
     public IReadOnlyList<string> ControllerManager() => WithOwn("controller-manager",
     [

@@ -160,7 +160,7 @@ internal sealed class OperationRunner(ClusterOptions options, TimeProvider time,
         UsesNextKeys = Keys.AreUsed,
         Folders = Directory.Exists(_layout.DataDir)
             ? [.. new DirectoryInfo(_layout.DataDir).GetDirectories(Facts.StoreFolder + "*").Select(static d => d.Name)] : [],
-        IsStoreEmpty = Directory.Exists(_layout.Etcd) && Directory.GetDirectories(_layout.Etcd, "member*").Length == 0,
+        IsStoreEmpty = facts.Member == MemberState.Stopped && Directory.Exists(_layout.Etcd) && !_layout.HasStoreFiles,
         OlderPods = _olderPods,
         Content = Content,
         Clock = time.GetElapsedTime(_began),

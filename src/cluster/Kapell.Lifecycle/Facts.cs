@@ -19,7 +19,7 @@ internal sealed record Facts
     /// <summary>The names of the folders in the data folder that hold a store, present or former.</summary>
     public IReadOnlyList<string> Folders { get; init; } = [];
 
-    /// <summary>True if the store's folder exists without a member's files, as the mount point of an absent disk does.</summary>
+    /// <summary>True if a stopped member's folder exists without its files, as the mount point of an absent disk does.</summary>
     public bool IsStoreEmpty { get; init; }
 
     public MemberState Member { get; init; }

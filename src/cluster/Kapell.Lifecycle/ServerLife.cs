@@ -1,3 +1,5 @@
+using Kapell.Base;
+
 namespace Kapell.Lifecycle;
 
 /// <summary>
@@ -97,15 +99,15 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
         if (facts.IsStoreEmpty && (record.HasRun || (isAlone && hadStore)))
         {
             return new Refuse($"{facts.PathOf(Facts.StoreFolder)} held this server's store, and is empty now",
-                "is its disk mounted? If the store is lost: move that folder away, and start again to see the way back");
+                "is its disk mounted? If the store is lost: unmount that folder or move it away, and start again to see the way back");
         }
 
         if (!facts.HasStore && isAlone)
         {
             // An empty cluster would stop all containers, and its backups would replace those of the lost one.
             return !hadStore ? new StartMember() : new Refuse($"the cluster's store {facts.PathOf(Facts.StoreFolder)} is missing",
-                $"is its disk mounted? If the store is lost: kapell restore --at now --data-dir {facts.DataDir}. "
-                    + "For a new cluster: use an empty --data-dir");
+                $"is its disk mounted? If the store is lost: kapell restore --at now --data-dir {ShellText.Quote(facts.DataDir)}. "
+                    + "Without a backup: use an empty --data-dir; for a named cluster, kapell reset NAME or kapell delete NAME");
         }
 
         if (!facts.HasStore && (record.Seed is null || record.HasRun))

@@ -19,6 +19,10 @@ internal static class BackupPhrase
         return RecoveryPhrase.Show(File.ReadAllText(file).Trim());
     }
 
+    /// <summary>True for a server's folder, also after the loss of its store.</summary>
+    public static bool IsAvailable(ClusterLayout layout) =>
+        Directory.Exists(layout.Etcd) || File.Exists(layout.PkiFile(ClusterLayout.PhraseName));
+
     /// <summary>Returns the phrases that key rotations have replaced on this server, the latest first.</summary>
     public static string[] Former(ClusterLayout layout)
     {

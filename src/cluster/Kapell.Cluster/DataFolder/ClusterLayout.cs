@@ -82,6 +82,11 @@ internal sealed class ClusterLayout(string dataDir)
 
     public string Etcd => Path.Combine(DataDir, Facts.StoreFolder);
 
+    /// <summary>False if <see cref="Etcd"/> has neither a log nor a checkpoint. During a take-over they lie in member.* folders.</summary>
+    public bool HasStoreFiles => Directory.Exists(Etcd) && Directory.GetDirectories(Etcd, "member*")
+        .SelectMany(static member => new[] { Path.Combine(member, "wal"), Path.Combine(member, "snap") })
+        .Any(static folder => Directory.Exists(folder) && Directory.EnumerateFiles(folder).Any());
+
     public string NextEtcd => Path.Combine(DataDir, Facts.NextStoreFolder);
 
     /// <summary>A file that reserves disk space, which etcd releases when the disk is full.</summary>

@@ -120,7 +120,7 @@ internal sealed class TenantHost : IDisposable
     public async Task RunAsync(bool hasData, CancellationToken stopping)
     {
         hasData |= _settings.Keys.HasData;
-        if (hasData && _replica is null && !Directory.Exists(Layout.Etcd))
+        if (hasData && _replica is null && !Layout.HasStoreFiles)
         {
             throw new UpException("the claim has lost the cluster's data",
                 "mend the volume; or delete the Cluster, and run kapell restore BACKUP --hosted");

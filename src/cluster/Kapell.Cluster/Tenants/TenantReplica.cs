@@ -86,7 +86,8 @@ internal sealed class TenantReplica(TenantSettings settings, ServerRole role, Ti
             PrivateFile.Write(unopened.FullName, []);
         }
 
-        if (Directory.Exists(Layout.Etcd))
+        bool isEmptied = !Layout.HasStoreFiles && Layout.Record.Read().HasRun;
+        if (Directory.Exists(Layout.Etcd) && !isEmptied)
         {
             MachineRecord record = Layout.Record.Read();
             Layout.Record.Write(record with { Servers = [.. record.Servers.Select(s => Array.Find(Servers, n => n.Name == s.Name) ?? s)] });

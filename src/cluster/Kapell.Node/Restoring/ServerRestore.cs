@@ -9,13 +9,18 @@ using Kapell.Kubelet.LocalPath;
 using Kapell.Lifecycle;
 using Kapell.Node.Named;
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Node.Restoring;
 
 /// <param name="Source">The backup or folder of backups, as the user has named it.</param>
 /// <param name="AcceptDamage">See <see cref="ClusterBackup.AcceptDamage"/>.</param>
 internal sealed record RestoreOptions(
-    string Source, DateTimeOffset? At, string NodeName, string? NodeIp, bool IsCopy, bool HoldsPods, Action<string>? AcceptDamage);
+    string Source, DateTimeOffset? At, string NodeName, string? NodeIp, bool IsCopy, bool HoldsPods, Action<string>? AcceptDamage)
+{
+    /// <summary>True if the restore only replaces the folder's lost store, with the latest state of the folder's own backups.</summary>
+    public bool ResumesIn(ClusterLayout layout) => At == Timeline.End && !IsCopy && Path.GetFullPath(Source).TrimEnd('/') == layout.Backups;
+}
 
 /// <param name="LeftOut">The claims whose files are not on this machine.</param>
 /// <param name="FormerAddress">The virtual IP that a lone former server keeps while it runs.</param>
@@ -44,7 +49,8 @@ internal sealed class ServerRestore(
             RefuseBesideIsolatedOriginal(state);
         }
 
-        VolumeRestore files = new(layout.Volumes, progress) { WithOtherNodes = TakesAllVolumes };
+        HashSet<string> kept = KeepPresentVolumes();
+        VolumeRestore files = new(layout.Volumes, progress) { WithOtherNodes = TakesAllVolumes, IsWanted = v => !kept.Contains(v) };
 
         // The backup's servers are asked with a certificate from the backup's CA, before anything in the folder is replaced.
         using ScratchFolder scratch = ScratchFolder.Take(layout);
@@ -78,6 +84,24 @@ internal sealed class ServerRestore(
                     "for a second cluster beside it, add --copy; for deleted objects, restore there with --only NAMESPACE");
             }
         }
+    }
+
+    /// <summary>The files on this disk match the latest objects better than a backup's, which may be hours old.</summary>
+    private HashSet<string> KeepPresentVolumes()
+    {
+        if (!options.ResumesIn(layout) || !Directory.Exists(layout.Volumes))
+        {
+            return [];
+        }
+
+        HashSet<string> kept = [.. new DirectoryInfo(layout.Volumes).GetDirectories()
+            .Where(static v => !VolumeRestore.IsWorkFolder(v.Name) && VolumeFolder.HasFiles(v.FullName)).Select(static v => v.Name)];
+        if (kept.Count > 0)
+        {
+            say($"the volumes in {layout.Volumes} keep their present files; only missing and empty ones come from the backup");
+        }
+
+        return kept;
     }
 
     private async Task PerformAsync(HostStep step, string file, string phrase, VolumeRestore files)

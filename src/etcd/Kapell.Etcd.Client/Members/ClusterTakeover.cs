@@ -20,7 +20,7 @@ internal sealed class ClusterTakeover(
     private readonly HashSet<string> _said = [];
     private readonly HashSet<ulong> _promoted = []; // by this run, so no client has been told of them
     private IReadOnlyList<Member>? _members;
-    private InvalidDataException? _difference;
+    private string? _difference;
     private RpcException? _lastFailure;
 
     /// <summary>True until the new members' data was found equal to the old leader's.</summary>
@@ -44,7 +44,7 @@ internal sealed class ClusterTakeover(
             }
             catch (DifferenceException e)
             {
-                _difference = Refusal(e.Message);
+                _difference = e.Message;
             }
             catch (RpcException e) when (_members is not null && e.StatusCode != StatusCode.PermissionDenied)
             {
@@ -60,8 +60,12 @@ internal sealed class ClusterTakeover(
             await Task.Delay(Pause, time, cancellation).ConfigureAwait(false);
         }
 
-        throw (Exception?)_difference
-            ?? new TimeoutException($"not done within {patience.TotalSeconds:0} s; the same command takes it up again");
+        if (_difference is not null)
+        {
+            throw Refusal(_difference);
+        }
+
+        throw new TimeoutException($"not done within {patience.TotalSeconds:0} s; the same command takes it up again");
     }
 
     public void Dispose()
@@ -102,7 +106,7 @@ internal sealed class ClusterTakeover(
         if (_difference is not null)
         {
             // A voter with other data could win an election, and would then send that data to etcd's members.
-            Member voter = _members.FirstOrDefault(member => _promoted.Contains(member.ID)) ?? throw _difference;
+            Member voter = _members.FirstOrDefault(member => _promoted.Contains(member.ID)) ?? throw Refusal(_difference);
             Say($"removing {voter.Name} again, because the new members' data differs");
             await leader.Access.RemoveAsync(voter.ID, cancellation).ConfigureAwait(false);
             return false;
@@ -228,7 +232,7 @@ internal sealed class ClusterTakeover(
         if (hashes.DistinctBy(static hash => hash.Hash).Count() > 1)
         {
             throw new InvalidDataException($"the members' hashes differ at revision {revision}, so the old ones stay. "
-                + "Compare their keys at that revision; if those are equal, add --skip-hash-check");
+                + "Compare their keys at that revision; if those are equal, add --skip-hash-check. Otherwise: " + WayBack());
         }
 
         MustCompare = false;
@@ -255,9 +259,16 @@ internal sealed class ClusterTakeover(
         throw new DifferenceException(lasting[0]);
     }
 
-    private static InvalidDataException Refusal(string difference) => new($"{difference}, so the old members stay\n"
-        + "  next: keep clients off the new members, remove those that etcdctl member list still shows, and empty their data directories. "
-        + "Restart etcd's members with --snapshot-count=1, so that they send their database in place of their log, and join again");
+    private InvalidDataException Refusal(string difference) => new($"{difference}, so the old members stay\n  next: {WayBack()}");
+
+    private string WayBack()
+    {
+        string[] removals = [.. (_members ?? []).Where(IsNew).Select(static m => $"etcdctl member remove {ReplacementPlan.Hex(m.ID)}")];
+        string first = removals.Length == 0 ? ""
+            : $"new members still vote, so move their clients back and run {string.Join(" and ", removals)}. Only then ";
+        return first + "stop the new members, and empty their data directories. Restart etcd's members with --snapshot-count=1, so that "
+            + "they send their database in place of their log, and join again";
+    }
 
     private async Task<Contact?> ProbeAsync(string url, CancellationToken cancellation)
     {

@@ -53,9 +53,11 @@ internal sealed class LossWarnings(Func<IEnumerable<KubeObject>> nodes) : IAdmis
         }
     }
 
-    // Validation refuses to remove a version that objects are stored in, so the removal of a whole version loses nothing.
+    // Validation refuses to remove a version that objects are stored in, so the removal of a whole version loses nothing. The fields
+    // that every object has are never pruned.
     private static IEnumerable<string> DroppedFields(JsonObject before, JsonObject after) =>
-        DefinitionChange.Dropped(before, after, withVersions: false);
+        DefinitionChange.Dropped(before, after, withVersions: false)
+            .Where(static path => path.Split('.') is not [_, "apiVersion" or "kind" or "metadata", ..]);
 
     private static IEnumerable<string> KeptVersions(JsonObject? stored) => (stored.Object("metadata", "annotations") ?? [])
         .Select(static annotation => annotation.Key).Where(static key => key.StartsWith(KeptFieldsPrefix, StringComparison.Ordinal));

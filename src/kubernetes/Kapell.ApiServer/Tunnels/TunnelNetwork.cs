@@ -16,7 +16,7 @@ internal sealed class TunnelNetwork(NodeTunnels tunnels, IBackendNetwork? direct
     Func<IEnumerable<KubeObject>> services, ServiceEndpoints endpoints, TimeProvider time) : ITunnelledNetwork
 {
     private const string OnlyOwn = "this API server reaches only its own nodes, pods and Services, through the nodes' tunnels";
-    private static readonly TimeSpan DirectMax = TimeSpan.FromSeconds(2); // longer than the first retransmission of a SYN
+    private static readonly TimeSpan DirectMax = TimeSpan.FromSeconds(1.5); // longer than the first retransmission of a SYN
 
     public Task<IPAddress[]> ResolveAsync(string host, CancellationToken cancellation) => direct?.ResolveAsync(host, cancellation)
         ?? (IPAddress.TryParse(host, out IPAddress? address) ? Task.FromResult<IPAddress[]>([address])

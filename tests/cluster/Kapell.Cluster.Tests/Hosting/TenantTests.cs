@@ -250,6 +250,10 @@ public sealed class TenantTests
         await first.StopAsync();
         Directory.Delete(first.Settings.Layout.DataDir, recursive: true);
         await UntilAllVoteAsync();
+
+        await second.StopAsync();
+        Array.ForEach(Directory.GetFiles(second.Settings.Layout.Etcd, "*", SearchOption.AllDirectories), File.Delete);
+        await UntilAllVoteAsync();
     }
 
     [Fact]

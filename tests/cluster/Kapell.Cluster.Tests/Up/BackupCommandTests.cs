@@ -28,7 +28,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
     private readonly Ports _ports = new(5);
     private readonly ClusterLayout _layout;
     private readonly ClusterOptions _options;
-    private readonly ClusterHost _host;
+    private ClusterHost _host;
     private KubeClient _client = null!; // set by InitializeAsync
 
     public BackupCommandTests()
@@ -385,6 +385,27 @@ public sealed class BackupCommandTests : IAsyncLifetime
         await copy.Client.PatchAsync(Resources.Namespaces, new ObjectKey("", "shop"), PatchKind.Merge,
             JsonNode.Parse("""{"metadata":{"labels":{"kapell.io/run-pods":"true"}}}""")!, None);
         await Wait.UntilAsync(async () => await Record.ExceptionAsync(BindAsync) is null);
+    }
+
+    [Fact]
+    public async Task The_restore_of_a_lost_store_needs_no_phrase_and_keeps_the_newer_files()
+    {
+        string RowOf(string claim) => Path.Combine(_layout.Volumes, "pvc-" + claim, "row");
+        await ClaimAsync("present", "Delete", "saved");
+        await ClaimAsync("lost", "Delete", "saved");
+        await RunAsync(0, "backup", "save");
+        await _host.DisposeAsync();
+        _host = new ClusterHost(_options, new NoNodes(), TimeProvider.System, TextWriter.Null);
+        await File.WriteAllTextAsync(RowOf("present"), "newer", None);
+        File.Delete(RowOf("lost"));
+        Directory.Delete(_layout.Etcd, recursive: true);
+        string[] flags = ["--at=now", "--node-name=one", "--node-ip=127.0.0.1"];
+        File.CreateSymbolicLink(_layout.Etcd, "absent");
+        Assert.Contains("remove the link", await RunAsync(1, "restore", flags), StringComparison.Ordinal);
+        File.Delete(_layout.Etcd);
+
+        await RunAsync(0, "restore", flags);
+        Assert.Equal(("newer", "saved"), (File.ReadAllText(RowOf("present")), File.ReadAllText(RowOf("lost"))));
     }
 
     private static ObjectKey KeyOf(GroupVersionResource resource, string name) =>

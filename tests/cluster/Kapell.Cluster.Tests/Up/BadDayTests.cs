@@ -187,9 +187,9 @@ public sealed class BadDayTests
         Assert.Matches("is missing(?s:.*)restore --at now", (await Assert.ThrowsAsync<UpException>(() => server.StartAsync())).Message);
         Assert.False(Directory.Exists(store));
 
-        Directory.CreateDirectory(store);
+        Directory.CreateDirectory(Path.Combine(store, "member", "wal"));
         Assert.Matches("is empty now", (await Assert.ThrowsAsync<UpException>(() => server.StartAsync())).Message);
-        Directory.Delete(store);
+        Directory.Delete(store, recursive: true);
 
         Directory.Move(disk, store);
         await server.StartAsync();

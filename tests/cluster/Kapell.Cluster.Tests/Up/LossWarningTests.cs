@@ -29,7 +29,7 @@ public sealed class LossWarningTests : IAsyncLifetime
             """);
         Task<string> WriteAsync(string annotations) => ApplyAsync("apis/a.example/v1/sites/a",
             $"apiVersion: a.example/v1\nkind: Site\nmetadata: {{name: a, annotations: {{{annotations}}}}}");
-        Assert.Empty(await DefineAsync("size: {type: string}"));
+        Assert.Empty(await DefineAsync("size: {type: string}, kind: {type: string}"));
         Assert.Empty(await DefineAsync("size: {type: string}, color: {type: string}"));
         Assert.Matches("lose these fields.*: v1 .color", await DefineAsync("size: {type: string}"));
 
