@@ -4,6 +4,7 @@ using System.Text.Json;
 using Kapell.Lab.Facts;
 using Kapell.Lab.Processes;
 using Kapell.Machines;
+using Tool = Kapell.Lab.Processes.Tool;
 
 namespace Kapell.Lab.Keeper;
 

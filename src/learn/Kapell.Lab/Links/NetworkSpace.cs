@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using Kapell.Machines;
+using Tool = Kapell.Lab.Processes.Tool;
 
 namespace Kapell.Lab.Links;
 

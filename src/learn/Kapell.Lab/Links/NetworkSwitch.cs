@@ -1,7 +1,7 @@
 using System.Runtime.Versioning;
 using System.Text;
 using Kapell.Base;
-using Kapell.Machines;
+using Kapell.Lab.Processes;
 
 namespace Kapell.Lab.Links;
 

@@ -11,6 +11,7 @@ using Kapell.Lab.Processes;
 using Kapell.Machinery;
 using Kapell.Machines;
 using Kapell.Storage;
+using MachineClock = Kapell.Machines.MachineClock;
 
 namespace Kapell.Lab.Machines;
 

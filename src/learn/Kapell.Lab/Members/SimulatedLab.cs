@@ -4,7 +4,6 @@ using Kapell.Etcd.Client;
 using Kapell.Lab.Facts;
 using Kapell.Lab.Faults;
 using Kapell.Lab.Processes;
-using Kapell.Machines;
 
 namespace Kapell.Lab.Members;
 

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using Kapell.Lab.Processes;
-using Kapell.Machines;
 using Kapell.Storage;
 
 namespace Kapell.Lab.Members;
@@ -82,7 +81,7 @@ internal sealed class StoreMember(string name, string folder, string program, st
             throw new LabException($"{name} cannot be frozen: Windows has no signal that stops a process", $"kapell lab kill {name}");
         }
 
-        if (!Signals.Send(_process!.Id, freeze ? Signals.Stop : Signals.Continue)) // the caller has checked that it runs
+        if (!Signals.Send(_process!.Process, freeze ? Signals.Stop : Signals.Continue)) // the caller has checked that it runs
         {
             throw new LabException($"the process of {name} ended just now", "kapell lab status");
         }

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Kapell.Machines;
 using Kapell.Storage;
 
 namespace Kapell.Lab.Processes;

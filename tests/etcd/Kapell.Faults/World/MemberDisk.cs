@@ -1,5 +1,5 @@
 using System.Globalization;
-using Kapell.Machines;
+using Kapell.Lab.Processes;
 
 namespace Kapell.Faults.World;
 
