@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Sockets;
 using Kapell.Consul.Cluster;
 using Kapell.Consul.Settings;
 using Kapell.Consul.Tables;

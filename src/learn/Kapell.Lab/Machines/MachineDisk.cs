@@ -1,5 +1,5 @@
 using System.Runtime.Versioning;
-using Kapell.Lab.Processes;
+using Kapell.Machines;
 using Kapell.Storage;
 
 namespace Kapell.Lab.Machines;
