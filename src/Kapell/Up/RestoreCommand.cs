@@ -103,7 +103,8 @@ internal static class RestoreCommand
             {
                 string name = NamedCluster.In(layout) is { } named && !flags.WasSet("node-name") ? named.NodeName(0) : node.Value;
                 string? ip = address.Value.Length > 0 ? address.Value : null;
-                await RestoreServerAsync(layout, new(source, at, name, ip, isCopy.Value, holds.Value, acceptDamage), time, output, input);
+                RestoreOptions options = new(source, at, name, ip, isCopy.Value, holds.Value, acceptDamage);
+                await RestoreServerAsync(layout, options, flags.WasSet("node-name"), time, output, input);
                 return 0;
             }
 
@@ -120,7 +121,7 @@ internal static class RestoreCommand
     }
 
     private static async Task RestoreServerAsync(
-        ClusterLayout layout, RestoreOptions options, TimeProvider time, TextWriter output, TextReader input)
+        ClusterLayout layout, RestoreOptions options, bool isNodeNamed, TimeProvider time, TextWriter output, TextReader input)
     {
         NamedCluster? named = NamedCluster.In(layout);
         if (Directory.Exists(layout.Etcd) || File.Exists(layout.JoinedFile))
@@ -140,12 +141,13 @@ internal static class RestoreCommand
             throw new FlagException("--node-ip is not for a named cluster, whose nodes have addresses inside this machine");
         }
 
-        ServerRestore restore = new(layout, options, () => MemberOf(layout, named), time, ClusterHints.Printer(output));
         new VolumesLink(layout).CheckRestore();
         await NodeOwner.BecomeForRestoreAsync();
         bool knowsPhrase = options.ResumesIn(layout) && BackupPhrase.IsAvailable(layout);
         string phrase = knowsPhrase ? BackupSource.PhraseOn(layout) : Phrase(output, input);
         FormatStamp.Check(layout, BuildFacts.Version);
+        options = options.For(layout, phrase, isNodeNamed);
+        ServerRestore restore = new(layout, options, () => MemberOf(layout, named), time, ClusterHints.Printer(output));
         using InstanceLock locked = InstanceLock.Take(layout);
         MachineCheck.Prepare(layout);
         if (UserNamespace.IsEntered)
@@ -181,7 +183,8 @@ internal static class RestoreCommand
         if (!options.IsCopy)
         {
             output.WriteLine("warning: revoke again what was revoked after the backup: rights, tokens, machines, and the kubeconfigs "
-                + "of hosted clusters. Give a machine's own settings again, such as --bind-address and --ingress-addresses");
+                + "of hosted clusters. " + (options.IsInPlace ? "The folder keeps its keys and settings"
+                    : "Give a machine's own settings again, such as --bind-address and --ingress-addresses"));
             if (result.FormerAddress is { Length: > 0 } shared)
             {
                 output.WriteLine($"warning: if the former server's machine is still on, run kapell down there: it keeps {shared}");
@@ -193,7 +196,7 @@ internal static class RestoreCommand
         output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "
             + $"{layout.DataDir}{(facts.HasVolumes ? ofVolumes : "")}, epoch {result.Epoch}\n"
             + $"  next: kapell up {NamedCluster.FlagOf(layout)}"
-            + (NamedCluster.In(layout) is null ? ""
+            + (options.IsInPlace || NamedCluster.In(layout) is null ? ""
                 : "\n  give the images again, and kind's file or --port, --mount, --registry and --tls-san"));
         if (at is not null && !File.Exists(file + BackupLog.Ending))
         {

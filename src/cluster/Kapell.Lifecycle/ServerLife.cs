@@ -113,7 +113,8 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
         if (!facts.HasStore && (record.Seed is null || record.HasRun))
         {
             return new Refuse($"this machine was a server of a cluster, and {facts.DataDir} holds no store",
-                $"is its disk mounted? If it is lost: {Joining.Invite}. For a new cluster: use an empty --data-dir"
+                $"is its disk mounted? If it is lost: {Joining.Invite}. Without another server: kapell restore --at now. "
+                    + "For a new cluster: use an empty --data-dir"
                     + (machineMark is null ? "" : $", and rm {machineMark}"));
         }
 

@@ -57,6 +57,9 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <summary>Unpacks the volumes in a restore. Null: they are not read.</summary>
     public VolumeRestore? Volumes { get; init; }
 
+    /// <summary>True if a restore keeps the folder's keys and settings. A rotation leaves the former keys of Secrets readable.</summary>
+    public bool KeepsState { get; init; }
+
     /// <summary>Is told every few seconds how far the saving of volumes has come.</summary>
     public Action<string>? Progress { get; init; }
 
@@ -178,7 +181,15 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             (facts, existing) = ReadLog(file, phrase, facts, until, changes);
         }
 
-        state.Write(layout, flags);
+        if (KeepsState)
+        {
+            state.Complete(layout, flags);
+        }
+        else
+        {
+            state.Write(layout, flags);
+        }
+
         File.Delete(snapshot); // left by an interrupted restore
         Extract(file, phrase, snapshot, Volumes);
         if (existing is not null)

@@ -67,27 +67,24 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
     /// <param name="own">Flags of this machine, which are kept beside the shared ones.</param>
     public void Write(ClusterLayout layout, IReadOnlyDictionary<string, string> own)
     {
-        Directory.CreateDirectory(layout.Pki);
-        Directory.CreateDirectory(layout.Conf);
-        foreach ((string path, string text) in Files.Where(f => IsKnown(layout, f.Key)))
-        {
-            string file = Path.Combine(layout.DataDir, path);
-            if (path.EndsWith(".crt", StringComparison.Ordinal) || path.EndsWith(".pub", StringComparison.Ordinal))
-            {
-                PrivateFile.WritePublic(file, Encoding.UTF8.GetBytes(text));
-            }
-            else
-            {
-                PrivateFile.Write(file, Encoding.UTF8.GetBytes(text));
-            }
-        }
+        WriteFiles(layout, Files);
+        new KeptFlags(layout).Write(own.UnionBy(Flags, static f => f.Key).ToDictionary());
+    }
 
-        new KeptFlags(layout).Write(
-            Flags.Concat(own).GroupBy(static f => f.Key).ToDictionary(static g => g.Key, static g => g.Last().Value));
+    /// <summary>Adds only the missing files to a folder of the same cluster, whose keys and settings may be newer.</summary>
+    /// <param name="own">Flags that replace the saved ones of their names.</param>
+    public void Complete(ClusterLayout layout, IReadOnlyDictionary<string, string> own)
+    {
+        WriteFiles(layout, Files.Where(f => !File.Exists(Path.Combine(layout.DataDir, f.Key))));
+        KeptFlags kept = new(layout);
+        SettingValue[] inForce = [.. own.Select(f => new SettingValue(f.Key, f.Value, kept.Path)).UnionBy(kept.ReadInForce(), s => s.Name)];
+        kept.Write(own.UnionBy(kept.Read(), static f => f.Key).ToDictionary(), inForce);
     }
 
     /// <summary>True if both states have the same CAs, encryption keys, recovery phrase and epoch.</summary>
-    public bool HasKeysAndEpochOf(ClusterState other) => Epoch == other.Epoch && Files.Keys.Union(other.Files.Keys)
+    public bool HasKeysAndEpochOf(ClusterState other) => Epoch == other.Epoch && HasKeysOf(other);
+
+    public bool HasKeysOf(ClusterState other) => Files.Keys.Union(other.Files.Keys)
         .Where(static path => KeyFiles.Contains(Path.GetFileName(path)))
         .All(path => Files.GetValueOrDefault(path) == other.Files.GetValueOrDefault(path));
 
@@ -102,6 +99,24 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
     {
         using JsonDocument document = JsonDocument.Parse(json);
         return new ClusterState(document.RootElement.TextMap("files"), document.RootElement.TextMap("flags"));
+    }
+
+    private static void WriteFiles(ClusterLayout layout, IEnumerable<KeyValuePair<string, string>> files)
+    {
+        Directory.CreateDirectory(layout.Pki);
+        Directory.CreateDirectory(layout.Conf);
+        foreach ((string path, string text) in files.Where(f => IsKnown(layout, f.Key)))
+        {
+            string file = Path.Combine(layout.DataDir, path);
+            if (path.EndsWith(".crt", StringComparison.Ordinal) || path.EndsWith(".pub", StringComparison.Ordinal))
+            {
+                PrivateFile.WritePublic(file, Encoding.UTF8.GetBytes(text));
+            }
+            else
+            {
+                PrivateFile.Write(file, Encoding.UTF8.GetBytes(text));
+            }
+        }
     }
 
     private static JsonObject Map(IReadOnlyDictionary<string, string> map) =>

@@ -60,7 +60,7 @@ internal sealed class SavedStates(NamedCluster cluster, TimeProvider time) : ISt
     {
         RefuseIfNotResettable();
         (BackupFacts facts, ClusterState keys) = ClusterBackup.ReadHead(Get(state).FullName, BackupPhrase.Ensure(Layout));
-        if (!keys.HasKeysAndEpochOf(ClusterState.Read(Layout)))
+        if (!keys.HasKeysOf(ClusterState.Read(Layout)))
         {
             throw new UpException($"the state \"{state}\" has other keys than {cluster.Name} has now, so its Secrets could not be read",
                 $"kapell restore --name {cluster.Name} {FileOf(state)} --only NAMESPACE brings back its objects");

@@ -18,8 +18,26 @@ namespace Kapell.Node.Restoring;
 internal sealed record RestoreOptions(
     string Source, DateTimeOffset? At, string NodeName, string? NodeIp, bool IsCopy, bool HoldsPods, Action<string>? AcceptDamage)
 {
-    /// <summary>True if the restore only replaces the folder's lost store, with the latest state of the folder's own backups.</summary>
+    /// <summary>True if only the lost store is replaced: the folder's keys, settings and volumes are newer than any backup's.</summary>
+    public bool IsInPlace { get; private init; }
+
+    /// <summary>True if the restore takes the latest state of the folder's own backups.</summary>
     public bool ResumesIn(ClusterLayout layout) => At == Timeline.End && !IsCopy && Path.GetFullPath(Source).TrimEnd('/') == layout.Backups;
+
+    /// <summary>Decides <see cref="IsInPlace"/>. The phrase proves that the backups are of the cluster that has run here.</summary>
+    /// <param name="isNodeNamed">False takes the name that the folder's node had.</param>
+    public RestoreOptions For(ClusterLayout layout, string phrase, bool isNodeNamed)
+    {
+        KeptFlags kept = new(layout);
+        bool hasRunHere = BackupPhrase.IsAvailable(layout) && File.Exists(kept.Path) && layout.Record.Read().Marks.Count > 0;
+        if (!ResumesIn(layout) || !hasRunHere || !BackupPhrase.Former(layout).Append(BackupPhrase.Ensure(layout)).Contains(phrase))
+        {
+            return this;
+        }
+
+        string? former = kept.ReadInForce().FirstOrDefault(static s => s.Name == "node-name")?.Text ?? NodeKubeconfig.NodeName(layout);
+        return this with { IsInPlace = true, NodeName = isNodeNamed ? NodeName : former ?? NodeName };
+    }
 }
 
 /// <param name="LeftOut">The claims whose files are not on this machine.</param>
@@ -33,7 +51,8 @@ internal sealed class ServerRestore(
     ClusterLayout layout, RestoreOptions options, Func<(string Name, string Url)> member, TimeProvider time, Action<string> say)
 {
     private readonly NamedRestore? _named =
-        NamedCluster.In(layout) is { } named && !Directory.Exists(layout.Containerd) ? new(named, options.NodeName) : null;
+        !options.IsInPlace && NamedCluster.In(layout) is { } named && !Directory.Exists(layout.Containerd)
+            ? new(named, options.NodeName) : null;
 
     private IReadOnlyList<LocalClaim> _claims = [];
     private BackupFacts? _facts;
@@ -67,7 +86,8 @@ internal sealed class ServerRestore(
         Check.That(_facts is not null, "a restoration builds a store");
 
         string[] nodes = [options.NodeName, .. _named?.Workers ?? []];
-        LocalClaim[] leftOut = [.. _claims.Where(c => !nodes.Contains(c.Node) || !Path.Exists(Path.Combine(layout.Volumes, c.Volume)))];
+        LocalClaim[] leftOut = [.. _claims.ExceptBy(kept, static c => c.Volume)
+            .Where(c => !nodes.Contains(c.Node) || !Path.Exists(Path.Combine(layout.Volumes, c.Volume)))];
         string? address = state.Servers.Count == 1 ? state.Flags.GetValueOrDefault(CopySettings.VirtualIp) : null;
         return new RestoreResult(_facts, state.Epoch.Number + 1, files, leftOut, address);
     }
@@ -89,7 +109,7 @@ internal sealed class ServerRestore(
     /// <summary>The files on this disk match the latest objects better than a backup's, which may be hours old.</summary>
     private HashSet<string> KeepPresentVolumes()
     {
-        if (!options.ResumesIn(layout) || !Directory.Exists(layout.Volumes))
+        if (!options.IsInPlace || !Directory.Exists(layout.Volumes))
         {
             return [];
         }
@@ -120,9 +140,13 @@ internal sealed class ServerRestore(
             own["node-ip"] = address;
         }
 
-        new CopyIdentity(layout).Forget();
+        if (!options.IsInPlace)
+        {
+            new CopyIdentity(layout).Forget();
+        }
+
         FolderTree.Delete(layout.NextEtcd); // left by an interrupted restore
-        ClusterBackup reader = new(layout, time) { AcceptDamage = options.AcceptDamage, Volumes = files };
+        ClusterBackup reader = new(layout, time) { AcceptDamage = options.AcceptDamage, Volumes = files, KeepsState = options.IsInPlace };
         _facts = await reader.RestoreAsync(file, phrase, options.At, own, async (snapshot, changes) =>
         {
             if (!options.IsCopy && _named?.AdoptNodes(snapshot) is [_, ..] lost)

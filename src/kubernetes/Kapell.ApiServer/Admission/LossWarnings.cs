@@ -27,7 +27,7 @@ internal sealed class LossWarnings(Func<IEnumerable<KubeObject>> nodes) : IAdmis
         if (AdmissionErrors.Is(request, "apiextensions.k8s.io", "customresourcedefinitions"))
         {
             Warn(request, DroppedFields(request.OldObject!, request.Object!),
-                "the stored objects lose these fields at their next write, unless you apply the former definition again");
+                "the stored objects may lose these fields at their next write, unless you apply the former definition again");
         }
         else if (PodSecurityAdmission.PathOfPod(request) is { } path)
         {

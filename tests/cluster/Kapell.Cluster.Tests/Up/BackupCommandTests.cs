@@ -388,7 +388,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task The_restore_of_a_lost_store_needs_no_phrase_and_keeps_the_newer_files()
+    public async Task The_restore_of_a_lost_store_needs_no_phrase_and_keeps_the_newer_files_keys_and_settings()
     {
         string RowOf(string claim) => Path.Combine(_layout.Volumes, "pvc-" + claim, "row");
         await ClaimAsync("present", "Delete", "saved");
@@ -399,13 +399,18 @@ public sealed class BackupCommandTests : IAsyncLifetime
         await File.WriteAllTextAsync(RowOf("present"), "newer", None);
         File.Delete(RowOf("lost"));
         Directory.Delete(_layout.Etcd, recursive: true);
-        string[] flags = ["--at=now", "--node-name=one", "--node-ip=127.0.0.1"];
+        Dictionary<string, string> settings = new() { ["node-name"] = "one", ["node-ip"] = "127.0.0.1", ["offline"] = "true" };
+        new KeptFlags(_layout).Write(settings);
+        await File.WriteAllTextAsync(_layout.PkiFile("sa.pub"), "rotated", None);
+        string[] flags = ["--at=now"];
         File.CreateSymbolicLink(_layout.Etcd, "absent");
         Assert.Contains("remove the link", await RunAsync(1, "restore", flags), StringComparison.Ordinal);
         File.Delete(_layout.Etcd);
 
         await RunAsync(0, "restore", flags);
         Assert.Equal(("newer", "saved"), (File.ReadAllText(RowOf("present")), File.ReadAllText(RowOf("lost"))));
+        Assert.Equal(settings, new KeptFlags(_layout).Read());
+        Assert.Equal("rotated", File.ReadAllText(_layout.PkiFile("sa.pub")));
     }
 
     private static ObjectKey KeyOf(GroupVersionResource resource, string name) =>
