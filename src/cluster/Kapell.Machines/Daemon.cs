@@ -22,6 +22,9 @@ internal sealed record Daemon(string Name, string LogFile)
     /// <summary>A further proof, for a command line that a process in another mount namespace may have too.</summary>
     public Func<int, bool> IsOwn { get; init; } = static _ => true;
 
+    /// <summary>True if the proofs suffice without the PID file, so that /proc is searched when that file is lost or wrong.</summary>
+    public Func<bool> MaySearch { get; init; } = static () => false;
+
     /// <summary>For a daemon in another PID namespace, the root folder with its /proc. Such a daemon can only be looked at.</summary>
     public string? ForeignRoot { get; init; }
 
@@ -112,9 +115,11 @@ internal sealed record Daemon(string Name, string LogFile)
     private int[] FindAll()
     {
         Check.That(Signature is { Length: > 0 });
-        IEnumerable<string?> candidates = PidFile is null ? Directory.GetDirectories("/proc").Select(Path.GetFileName) : [Read(PidFile)];
-        return [.. candidates.Select(static text => int.TryParse(text, out int pid) ? pid : 0)
+        int[] Proven(IEnumerable<string?> candidates) => [.. candidates.Select(static text => int.TryParse(text, out int pid) ? pid : 0)
             .Where(pid => pid > 0 && Read($"{ForeignRoot}/proc/{pid}/cmdline").Contains(Signature, StringComparison.Ordinal))
             .Where(IsOwn)];
+        int[] recorded = PidFile is null ? [] : Proven([Read(PidFile)]);
+        bool searches = recorded.Length == 0 && (PidFile is null || MaySearch());
+        return searches ? Proven(Directory.GetDirectories("/proc").Select(Path.GetFileName)) : recorded;
     }
 }

@@ -32,7 +32,7 @@ internal sealed class DaemonWatch(Daemon daemon, Func<CancellationToken, Task<bo
         }
         catch (Exception e) when (e is not (OperationCanceledException or OutOfMemoryException))
         {
-            Say("could not be restarted: " + e.Message);
+            Say("could not be restarted: " + ProblemException.Inline(e));
         }
     }
 

@@ -17,6 +17,8 @@ internal static class ClusterMark
         }
     }
 
+    public static bool Exists(ClusterLayout layout) => Read(FileOf(layout)).Length > 0;
+
     /// <returns>True if the process sees this same folder. Also true for clusters of older releases, which have no id.</returns>
     public static bool IsOf(ClusterLayout layout, int pid) => Read(FileOf(layout)) == Read($"/proc/{pid}/root{FileOf(layout)}");
 

@@ -99,6 +99,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     {
         File.Delete(layout.ContainerdSocket);
         CniRecords.DeleteEmpty(layout);
+        Directory.CreateDirectory(layout.Logs);
         _daemon.TrimLog();
         long logged = File.Exists(LogFile) ? new FileInfo(LogFile).Length : 0;
         using Process process = _daemon.Start([program, "--config", ConfigFile], start =>
@@ -111,7 +112,11 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         long began = time.GetTimestamp();
         while (!await AnswersAsync(stopping))
         {
-            Check(!process.HasExited, "containerd ended while starting: " + LastLine(), "see " + LogFile);
+            if (process.HasExited)
+            {
+                throw new UpException("containerd ended while starting: " + LastLine(), "see " + LogFile);
+            }
+
             Check(time.GetElapsedTime(began) < StartTimeout,
                 $"containerd did not answer on {layout.ContainerdSocket} in {StartTimeout.TotalSeconds:0} s", "see " + LogFile);
             await time.DelayAsync(TimeSpan.FromMilliseconds(20), stopping);
@@ -132,7 +137,8 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     public Task StopAsync(CancellationToken stopping) => _daemon.StopAsync(StopMax, time, stopping);
 
     /// <summary>The id of the containerd process that runs with this cluster's configuration file; otherwise null.</summary>
-    public int? FindRunning() => File.Exists(_daemon.PidFile) ? _daemon.Find() : null; // the folder may be closed to this user
+    public int? FindRunning() =>
+        File.Exists(_daemon.PidFile) || _daemon.MaySearch() ? _daemon.Find() : null; // the folder may be closed to this user
 
     private static void Check(bool holds, string why, string next)
     {
@@ -142,7 +148,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         }
     }
 
-    private async Task<bool> AnswersAsync(CancellationToken stopping)
+    public async Task<bool> AnswersAsync(CancellationToken stopping)
     {
         if (!File.Exists(layout.ContainerdSocket))
         {

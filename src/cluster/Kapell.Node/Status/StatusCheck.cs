@@ -232,9 +232,20 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
 
     private async Task CheckContainersAsync(ReadyState ready)
     {
-        int? containerd = new ContainerdRunner(layout, TimeProvider.System).FindRunning();
-        Add("runtime", containerd is { } id ? $"containerd, process {id}, {HostFacts.ResidentBytes(id) >> 20} MiB"
-            : "containerd is not running", healthy: containerd is not null);
+        ContainerdRunner containerd = new(layout, TimeProvider.System);
+        if (containerd.FindRunning() is not { } id)
+        {
+            Add("runtime", "containerd is not running\n  next: kapell logs containerd", healthy: false);
+        }
+        else if (Environment.IsPrivilegedProcess && !await containerd.AnswersAsync(default))
+        {
+            Add("runtime", $"containerd, process {id}, does not answer\n  next: kapell logs containerd", healthy: false);
+        }
+        else
+        {
+            Add("runtime", $"containerd, process {id}, {HostFacts.ResidentBytes(id) >> 20} MiB");
+        }
+
         Add("images", $"http://127.0.0.1:{ready.MirrorPort} from {ready.Images}{(ready.Offline ? ", offline" : "")}");
         foreach ((string image, string why) in await FallbackImages.ReadAsync(ready.MirrorPort, default))
         {

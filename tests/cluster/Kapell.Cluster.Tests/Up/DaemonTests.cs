@@ -45,6 +45,8 @@ public sealed class DaemonTests : IDisposable
 
         Assert.Equal(process.Id, Reader.Find());
         Assert.Equal(process.Id, (Reader with { PidFile = null }).Find());
+        Daemon unrecorded = Reader with { PidFile = _folder.PathOf("lost") };
+        Assert.Equal((null, process.Id), (unrecorded.Find(), (unrecorded with { MaySearch = static () => true }).Find()));
         await Reader.StopAsync(TimeSpan.FromMinutes(1), TimeProvider.System, CancellationToken.None);
         Assert.False(Signals.IsAlive(process.Id));
         Assert.False(File.Exists(Reader.PidFile));
