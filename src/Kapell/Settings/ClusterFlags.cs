@@ -171,7 +171,7 @@ internal sealed class ClusterFlags
 
     /// <summary>Goes by the folder's place alone, so that a command also reaches a cluster whose record is damaged.</summary>
     private static string? NameOf(ClusterLayout layout) => File.Exists(layout.NameFile)
-        && (layout.IsInNode || ClusterCatalog.Own.Folder == Path.GetDirectoryName(layout.DataDir))
+        && ClusterCatalog.Own.Folder == Path.GetDirectoryName(layout.DataDir)
         ? Path.GetFileName(layout.DataDir) : null;
 
     public static ClusterHints HintsOf(ClusterLayout layout)

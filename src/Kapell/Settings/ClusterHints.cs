@@ -26,20 +26,22 @@ internal sealed partial record ClusterHints(string? OfFolder, string? OfClient, 
 
     private string AddToLine(string line)
     {
-        string WithFlag(Match command)
+        string WithFlag(Match command, string part)
         {
+            bool isHere = Here().IsMatch(part[..command.Index]);
             string? flag = command.Value switch
             {
                 "kubectl" => OfKubectl,
                 _ when command.Groups["client"].Success => OfClient,
-                _ when OtherMachine().IsMatch(line) => null,
-                "kapell up" when OfFolder == OfKubectl => null, // up takes no kubeconfig
+                _ when !isHere && OtherMachine().IsMatch(line) => null,
+                "kapell up" when OfFolder is not null && OfFolder == OfKubectl => "--data-dir ITS_FOLDER", // up takes no kubeconfig
                 _ => OfFolder,
             };
             return flag is null ? command.Value : $"{command.Value} {flag}";
         }
 
-        return string.Join(';', line.Split(';').Select(part => Addressed().IsMatch(part) ? part : Command().Replace(part, WithFlag)));
+        return string.Join(';', line.Split(';')
+            .Select(part => Addressed().IsMatch(part) ? part : Command().Replace(part, command => WithFlag(command, part))));
     }
 
     [GeneratedRegex(@"(?<![\w/-])(kapell ((?<client>why|changes|at|console|cluster \w+)|up|down|status|config|logs|report|invite|kubeconfig"
@@ -53,4 +55,7 @@ internal sealed partial record ClusterHints(string? OfFolder, string? OfClient, 
 
     [GeneratedRegex(@"\b(there\b(?! is| are)|[Oo]n (a|another|each|its|one|that|the) )")]
     private static partial Regex OtherMachine();
+
+    [GeneratedRegex(@"\bhere: ")]
+    private static partial Regex Here();
 }

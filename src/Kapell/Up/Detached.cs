@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
+using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
@@ -24,7 +25,7 @@ internal static class Detached
         if (InstanceLock.Holder(layout) is { } holder)
         {
             throw new UpException($"another kapell (process {holder}) runs on {layout.DataDir}",
-                $"stop it with: kapell down --data-dir {layout.DataDir}; or choose another folder with --data-dir");
+                $"stop it with: kapell down --data-dir {ShellText.Quote(layout.DataDir)}; or choose another folder with --data-dir");
         }
 
         Progress.OfProcess?.Start();
@@ -64,7 +65,7 @@ internal static class Detached
             if (IsWaiting(layout, child.Id))
             {
                 output.WriteLine($"it goes on in the background, and is ready as soon as there is a majority\n  next: start the other "
-                    + $"servers; kapell status --data-dir {layout.DataDir} shows the progress");
+                    + $"servers; kapell status --data-dir {ShellText.Quote(layout.DataDir)} shows the progress");
                 return 0;
             }
 

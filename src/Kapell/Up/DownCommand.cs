@@ -48,7 +48,8 @@ internal static class DownCommand
         int? holder = InstanceLock.Holder(layout);
         if (holder is > 0 && !force.Value && await WhyNotAsync(layout, time) is { } why)
         {
-            throw new UpException(why, $"stop the other servers last, or all: kapell down --force --data-dir {layout.DataDir}");
+            throw new UpException(why,
+                $"stop the other servers last, or all: kapell down --force --data-dir {ShellText.Quote(layout.DataDir)}");
         }
 
         if (holder is > 0)

@@ -87,13 +87,13 @@ internal static class InviteCommand
             await output.FlushAsync(stopping);
             remarks.WriteLine($"It is good until {command.Expires.UtcDateTime:yyyy-MM-dd HH:mm} UTC, for " +
                 $"{(isForServer.Value ? "one machine, which gets the cluster's keys" : "any number of machines")}. To revoke it earlier:");
-            remarks.WriteLine($"  kubectl -n kube-system delete secret {command.SecretName}");
+            remarks.WriteLine(ClusterHints.Address($"  kubectl -n kube-system delete secret {command.SecretName}"));
             return 0;
         }
         catch (UnauthorizedAccessException e)
         {
             throw new UpException($"{layout.DataDir} is not readable for this user: {e.Message}",
-                $"run: sudo kapell invite --data-dir {layout.DataDir}");
+                $"run: sudo kapell invite --data-dir {ShellText.Quote(layout.DataDir)}");
         }
     }
 

@@ -50,7 +50,7 @@ internal static class LogsCommand
         catch (UnauthorizedAccessException e)
         {
             throw new UpException($"the logs are not readable for this user: {e.Message}",
-                $"run: sudo kapell logs --data-dir {layout.DataDir}");
+                $"run: sudo kapell logs --data-dir {ShellText.Quote(layout.DataDir)}");
         }
     }
 

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.NetworkInformation;
+using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Node.Runtime;
@@ -63,7 +64,8 @@ internal sealed class PodNetwork(ClusterLayout layout, PodCidrFiles book, Func<i
         else if (others.FirstOrDefault(o => Overlap(chosen, o.Range) && Runs(o.Cluster)) is { Cluster: { } running })
         {
             throw new UpException($"the pods' range {chosen} belongs to the cluster in {running.DataDir}, which runs",
-                $"stop it with: kapell down --data-dir {running.DataDir}; or choose another range with --cluster-cidr for a new cluster");
+                $"stop it with: kapell down --data-dir {ShellText.Quote(running.DataDir)}; "
+                    + "or choose another range with --cluster-cidr for a new cluster");
         }
 
         book.Write(layout, chosen);

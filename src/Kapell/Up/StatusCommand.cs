@@ -36,7 +36,7 @@ internal static class StatusCommand
         catch (UnauthorizedAccessException e)
         {
             throw new UpException($"{layout.DataDir} is not readable for this user: {e.Message}",
-                $"run: sudo kapell status --data-dir {layout.DataDir}");
+                $"run: sudo kapell status --data-dir {ShellText.Quote(layout.DataDir)}");
         }
     }
 

@@ -88,7 +88,7 @@ internal static class UpCommand
             });
         }
 
-        output.WriteLine("dry run: nothing was changed" + (InstanceLock.Holder(layout) is null ? ""
+        output.WriteLine("dry run: nothing was changed, and no port was tried" + (InstanceLock.Holder(layout) is null ? ""
             : $"; the cluster runs, so a start needs kapell down {NamedCluster.FlagOf(layout)} first"));
     }
 

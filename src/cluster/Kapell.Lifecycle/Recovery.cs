@@ -1,4 +1,5 @@
 using System.Globalization;
+using Kapell.Base;
 
 namespace Kapell.Lifecycle;
 
@@ -68,7 +69,8 @@ internal sealed class Recovery(IReadOnlyList<string> confirmed) : Operation
     {
         if (facts.Record.Pending is { Kind: PendingKind.Swap or PendingKind.SetAside })
         {
-            return new Refuse("this server's store is being replaced already", $"kapell up --data-dir {facts.DataDir} finishes that");
+            return new Refuse("this server's store is being replaced already",
+                $"kapell up --data-dir {ShellText.Quote(facts.DataDir)} finishes that");
         }
 
         if (!facts.HasStore || facts.Record is { Seed: not null, HasRun: false })
@@ -130,7 +132,8 @@ internal sealed class Recovery(IReadOnlyList<string> confirmed) : Operation
         return new Refuse(
             confirmed.Count == 0 ? $"{state}. {Missing(facts)} after a recovery"
                 : $"the servers that a recovery gives up are {names}, not {string.Join(',', confirmed)}: {state}",
-            $"start them if you can: then nothing is missing. If they are lost for good: kapell recover --data-dir {facts.DataDir} "
+            "start them if you can: then nothing is missing. If they are lost for good: "
+                + $"kapell recover --data-dir {ShellText.Quote(facts.DataDir)} "
                 + $"--lost={names}");
     }
 }

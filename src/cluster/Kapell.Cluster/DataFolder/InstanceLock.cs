@@ -1,3 +1,4 @@
+using Kapell.Base;
 using Kapell.Storage;
 
 namespace Kapell.Cluster.DataFolder;
@@ -30,7 +31,7 @@ internal sealed class InstanceLock : IDisposable
         catch (IOException) when (Holder(layout) is { } pid)
         {
             throw new UpException($"another kapell (process {pid}) runs on {layout.DataDir}",
-                $"stop it with: kapell down --data-dir {layout.DataDir}; or choose another folder with --data-dir");
+                $"stop it with: kapell down --data-dir {ShellText.Quote(layout.DataDir)}; or choose another folder with --data-dir");
         }
         catch (UnauthorizedAccessException e)
         {

@@ -94,6 +94,7 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
         }
 
         ImageStore shared = new(SharedFolder, output.WriteLine);
+        UpException unknown = new($"no image {image} was imported, pushed or pulled", "kapell images list");
         if (IsDryRun)
         {
             List<string> places = Cluster is null && shared.References.Contains(image) ? [SharedFolder] : [];
@@ -101,6 +102,11 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
             foreach (NodeRuntime node in Clusters.SelectMany(static c => c.Nodes()))
             {
                 places.AddRange(await node.HasAsync(image, stopping) ? [node.Name] : []);
+            }
+
+            if (places.Count == 0 && !shared.References.Contains(image))
+            {
+                throw unknown;
             }
 
             output.WriteLine($"would remove {image} from {string.Join(", ", places.DefaultIfEmpty("nowhere"))}");
@@ -121,7 +127,7 @@ internal sealed record ImageTarget(string SharedFolder, ClusterImages? Cluster, 
 
         if (!wasFound)
         {
-            throw new UpException($"no image {image} was imported, pushed or pulled", "kapell images list");
+            throw unknown;
         }
 
         output.WriteLine("removed " + image);

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Machinery;
@@ -38,7 +39,7 @@ internal sealed record NamedCluster(ClusterLayout Layout, int FirstPort, string 
     /// <summary>The flag by which a user names a folder's cluster.</summary>
     public static string FlagOf(ClusterLayout layout) =>
         In(layout) is { } named && (layout.IsInNode || ClusterCatalog.FindVisible(named.Name)?.Layout.DataDir == layout.DataDir)
-            ? $"--name {named.Name}" : $"--data-dir {layout.DataDir}";
+            ? $"--name {named.Name}" : $"--data-dir {ShellText.Quote(layout.DataDir)}";
 
     /// <summary>Reads the record in a folder. The record names its folder, so a copy or a link does not count as the cluster.</summary>
     /// <returns>Null if the folder is not that of a named cluster.</returns>

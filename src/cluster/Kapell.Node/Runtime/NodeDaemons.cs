@@ -12,7 +12,7 @@ internal sealed class NodeDaemons(ClusterLayout layout)
     public Daemon Containerd => new("containerd", LogOf("containerd"))
     {
         PidFile = Path.Combine(layout.Containerd, "containerd.pid"),
-        Signature = $"containerd\0--config\0{ContainerdRunner.ConfigFileOf(layout)}\0",
+        Signature = $"\0--config\0{ContainerdRunner.ConfigFileOf(layout)}\0",
         MaySearch = () => Environment.IsPrivilegedProcess && !layout.IsIsolated && ClusterMark.Exists(layout),
         IsOwn = pid => !Environment.IsPrivilegedProcess || ClusterMark.IsOf(layout, pid), // only root sees a process's files
     };

@@ -85,7 +85,7 @@ internal sealed record StartPlan(NodeKind Node, string Why, Privilege Privilege,
 
     private static Obstacle? FindObstacle(StartFacts facts) => facts switch
     {
-        { HasNoNode: true } or { WantedNode: NodeChoice.Simulated } => new("--node says so", "kapell up --node real"),
+        { HasNoNode: true } or { WantedNode: NodeChoice.Simulated } => new("--node says so", WithRealNode),
         { IsLinux: false } => new("containers need Linux", "run the node image in Docker: kapell images build --node, on Linux"),
         { Caller: Privilege.Root } or { IsInNode: true } => facts.Obstacle,
         { FlagOfHost: { } flag } => new($"containers need root with --{flag}", facts.WithSudo),

@@ -15,6 +15,7 @@ public sealed class CommandLineTests
     [InlineData("kapell cluster kubeconfig -C a >a.yaml; kubectl --kubeconfig a.yaml get nodes")]
     [InlineData("kapell down there; kubectl -K delete node a")]
     [InlineData("kapell recover on two; then kapell up -F here; kubectl get pods in the old cluster")]
+    [InlineData("if kapell status there shows a majority, then here: kapell down -F; then kapell invite, on another server")]
     [InlineData("kapell why -C pod/a --namespace b")]
     [InlineData("kapell up --name dev; kapell status --help; kapell list; no kapell runs, and kubectl is missing")]
     public void A_hint_addresses_the_chosen_cluster(string expected) => Assert.Equal(
