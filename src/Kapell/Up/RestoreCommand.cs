@@ -183,7 +183,7 @@ internal static class RestoreCommand
         if (!options.IsCopy)
         {
             output.WriteLine("warning: revoke again what was revoked after the backup: rights, tokens, machines, and the kubeconfigs "
-                + "of hosted clusters. " + (options.IsInPlace ? "The folder keeps its keys and settings"
+                + "of hosted clusters. " + (options.IsInPlace ? "The folder keeps its settings"
                     : "Give a machine's own settings again, such as --bind-address and --ingress-addresses"));
             if (result.FormerAddress is { Length: > 0 } shared)
             {

@@ -63,6 +63,11 @@ internal static class UpCommand
     private static void PrintPlan(StartPlan plan, List<string> pending, ClusterLayout layout, TextWriter output)
     {
         void Line(string part, string text) => output.WriteLine($"{part,-10} {VisibleText.Line(text)}");
+        if (!Directory.Exists(layout.Etcd) && layout.Record.Read() is { HasRun: true, Pending: null })
+        {
+            throw new UpException($"{layout.Etcd} has lost its store", "the same command without --dry-run shows the way back");
+        }
+
         Line("folder", layout.DataDir + (Directory.Exists(layout.Etcd) ? "" : ", for a new cluster"));
         Line("node", $"{(plan.Node == NodeKind.Host ? "this machine" : $"{plan.Node}".ToLowerInvariant())}, because {plan.Why}");
         if (plan is { Node: NodeKind.Simulated, Obstacle.Next: var next })

@@ -22,7 +22,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     /// <summary>The delay before a new cluster's first backup, after a failed backup, and between two uploads of the log.</summary>
     private static readonly TimeSpan LongPause = TimeSpan.FromMinutes(10);
 
-    /// <summary>The minimum time from a start or a backup to the next backup, and the delay after a failed upload.</summary>
+    /// <summary>The usual minimum from a start or a backup to the next backup, and the delay after a failed upload.</summary>
     private static readonly TimeSpan ShortPause = TimeSpan.FromMinutes(1);
 
     private Attempt _save = new("", time.GetTimestamp(), List(layout).Count == 0 ? LongPause : ShortPause, null);
@@ -126,7 +126,10 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         FileInfo? newest = Newest();
         bool isDue = newest is null || _ended?.Backup == newest.FullName || time.GetUtcNow() - ClusterBackup.TimeOf(newest.Name) >= Every
             || (LogOf(newest) is { Exists: true } log && log.Length > LogBytesPerBackup);
-        if (isDue && time.GetElapsedTime(_save.Ended) >= _save.Pause)
+
+        // After a restore or a change of keys, no write is logged until the next backup.
+        bool isUrgent = _ended is { Fault: null } ended && ended.Backup == newest?.FullName && _save.Fault is null;
+        if (isUrgent || (isDue && time.GetElapsedTime(_save.Ended) >= _save.Pause))
         {
             try
             {

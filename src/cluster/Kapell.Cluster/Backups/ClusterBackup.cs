@@ -57,7 +57,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <summary>Unpacks the volumes in a restore. Null: they are not read.</summary>
     public VolumeRestore? Volumes { get; init; }
 
-    /// <summary>True if a restore keeps the folder's keys and settings. A rotation leaves the former keys of Secrets readable.</summary>
+    /// <summary>True if a restore keeps the folder's keys and settings; see <see cref="ClusterState.Complete"/>.</summary>
     public bool KeepsState { get; init; }
 
     /// <summary>Is told every few seconds how far the saving of volumes has come.</summary>

@@ -71,11 +71,24 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
         new KeptFlags(layout).Write(own.UnionBy(Flags, static f => f.Key).ToDictionary());
     }
 
-    /// <summary>Adds only the missing files to a folder of the same cluster, whose keys and settings may be newer.</summary>
+    /// <summary>
+    /// True if the folder has each of this state's keys for Secrets. A rotation adds one and drops none, so its keys are then not older.
+    /// </summary>
+    public bool IsReadableIn(ClusterLayout layout)
+    {
+        string file = layout.PkiFile(ClusterPki.EncryptionFile);
+        string present = File.Exists(file) ? File.ReadAllText(file) : "";
+        return !Files.GetValueOrDefault("pki/" + ClusterPki.EncryptionFile, "").Split('\n').Except(["", .. present.Split('\n')]).Any();
+    }
+
+    /// <summary>Adds the missing files to a folder of the same cluster. Its settings stay, and its keys unless they are older.</summary>
     /// <param name="own">Flags that replace the saved ones of their names.</param>
     public void Complete(ClusterLayout layout, IReadOnlyDictionary<string, string> own)
     {
-        WriteFiles(layout, Files.Where(f => !File.Exists(Path.Combine(layout.DataDir, f.Key))));
+        // The keys for Secrets come last, because they tell a repeated restore whether the others are written.
+        string[] outdated = IsReadableIn(layout) ? [] : KeyFiles;
+        WriteFiles(layout, Files.Where(f => outdated.Contains(Path.GetFileName(f.Key)) || !File.Exists(Path.Combine(layout.DataDir, f.Key)))
+            .OrderBy(static f => Path.GetFileName(f.Key) == ClusterPki.EncryptionFile));
         KeptFlags kept = new(layout);
         SettingValue[] inForce = [.. own.Select(f => new SettingValue(f.Key, f.Value, kept.Path)).UnionBy(kept.ReadInForce(), s => s.Name)];
         kept.Write(own.UnionBy(kept.Read(), static f => f.Key).ToDictionary(), inForce);

@@ -99,6 +99,7 @@ internal sealed class SavedStates(NamedCluster cluster, TimeProvider time) : ISt
         // Each reset begins above all earlier revisions, so that the watches of running tools list again.
         string counter = Path.Combine(Folder, "revision");
         long last = File.Exists(counter) ? long.Parse(await File.ReadAllTextAsync(counter), CultureInfo.InvariantCulture) : 0;
+        last = Math.Max(last, Layout.Record.Read().MarksAfter); // a restore has raised the revision too
         long next = Math.Max(last, facts.Revision) + StoreRestore.RevisionBump;
         DurableFile.WriteText(counter, $"{next}");
         await StoreRestore.RunAsync(snapshot, Staged.Etcd, nodeName, peerUrl, next - facts.Revision);

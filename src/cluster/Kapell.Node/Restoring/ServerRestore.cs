@@ -18,7 +18,7 @@ namespace Kapell.Node.Restoring;
 internal sealed record RestoreOptions(
     string Source, DateTimeOffset? At, string NodeName, string? NodeIp, bool IsCopy, bool HoldsPods, Action<string>? AcceptDamage)
 {
-    /// <summary>True if only the lost store is replaced: the folder's keys, settings and volumes are newer than any backup's.</summary>
+    /// <summary>True if the backup is of the cluster that has run in this folder, which then keeps its keys and settings.</summary>
     public bool IsInPlace { get; private init; }
 
     /// <summary>True if the restore takes the latest state of the folder's own backups.</summary>
@@ -30,7 +30,7 @@ internal sealed record RestoreOptions(
     {
         KeptFlags kept = new(layout);
         bool hasRunHere = BackupPhrase.IsAvailable(layout) && File.Exists(kept.Path) && layout.Record.Read().Marks.Count > 0;
-        if (!ResumesIn(layout) || !hasRunHere || !BackupPhrase.Former(layout).Append(BackupPhrase.Ensure(layout)).Contains(phrase))
+        if (IsCopy || !hasRunHere || !BackupPhrase.Former(layout).Append(BackupPhrase.Ensure(layout)).Contains(phrase))
         {
             return this;
         }
@@ -109,7 +109,7 @@ internal sealed class ServerRestore(
     /// <summary>The files on this disk match the latest objects better than a backup's, which may be hours old.</summary>
     private HashSet<string> KeepPresentVolumes()
     {
-        if (!options.IsInPlace || !Directory.Exists(layout.Volumes))
+        if (!options.IsInPlace || !options.ResumesIn(layout) || !Directory.Exists(layout.Volumes))
         {
             return [];
         }
@@ -134,6 +134,7 @@ internal sealed class ServerRestore(
             return;
         }
 
+        SaveReplacedKeys(ClusterBackup.ReadHead(file, phrase).State);
         Dictionary<string, string> own = new() { ["node-name"] = options.NodeName };
         if (options.NodeIp is { } address)
         {
@@ -166,6 +167,25 @@ internal sealed class ServerRestore(
             (string name, string url) = member();
             await StoreRestore.RunAsync(snapshot, layout.NextEtcd, name, url);
         });
+    }
+
+    /// <summary>Copies the keys that the backup's will replace, because a store that was moved away may still need them.</summary>
+    private void SaveReplacedKeys(ClusterState state)
+    {
+        if (options.IsInPlace && state.IsReadableIn(layout))
+        {
+            return;
+        }
+
+        string[] present = [.. ClusterState.KeyFiles.Where(name => File.Exists(layout.PkiFile(name)))];
+        if (present.Any(name => File.ReadAllText(layout.PkiFile(name)) != state.Files.GetValueOrDefault("pki/" + name)))
+        {
+            string copy = $"{layout.Pki}.replaced-{time.GetUtcNow().ToUnixTimeMilliseconds()}";
+            Directory.CreateDirectory(copy, DurableFile.Private | UnixFileMode.UserExecute);
+            Array.ForEach(present, name => PrivateFile.Write(Path.Combine(copy, name), File.ReadAllBytes(layout.PkiFile(name))));
+            DurableFile.SyncName(copy);
+            say($"warning: the backup's keys replace this folder's, which are in {copy} until you delete that folder");
+        }
     }
 
     private void PlaceVolumes(string snapshot, EarlierCopies copies, VolumeRestore files)

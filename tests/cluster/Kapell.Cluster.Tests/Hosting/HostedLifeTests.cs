@@ -117,8 +117,7 @@ public sealed class HostedLifeTests
         await host.RunAsync("delete a");
         await host.RunAsync($"restore renamed --volume {first.Volume}");
         Assert.Equal("700Mi", (await host.GetAsync("renamed")).Object.Spec.Text("memory"));
-        Assert.Contains($"restore renamed -n team --volume {first.Volume} ", await host.RunAsync("delete renamed"),
-            StringComparison.Ordinal);
+        Assert.Matches($@"restore --kubeconfig \S+ renamed -n team --volume {first.Volume} ", await host.RunAsync("delete renamed"));
         Assert.Matches("renamed +Deleted", await host.RunAsync("list"));
 
         await host.CreateAsync("past", $"{{from: {{volume: {first.Volume}, keepKeys: true}}}}");

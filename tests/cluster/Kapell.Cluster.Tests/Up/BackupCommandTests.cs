@@ -411,6 +411,14 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Equal(("newer", "saved"), (File.ReadAllText(RowOf("present")), File.ReadAllText(RowOf("lost"))));
         Assert.Equal(settings, new KeptFlags(_layout).Read());
         Assert.Equal("rotated", File.ReadAllText(_layout.PkiFile("sa.pub")));
+
+        // The folder's keys cannot read the backup's Secrets.
+        string keys = _layout.PkiFile(Pki.ClusterPki.EncryptionFile), needed = File.ReadAllText(keys);
+        await File.WriteAllTextAsync(keys, "older", None);
+        Directory.Delete(_layout.Etcd, recursive: true);
+        await RunAsync(0, "restore", flags);
+        Assert.Equal(needed, File.ReadAllText(keys));
+        Assert.Equal("rotated", File.ReadAllText(Directory.GetDirectories(_layout.DataDir, "pki.replaced-*").Single() + "/sa.pub"));
     }
 
     private static ObjectKey KeyOf(GroupVersionResource resource, string name) =>

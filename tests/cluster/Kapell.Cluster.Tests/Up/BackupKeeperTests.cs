@@ -223,6 +223,16 @@ public sealed class BackupKeeperTests : IAsyncLifetime
         Assert.False(File.Exists(last));
     }
 
+    [Fact]
+    public async Task A_change_of_keys_is_followed_by_one_backup_at_the_next_round()
+    {
+        BackupKeeper keeper = Keeper();
+        Assert.Equal(1, await LookAsync(keeper, TimeSpan.FromMinutes(10)));
+        await File.AppendAllTextAsync(_layout.PkiFile("sa.pub"), "\n", None);
+        Assert.Equal(2, await LookAsync(keeper, BackupKeeper.RoundEvery));
+        Assert.Equal(2, await LookAsync(keeper, BackupKeeper.RoundEvery));
+    }
+
     private BackupKeeper Keeper() => new(_layout, "one", _options.EtcdPort, Say, _clock);
 
     private void Say(string line)
