@@ -44,6 +44,7 @@ mount_files() {
   mkdir /run/node var var-work cni logs
   mount --bind . /run/node
   mount -t overlay -o lowerdir=/var,upperdir=var,workdir=var-work overlay /var
+  [ ! -L /var/lib/kubelet ] || rm /var/lib/kubelet # in the overlay only: a killed cluster of the host may have left its link
   mount --bind logs /var/log
   # Kubelets set these sysctls, which have no namespace. A file with the expected value covers each.
   for setting in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1 kernel/keys/root_maxkeys=1000000 \
