@@ -51,6 +51,8 @@ internal static class RestoreCommand
             "Restore as a second cluster beside the backup's: with keys of its own, and without the original's nodes and virtual IP.");
         FlagValue<bool> holds = flags.Bool("hold-pods", false,
             "With --copy: start no pod until you say so. The copy has the original's Secrets, and so its outside databases.");
+        FlagValue<bool> replacesKeys = flags.Bool("replace-keys", false,
+            "In the cluster's former folder: take the backup's keys, even if a rotation has retired them since.");
         flags.Examples.Add("kapell restore /mnt/usb/cluster.backup && kapell up");
         flags.Examples.Add("kapell restore /mnt/old-disk/backups --at now && kapell up");
         flags.Examples.Add("kapell restore --at \"10 minutes ago\" --only shop/deployment");
@@ -66,6 +68,11 @@ internal static class RestoreCommand
         if (holds.Value && !(isCopy.Value && isWhole))
         {
             throw new FlagException("--hold-pods is for a whole restore with --copy");
+        }
+
+        if (replacesKeys.Value && !isWhole)
+        {
+            throw new FlagException("--replace-keys is for a whole restore");
         }
 
         if (hosted.Value && (only.Value.Length > 0 || isCopy.Value))
@@ -103,7 +110,10 @@ internal static class RestoreCommand
             {
                 string name = NamedCluster.In(layout) is { } named && !flags.WasSet("node-name") ? named.NodeName(0) : node.Value;
                 string? ip = address.Value.Length > 0 ? address.Value : null;
-                RestoreOptions options = new(source, at, name, ip, isCopy.Value, holds.Value, acceptDamage);
+                RestoreOptions options = new(source, at, name, ip, isCopy.Value, holds.Value, acceptDamage)
+                {
+                    ReplacesKeys = replacesKeys.Value,
+                };
                 await RestoreServerAsync(layout, options, flags.WasSet("node-name"), time, output, input);
                 return 0;
             }

@@ -70,8 +70,10 @@ internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProv
                     stopping);
                 return "";
             case PublishKeys publish:
-                await new KeyUsers(client, layout).PublishAsync(publish.Mark, stopping);
-                return "";
+                KeyUsers users = new(client, layout);
+                await users.PublishAsync(publish.Mark, stopping);
+                bool retires = publish.Mark.EndsWith(" " + KeyStep.Retire, StringComparison.Ordinal);
+                return retires ? string.Join('\n', await users.ReissueTokensAsync(stopping)) : "";
             case OrderUpgrade order:
                 await client.SetDataAsync(ClusterInfo.Key, ProgramFolder.OrderKey, order.Order?.ToString(), stopping);
                 return "";

@@ -60,6 +60,9 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <summary>True if a restore keeps the folder's keys and settings; see <see cref="ClusterState.Complete"/>.</summary>
     public bool KeepsState { get; init; }
 
+    /// <summary>True takes the backup's keys in spite of <see cref="KeepsState"/>.</summary>
+    public bool ReplacesKeys { get; init; }
+
     /// <summary>Is told every few seconds how far the saving of volumes has come.</summary>
     public Action<string>? Progress { get; init; }
 
@@ -183,7 +186,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 
         if (KeepsState)
         {
-            state.Complete(layout, flags);
+            state.Complete(layout, flags, ReplacesKeys);
         }
         else
         {

@@ -1,7 +1,9 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Core.Tokens;
 using Kapell.Machinery;
 
@@ -54,6 +56,29 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
         }
 
         return secrets.Items.Count;
+    }
+
+    /// <summary>Empties the long-lived tokens, whose signing key is retired, so that the token controller issues new ones.</summary>
+    /// <returns>A line for each such Secret.</returns>
+    public async Task<List<string>> ReissueTokensAsync(CancellationToken stopping)
+    {
+        List<string> lines = [];
+        ListOptions tokens = new() { FieldSelector = "type=kubernetes.io/service-account-token" };
+        foreach (KubeObject secret in (await client.ListAsync(Resources.Secrets, "", tokens, stopping)).Items)
+        {
+            try
+            {
+                JsonObject emptied = new() { ["data"] = new JsonObject { ["token"] = null, ["ca.crt"] = null } };
+                await client.MergeAsync(Resources.Secrets, secret.Key, emptied, stopping);
+                lines.Add($"the Secret {secret.Key} gets a new token; give that to whoever has a copy of the former one");
+            }
+            catch (StatusException e) when (e.Code is 400 or 403 or 404 or 422)
+            {
+                lines.Add(VisibleText.Line($"warning: create the Secret {secret.Key} again, whose token no longer works: {e.Message}"));
+            }
+        }
+
+        return lines;
     }
 
     /// <returns>The number of bootstrap tokens that were deleted.</returns>

@@ -71,23 +71,29 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
         new KeptFlags(layout).Write(own.UnionBy(Flags, static f => f.Key).ToDictionary());
     }
 
-    /// <summary>
-    /// True if the folder has each of this state's keys for Secrets. A rotation adds one and drops none, so its keys are then not older.
-    /// </summary>
-    public bool IsReadableIn(ClusterLayout layout)
+    /// <summary>Says why a folder of the same cluster cannot keep its keys for this state's store.</summary>
+    /// <returns>Null if they are equal, or only finished rotations lie between them. Those drop no key for Secrets.</returns>
+    public string? WhyNotKeysOf(ClusterLayout layout)
     {
-        string file = layout.PkiFile(ClusterPki.EncryptionFile);
-        string present = File.Exists(file) ? File.ReadAllText(file) : "";
-        return !Files.GetValueOrDefault("pki/" + ClusterPki.EncryptionFile, "").Split('\n').Except(["", .. present.Split('\n')]).Any();
+        string Own(string name) => Files.GetValueOrDefault("pki/" + name, "");
+        string Present(string name) => File.Exists(layout.PkiFile(name)) ? File.ReadAllText(layout.PkiFile(name)) : Own(name);
+        static bool IsRotating(string authorities) => authorities.AsSpan().Count("BEGIN CERTIFICATE") > 1;
+        if (Present("ca.crt") != Own("ca.crt") && (IsRotating(Present("ca.crt")) || IsRotating(Own("ca.crt"))))
+        {
+            return "one of them is from the middle of a key rotation";
+        }
+
+        bool lacksKey = Own(ClusterPki.EncryptionFile).Split('\n').Except(["", .. Present(ClusterPki.EncryptionFile).Split('\n')]).Any();
+        return lacksKey ? $"{ClusterPki.EncryptionFile} lacks a line of the backup's, and so may not open its Secrets" : null;
     }
 
-    /// <summary>Adds the missing files to a folder of the same cluster. Its settings stay, and its keys unless they are older.</summary>
+    /// <summary>Adds the missing files to a folder of the same cluster. Its settings stay.</summary>
     /// <param name="own">Flags that replace the saved ones of their names.</param>
-    public void Complete(ClusterLayout layout, IReadOnlyDictionary<string, string> own)
+    public void Complete(ClusterLayout layout, IReadOnlyDictionary<string, string> own, bool replacesKeys)
     {
         // The keys for Secrets come last, because they tell a repeated restore whether the others are written.
-        string[] outdated = IsReadableIn(layout) ? [] : KeyFiles;
-        WriteFiles(layout, Files.Where(f => outdated.Contains(Path.GetFileName(f.Key)) || !File.Exists(Path.Combine(layout.DataDir, f.Key)))
+        string[] replaced = replacesKeys ? KeyFiles : [];
+        WriteFiles(layout, Files.Where(f => replaced.Contains(Path.GetFileName(f.Key)) || !File.Exists(Path.Combine(layout.DataDir, f.Key)))
             .OrderBy(static f => Path.GetFileName(f.Key) == ClusterPki.EncryptionFile));
         KeptFlags kept = new(layout);
         SettingValue[] inForce = [.. own.Select(f => new SettingValue(f.Key, f.Value, kept.Path)).UnionBy(kept.ReadInForce(), s => s.Name)];

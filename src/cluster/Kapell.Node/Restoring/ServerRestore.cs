@@ -21,6 +21,9 @@ internal sealed record RestoreOptions(
     /// <summary>True if the backup is of the cluster that has run in this folder, which then keeps its keys and settings.</summary>
     public bool IsInPlace { get; private init; }
 
+    /// <summary>The value of <c>--replace-keys</c>.</summary>
+    public bool ReplacesKeys { get; init; }
+
     /// <summary>True if the restore takes the latest state of the folder's own backups.</summary>
     public bool ResumesIn(ClusterLayout layout) => At == Timeline.End && !IsCopy && Path.GetFullPath(Source).TrimEnd('/') == layout.Backups;
 
@@ -50,12 +53,16 @@ internal sealed record RestoreResult(BackupFacts Facts, long Epoch, VolumeRestor
 internal sealed class ServerRestore(
     ClusterLayout layout, RestoreOptions options, Func<(string Name, string Url)> member, TimeProvider time, Action<string> say)
 {
+    private const string RotateAgain = "run kapell certificates rotate-authority, because the backup's keys may have been retired";
+
     private readonly NamedRestore? _named =
         !options.IsInPlace && NamedCluster.In(layout) is { } named && !Directory.Exists(layout.Containerd)
             ? new(named, options.NodeName) : null;
 
     private IReadOnlyList<LocalClaim> _claims = [];
     private BackupFacts? _facts;
+
+    private bool KeepsKeys => options is { IsInPlace: true, ReplacesKeys: false };
 
     private bool TakesAllVolumes => options.IsCopy || _named is not null;
 
@@ -68,6 +75,15 @@ internal sealed class ServerRestore(
             RefuseBesideIsolatedOriginal(state);
         }
 
+        if (KeepsKeys && state.WhyNotKeysOf(layout) is { } why)
+        {
+            throw new UpException($"the keys in {layout.Pki} differ from the backup's: {why}",
+                $"choose a backup with this folder's keys; or add --replace-keys, and after kapell up {RotateAgain}");
+        }
+
+        // A second restore of one backup must not repeat an epoch, or its backups would look like a second history.
+        ClusterEpoch epoch = options.IsInPlace && layout.Record.Read().Epoch is var own && own.Number > state.Epoch.Number
+            ? own : state.Epoch;
         HashSet<string> kept = KeepPresentVolumes();
         VolumeRestore files = new(layout.Volumes, progress) { WithOtherNodes = TakesAllVolumes, IsWanted = v => !kept.Contains(v) };
 
@@ -82,14 +98,14 @@ internal sealed class ServerRestore(
             Members = new StoreMembers(keys, state.PortOf("etcd-port", machine.EtcdPort), time),
             Member = static () => MemberState.Stopped,
             PerformHostStep = (step, _) => PerformAsync(step, file, phrase, files),
-        }.RunAsync(new Restoration(state.Servers, state.Epoch, options.IsCopy), CancellationToken.None);
+        }.RunAsync(new Restoration(state.Servers, epoch, options.IsCopy), CancellationToken.None);
         Check.That(_facts is not null, "a restoration builds a store");
 
         string[] nodes = [options.NodeName, .. _named?.Workers ?? []];
         LocalClaim[] leftOut = [.. _claims.ExceptBy(kept, static c => c.Volume)
             .Where(c => !nodes.Contains(c.Node) || !Path.Exists(Path.Combine(layout.Volumes, c.Volume)))];
         string? address = state.Servers.Count == 1 ? state.Flags.GetValueOrDefault(CopySettings.VirtualIp) : null;
-        return new RestoreResult(_facts, state.Epoch.Number + 1, files, leftOut, address);
+        return new RestoreResult(_facts, epoch.Number + 1, files, leftOut, address);
     }
 
     /// <summary><see cref="Restoration"/> asks the backup's servers, but no route leads to an ordinary user's node.</summary>
@@ -147,7 +163,13 @@ internal sealed class ServerRestore(
         }
 
         FolderTree.Delete(layout.NextEtcd); // left by an interrupted restore
-        ClusterBackup reader = new(layout, time) { AcceptDamage = options.AcceptDamage, Volumes = files, KeepsState = options.IsInPlace };
+        ClusterBackup reader = new(layout, time)
+        {
+            AcceptDamage = options.AcceptDamage,
+            Volumes = files,
+            KeepsState = options.IsInPlace,
+            ReplacesKeys = options.ReplacesKeys,
+        };
         _facts = await reader.RestoreAsync(file, phrase, options.At, own, async (snapshot, changes) =>
         {
             if (!options.IsCopy && _named?.AdoptNodes(snapshot) is [_, ..] lost)
@@ -172,19 +194,20 @@ internal sealed class ServerRestore(
     /// <summary>Copies the keys that the backup's will replace, because a store that was moved away may still need them.</summary>
     private void SaveReplacedKeys(ClusterState state)
     {
-        if (options.IsInPlace && state.IsReadableIn(layout))
+        if (KeepsKeys)
         {
             return;
         }
 
-        string[] present = [.. ClusterState.KeyFiles.Where(name => File.Exists(layout.PkiFile(name)))];
-        if (present.Any(name => File.ReadAllText(layout.PkiFile(name)) != state.Files.GetValueOrDefault("pki/" + name)))
+        string[] present = [.. ClusterState.KeyFiles.Append(ClusterLayout.FormerPhrasesName).Where(n => File.Exists(layout.PkiFile(n)))];
+        if (present.Any(name => options.IsCopy || File.ReadAllText(layout.PkiFile(name)) != state.Files.GetValueOrDefault("pki/" + name)))
         {
             string copy = $"{layout.Pki}.replaced-{time.GetUtcNow().ToUnixTimeMilliseconds()}";
             Directory.CreateDirectory(copy, DurableFile.Private | UnixFileMode.UserExecute);
             Array.ForEach(present, name => PrivateFile.Write(Path.Combine(copy, name), File.ReadAllBytes(layout.PkiFile(name))));
             DurableFile.SyncName(copy);
-            say($"warning: the backup's keys replace this folder's, which are in {copy} until you delete that folder");
+            say($"warning: this folder's keys are replaced; they are in {copy} until you delete that folder"
+                + (options.IsInPlace ? $". Once the cluster is up, {RotateAgain}" : ""));
         }
     }
 

@@ -416,9 +416,27 @@ public sealed class BackupCommandTests : IAsyncLifetime
         string keys = _layout.PkiFile(Pki.ClusterPki.EncryptionFile), needed = File.ReadAllText(keys);
         await File.WriteAllTextAsync(keys, "older", None);
         Directory.Delete(_layout.Etcd, recursive: true);
-        await RunAsync(0, "restore", flags);
+        Assert.Contains("may not open its Secrets", await RunAsync(1, "restore", flags), StringComparison.Ordinal);
+        await File.AppendAllTextAsync(_layout.PkiFile("ca.crt"), File.ReadAllText(_layout.PkiFile("etcd-ca.crt")), None);
+        Assert.Contains("middle of a key rotation", await RunAsync(1, "restore", flags), StringComparison.Ordinal);
+        Assert.Matches("(?s)rotate-authority.*epoch 3", await RunAsync(0, "restore", [.. flags, "--replace-keys"]));
         Assert.Equal(needed, File.ReadAllText(keys));
         Assert.Equal("rotated", File.ReadAllText(Directory.GetDirectories(_layout.DataDir, "pki.replaced-*").Single() + "/sa.pub"));
+    }
+
+    [Fact]
+    public async Task The_retirement_of_keys_reissues_long_lived_tokens_and_names_an_immutable_one()
+    {
+        const string Token = """ "type":"kubernetes.io/service-account-token","data":{"token":"b2xk"} """;
+        const string OfAccount = ""","annotations":{"kubernetes.io/service-account.name":"default"}""";
+        await UntilAsync(Resources.ServiceAccounts, "default", static account => account is not null);
+        await CreateAsync(Resources.Secrets, "Secret", "fixed", Token + ""","immutable":true""", OfAccount);
+        await CreateAsync(Resources.Secrets, "Secret", "plain", Token, OfAccount);
+
+        List<string> said = await new Keys.KeyUsers(_client, _layout).ReissueTokensAsync(None);
+
+        Assert.Matches("create the Secret shop/fixed again.*shop/plain gets a new token", string.Join(' ', said));
+        await UntilAsync(Resources.Secrets, "plain", static secret => secret!.Root.Get("data").Text("token") is not ("" or "b2xk"));
     }
 
     private static ObjectKey KeyOf(GroupVersionResource resource, string name) =>
