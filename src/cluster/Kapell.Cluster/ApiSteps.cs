@@ -60,7 +60,10 @@ internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProv
                 int moved = await new NodeDrain(client, drain.Name, time).RunAsync(drain.Limit, stopping);
                 return $"{drain.Name} takes no new pods; {CountedNoun.Of(moved, "pod")} moved away";
             case RenewSecrets:
-                return $"{await new KeyUsers(client, layout).RenewSecretsAsync(stopping)} secrets are encrypted with the new key";
+                int renewed = await new KeyUsers(client, layout).RenewSecretsAsync(stopping);
+                IEnumerable<string> tokens = (await client.ListAsync(Resources.Secrets, "", KeyUsers.Tokens, stopping)).Items
+                    .Select(static secret => $"\n  the token in the Secret {secret.Key} ends with the former keys");
+                return $"{renewed} secrets are encrypted with the new key{string.Concat(tokens)}";
             case RevokeInvitations:
                 int revoked = await new KeyUsers(client, layout).RevokeInvitationsAsync(stopping);
                 return revoked == 0 ? "" : $"{CountedNoun.Of(revoked, "invitation")} revoked, which a removed server may know";

@@ -4,11 +4,13 @@ using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
+using Kapell.Cluster.Keys;
 using Kapell.Cluster.Manifests;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Component;
 using Kapell.Machinery;
+using Kapell.Storage;
 using Kapell.Storage.Memory;
 
 namespace Kapell.Cluster;
@@ -72,6 +74,11 @@ internal sealed class ServerRole : MachineRole
             if (new CopyIdentity(Layout) is { HasOriginalTokens: true } copy)
             {
                 yield return new("copy", "TokensNotReplaced", Period, stopping => copy.DetachSecretsAsync(Connect, stopping));
+            }
+
+            if (new CopyIdentity(Layout).HasOriginalTokens || File.Exists(Layout.StaleTokensFile))
+            {
+                yield return new("tokens", "TokensNotReplaced", Period, ReissueTokensAsync);
             }
 
             if (_manifests is not null)
@@ -428,4 +435,15 @@ internal sealed class ServerRole : MachineRole
 
     private Task CheckDiskAsync(CancellationToken stopping) =>
         _nodes.RoomOf(Layout) is { IsLow: true } room ? Task.FromException(room.Warning) : Task.CompletedTask;
+
+    private async Task ReissueTokensAsync(CancellationToken stopping)
+    {
+        if (File.Exists(Layout.StaleTokensFile))
+        {
+            using KubeClient client = Connect();
+            (await new KeyUsers(client, Layout).ReissueTokensAsync(stopping)).ForEach(Parts.Say);
+            File.Delete(Layout.StaleTokensFile);
+            DurableFile.SyncName(Layout.StaleTokensFile);
+        }
+    }
 }

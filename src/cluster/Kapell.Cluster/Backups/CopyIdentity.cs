@@ -71,8 +71,8 @@ internal sealed class CopyIdentity(ClusterLayout layout)
     }
 
     /// <summary>
-    /// Edits the Secrets, which are encrypted in the snapshot: empties service account tokens, which the token controller then fills anew,
-    /// and detaches the specs from which deleted hosted clusters are restored.
+    /// Detaches the specs from which deleted hosted clusters are restored, and marks the tokens as stale. Both are in Secrets, which are
+    /// encrypted in the snapshot.
     /// </summary>
     public async Task DetachSecretsAsync(Func<KubeClient> connect, CancellationToken stopping)
     {
@@ -83,13 +83,7 @@ internal sealed class CopyIdentity(ClusterLayout layout)
 
         using KubeClient client = connect();
         await DetachSavedSpecsAsync(client, stopping);
-        ListOptions tokens = new() { FieldSelector = "type=kubernetes.io/service-account-token" };
-        foreach (KubeObject secret in (await client.ListAsync(Resources.Secrets, "", tokens, stopping)).Items)
-        {
-            JsonObject emptied = new() { ["data"] = new JsonObject { ["token"] = null, ["ca.crt"] = null } };
-            await client.MergeAsync(Resources.Secrets, secret.Key, emptied, stopping);
-        }
-
+        PrivateFile.WritePublic(layout.StaleTokensFile, []);
         File.Delete(TokensFile);
     }
 

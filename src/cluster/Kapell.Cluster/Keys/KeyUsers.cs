@@ -19,6 +19,9 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
     /// <summary>The annotation in which a node reports the rotation's id and the step that it has completed.</summary>
     public const string Annotation = "kapell.io/keys";
 
+    /// <summary>Selects the Secrets with a long-lived token.</summary>
+    public static ListOptions Tokens => new() { FieldSelector = "type=kubernetes.io/service-account-token" };
+
     /// <summary>Publishes the current CAs and step in cluster-info, if that exists.</summary>
     public async Task PublishAsync(string mark, CancellationToken stopping)
     {
@@ -63,8 +66,7 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
     public async Task<List<string>> ReissueTokensAsync(CancellationToken stopping)
     {
         List<string> lines = [];
-        ListOptions tokens = new() { FieldSelector = "type=kubernetes.io/service-account-token" };
-        foreach (KubeObject secret in (await client.ListAsync(Resources.Secrets, "", tokens, stopping)).Items)
+        foreach (KubeObject secret in (await client.ListAsync(Resources.Secrets, "", Tokens, stopping)).Items)
         {
             try
             {

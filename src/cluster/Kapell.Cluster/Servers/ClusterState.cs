@@ -83,6 +83,12 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
             return "one of them is from the middle of a key rotation";
         }
 
+        string? missing = Array.Find(KeyFiles, name => Own(name).Length > 0 && !File.Exists(layout.PkiFile(name)));
+        if (missing is not null && KeyFiles.Any(name => Present(name) != Own(name)))
+        {
+            return $"{missing} is missing, and the backup's may not match the others";
+        }
+
         bool lacksKey = Own(ClusterPki.EncryptionFile).Split('\n').Except(["", .. Present(ClusterPki.EncryptionFile).Split('\n')]).Any();
         return lacksKey ? $"{ClusterPki.EncryptionFile} lacks a line of the backup's, and so may not open its Secrets" : null;
     }

@@ -150,7 +150,9 @@ internal sealed class ServerRestore(
             return;
         }
 
-        SaveReplacedKeys(ClusterBackup.ReadHead(file, phrase).State);
+        ClusterState state = ClusterBackup.ReadHead(file, phrase).State;
+        SaveReplacedKeys(state);
+        MarkStaleTokens(state);
         Dictionary<string, string> own = new() { ["node-name"] = options.NodeName };
         if (options.NodeIp is { } address)
         {
@@ -196,6 +198,11 @@ internal sealed class ServerRestore(
     {
         if (KeepsKeys)
         {
+            if (Directory.GetDirectories(layout.DataDir, "pki.replaced-*") is [var earlier, ..])
+            {
+                say($"warning: an earlier restore has replaced the keys that are in {earlier}. Unless you have done so, {RotateAgain}");
+            }
+
             return;
         }
 
@@ -208,6 +215,21 @@ internal sealed class ServerRestore(
             DurableFile.SyncName(copy);
             say($"warning: this folder's keys are replaced; they are in {copy} until you delete that folder"
                 + (options.IsInPlace ? $". Once the cluster is up, {RotateAgain}" : ""));
+        }
+    }
+
+    private void MarkStaleTokens(ClusterState state)
+    {
+        string signer = layout.PkiFile("sa.key");
+        if (KeepsKeys && File.Exists(signer) && File.ReadAllText(signer) != state.Files.GetValueOrDefault("pki/sa.key"))
+        {
+            PrivateFile.WritePublic(layout.StaleTokensFile, []);
+            say("warning: the keys were rotated after the backup, so Secrets with a service account's token get a new one at the start; "
+                + "kapell logs up names them");
+        }
+        else if (File.Exists(layout.StaleTokensFile))
+        {
+            File.Delete(layout.StaleTokensFile); // of an earlier restore
         }
     }
 

@@ -402,6 +402,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Dictionary<string, string> settings = new() { ["node-name"] = "one", ["node-ip"] = "127.0.0.1", ["offline"] = "true" };
         new KeptFlags(_layout).Write(settings);
         await File.WriteAllTextAsync(_layout.PkiFile("sa.pub"), "rotated", None);
+        await File.WriteAllTextAsync(_layout.PkiFile("sa.key"), "rotated", None);
         string[] flags = ["--at=now"];
         File.CreateSymbolicLink(_layout.Etcd, "absent");
         Assert.Contains("remove the link", await RunAsync(1, "restore", flags), StringComparison.Ordinal);
@@ -411,12 +412,15 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Equal(("newer", "saved"), (File.ReadAllText(RowOf("present")), File.ReadAllText(RowOf("lost"))));
         Assert.Equal(settings, new KeptFlags(_layout).Read());
         Assert.Equal("rotated", File.ReadAllText(_layout.PkiFile("sa.pub")));
+        Assert.True(File.Exists(_layout.StaleTokensFile));
 
         // The folder's keys cannot read the backup's Secrets.
         string keys = _layout.PkiFile(Pki.ClusterPki.EncryptionFile), needed = File.ReadAllText(keys);
         await File.WriteAllTextAsync(keys, "older", None);
         Directory.Delete(_layout.Etcd, recursive: true);
         Assert.Contains("may not open its Secrets", await RunAsync(1, "restore", flags), StringComparison.Ordinal);
+        File.Delete(_layout.PkiFile("sa.key"));
+        Assert.Contains("sa.key is missing", await RunAsync(1, "restore", flags), StringComparison.Ordinal);
         await File.AppendAllTextAsync(_layout.PkiFile("ca.crt"), File.ReadAllText(_layout.PkiFile("etcd-ca.crt")), None);
         Assert.Contains("middle of a key rotation", await RunAsync(1, "restore", flags), StringComparison.Ordinal);
         Assert.Matches("(?s)rotate-authority.*epoch 3", await RunAsync(0, "restore", [.. flags, "--replace-keys"]));
