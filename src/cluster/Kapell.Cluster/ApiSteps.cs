@@ -61,7 +61,7 @@ internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProv
                 return $"{drain.Name} takes no new pods; {CountedNoun.Of(moved, "pod")} moved away";
             case RenewSecrets:
                 int renewed = await new KeyUsers(client, layout).RenewSecretsAsync(stopping);
-                IEnumerable<string> tokens = (await client.ListAsync(Resources.Secrets, "", KeyUsers.Tokens, stopping)).Items
+                IEnumerable<string> tokens = (await new SecretTokens(client, layout).ListAsync(stopping))
                     .Select(static secret => $"\n  the token in the Secret {secret.Key} ends with the former keys");
                 return $"{renewed} secrets are encrypted with the new key{string.Concat(tokens)}";
             case RevokeInvitations:
@@ -73,10 +73,15 @@ internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProv
                     stopping);
                 return "";
             case PublishKeys publish:
-                KeyUsers users = new(client, layout);
-                await users.PublishAsync(publish.Mark, stopping);
+                await new KeyUsers(client, layout).PublishAsync(publish.Mark, stopping);
+                List<string> lines = [];
                 bool retires = publish.Mark.EndsWith(" " + KeyStep.Retire, StringComparison.Ordinal);
-                return retires ? string.Join('\n', await users.ReissueTokensAsync(stopping)) : "";
+                if (retires && await new SecretTokens(client, layout).ReissueAsync(lines.Add, stopping) is { } fault)
+                {
+                    lines.Add("warning: " + ProblemException.Show(fault));
+                }
+
+                return string.Join('\n', lines);
             case OrderUpgrade order:
                 await client.SetDataAsync(ClusterInfo.Key, ProgramFolder.OrderKey, order.Order?.ToString(), stopping);
                 return "";

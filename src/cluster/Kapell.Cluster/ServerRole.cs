@@ -10,7 +10,6 @@ using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Component;
 using Kapell.Machinery;
-using Kapell.Storage;
 using Kapell.Storage.Memory;
 
 namespace Kapell.Cluster;
@@ -441,9 +440,12 @@ internal sealed class ServerRole : MachineRole
         if (File.Exists(Layout.StaleTokensFile))
         {
             using KubeClient client = Connect();
-            (await new KeyUsers(client, Layout).ReissueTokensAsync(stopping)).ForEach(Parts.Say);
+            if (await new SecretTokens(client, Layout).ReissueAsync(Parts.Say, stopping) is { } fault)
+            {
+                throw fault;
+            }
+
             File.Delete(Layout.StaleTokensFile);
-            DurableFile.SyncName(Layout.StaleTokensFile);
         }
     }
 }

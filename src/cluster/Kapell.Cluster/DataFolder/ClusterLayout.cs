@@ -87,7 +87,7 @@ internal sealed class ClusterLayout(string dataDir)
         .SelectMany(static member => new[] { Path.Combine(member, "wal"), Path.Combine(member, "snap") })
         .Any(static folder => Directory.Exists(folder) && Directory.EnumerateFiles(folder).Any());
 
-    /// <summary>Exists while the tokens in Secrets are signed by a key that this cluster does not trust, as after a restore.</summary>
+    /// <summary>Exists after a restore, until no Secret has a token of a key that this cluster does not trust.</summary>
     public string StaleTokensFile => ConfFile("stale-tokens");
 
     public string NextEtcd => Path.Combine(DataDir, Facts.NextStoreFolder);

@@ -1,9 +1,7 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
-using Kapell.Cluster.Objects;
 using Kapell.Core.Tokens;
 using Kapell.Machinery;
 
@@ -18,9 +16,6 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
 
     /// <summary>The annotation in which a node reports the rotation's id and the step that it has completed.</summary>
     public const string Annotation = "kapell.io/keys";
-
-    /// <summary>Selects the Secrets with a long-lived token.</summary>
-    public static ListOptions Tokens => new() { FieldSelector = "type=kubernetes.io/service-account-token" };
 
     /// <summary>Publishes the current CAs and step in cluster-info, if that exists.</summary>
     public async Task PublishAsync(string mark, CancellationToken stopping)
@@ -59,28 +54,6 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
         }
 
         return secrets.Items.Count;
-    }
-
-    /// <summary>Empties the long-lived tokens, whose signing key is retired, so that the token controller issues new ones.</summary>
-    /// <returns>A line for each such Secret.</returns>
-    public async Task<List<string>> ReissueTokensAsync(CancellationToken stopping)
-    {
-        List<string> lines = [];
-        foreach (KubeObject secret in (await client.ListAsync(Resources.Secrets, "", Tokens, stopping)).Items)
-        {
-            try
-            {
-                JsonObject emptied = new() { ["data"] = new JsonObject { ["token"] = null, ["ca.crt"] = null } };
-                await client.MergeAsync(Resources.Secrets, secret.Key, emptied, stopping);
-                lines.Add($"the Secret {secret.Key} gets a new token; give that to whoever has a copy of the former one");
-            }
-            catch (StatusException e) when (e.Code is 400 or 403 or 404 or 422)
-            {
-                lines.Add(VisibleText.Line($"warning: create the Secret {secret.Key} again, whose token no longer works: {e.Message}"));
-            }
-        }
-
-        return lines;
     }
 
     /// <returns>The number of bootstrap tokens that were deleted.</returns>

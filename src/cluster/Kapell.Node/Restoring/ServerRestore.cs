@@ -220,16 +220,13 @@ internal sealed class ServerRestore(
 
     private void MarkStaleTokens(ClusterState state)
     {
+        // Also with equal keys: the backup may have been saved before the tokens of an earlier restore were replaced.
+        Directory.CreateDirectory(layout.Conf);
+        PrivateFile.WritePublic(layout.StaleTokensFile, []);
         string signer = layout.PkiFile("sa.key");
         if (KeepsKeys && File.Exists(signer) && File.ReadAllText(signer) != state.Files.GetValueOrDefault("pki/sa.key"))
         {
-            PrivateFile.WritePublic(layout.StaleTokensFile, []);
-            say("warning: the keys were rotated after the backup, so Secrets with a service account's token get a new one at the start; "
-                + "kapell logs up names them");
-        }
-        else if (File.Exists(layout.StaleTokensFile))
-        {
-            File.Delete(layout.StaleTokensFile); // of an earlier restore
+            say("warning: the keys were rotated after the backup, so Secrets with a service account's token get a new one after the start");
         }
     }
 

@@ -437,10 +437,13 @@ public sealed class BackupCommandTests : IAsyncLifetime
         await CreateAsync(Resources.Secrets, "Secret", "fixed", Token + ""","immutable":true""", OfAccount);
         await CreateAsync(Resources.Secrets, "Secret", "plain", Token, OfAccount);
 
-        List<string> said = await new Keys.KeyUsers(_client, _layout).ReissueTokensAsync(None);
+        Keys.SecretTokens tokens = new(_client, _layout);
+        List<string> said = [];
 
-        Assert.Matches("create the Secret shop/fixed again.*shop/plain gets a new token", string.Join(' ', said));
+        Assert.Contains("shop/fixed", (await tokens.ReissueAsync(said.Add, None))?.Why, StringComparison.Ordinal);
         await UntilAsync(Resources.Secrets, "plain", static secret => secret!.Root.Get("data").Text("token") is not ("" or "b2xk"));
+        await tokens.ReissueAsync(said.Add, None);
+        Assert.Contains("shop/plain gets a new token", Assert.Single(said), StringComparison.Ordinal);
     }
 
     private static ObjectKey KeyOf(GroupVersionResource resource, string name) =>
