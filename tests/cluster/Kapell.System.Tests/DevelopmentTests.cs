@@ -308,10 +308,11 @@ public sealed class DevelopmentTests
             skopeo copy -q --dest-tls-verify=false oci-archive:/var/lib/kapell/images/busybox.tar docker://localhost:16002/app:1
             kubectl run web --image=localhost:16002/app:1 -- sh -c 'echo kept >index.html; exec httpd -f'
             kubectl expose pod web --port 80 --type LoadBalancer
-            '{former}' save dev
-            kubectl delete service web
-            kapell down --name dev --keep-containers
             """);
+
+        // On a busy machine, the JIT compiler can use up the deadline of the command's first call.
+        await station.UntilAsync($"'{former}' save dev --yes >/dev/null 2>&1", "");
+        await station.RunAsync("kubectl delete service web; kapell down --name dev --keep-containers");
 
         Assert.Contains("is not isolated", await station.RunAsync("kapell up --name dev --workers 1 --ready-timeout 5m"));
         await station.RunAsync("kapell reset dev --yes");

@@ -131,12 +131,14 @@ public sealed class HostingTests(SharedLab shared) : IClassFixture<SharedLab>
         await lab.OnceAsync(RunGuestAsync);
         HostedCluster shop = lab.Cluster("shop");
         await lab.AddVersionAsync("test2");
+        lab.Machines.SetWeight(processes: 4); // with the share of one, the replicas miss each other's heartbeats
         await shop.PatchAsync("replicas: 3");
         await lab.Server.UntilAsync(@"^shop +Ready +test +\S+ +Degraded: 3 replicas share", "kapell cluster list");
         await shop.PatchAsync("version: test2");
         await shop.UntilAsync(static row => row is { Version: "test2", HasThreeReplicas: true });
         await shop.PatchAsync("replicas: 1");
         await shop.UntilAsync(static row => row is { Version: "test2", IsHealthy: true });
+        lab.Machines.SetWeight(processes: 1);
 
         await shop.Inside.UntilObjectsAsync("secrets", static secrets => secrets is [{ Name: "first" }, { Name: "last" }]);
         await shop.Inside.UntilAsync("^greeting$", "kubectl logs guest");
