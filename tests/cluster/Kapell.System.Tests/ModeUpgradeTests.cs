@@ -48,6 +48,6 @@ public sealed class ModeUpgradeTests
 
         Assert.Equal(containers, await station.RunAsync(Containers));
         await station.RunAsync($"'{former}' down --name dev --now");
-        await station.UntilAsync("! pgrep -l 'containerd|kapell|nginx'", "");
+        await station.UntilAsync("! ps -eo comm | grep -E 'containerd|kapell|nginx'", "");
     }
 }

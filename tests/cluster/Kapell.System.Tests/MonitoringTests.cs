@@ -5,7 +5,7 @@ using Kapell.TestKit;
 namespace Kapell.SystemTests;
 
 [Trait(Suite.Name, Suite.Slow)]
-[Collection(Lanes.Clusters)]
+[Collection(Lanes.MoreClusters)]
 public sealed class MonitoringTests
 {
     private static readonly string Folder = Checkout.PathOf("tests/cluster/Kapell.System.Tests/Monitoring");
