@@ -304,7 +304,7 @@ public sealed class DevelopmentTests
         await station.RunAsync(OwnKubeconfig);
         string before = await station.InventoryAsync();
         await station.RunAsync($"""
-            '{former}' up --name dev --isolate=false --offline --registry --ready-timeout 5m
+            '{former}' up --name dev --offline --registry --ready-timeout 5m
             skopeo copy -q --dest-tls-verify=false oci-archive:/var/lib/kapell/images/busybox.tar docker://localhost:16002/app:1
             kubectl run web --image=localhost:16002/app:1 -- sh -c 'echo kept >index.html; exec httpd -f'
             kubectl expose pod web --port 80 --type LoadBalancer

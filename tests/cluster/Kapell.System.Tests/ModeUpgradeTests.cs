@@ -18,6 +18,7 @@ public sealed class ModeUpgradeTests
     public async Task A_cluster_of_each_mode_keeps_its_objects_and_containers(string user, string flag)
     {
         Assert.SkipWhen(File.Exists(Programs.Kapell + ".dll"), "needs the native program: set KAPELL_PROGRAM to the result of ./native");
+        Assert.SkipWhen(FormerRelease.Program is null, "needs a release with isolated nodes, such as d44a588d, in KAPELL_FORMER");
         string former = await FormerRelease.ProgramAsync(asOneFile: true);
         bool isReal = flag is not ("--node=simulated" or "--no-node");
         await using Workstation station = await Workstation.StartAsync(user);

@@ -68,7 +68,7 @@ public sealed class RollingUpgradeTests
                 await UpgradeAsync(lab, program);
                 await Task.WhenAll(writers.Select(static writer => writer.GoesOnWithoutLossAsync()));
                 await lab.On("server").UntilAsync("^team-", $"sleep 1; {ClaimOfNode}");
-                await lab.UntilAsync("started\n", $"{InTeam} exec diary -- cat /data/diary");
+                await lab.UntilAsync("started\nstarted\n", $"{InTeam} exec diary -- cat /data/diary");
                 Assert.Equal(controlPlane, await lab.RunAsync(ControlPlane));
             }
         });
@@ -103,6 +103,7 @@ public sealed class RollingUpgradeTests
         await lab.RunAsync("printf '%s' \"$1\" >/tmp/diary.yaml", Diary);
         await lab.On("server").UntilAsync($"{InTeam} apply -f /tmp/diary.yaml");
         await lab.UntilAsync("started\n", $"{InTeam} exec diary -- cat /data/diary");
+        Assert.Empty(await lab.RunAsync(ClaimOfNode));
     }
 
     private static async Task UpgradeAsync(MachineLab lab, string program)
