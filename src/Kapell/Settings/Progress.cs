@@ -15,7 +15,7 @@ internal sealed class Progress(TextWriter errors, TimeProvider time) : IDisposab
     /// <summary>The instance that sees this process's output; null if a command runs inside another program.</summary>
     public static Progress? OfProcess { get; set; }
 
-    /// <summary>What the command waits for; null if unknown.</summary>
+    /// <summary>The condition that the command waits for; null if unknown.</summary>
     public string? Reason { get; set; }
 
     public void Start() => _timer ??= time.CreateTimer(_ => Look(), null, LookEvery, LookEvery);

@@ -6,7 +6,7 @@ namespace Kapell.Machines;
 
 /// <summary>
 /// A process in a session of its own, which outlives Ctrl-C and its starter. Any later command adopts it by its PID file and command line.
-/// Other releases read both, so neither may change.
+/// The PID file and the command line must not change, because other releases read them.
 /// </summary>
 internal sealed record Daemon(string Name, string LogFile)
 {

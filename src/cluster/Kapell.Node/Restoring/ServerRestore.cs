@@ -220,7 +220,7 @@ internal sealed class ServerRestore(
 
     private void MarkStaleTokens(ClusterState state)
     {
-        // Also with equal keys: the backup may have been saved before the tokens of an earlier restore were replaced.
+        // The mark is set even if the keys are equal: the backup may hold the stale tokens of an earlier restore.
         Directory.CreateDirectory(layout.Conf);
         PrivateFile.WritePublic(layout.StaleTokensFile, []);
         string signer = layout.PkiFile("sa.key");

@@ -14,7 +14,7 @@ namespace Kapell.Node.Starting;
 /// <param name="onlyLooks">True if the probe must neither install packages nor load a kernel module.</param>
 internal sealed class StartProbe(ClusterLayout layout, bool mayInstall, bool onlyLooks, TextWriter output)
 {
-    /// <summary>The parent's plan. It is no flag, because parent and child are of different releases during an upgrade.</summary>
+    /// <summary>The variable with the parent's plan. During an upgrade, a child of another release would refuse a flag.</summary>
     private const string Variable = "KAPELL_START_PLAN";
     private const string Privileges = "run it on the host, or in a container with --privileged";
     private static readonly (int Bit, string Name)[] Needed = [(21, "CAP_SYS_ADMIN"), (12, "CAP_NET_ADMIN")];

@@ -91,7 +91,7 @@ public sealed class ClusterChoiceTests : IDisposable
     [Fact]
     public async Task No_command_that_chooses_a_cluster_is_forgotten()
     {
-        // These need kubectl, serve until interrupted, need a foreign cluster, or start a server.
+        // The omitted commands need kubectl, serve until interrupted, need a foreign cluster, or start a server.
         string[] leftOut = ["at", "console", "migrate", "recover"];
         IEnumerable<string> tried = WhileRunning.Concat(WhileStopped).Select(static c => c.Line.Split(' ')[0]);
         foreach (string command in HelpText.Commands.Except([.. tried, .. leftOut]).Where(static c => Components.Find(c) is null))
