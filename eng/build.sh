@@ -2,6 +2,9 @@
 # script that sources this file sets `root` to the repository's folder.
 export DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1
 
+# Programs that the tests build from committed sources, for all clones and worktrees of this user.
+test_cache=${XDG_CACHE_HOME:-${HOME:-$root/artifacts}/.cache}/kapell-tests
+
 # is_current PROGRAM STAMP: succeeds if PROGRAM exists and no source file is newer than STAMP.
 is_current() {
   [ -x "$1" ] && [ -f "$2" ] &&
