@@ -5,7 +5,6 @@ using Kapell.TestKit;
 namespace Kapell.SystemTests;
 
 /// <summary>Named clusters with real containers, as a developer uses them.</summary>
-[Collection(Lanes.Clusters)]
 public sealed class DevelopmentTests
 {
     private const string OwnKubeconfig = """

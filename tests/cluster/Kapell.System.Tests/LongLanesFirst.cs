@@ -15,7 +15,7 @@ public sealed class LongLanesFirst : ITestCollectionOrderer
     private static readonly string[] Longest =
     [
         Lanes.Clusters, Lanes.MoreClusters, nameof(ShortDrillTests), nameof(HostingTests), nameof(ApplicationTests), nameof(NewcomerTests),
-        nameof(FirewallTests), nameof(FaultTests), nameof(ManualTests), nameof(UpstreamMigrationTests),
+        nameof(DevelopmentTests), nameof(FaultTests), nameof(ManualTests),
     ];
 
     public IReadOnlyCollection<TTestCollection> OrderTestCollections<TTestCollection>(IReadOnlyCollection<TTestCollection> testCollections)
