@@ -17,15 +17,20 @@ internal sealed partial class KeyUsers(KubeClient client, ClusterLayout layout)
     /// <summary>The annotation in which a node reports the rotation's id and the step that it has completed.</summary>
     public const string Annotation = "kapell.io/keys";
 
+    /// <summary>Puts the folder's CAs into the kubeconfig of cluster-info.</summary>
+    public static string WithAuthorities(string kubeconfig, ClusterLayout layout)
+    {
+        string authorities = Convert.ToBase64String(File.ReadAllBytes(layout.PkiFile("ca.crt")));
+        return AuthorityLine().Replace(kubeconfig, m => m.Groups[1].Value + authorities);
+    }
+
     /// <summary>Publishes the current CAs and step in cluster-info, if that exists.</summary>
     public async Task PublishAsync(string mark, CancellationToken stopping)
     {
         try
         {
             KubeObject info = await client.GetAsync(Resources.ConfigMaps, ClusterInfo.Key, stopping);
-            string authorities = Convert.ToBase64String(await File.ReadAllBytesAsync(layout.PkiFile("ca.crt"), stopping));
-            string content = AuthorityLine().Replace(info.Root.Get("data").Text(ClusterInfo.Content),
-                m => m.Groups[1].Value + authorities);
+            string content = WithAuthorities(info.Root.Get("data").Text(ClusterInfo.Content), layout);
             await client.PatchAsync(Resources.ConfigMaps, ClusterInfo.Key, PatchKind.Merge,
                 new JsonObject { ["data"] = new JsonObject { [ClusterInfo.Content] = content, [StepKey] = mark } }, stopping);
         }

@@ -1,4 +1,3 @@
-using System.Buffers.Text;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json.Nodes;
@@ -29,7 +28,7 @@ internal sealed class SecretTokens(KubeClient client, ClusterLayout layout)
             try
             {
                 string token = Encoding.ASCII.GetString(Convert.FromBase64String(secret.Root.Get("data").Text("token")));
-                if (token.Length > 0 && !IsSignedHere(token) && !await IsAcceptedAsync(token, stopping))
+                if (IsOwnWithOtherKey(secret, token) && !await IsAcceptedAsync(token, stopping))
                 {
                     JsonObject emptied = new() { ["data"] = new JsonObject { ["token"] = null, ["ca.crt"] = null } };
                     await client.MergeAsync(Resources.Secrets, secret.Key, emptied, stopping);
@@ -43,20 +42,18 @@ internal sealed class SecretTokens(KubeClient client, ClusterLayout layout)
         }
 
         return kept.Count == 0 ? null : new UpException(
-            $"these Secrets keep a token that this cluster refuses, but the original of a copy accepts: {string.Join(", ", kept)}",
+            "these Secrets keep a token that this cluster refuses (if it is a copy, the original accepts it): "
+                + string.Join(", ", kept),
             "delete each, and create it again without its data");
     }
 
-    private bool IsSignedHere(string token)
+    /// <summary>Any other value may be how a person revoked the token. The same key would issue the very same token again.</summary>
+    private bool IsOwnWithOtherKey(KubeObject secret, string token)
     {
         using AsymmetricAlgorithm key = PemKey.Read(File.ReadAllText(layout.PkiFile("sa.key")));
-        if (key is not RSA signer || token.Split('.') is not [var header, var claims, var signature] || !Base64Url.IsValid(signature))
-        {
-            return false;
-        }
-
-        byte[] signed = Encoding.ASCII.GetBytes($"{header}.{claims}");
-        return signer.VerifyData(signed, Base64Url.DecodeFromChars(signature), HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1);
+        return Jwt.TryParse(token) is { } parsed && parsed.KeyId != new TokenKey(key).Id
+            && parsed.Claims.Text("kubernetes.io/serviceaccount/namespace") == secret.Namespace
+            && parsed.Claims.Text("kubernetes.io/serviceaccount/secret.name") == secret.Name;
     }
 
     /// <summary>Asks the API server, which may trust further keys.</summary>

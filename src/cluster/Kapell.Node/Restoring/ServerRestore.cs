@@ -69,7 +69,7 @@ internal sealed class ServerRestore(
     /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
     public async Task<RestoreResult> RunAsync(string file, string phrase, VolumeProgress progress)
     {
-        ClusterState state = ClusterBackup.ReadHead(file, phrase).State;
+        (BackupFacts saved, ClusterState state) = ClusterBackup.ReadHead(file, phrase);
         if (!options.IsCopy)
         {
             RefuseBesideIsolatedOriginal(state);
@@ -82,8 +82,14 @@ internal sealed class ServerRestore(
         }
 
         // A second restore of one backup must not repeat an epoch, or its backups would look like a second history.
-        ClusterEpoch epoch = options.IsInPlace && layout.Record.Read().Epoch is var own && own.Number > state.Epoch.Number
-            ? own : state.Epoch;
+        MachineRecord record = options.IsInPlace ? layout.Record.Read() : new MachineRecord();
+        ClusterEpoch epoch = record.Epoch.Number > state.Epoch.Number ? record.Epoch : state.Epoch;
+
+        // Nor may it repeat revisions, or watchers would miss it. Each later epoch and each reset has raised them.
+        long raised = Math.Max((epoch.Number - state.Epoch.Number) * StoreRestore.RevisionBump, record.MarksAfter - saved.Revision);
+
+        // The folder also knows the servers that joined after the backup. Between a restore and its start, they count as former ones.
+        KnownServer[] servers = [.. state.Servers.UnionBy(record.Servers.Count > 0 ? record.Servers : record.Former, static s => s.Url)];
         HashSet<string> kept = KeepPresentVolumes();
         VolumeRestore files = new(layout.Volumes, progress) { WithOtherNodes = TakesAllVolumes, IsWanted = v => !kept.Contains(v) };
 
@@ -97,8 +103,8 @@ internal sealed class ServerRestore(
         {
             Members = new StoreMembers(keys, state.PortOf("etcd-port", machine.EtcdPort), time),
             Member = static () => MemberState.Stopped,
-            PerformHostStep = (step, _) => PerformAsync(step, file, phrase, files),
-        }.RunAsync(new Restoration(state.Servers, epoch, options.IsCopy), CancellationToken.None);
+            PerformHostStep = (step, _) => PerformAsync(step, file, phrase, files, raised + StoreRestore.RevisionBump),
+        }.RunAsync(new Restoration(servers, epoch, options.IsCopy), CancellationToken.None);
         Check.That(_facts is not null, "a restoration builds a store");
 
         string[] nodes = [options.NodeName, .. _named?.Workers ?? []];
@@ -140,7 +146,7 @@ internal sealed class ServerRestore(
         return kept;
     }
 
-    private async Task PerformAsync(HostStep step, string file, string phrase, VolumeRestore files)
+    private async Task PerformAsync(HostStep step, string file, string phrase, VolumeRestore files, long revisionBump)
     {
         if (step is ReplaceIdentity)
         {
@@ -187,9 +193,14 @@ internal sealed class ServerRestore(
                 Detach(snapshot);
             }
 
+            if (KeepsKeys && File.ReadAllText(layout.PkiFile("ca.crt")) != state.Files.GetValueOrDefault("pki/ca.crt"))
+            {
+                RestoredClusterInfo.Republish(snapshot, layout, say);
+            }
+
             _claims = BackupReplay.Claims(snapshot);
             (string name, string url) = member();
-            await StoreRestore.RunAsync(snapshot, layout.NextEtcd, name, url);
+            await StoreRestore.RunAsync(snapshot, layout.NextEtcd, name, url, revisionBump);
         });
     }
 

@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Cli;
 using Kapell.Cli.Up;
@@ -9,6 +11,7 @@ using Kapell.Cluster.Restoring;
 using Kapell.Machinery;
 using Kapell.Storage.Backups;
 using Kapell.Testing;
+using Kapell.Transport.Tokens;
 using Xunit;
 using Wait = Kapell.TestKit.Wait;
 
@@ -431,19 +434,26 @@ public sealed class BackupCommandTests : IAsyncLifetime
     [Fact]
     public async Task The_retirement_of_keys_reissues_long_lived_tokens_and_names_an_immutable_one()
     {
-        const string Token = """ "type":"kubernetes.io/service-account-token","data":{"token":"b2xk"} """;
+        using ECDsa retired = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        string Issue(string name) => Convert.ToBase64String(Encoding.ASCII.GetBytes(Jwt.Sign(
+            new JsonObject { ["kubernetes.io/serviceaccount/namespace"] = "shop", ["kubernetes.io/serviceaccount/secret.name"] = name },
+            new TokenKey(retired))));
+        static string With(string token) => $$""" "type":"kubernetes.io/service-account-token","data":{"token":"{{token}}"} """;
+        string dead = Issue("plain");
         const string OfAccount = ""","annotations":{"kubernetes.io/service-account.name":"default"}""";
         await UntilAsync(Resources.ServiceAccounts, "default", static account => account is not null);
-        await CreateAsync(Resources.Secrets, "Secret", "fixed", Token + ""","immutable":true""", OfAccount);
-        await CreateAsync(Resources.Secrets, "Secret", "plain", Token, OfAccount);
+        await CreateAsync(Resources.Secrets, "Secret", "fixed", With(Issue("fixed")) + ""","immutable":true""", OfAccount);
+        await CreateAsync(Resources.Secrets, "Secret", "plain", With(dead), OfAccount);
+        await CreateAsync(Resources.Secrets, "Secret", "revoked", With("b2xk"), OfAccount);
 
         Keys.SecretTokens tokens = new(_client, _layout);
         List<string> said = [];
 
         Assert.Contains("shop/fixed", (await tokens.ReissueAsync(said.Add, None))?.Why, StringComparison.Ordinal);
-        await UntilAsync(Resources.Secrets, "plain", static secret => secret!.Root.Get("data").Text("token") is not ("" or "b2xk"));
+        await UntilAsync(Resources.Secrets, "plain", secret => secret!.Root.Get("data").Text("token") is [_, ..] token && token != dead);
         await tokens.ReissueAsync(said.Add, None);
         Assert.Contains("shop/plain gets a new token", Assert.Single(said), StringComparison.Ordinal);
+        Assert.Equal("b2xk", (await FindAsync(Resources.Secrets, "revoked"))?.Root.Get("data").Text("token"));
     }
 
     private static ObjectKey KeyOf(GroupVersionResource resource, string name) =>
