@@ -1,11 +1,14 @@
+using System.IO.Pipelines;
+
 namespace Kapell.ApiServer.Tunnels;
 
-/// <summary>The stream of an upgraded request, lent to another user. The request must last until <see cref="Returned"/>.</summary>
+/// <summary>The stream of an upgraded request, lent to another user. The request must last for <see cref="ReceiveAsync"/>.</summary>
 internal sealed class LentStream(Stream inner) : Stream
 {
-    private readonly TaskCompletionSource _returned = new(TaskCreationOptions.RunContinuationsAsynchronously);
-
-    public Task Returned => _returned.Task;
+    private const string Closed = "the node's tunnel is closed";
+    private readonly Pipe _unread = new(new PipeOptions(useSynchronizationContext: false));
+    private readonly CancellationTokenSource _returned = new();
+    private volatile bool _hasEnded;
 
     public override bool CanRead => true;
 
@@ -17,15 +20,38 @@ internal sealed class LentStream(Stream inner) : Stream
 
     public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
 
-    private Stream Open => Returned.IsCompleted ? throw new IOException("the node's tunnel is closed") : inner;
+    /// <summary>Copies until the node hangs up or the stream is disposed. The last bytes can still be read after the request.</summary>
+    public async Task ReceiveAsync()
+    {
+        IOException? failure = null;
+        try
+        {
+            await inner.CopyToAsync(_unread.Writer.AsStream(), _returned.Token);
+        }
+        catch (Exception e)
+        {
+            failure = new IOException(Closed, e);
+        }
+
+        _hasEnded = true;
+        await _unread.Writer.CompleteAsync(failure);
+    }
 
     public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
-        Open.ReadAsync(buffer, cancellationToken);
+        _unread.Reader.AsStream().ReadAsync(buffer, cancellationToken);
 
-    public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default) =>
-        Open.WriteAsync(buffer, cancellationToken);
+    // As with a socket, the writer learns of a hang-up when it reads.
+    public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+    {
+        if (_returned.IsCancellationRequested)
+        {
+            throw new IOException(Closed);
+        }
 
-    public override Task FlushAsync(CancellationToken cancellationToken) => Open.FlushAsync(cancellationToken);
+        return _hasEnded ? ValueTask.CompletedTask : inner.WriteAsync(buffer, cancellationToken);
+    }
+
+    public override Task FlushAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     public override void Flush()
     {
@@ -42,7 +68,7 @@ internal sealed class LentStream(Stream inner) : Stream
 
     protected override void Dispose(bool disposing)
     {
-        _returned.TrySetResult();
+        _ = _returned.CancelAsync();
         base.Dispose(disposing);
     }
 }

@@ -3,7 +3,6 @@ using System.Net.Sockets;
 using System.Threading.Channels;
 using Kapell.ApiServer.Http;
 using Kapell.Base;
-using Kapell.Client;
 using Kapell.Component.Ports;
 using Kapell.Core.Nodes;
 using Kapell.Machinery;
@@ -88,18 +87,20 @@ internal sealed class NodeTunnels(TimeProvider time) : IPathEndpoint
             Count(node, -1);
         }
 
-        using (lent)
+        if (lent is null)
         {
-            try
-            {
-                await (lent?.Returned.WaitAsync(cancellation) ?? Task.CompletedTask);
-            }
-            catch (OperationCanceledException) when (lent is not null && context.RequestAborted.IsCancellationRequested)
-            {
-                // A node may hang up right after its answer, which the borrower has yet to read.
-                await Task.WhenAny(lent.Returned, time.DelayAsync(TimeSpan.FromSeconds(5), CancellationToken.None));
-            }
+            return;
         }
+
+        // A node hangs up right after its answer, which the borrower has yet to read. Any other cancellation cuts the stream.
+        using CancellationTokenRegistration cut = cancellation.Register(() =>
+        {
+            if (!context.RequestAborted.IsCancellationRequested)
+            {
+                lent.Dispose();
+            }
+        });
+        await lent.ReceiveAsync();
     }
 
     private (Offers Offers, int Idle) Count(string node, int change)

@@ -46,7 +46,14 @@ internal sealed class PolledConnection : ConnectionContext, IDuplexPipe, IConnec
 
     public override IDuplexPipe Transport { get; set; }
 
-    public override void Abort(ConnectionAbortedException abortReason) => _stream.Reset();
+    // Kestrel answers a peer's hang-up with an abort that has no reason. An upgraded request has yet to read the peer's last bytes.
+    public override void Abort(ConnectionAbortedException? abortReason)
+    {
+        if (abortReason is not null || !_stream.TryEndWrites())
+        {
+            _stream.Reset();
+        }
+    }
 
     public override async ValueTask DisposeAsync()
     {

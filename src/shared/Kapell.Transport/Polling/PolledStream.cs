@@ -19,6 +19,7 @@ internal sealed class PolledStream : Stream, ILoopSocket
     private readonly Readiness _readable = new(), _writable = new(), _batchEnd = new();
     private Action? _closed;
     private volatile bool _hasHungUp, _isAborted; // Edge-triggered epoll reports a hang-up once, so nobody may wait after it.
+    private volatile bool _refusesWrites;
     private bool _mayHaveBytes, _resets;
     private int _readsInARow, _isDisposed;
     private int? _key;
@@ -96,6 +97,11 @@ internal sealed class PolledStream : Stream, ILoopSocket
         while (!buffer.IsEmpty)
         {
             ThrowIfEnded(cancellationToken);
+            if (_refusesWrites)
+            {
+                throw new ConnectionResetException("the peer has closed the connection");
+            }
+
             int count = Checked(Native.Send(_socket.SafeHandle, buffer.Span));
             buffer = buffer[Math.Max(0, count)..];
             if (count < 0)
@@ -158,6 +164,18 @@ internal sealed class PolledStream : Stream, ILoopSocket
     {
         _resets |= !_hasHungUp;
         Dispose();
+    }
+
+    /// <summary>If the peer has hung up, fails all writes. What it sent before can still be read, and no read waits.</summary>
+    public bool TryEndWrites()
+    {
+        if (_hasHungUp)
+        {
+            _refusesWrites = true;
+            _writable.SetSoon();
+        }
+
+        return _refusesWrites;
     }
 
     public override Task<int> ReadAsync(byte[] buffer, int offset, int count, CancellationToken cancellationToken) =>
