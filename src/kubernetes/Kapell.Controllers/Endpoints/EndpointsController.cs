@@ -22,6 +22,7 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
     private readonly ServiceWatch _watch;
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly ConcurrentDictionary<ObjectKey, string> _leftBehind = new(); // the UIDs of the Endpoints of deleted Services
+    private readonly ConcurrentDictionary<ObjectKey, string> _replaced = new(); // the resourceVersions that this controller has updated
 
     private EndpointsController(ControllerContext context)
     {
@@ -29,7 +30,12 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
         _queue = context.Queue();
         _watch = new ServiceWatch(context.Informers, _queue, context.Options.EndpointsBatchPeriod);
         _endpoints = context.Informers.For(Resources.Endpoints);
-        _endpoints.AddHandler(new InformerHandler { OnDeleted = EndpointsDeleted, OnAdded = e => _queue.Add(e.Key) });
+        _endpoints.AddHandler(new InformerHandler
+        {
+            OnAdded = e => _queue.Add(e.Key),
+            OnUpdated = (old, _) => EndpointsReplaced(old),
+            OnDeleted = EndpointsDeleted,
+        });
         _watch.Services.AddHandler(new InformerHandler { OnDeleted = ServiceDeleted });
     }
 
@@ -85,6 +91,7 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
 
         json["subsets"] = subsets;
         json.Child("metadata")["labels"] = labels;
+        _replaced[key] = existing.ResourceVersion;
         await _client.UpdateAsync(Resources.Endpoints, key, json, cancellation);
         return ReconcileResult.Done;
     }
@@ -98,8 +105,18 @@ internal sealed class EndpointsController : IReconciler<ObjectKey>
         }
     }
 
+    /// <summary>A sync between the controller's write and its event has compared the pods with the replaced version.</summary>
+    private void EndpointsReplaced(KubeObject old)
+    {
+        if (_replaced.TryRemove(KeyValuePair.Create(old.Key, old.ResourceVersion)))
+        {
+            _queue.Add(old.Key);
+        }
+    }
+
     private void EndpointsDeleted(KubeObject endpoints)
     {
+        _replaced.TryRemove(endpoints.Key, out _);
         _leftBehind.TryRemove(endpoints.Key, out _);
         _queue.Add(endpoints.Key);
     }
