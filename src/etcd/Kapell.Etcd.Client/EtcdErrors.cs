@@ -11,9 +11,9 @@ internal static class EtcdErrors
     {
         string text = e.Status.Detail;
         if (text.Contains("not supported for learner", StringComparison.Ordinal)
-            || text.Contains("cluster ID mismatch", StringComparison.Ordinal))
+            || text.Contains("cluster ID mismatch", StringComparison.Ordinal) || text == "raft proposal dropped")
         {
-            // A learner or a member of another cluster refused the call without applying it, so it can be retried on a voter.
+            // A learner, a member of another cluster, or a leader that hands over has refused the call without applying it.
             return new EtcdException(EtcdErrorKind.Unavailable, text, e) { NothingSent = true };
         }
 

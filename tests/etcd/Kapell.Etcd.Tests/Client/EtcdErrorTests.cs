@@ -14,4 +14,11 @@ public sealed class EtcdErrorTests
         EtcdException failure = EtcdErrors.From(new RpcException(new Status(code, "etcdserver: rpc not supported for learner")));
         Assert.True(failure.IsOfMember && failure.NothingSent);
     }
+
+    [Fact]
+    public void A_call_that_etcd_drops_while_its_leader_changes_is_repeated()
+    {
+        EtcdException failure = EtcdErrors.From(new RpcException(new Status(StatusCode.Unknown, "raft proposal dropped")));
+        Assert.True(failure.IsOfMember && failure.NothingSent);
+    }
 }
