@@ -236,18 +236,19 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             return runtime.Configures("docker.io") ? "docker.io as the settings say; the first pull tries that" : "docker.io answers";
         }
 
+        string cause = _registries is null ? $"only those in {options.Images}" : $"docker.io does not answer ({silent})";
         if (await Task.WhenAny(_building, time.DelayAsync(BuildWait, _ending!.Token)) != _building) // set by StartAsync
         {
-            return $"pause, busybox and nginx are still being built; see {Path.Combine(_layout.Logs, "mirror.log")}";
+            return $"{cause}; pause, busybox and nginx are still being built; see {Path.Combine(_layout.Logs, "mirror.log")}";
         }
 
-        string? fault = await _building;
-        string state = _registries is null ? $"only those in {options.Images}"
-            : $"docker.io does not answer ({silent}): pods get pause, busybox and nginx as this machine built them";
-        return fault is null ? state
-            : $"{(_registries is null ? state : $"docker.io does not answer ({silent})")}; busybox and nginx could not be built: {fault}\n"
-                +
-            $"  next: kapell images build --dir {options.Images}; or copy image archives into that folder";
+        if (await _building is { } fault)
+        {
+            return $"{cause}; busybox and nginx could not be built: {fault}\n"
+                + $"  next: kapell images build --dir {options.Images}; or copy image archives into that folder";
+        }
+
+        return _registries is null ? cause : $"{cause}: pods get pause, busybox and nginx as this machine built them";
     }
 
     private void SayStandIn(string image, string why) =>
