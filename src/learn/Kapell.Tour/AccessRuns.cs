@@ -26,7 +26,7 @@ internal static class AccessRuns
             + "add rule inet closed calls iifname != lo tcp dport 1-32767 reject with tcp reset'");
         try
         {
-            await stage.RunAsync($"{Apply} run unasked --image=nginx {ClusterRuns.On("node1")}");
+            await stage.CreateAsync($"{Apply} run unasked --image=nginx {ClusterRuns.On("node1")}");
             stage.Check((await stage.RunAsync($"{Apply} wait pod/unasked --for=condition=Ready --timeout=10m")).IsGood,
                 "the pod runs, and nobody could call its node", "아무도 노드를 호출할 수 없는데 파드가 실행된다");
             stage.Check(!(await stage.RunAsync($"{Apply} logs unasked")).IsGood,
@@ -43,7 +43,7 @@ internal static class AccessRuns
     {
         Ran wrong = await stage.RunAsync($"{Apply} create configmap Wrong_Name");
         stage.Check(!wrong.IsGood, "the wrong name was refused", "잘못된 이름은 거부된다");
-        await stage.RunAsync($"{Apply} create clusterrolebinding reader --clusterrole=view --user=reader");
+        await stage.CreateAsync($"{Apply} create clusterrolebinding reader --clusterrole=view --user=reader");
         await stage.UntilAsync("rights", async () => (await stage.RunQuietlyAsync($"{Apply} get configmaps --as=reader")).IsGood);
         Ran forbidden = await stage.RunAsync($"{Apply} delete configmap kube-root-ca.crt --as=reader");
         await stage.RunQuietlyAsync($"{Apply} delete clusterrolebinding reader");
@@ -55,7 +55,7 @@ internal static class AccessRuns
 
     public static async Task SecretsAsync(Stage stage)
     {
-        await stage.RunAsync($"{Apply} create secret generic login --from-literal=password=correct-horse");
+        await stage.CreateAsync($"{Apply} create secret generic login --from-literal=password=correct-horse");
         Ran raw = await stage.InsistAsync("kapell lab exec server1 etcdctl get /registry/secrets/default/login");
         await stage.RunQuietlyAsync($"{Apply} delete secret login");
         bool isThere = raw.Says("/registry/secrets/default/login");
@@ -66,7 +66,7 @@ internal static class AccessRuns
 
     public static async Task TokenAsync(Stage stage)
     {
-        await stage.RunAsync($"{Apply} create serviceaccount robot");
+        await stage.CreateAsync($"{Apply} create serviceaccount robot");
         string token = (await stage.InsistAsync($"{Apply} create token robot")).Output.Trim();
         string claims = Encoding.UTF8.GetString(Base64Url.DecodeFromChars(token.Split('.')[1]));
         stage.Check(claims.Contains("\"exp\"", StringComparison.Ordinal), "its middle part is base64, and has an expiry (exp): " + claims,
@@ -75,7 +75,7 @@ internal static class AccessRuns
             + "--certificate-authority=\"$LAB_PKI/ca.crt\" --token=$(kubectl create token robot) auth whoami'");
         stage.Check(who.Says("system:serviceaccount:default:robot"), "the API server knows the bearer", "API 서버는 토큰의 주인을 알아본다");
         await stage.RunAsync($"{Apply} get secrets");
-        Ran all = await stage.RunQuietlyAsync("kapell lab exec server1 etcdctl get /registry/ --prefix");
+        Ran all = await stage.InsistQuietlyAsync("kapell lab exec server1 etcdctl get /registry/ --prefix");
         await stage.RunQuietlyAsync($"{Apply} delete serviceaccount robot");
         stage.Check(all.Says("/serviceaccounts/default/robot") && !all.Says(token.Split('.')[2]) && !all.Says("/secrets/default/robot"),
             "etcd has the account, but no token and no Secret for it", "etcd에는 어카운트만 있고 토큰도 시크릿도 없다");

@@ -13,7 +13,7 @@ internal static class AutoscalerRun
     {
         // The chapter "nodes" leaves its nodes in the tour's lab, under the names that the group will use.
         await stage.RunQuietlyAsync($"{Kubectl} delete --raw /api/v1/nodes?labelSelector=kapell.io/simulated%3Dtrue");
-        await stage.RunAsync($"{Kubectl} create deployment hungry --image=nginx --replicas=0");
+        await stage.CreateAsync($"{Kubectl} create deployment hungry --image=nginx --replicas=0");
         await stage.InsistAsync($"{Kubectl} patch deployment hungry -p 'spec: {{replicas: 5, template: {{spec: {{nodeSelector: "
             + "{kapell.io/node-group: pool}, containers: [{name: nginx, resources: {requests: {cpu: 1}}}]}}}'");
         await stage.UntilAsync("pods", async () => await CountAsync(stage, $"{Kubectl} get pods -l app=hungry") == 5);

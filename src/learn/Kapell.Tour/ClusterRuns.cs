@@ -12,9 +12,9 @@ internal static partial class ClusterRuns
     public static async Task PathAsync(Stage stage)
     {
         await ThreePodsAsync(stage);
-        Ran changes = await stage.RunAsync("kapell lab exec server1 kapell changes --since 10m --all deployment/web");
-        string pod = (await stage.RunQuietlyAsync($"{Apply} get pods -l app=web -o jsonpath={{.items[0].metadata.name}}")).Output;
-        Ran ofPod = await stage.RunAsync("kapell lab exec server1 kapell why --history pod/" + pod);
+        Ran changes = await stage.InsistAsync("kapell lab exec server1 kapell changes --since 10m --all deployment/web");
+        string pod = (await stage.InsistQuietlyAsync($"{Apply} get pods -l app=web -o jsonpath={{.items[0].metadata.name}}")).Output;
+        Ran ofPod = await stage.InsistAsync("kapell lab exec server1 kapell why --history pod/" + pod, static ran => ran.Says("kubelet"));
         string[] writers = [.. ((string[])["kubectl", "deployment", "replicaset", "scheduler", "kubelet"])
             .Where(w => (changes.Output + ofPod.Output).Contains(w, StringComparison.OrdinalIgnoreCase))];
         stage.Check(writers.Length == 5, $"each step had another writer: {string.Join(" → ", writers)}",
@@ -28,7 +28,7 @@ internal static partial class ClusterRuns
         await stage.InsistAsync($"{Apply} cordon server1 node1");
         try
         {
-            await stage.RunAsync($"{Apply} run waiting --image=nginx");
+            await stage.CreateAsync($"{Apply} run waiting --image=nginx");
             await stage.ShowAsync(watching, "ADDED");
         }
         finally
@@ -48,7 +48,7 @@ internal static partial class ClusterRuns
             $"{Apply} get pods -l tour=pod --field-selector=spec.nodeName=node1 --watch --output-watch-events");
         foreach ((string pod, string node) in ((string, string)[])[("elsewhere", "server1"), ("here", "node1")])
         {
-            await stage.RunAsync($"{Apply} run {pod} --image=nginx -l tour=pod {On(node)}");
+            await stage.CreateAsync($"{Apply} run {pod} --image=nginx -l tour=pod {On(node)}");
             await stage.RunQuietlyAsync($"{Apply} wait pod/{pod} --for=condition=PodScheduled --timeout=10m");
         }
 
@@ -56,9 +56,7 @@ internal static partial class ClusterRuns
         stage.Check(seen.Contains(" here ", StringComparison.Ordinal) && !seen.Contains("elsewhere", StringComparison.Ordinal),
             "the watch saw the pod of node1, and not the other one", "Watch에는 node1의 파드만 나타났다");
         const string Writes = "kapell lab exec server1 kapell changes --all pod/here";
-        await stage.UntilAsync("history", async () =>
-            (await stage.RunQuietlyAsync(Writes)).Says("kubelet node1"));
-        string writes = (await stage.RunAsync(Writes)).Output;
+        string writes = (await stage.InsistAsync(Writes, static ran => ran.Says("kubelet node1"))).Output;
         await stage.RunQuietlyAsync($"{Apply} delete pods -l tour=pod --wait=false");
         stage.Check(PodSteps().IsMatch(writes), "created without a node, bound by the scheduler, started by the kubelet",
             "노드 없이 만들어지고, 스케줄러가 배정하고, kubelet이 시작했다");
@@ -74,7 +72,7 @@ internal static partial class ClusterRuns
         await stage.InsistAsync($"{Apply} cordon {Nodes}");
         try
         {
-            await stage.RunAsync($"{Apply} create deployment wish --image=nginx --replicas=3");
+            await stage.CreateAsync($"{Apply} create deployment wish --image=nginx --replicas=3");
             await stage.UntilAsync("status", async () => Unmet().IsMatch((await stage.RunQuietlyAsync(Show)).Output));
             stage.Check(Unmet().IsMatch((await stage.InsistAsync(Show)).Output), "spec says 3, and status says that all three are missing",
                 "Spec은 3인데 Status는 세 개 모두 없다고 한다");
@@ -119,13 +117,13 @@ internal static partial class ClusterRuns
     {
         await ThreePodsAsync(stage);
         string[] before = await PodsAsync(stage);
-        await stage.RunAsync($"{Apply} delete pods -l app=web --wait=false");
+        await stage.InsistAsync($"{Apply} delete pods -l app=web --wait=false");
         string[] after = [];
         await stage.UntilAsync("pods", async () => (after = await PodsAsync(stage)).Length == 3 && !after.Intersect(before).Any());
         await stage.RunAsync($"{Apply} get pods -l app=web");
         await stage.RunAsync($"{Apply} get deployment web -o custom-columns=SPEC:.spec.replicas,STATUS:.status.replicas");
         stage.Note("three other pods run", "새 파드 세 개가 실행되고 있다");
-        await stage.RunAsync($"{Apply} delete deployment web");
+        await stage.InsistAsync($"{Apply} delete deployment web", static ran => ran.IsGood || ran.Says("NotFound"));
         await stage.UntilAsync("pods", async () =>
             (await stage.RunQuietlyAsync($"{Apply} get pods -l app=web -o name")).Output.Trim().Length == 0);
         stage.Note("without their owner the pods are gone too", "소유자가 없어지자 파드도 사라졌다");
@@ -133,14 +131,11 @@ internal static partial class ClusterRuns
 
     public static async Task ReasonsAsync(Stage stage)
     {
-        await stage.RunAsync($"{Apply} run wrong --image=no/such:1");
-        await stage.UntilAsync("event", async () =>
-            (await stage.RunQuietlyAsync($"{Apply} get events --field-selector=reason=Failed")).Says("no/such"));
-        await stage.RunAsync($"{Apply} get events --field-selector=reason=Failed");
-        Ran why = await stage.RunAsync("kapell lab exec server1 kapell why pod/wrong");
-        string reason = why.Output.Split('\n').FirstOrDefault(static l => l.Contains("no/such", StringComparison.Ordinal)) ?? "";
+        await stage.CreateAsync($"{Apply} run wrong --image=no/such:1");
+        await stage.InsistAsync($"{Apply} get events --field-selector=reason=Failed", static ran => ran.Says("no/such"));
+        await stage.InsistAsync("kapell lab exec server1 kapell why pod/wrong", static ran => ran.Says("no/such"));
         await stage.RunQuietlyAsync($"{Apply} delete pod wrong --wait=false");
-        stage.Check(reason.Length > 0, "the reason names the image", "이유에 이미지의 이름이 나와 있다");
+        stage.Note("the reason names the image", "이유에 이미지의 이름이 나와 있다");
     }
 
     public static async Task AdoptionAsync(Stage stage)
@@ -149,7 +144,7 @@ internal static partial class ClusterRuns
         const string Containers = $"{Apply} get pods -l app=web -o jsonpath='{{.items[*].status.containerStatuses[0].containerID}}'";
         string before = (await stage.InsistAsync(Containers)).Output.Trim();
         // Pick a server that runs one of the pods. The scheduler spreads them, so there is one.
-        string server = (await stage.RunQuietlyAsync($"{Apply} get pods -l app=web -o jsonpath='{{.items[*].spec.nodeName}}'")).Output
+        string server = (await stage.InsistQuietlyAsync($"{Apply} get pods -l app=web -o jsonpath={{.items[*].spec.nodeName}}")).Output
             .Split(' ', StringSplitOptions.TrimEntries).Where(static n => n != "node1").Max(StringComparer.Ordinal) ?? "server2";
         await stage.RunAsync($"kapell lab exec {server} sh -c 'kill -9 $(cat /var/lib/kapell/kapell.pid)'");
         await stage.RunAsync($"kapell lab exec {server} kapell up --detach");
@@ -166,7 +161,7 @@ internal static partial class ClusterRuns
         await stage.UntilAsync("lease", async () => (holder = await HolderAsync(stage)).Length > 0);
         await stage.RunAsync($"{Apply} get lease kube-controller-manager -n kube-system");
         await stage.RunAsync("kapell lab kill " + holder);
-        await stage.RunAsync($"{Apply} create deployment ten --image=nginx --replicas=10");
+        await stage.CreateAsync($"{Apply} create deployment ten --image=nginx --replicas=10");
         await stage.InsistAsync($"{Apply} rollout status deployment/ten --timeout=10m");
         await stage.UntilAsync("lease", async () => (next = await HolderAsync(stage)).Length > 0 && next != holder);
         stage.Note($"{holder} held the Lease, and now {next} does", $"Lease 객체의 주인이 바뀌었다: {holder} → {next}");
@@ -209,7 +204,7 @@ internal static partial class ClusterRuns
     }
 
     private static async Task<string[]> PodsAsync(Stage stage) =>
-        (await stage.RunQuietlyAsync($"{Apply} get pods -l app=web --field-selector=status.phase=Running -o name")).Output
+        (await stage.InsistQuietlyAsync($"{Apply} get pods -l app=web --field-selector=status.phase=Running -o name")).Output
             .Split('\n', StringSplitOptions.RemoveEmptyEntries);
 
     [GeneratedRegex(@"created pod/here.*kube-scheduler.*spec\.nodeName node1.*kubelet node1", RegexOptions.Singleline)]

@@ -14,12 +14,12 @@ internal static class ServerRuns
 
     public static async Task RestoreAsync(Stage stage)
     {
-        await stage.RunAsync($"{On} kubectl run kept --image=nginx {ClusterRuns.On("node1")}");
+        await stage.CreateAsync($"{On} kubectl run kept --image=nginx {ClusterRuns.On("node1")}");
         await stage.RunQuietlyAsync($"{On} kubectl wait pod/kept --for=condition=Ready --timeout=10m");
         // The pod's status would be restored from the backup in any case. Only a file in the container proves that it did not restart.
         await stage.RunAsync($"{On} kubectl exec kept -- sh -c 'echo the same container >/mark'");
         await stage.RunAsync($"{On} kapell backup save /tmp/tour.backup");
-        await stage.RunAsync($"{On} kubectl create configmap later");
+        await stage.CreateAsync($"{On} kubectl create configmap later");
         await stage.RunAsync($"{On} sh -c 'kapell down --force --now; rm -r {Data}/etcd'");
         Ran restored = await stage.RunAsync(
             $"{On} sh -c 'KAPELL_RECOVERY_PHRASE=$(cat {Data}/pki/recovery-phrase) kapell restore /tmp/tour.backup --node-name server'");
@@ -45,8 +45,8 @@ internal static class ServerRuns
             + "--client-ca-file=ca.crt --service-account-key-file=sa.pub --service-account-signing-key-file=sa.key "
             + "--service-account-issuer=tour'");
         await stage.UntilAsync("apiserver", async () => (await stage.RunQuietlyAsync($"{kubectl} get --raw /readyz")).IsGood);
-        await stage.RunAsync($"{kubectl} create namespace exchanged");
-        Ran keys = await stage.RunAsync($"env ETCDCTL_ENDPOINTS={url} etcdctl get /registry/namespaces/ --prefix --keys-only");
+        await stage.CreateAsync($"{kubectl} create namespace exchanged");
+        Ran keys = await stage.InsistAsync($"env ETCDCTL_ENDPOINTS={url} etcdctl get /registry/namespaces/ --prefix --keys-only");
         stage.Check(keys.Says("/registry/namespaces/exchanged"), "the new namespace is a key in that etcd", "새 네임스페이스가 그 etcd에 키로 들어 있다");
     }
 
@@ -88,10 +88,9 @@ internal static class ServerRuns
         long began = stage.Time.GetTimestamp();
         using SecondTerminal fleet = await stage.BeginAsync(
             $"{OnSimulated} sh -c 'kapell simulated-nodes --kubeconfig=\"$KUBECONFIG\" --nodes={Nodes}'");
-        await stage.UntilAsync("nodes", async () => (await stage.RunQuietlyAsync(Count)).Output.Trim() == $"{Nodes}");
+        await stage.InsistAsync(Count, static ran => ran.Output.Trim() == $"{Nodes}");
         string seconds = stage.SecondsSince(began);
-        stage.Check((await stage.RunAsync(Count)).Output.Trim() == $"{Nodes}", $"{Nodes} nodes are ready after {seconds} s",
-            $"{seconds}초 뒤에 노드 {Nodes}대가 준비되었다");
+        stage.Note($"{Nodes} nodes are ready after {seconds} s", $"{seconds}초 뒤에 노드 {Nodes}대가 준비되었다");
         int after = await KeysAsync();
         stage.Check(after >= before + Nodes, $"etcd has grown from {before} to {after} keys: a node is a Node, and soon a Lease",
             $"etcd의 키가 {before}개에서 {after}개로 늘었다. 노드마다 Node가 생기고 곧 Lease 객체도 생긴다");

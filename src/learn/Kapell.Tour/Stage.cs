@@ -62,13 +62,19 @@ internal sealed class Stage(Wording say, string lab, TextWriter output, TimeProv
 
     /// <summary>Like <see cref="RunAsync"/>, for a command that is repeated until it succeeds: it may time out on a slow machine.</summary>
     /// <param name="isCut">False to print all lines of the output.</param>
-    public async Task<Ran> InsistAsync(string line, bool isCut = true)
+    public Task<Ran> InsistAsync(string line, bool isCut = true) => InsistAsync(line, static ran => ran.IsGood, isCut);
+
+    /// <summary>Repeats a command of kubectl until its object exists. An attempt that failed may have created it.</summary>
+    public Task CreateAsync(string line) => InsistAsync(line, static ran => ran.IsGood || ran.Says("already exists"));
+
+    /// <summary>Repeats a command until its result is the wanted one, and prints that result. A further call might give another.</summary>
+    public async Task<Ran> InsistAsync(string line, Func<Ran, bool> isWanted, bool isCut = true)
     {
         await output.WriteLineAsync($"  $ {line}");
         Ran ran = new(1, "");
         try
         {
-            await UntilAsync(line, async () => (ran = await RunQuietlyAsync(line)).IsGood);
+            await UntilAsync(line, async () => isWanted(ran = await RunQuietlyAsync(line)));
         }
         finally
         {
@@ -82,6 +88,11 @@ internal sealed class Stage(Wording say, string lab, TextWriter output, TimeProv
     public async Task<Ran> FetchAsync(string line)
     {
         await output.WriteLineAsync($"  $ {line}");
+        return await InsistQuietlyAsync(line);
+    }
+
+    public async Task<Ran> InsistQuietlyAsync(string line)
+    {
         Ran ran = new(1, "");
         await UntilAsync(line, async () => (ran = await RunQuietlyAsync(line)).IsGood);
         return ran;

@@ -4,6 +4,8 @@ namespace Kapell.SystemTests.Harness;
 
 internal static class TourRun
 {
+    private const int LinesBeforeFailure = 20;
+
     /// <summary>Runs <c>kapell tour</c>, whose chapters check their own claims. Without root, four are left out.</summary>
     public static async Task PassesAsync(TimeSpan limit, string language, params string[] arguments)
     {
@@ -18,8 +20,13 @@ internal static class TourRun
             Checkout.Root,
             "tour");
         int code = await tour.ExitCodeAsync(limit + Wait.Deadline);
-        string[] failedChecks = [.. File.ReadLines(tour.LogFile).Where(static line => line.Contains('✗', StringComparison.Ordinal))];
-        Assert.True(code == 0 && failedChecks.Length == 0, $"the tour ended with {code}\n{string.Join('\n', failedChecks)}\n{tour.Tail}");
+        string[] lines = await File.ReadAllLinesAsync(tour.LogFile);
+        if (Array.FindIndex(lines, static line => line.Contains('✗', StringComparison.Ordinal)) is >= 0 and var failed)
+        {
+            Assert.Fail($"{lines[failed]}\nafter:\n{string.Join('\n', lines[..failed].TakeLast(LinesBeforeFailure))}");
+        }
+
+        Assert.True(code == 0, $"the tour ended with {code}\n{tour.Tail}");
         Assert.Matches(@"(?m)^\d+/\d+ ", tour.Output); // a chapter's heading
     }
 }
