@@ -8,6 +8,7 @@ namespace Kapell.TestReport;
 internal sealed class Summary(string[]? skipList)
 {
     private const int FailureLinesMax = 40;
+    private const int ShortLines = 3;
     private const int ColumnsMax = 300;
 
     private readonly string[]? _allowedSkips = skipList?
@@ -45,6 +46,7 @@ internal sealed class Summary(string[]? skipList)
         PrintSection("seconds; parts run beside each other", _parts);
         PrintSection("skipped", _skips);
         PrintSection("failed", _failures);
+        PrintSection("failed, in short", [.. _failures.Select(static failure => string.Join('\n', failure.Split('\n').Take(ShortLines)))]);
         Console.WriteLine($"{_passed} passed, {_failures.Count} failed, {_skips.Count} skipped");
     }
 
