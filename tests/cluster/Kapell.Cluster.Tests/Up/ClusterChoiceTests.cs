@@ -25,6 +25,7 @@ public sealed class ClusterChoiceTests : IDisposable
         ("reset --dry-run", "resetting meant .*\ndry run"), ("delete --dry-run --yes", "FOLDER\ndry run"),
         ("remove two --dry-run", "no machine named two\n  next: kubectl --kubeconfig FOLDER/"),
         ("why configmap/meant -o json", "\"meant\"[,}]"), ("save --delete --yes", "deleted the state .* of meant"),
+        ("console", "\"127.0.0.1:PORT\""),
     ];
 
     /// <summary>The same for a stopped cluster, where a command that strays to the running one would succeed.</summary>
@@ -35,6 +36,7 @@ public sealed class ClusterChoiceTests : IDisposable
         .. new[] { "why", "changes", "check", "cluster delete a" }.Select(static line => (line, ":PORT.*\n.*kapell status --.*meant")),
         ("restore x", "FOLDER holds a cluster"), ("images rm a", "no real node runs on FOLDER"),
         ("report ARCHIVE", "worker of meant"), ("logs meant-worker/kubelet", "worker of meant"),
+        ("at 1m get pods", ":PORT"), ("recover", "kapell recover --data-dir FOLDER --lost"),
     ];
 
     private readonly TestFolder _folder = new();
@@ -55,6 +57,7 @@ public sealed class ClusterChoiceTests : IDisposable
     public async Task Each_way_of_choosing_leaves_the_other_cluster_untouched()
     {
         Assert.SkipUnless(OperatingSystem.IsLinux(), "some commands exist only on Linux");
+        Programs.Require("kubectl");
         Environment.SetEnvironmentVariable(ClusterCatalog.Variable, _folder.PathOf("clusters"));
         Environment.SetEnvironmentVariable("KUBECONFIG", _folder.PathOf("config"));
         await using LoopbackServer meant = await StartAsync("meant"), bystander = await StartAsync("bystander");
@@ -63,9 +66,9 @@ public sealed class ClusterChoiceTests : IDisposable
         string[] ways = ["--name=meant", "--data-dir=" + folder, "--kubeconfig=" + meant.Layout.Kubeconfig, "--context=kapell-meant"];
         async Task TryAsync((string Line, string Says)[] commands, params string[] choices)
         {
-            foreach ((string line, string says) in choices.SelectMany(way => commands.Select(c => ($"{c.Line} {way}", c.Says))))
+            foreach ((string line, string says) in choices.SelectMany(way => commands.Select(c => (With(c.Line, way), c.Says))))
             {
-                string said = await RunAsync(line);
+                string said = line.StartsWith("console", StringComparison.Ordinal) ? await OpenConsoleAsync(line) : await RunAsync(line);
                 string pattern = says.Replace("PORT", $"{meant.Options.SecurePort}").Replace("FOLDER", Regex.Escape(folder));
                 Assert.True(Regex.IsMatch(said, pattern), $"{line}: {said}");
                 Assert.DoesNotMatch("bystander", said);
@@ -74,6 +77,9 @@ public sealed class ClusterChoiceTests : IDisposable
         }
 
         await TryAsync(WhileRunning, ways);
+
+        // For migrate, a kubeconfig and a context name the old cluster.
+        await TryAsync([($"migrate --from={meant.Layout.Kubeconfig} --dry-run", "names this server's own cluster")], ways[..2]);
         await meant.StopAsync();
         _folder.Write(Path.Combine(new Worker(ClusterCatalog.Get("meant"), 1).Data.Logs, "kubelet.log"), "worker of meant");
         new KeptFlags(meant.Layout).Write(new Dictionary<string, string> { ["workers"] = "1" });
@@ -91,13 +97,35 @@ public sealed class ClusterChoiceTests : IDisposable
     [Fact]
     public async Task No_command_that_chooses_a_cluster_is_forgotten()
     {
-        // The omitted commands need kubectl, serve until interrupted, need a foreign cluster, or start a server.
-        string[] leftOut = ["at", "console", "migrate", "recover"];
-        IEnumerable<string> tried = WhileRunning.Concat(WhileStopped).Select(static c => c.Line.Split(' ')[0]);
-        foreach (string command in HelpText.Commands.Except([.. tried, .. leftOut]).Where(static c => Components.Find(c) is null))
+        IEnumerable<string> tried = WhileRunning.Concat(WhileStopped).Select(static c => c.Line.Split(' ')[0]).Append("migrate");
+        foreach (string command in HelpText.Commands.Except(tried).Where(static c => Components.Find(c) is null))
         {
             Assert.DoesNotContain("\n  --context ", await RunAsync(command + " --help"), StringComparison.Ordinal);
         }
+    }
+
+    /// <summary>Adds the flag that chooses a cluster. The words after the time of <c>at</c> are kubectl's.</summary>
+    private static string With(string line, string way) => line is ['a', 't', ' ', .. var rest] ? $"at {way} {rest}" : $"{line} {way}";
+
+    /// <returns>The first event that a browser gets, which has the page's title.</returns>
+    private static async Task<string> OpenConsoleAsync(string line)
+    {
+        CancellationToken cancellation = TestContext.Current.CancellationToken;
+        await using TestProcess console = TestProcess.Start(Programs.Kapell, line.Split(' '));
+        await console.UntilAsync(() => Task.FromResult(console.Output.Contains("works once", StringComparison.Ordinal)));
+        Uri link = new(Regex.Match(console.Output, @"open (\S+)").Groups[1].Value);
+        using HttpClient browser = new(new SocketsHttpHandler { UseProxy = false });
+        await browser.GetStringAsync(link, cancellation);
+        using StreamReader events = new(await browser.GetStreamAsync(new Uri(link, "/events"), cancellation));
+        while (await events.ReadLineAsync(cancellation) is { } said)
+        {
+            if (said.StartsWith("data:", StringComparison.Ordinal))
+            {
+                return said;
+            }
+        }
+
+        return console.Output;
     }
 
     private static async Task<LoopbackServer> StartAsync(string name)
