@@ -12,8 +12,26 @@ public sealed class StartTests
         const string Probe = @"(?<!facts|plan)\.IsInNode|\.(IsIsolated|IsRoot|IsEntered|IsPrivilegedProcess)\b|NodeChoice\.Has"
             + "|GetEnvironmentVariable";
         string[] files =
-            ["StartPlan.cs", "UpCommand.cs", "NamedUp.cs", "Detached.cs", "IsolatedUp.cs", "MachineNode.cs", "ProgramExchange.cs"];
+        [
+            "StartPlan.cs", "UpCommand.cs", "NamedUp.cs", "Detached.cs", "IsolatedUp.cs", "MachineNode.cs", "ProgramExchange.cs",
+            "NamedStart.cs", "WorkerStart.cs",
+        ];
         Assert.All(files, static name => Assert.DoesNotMatch(Probe, File.ReadAllText(Repository.Files(name, "src").Single())));
+    }
+
+    /// <summary>Most of these files also serve commands without a plan, such as <c>down</c>. The list only shrinks.</summary>
+    [Fact]
+    public void No_further_file_asks_a_folder_or_the_process_for_its_mode()
+    {
+        const string Probe = @"(?<!facts|plan)\.IsInNode|\.(IsIsolated|IsRoot|IsEntered)\b|NodeChoice\.Has";
+        const string Asking = """
+            BackupCommand ClusterCatalog ClusterCommands ClusterFlags ClusterHost ClusterImages ClusterSummary ConfigCommand ConfigFile
+            ControlGroup DevelopmentFlags DownCommand ImageTarget InviteCommand IsolatedNode KubeconfigCommand MachinePaths NamedCluster
+            NamespaceMachine NodeChoice NodeDaemons NodeNetwork NodeOwner NodePackages NodeShares ProgramTrial RestoreCommand ServerRestore
+            ShutdownUnit StartProbe StatusCheck StatusCommand Teardown UpOptions UpgradeCommand Uplink
+            """;
+        IEnumerable<string> found = Matching(Probe, "src/Kapell").Concat(Matching(Probe, "src/cluster"));
+        Assert.Equal(Asking.Split(' ', '\n'), found.Select(Path.GetFileNameWithoutExtension).Order(StringComparer.Ordinal));
     }
 
     [Theory]

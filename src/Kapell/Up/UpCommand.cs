@@ -145,7 +145,7 @@ internal static class UpCommand
         }
 
         await using LocalRegistry registry = new(new ClusterImages(layout, time).Nodes);
-        await using NamedStart? start = named is null ? null : new(named, options.Development.Topology, cluster, pods, time);
+        await using NamedStart? start = named is null ? null : new(named, plan, options.Development.Topology, cluster, pods, time);
         extensions.AddRange(start is null ? [registry] : [registry, start]);
         cluster = start?.Options ?? cluster;
         MachineNode node = new(cluster, options.Runtime, options.Install, time, output) { WantsKubectl = true };

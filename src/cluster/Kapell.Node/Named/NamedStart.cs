@@ -5,6 +5,7 @@ using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Node.Runtime;
+using Kapell.Node.Starting;
 
 namespace Kapell.Node.Named;
 
@@ -16,12 +17,13 @@ internal sealed class NamedStart : IStartExtension, IAsyncDisposable
     private readonly NodePorts _ports;
     private readonly List<string> _notes = [];
     private readonly NamedCluster _cluster;
+    private readonly StartPlan _plan;
     private readonly Topology _topology;
 
     /// <param name="pods">The pods' ranges, whose families the nodes get.</param>
-    public NamedStart(NamedCluster cluster, Topology topology, ClusterOptions options, string pods, TimeProvider time)
+    public NamedStart(NamedCluster cluster, StartPlan plan, Topology topology, ClusterOptions options, string pods, TimeProvider time)
     {
-        _cluster = cluster;
+        (_cluster, _plan) = (cluster, plan);
         _topology = IsOnHost ? topology : topology with { MountSources = NodeShares.MountSources };
         Options = options with
         {
@@ -38,7 +40,7 @@ internal sealed class NamedStart : IStartExtension, IAsyncDisposable
     public ClusterOptions Options { get; }
 
     /// <summary>True if the server's node is the host, as in the clusters of earlier releases.</summary>
-    private bool IsOnHost => !_cluster.Layout.IsInNode;
+    private bool IsOnHost => _plan.Node == NodeKind.Host;
 
     public async Task PrepareAsync(CancellationToken stopping)
     {
@@ -74,7 +76,7 @@ internal sealed class NamedStart : IStartExtension, IAsyncDisposable
                 client => ClusterStorage.EnsureClassAsync(client, "standard", isDefault: false, stopping), stopping);
         }
 
-        await new WorkerStart(_cluster, _topology, role).RunAsync(stopping);
+        await new WorkerStart(_cluster, _plan, _topology, role).RunAsync(stopping);
         foreach (string note in _notes)
         {
             role.Output.WriteLine("  " + VisibleText.Line(note));

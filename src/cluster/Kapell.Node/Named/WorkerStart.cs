@@ -11,13 +11,14 @@ using Kapell.Machinery;
 using Kapell.Machines;
 using Kapell.Node.Images;
 using Kapell.Node.Runtime;
+using Kapell.Node.Starting;
 using Kapell.Storage;
 
 namespace Kapell.Node.Named;
 
 /// <summary>Boots the workers of a named cluster, and joins them with the real <c>kapell join</c>.</summary>
 [SupportedOSPlatform("linux")]
-internal sealed class WorkerStart(NamedCluster cluster, Topology topology, ServerRole server)
+internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology topology, ServerRole server)
 {
     private const int KeptMax = 200; // each path is a flag
 
@@ -139,7 +140,7 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, Serve
         BootSettings boot = new(worker.Name, DualStack.Primary(AddressesOf(worker)), worker.Disk, Hidden: cluster.Layout.DataDir)
         {
             Mounts = SharesOf(worker),
-            OwnRootShares = cluster.Layout.IsInNode ? named.Select(static path => (path, path)) : null,
+            OwnRootShares = plan.IsInNode ? named.Select(static path => (path, path)) : null,
             WritesOpt = true,
         };
         int process = await worker.Machine(server.Time).BootAsync(boot, stopping);
@@ -181,7 +182,7 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, Serve
         }
     }
 
-    private string InheritedText(SettingValue setting) => setting.Name == "registry-mirror" && cluster.Layout.IsInNode
+    private string InheritedText(SettingValue setting) => setting.Name == "registry-mirror" && plan.IsInNode
         ? NodePorts.MirrorsOfWorker(setting.Text, Uplink.AddressOf(cluster)) : setting.Text;
 
     private string[] FlagsOf(Worker worker) =>
@@ -189,7 +190,7 @@ internal sealed class WorkerStart(NamedCluster cluster, Topology topology, Serve
         "--detach", "--install=false", $"--node-name={worker.Name}", $"--node-ip={AddressesOf(worker)}",
         $"--images={NamespaceMachine.Disk}/images",
         .. Topology.WorkerFlags.Select(static name => $"--{name}="), // drops the values that an earlier start saved
-        .. (cluster.Layout.IsInNode ? [] : OwnFolders(worker)).Select(static m => $"--kubelet-arg=host-path-map={m}"),
+        .. (plan.IsInNode ? [] : OwnFolders(worker)).Select(static m => $"--kubelet-arg=host-path-map={m}"),
         .. Options.InForce.Where(static s => Inherited.Contains(s.Name))
             .SelectMany(s => InheritedText(s).Split('\n').Select(value => $"--{s.Name}={value}")),
         .. topology.MountsOf(worker.Number).Select((m, index) => m with { Source = MountPoint(NamespaceMachine.Disk, m, index) })
