@@ -22,6 +22,9 @@ internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProv
     /// <summary>The ConfigMap with the time of each removal, which the API server's RemovedNodes reads.</summary>
     private static readonly ObjectKey RemovedNodes = new("kube-system", "kapell-removed-nodes");
 
+    /// <summary>The ConfigMap with <see cref="ApiFacts.ProgramsWithoutNode"/>.</summary>
+    private static readonly ObjectKey Programs = new("kube-system", "kapell-programs");
+
     /// <returns>Empty if no upgrade is under way.</returns>
     public async Task<string> UpgradeOrderAsync(CancellationToken stopping) =>
         (await client.FindAsync(Resources.ConfigMaps, ClusterInfo.Key, stopping))?.Root.Get("data").Text(ProgramFolder.OrderKey) ?? "";
@@ -42,6 +45,11 @@ internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProv
             removed?.Root.TextMap("data").ToDictionary(static r => r.Key,
                 static r => KubeTime.TryParse(r.Value, out DateTimeOffset at) ? at : DateTimeOffset.MinValue) ?? [],
             await UpgradeOrderAsync(stopping), [.. (await unready).OfType<string>()]);
+        if (facts.UpgradeOrder.Length > 0 && await client.FindAsync(Resources.ConfigMaps, Programs, stopping) is { } programs)
+        {
+            facts = facts with { ProgramsWithoutNode = programs.Root.TextMap("data") };
+        }
+
         if (operation.NeedsClocks)
         {
             HashSet<string> ready = [.. facts.Nodes.Where(static n => n is { IsReady: true, IsMachine: true }).Select(static n => n.Name)];
@@ -86,9 +94,9 @@ internal sealed class ApiSteps(KubeClient client, ClusterLayout layout, TimeProv
                 await client.SetDataAsync(ClusterInfo.Key, ProgramFolder.OrderKey, order.Order?.ToString(), stopping);
                 return "";
             case ReportProgram report:
-                await IfNodeExistsAsync(report.Node,
-                    key => client.AnnotateAsync(Resources.Nodes, key, ProgramAnnotation, report.Text, stopping),
-                    stopping);
+                await (await client.FindAsync(Resources.Nodes, new ObjectKey("", report.Node), stopping) is { } node
+                    ? client.AnnotateAsync(Resources.Nodes, node.Key, ProgramAnnotation, report.Text, stopping)
+                    : client.SetDataAsync(Programs, report.Node, report.Text, stopping));
                 return "";
             default:
                 throw new ArgumentOutOfRangeException(nameof(step), step, "the API server cannot perform this step");

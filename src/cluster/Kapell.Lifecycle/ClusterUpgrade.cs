@@ -66,7 +66,8 @@ internal sealed class ClusterUpgrade(string digest) : Operation
     private Step AwaitMachine(Facts facts, UpgradeOrder order)
     {
         NodeFacts? node = facts.Api?.Nodes.FirstOrDefault(n => n.Name == order.Machine);
-        if (node is { IsReady: true } && node.Program == digest)
+        string report = node?.Program ?? facts.Api?.ProgramsWithoutNode.GetValueOrDefault(order.Machine) ?? "";
+        if (node is not { IsReady: false } && report == digest)
         {
             _upgraded.Add(order.Machine);
             _order = null;
@@ -78,13 +79,13 @@ internal sealed class ClusterUpgrade(string digest) : Operation
             return _failure ?? new Refuse("another kapell upgrade has taken over", $"wait for it; then {Repeat}");
         }
 
-        if (node?.Program.StartsWith($"{order.Id} {UpgradeFollower.NotStopped}", StringComparison.Ordinal) == true)
+        if (report.StartsWith($"{order.Id} {UpgradeFollower.NotStopped}", StringComparison.Ordinal))
         {
-            _failure = new Refuse(order.Machine + node.Program[order.Id.Length..], $"see kapell config there. Then {Repeat}");
+            _failure = new Refuse(order.Machine + report[order.Id.Length..], $"see kapell config there. Then {Repeat}");
         }
-        else if (node?.Program.StartsWith(order.Id + " ", StringComparison.Ordinal) == true)
+        else if (report.StartsWith(order.Id + " ", StringComparison.Ordinal))
         {
-            _failure = new Refuse($"{order.Machine} went back to its former program. The new one {node.Program[(order.Id.Length + 1)..]}",
+            _failure = new Refuse($"{order.Machine} went back to its former program. The new one {report[(order.Id.Length + 1)..]}",
                 $"see kapell logs there. The machines that come after it were not changed. Then {Repeat}");
         }
         else if (Stalled(facts) > MachineLimit)

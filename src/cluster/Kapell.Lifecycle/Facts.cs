@@ -104,6 +104,9 @@ internal sealed record ApiFacts(
 
     /// <summary>How far a node's clock is ahead of this machine's, if they differ; see <see cref="Operation.NeedsClocks"/>.</summary>
     public IReadOnlyDictionary<string, TimeSpan> Skew { get; init; } = new Dictionary<string, TimeSpan>();
+
+    /// <summary>During an upgrade, the <see cref="NodeFacts.Program"/> of a server with <c>--no-node</c>, by its name.</summary>
+    public IReadOnlyDictionary<string, string> ProgramsWithoutNode { get; init; } = new Dictionary<string, string>();
 }
 
 /// <summary>A claim whose data lies on the disk of one node.</summary>

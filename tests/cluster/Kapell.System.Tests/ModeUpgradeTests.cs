@@ -37,7 +37,9 @@ public sealed class ModeUpgradeTests
 
         string containers = await station.RunAsync(Containers);
 
-        await station.RunAsync($"kapell upgrade '{Programs.Kapell}' --name dev");
+        // The former release's command waits for a Node, also where there is none.
+        string command = flag == "--no-node" ? $"'{Programs.Kapell}'" : "kapell";
+        await station.RunAsync($"{command} upgrade '{Programs.Kapell}' --name dev");
 
         await station.UntilAsync($"cmp '{Programs.Kapell}' installed/kapell && kapell status --name dev >/dev/null", "");
         await station.RunAsync("kubectl get configmap kept");
