@@ -73,7 +73,7 @@ internal sealed class WorkerRole(
         await Parts.StepAsync("addresses for pods", async () => podRange = await RegisterAsync(address, stopping));
         await Parts.StepAsync("server certificate", () => EnsureServingAsync([Options.NodeName, .. DualStack.Items(address)], stopping));
         await Parts.StepAsync("containerd and image registry", () => Nodes.StartAsync(podRange, stopping));
-        Plan = new ComponentPlan(node, Layout, address, node.ClusterCidr, podRange) { BalancerPort = Plan.BalancerPort };
+        await UseRangeAsync(node, address, podRange, stopping);
         await Parts.RestartOutdatedAsync(); // the balancer now also listens on the pods' gateway
         NodeReadiness? readiness = null;
         await UntilAsync("the cluster does not answer", AskCluster, async own =>
@@ -230,6 +230,7 @@ internal sealed class WorkerRole(
         }
 
         new JoinedFile(Layout).Write(_cluster, _saved); // from now on the folder belongs to this node
+        NodeIdentity.Remember(Layout);
         if (invitation is not null)
         {
             new JoinedFile(Layout).MarkUsed(invitation);
@@ -404,7 +405,7 @@ internal sealed class WorkerRole(
     {
         using KubeClient own = Connect();
         KubeObject? node = await _node.FindAsync(own, stopping);
-        if (node is not null && _node.IsLost(node))
+        if (node is not null && _node.IsLost(node) && !NodeIdentity.Remembered(Layout).Contains(node.Annotations[OwnNode.Machine]))
         {
             throw new UpException($"another machine runs node {Options.NodeName} since this one was unreachable, so the pods here are "
                 + $"stopped",
@@ -417,13 +418,55 @@ internal sealed class WorkerRole(
 
         if (node is null || !_node.IsClaimed(node))
         {
-            await Options.Marks.EnsureAsync(own, stopping); // the Node was deleted, or lost its annotation
+            await Options.Marks.EnsureAsync(own, stopping); // the Node was deleted or restored, or lost its annotation
             await _node.RegisterAsync(own, Plan.NodeAddress, stopping);
+        }
+
+        if (Plan.Options.Runs("cni") && NodeRange.RangeOf(node?.ToNode()) is { } range && range != Plan.PodRange)
+        {
+            await FollowRangeAsync(range, stopping);
+            return false;
         }
 
         await LearnServersAsync(own, stopping);
         return node is not null && await FollowKeysAsync(own, node, stopping);
     }, stopping);
+
+    /// <summary>Restarts the pods if their addresses are from another range. A Node that is created again may get any.</summary>
+    private async Task UseRangeAsync(ClusterOptions node, string address, string range, CancellationToken stopping)
+    {
+        string used = File.Exists(Layout.WorkerRangeFile) ? await File.ReadAllTextAsync(Layout.WorkerRangeFile, stopping) : Plan.PodRange;
+        if (used != range)
+        {
+            if (used.Length > 0 && node.Runs("cni"))
+            {
+                Parts.Say($"the cluster has given this node the pod CIDR {range} instead of {used}, so its pods start again");
+                await Nodes!.MoveAsync(range, stopping); // set by StartAsync
+            }
+
+            PrivateFile.WritePublic(Layout.WorkerRangeFile, Encoding.ASCII.GetBytes(range));
+        }
+
+        Plan = new ComponentPlan(node, Layout, address, node.ClusterCidr, range) { BalancerPort = Plan.BalancerPort };
+    }
+
+    private async Task FollowRangeAsync(string range, CancellationToken stopping)
+    {
+        await Parts.HoldAsync(static _ => true); // or the kubelet would start the pods in the former range again
+        try
+        {
+            await UseRangeAsync(Plan.Options, Plan.NodeAddress, range, stopping);
+        }
+        finally
+        {
+            Parts.Release(static _ => true);
+        }
+
+        if (Plan.Options.Runs("dns") && Nodes!.Gateway(range) is not null)
+        {
+            Nodes.KeepNames(Plan.StandbyDns());
+        }
+    }
 
     /// <summary>Follows a key rotation: trusts the published CAs, and requests new certificates once the new CA signs.</summary>
     /// <returns>True while the cluster waits for its nodes.</returns>

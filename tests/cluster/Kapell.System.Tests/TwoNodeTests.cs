@@ -54,10 +54,24 @@ public sealed class TwoNodeTests
         Assert.Equal(two, await WebPod.FindAsync(server, "node1"));
 
         await TheNodeReturnsBeforeItsServerAsync(lab, node);
+        await ThePodsFollowANewRangeAsync(server, node);
         await server.RunAsync("kubectl drain node1 --ignore-daemonsets --delete-emptydir-data --force");
         await node.RunAsync("kapell down --now");
         await server.RunAsync("kubectl delete node node1");
         await server.UntilAsync("! ip route | grep 'dev vxk'");
+    }
+
+    /// <summary>A running worker creates its Node again, as it does after the restore of an earlier backup.</summary>
+    private static async Task ThePodsFollowANewRangeAsync(Shell server, Shell node)
+    {
+        const string Address = "kubectl get pods -l app=web --field-selector=spec.nodeName=node1 -ojsonpath={..podIP}";
+        string range = await server.RunAsync("kubectl get node node1 -ojsonpath={.spec.podCIDR}");
+        string prefix = string.Join('.', range.Split('.')[..2]) + ".77.";
+        await node.RunAsync("kill -STOP $(cat /var/lib/kapell/kapell.pid)");
+        await server.RunAsync("kubectl delete node node1");
+        await server.ApplyAsync($"apiVersion: v1\nkind: Node\nmetadata: {{name: node1}}\nspec: {{podCIDR: {prefix}0/24}}");
+        await node.RunAsync("kill -CONT $(cat /var/lib/kapell/kapell.pid)");
+        await server.UntilAsync("^web-", $"pod=$({Address} | grep -F {prefix}) && curl -sm 3 --noproxy '*' $pod/name");
     }
 
     private static async Task WrongJoinsAreRefusedAsync(Shell server, Shell node)

@@ -182,6 +182,12 @@ internal sealed class ClusterLayout(string dataDir)
     /// <summary>The file with this node's pod CIDR, copied from its Node object.</summary>
     public string PodRangeFile => ConfFile("node-cidr");
 
+    /// <summary>The range from which a worker's running pods have their addresses.</summary>
+    public string WorkerRangeFile => ConfFile("worker-cidr");
+
+    /// <summary>See <see cref="NodeIdentity.Remembered"/>.</summary>
+    public string IdentitiesFile => ConfFile("node-identities");
+
     /// <summary>The file with the cluster's API servers, one address and port per line.</summary>
     public string ApiServersFile => ConfFile("api-servers");
 

@@ -10,10 +10,25 @@ namespace Kapell.Cluster.DataFolder;
 /// </summary>
 internal static class NodeIdentity
 {
+    private const int RememberedMax = 200;
+
     public static string Of(ClusterLayout layout)
     {
         string network = NetworkNamespace(Environment.ProcessId);
         return $"{Hash(Read("/etc/machine-id"))}-{Hash(Read("/proc/sys/kernel/random/boot_id") + network + layout.DataDir)}";
+    }
+
+    /// <summary>The identities with which this folder's node has run. A restored store may name any of them.</summary>
+    public static string[] Remembered(ClusterLayout layout) =>
+        Read(layout.IdentitiesFile).Split('\n', StringSplitOptions.RemoveEmptyEntries);
+
+    public static void Remember(ClusterLayout layout)
+    {
+        (string[] known, string own) = (Remembered(layout), Of(layout));
+        if (!known.Contains(own))
+        {
+            PrivateFile.Write(layout.IdentitiesFile, Encoding.ASCII.GetBytes(string.Join('\n', known.Append(own).TakeLast(RememberedMax))));
+        }
     }
 
     /// <summary>True if two identities have the same machine id, even across a reboot.</summary>

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
+using Kapell.Cluster.Objects;
 using Kapell.Cluster.Tests.Testing;
 using Kapell.Core.Pods;
 using Kapell.Kubelet;
@@ -32,7 +33,7 @@ public sealed class WorkerTests(ClusterFixture cluster) : IClassFixture<ClusterF
         ObjectKey key = new("", "marked");
         async Task<string> MarkAsync(string[] labels, params string[] taints)
         {
-            await new Objects.NodeMarks(key.Name, labels, taints).EnsureAsync(cluster.Client, None);
+            await new NodeMarks(key.Name, labels, taints).EnsureAsync(cluster.Client, None);
             KubeObject node = await cluster.Client.GetAsync(Resources.Nodes, key, None);
             return string.Join(' ', node.Labels.Keys.Concat(node.Spec.Items("taints").Select(static t => t.Text("key")))
                 .Where(static k => !k.Contains('/', StringComparison.Ordinal)).Order(StringComparer.Ordinal));
@@ -146,6 +147,24 @@ public sealed class WorkerTests(ClusterFixture cluster) : IClassFixture<ClusterF
         }
 
         Assert.True(_machine.HasStopped);
+    }
+
+    [Fact]
+    public async Task A_node_claims_its_name_again_if_a_restored_store_has_its_identity_from_before_a_reboot()
+    {
+        _folder.CreateSubdirectory("conf");
+        await File.WriteAllTextAsync(new ClusterLayout(_folder.FullName).IdentitiesFile, "earlier", None);
+        using CancellationTokenSource stop = new();
+        await using ClusterHost node = Node("rebooted", await InviteAsync(), "192.0.2.67");
+        await node.StartAsync(None);
+        Task waiting = node.WaitAsync(stop.Token);
+
+        await cluster.Client.AnnotateAsync(Resources.Nodes, new ObjectKey("", "rebooted"), OwnNode.Machine, "earlier", None);
+        await cluster.JumpAsync(TimeSpan.FromSeconds(11));
+
+        await cluster.UntilAsync(Resources.Nodes, "", "rebooted", static n => n!.Annotations[OwnNode.Machine] != "earlier");
+        await stop.CancelAsync();
+        await waiting;
     }
 
     [Fact]
