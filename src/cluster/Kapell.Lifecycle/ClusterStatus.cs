@@ -40,8 +40,8 @@ internal sealed class ClusterStatus(bool withApi) : Operation
     public static IEnumerable<string> OtherStores(Facts facts) =>
         facts.Survey.Others.Where(a => a.HasQuorum && !facts.IsOurs(a)).DistinctBy(static a => a.Store).Select(a =>
             $"{a.Name} {(a.Epoch.Number == facts.Record.Epoch.Number ? "was recovered too, apart from this server" : "runs another store")}"
-                + $": two clusters go on (epoch {a.Epoch} there, {facts.Record.Epoch} here)\n  next: decide which one stays. On each "
-                + $"server of the other one: {Joining.MoveAway(facts)}");
+                + $": two clusters go on (epoch {a.Epoch} there, {facts.Record.Epoch} here), and a worker may follow either"
+                + $"\n  next: decide which one stays. On each server of the other one: {Joining.MoveAway(facts)}");
 
     /// <summary>
     /// The machines that were started as servers and not removed, and so hold the cluster's keys. The member list is not enough: after a

@@ -93,10 +93,15 @@ internal sealed class ServerRestore(
         HashSet<string> kept = KeepPresentVolumes();
         VolumeRestore files = new(layout.Volumes, progress) { WithOtherNodes = TakesAllVolumes, IsWanted = v => !kept.Contains(v) };
 
-        // The backup's servers are asked with a certificate from the backup's CA, before anything in the folder is replaced.
+        // The backup's servers are asked with a certificate from the CA that will count, before anything in the folder is replaced.
         using ScratchFolder scratch = ScratchFolder.Take(layout);
         ClusterLayout keys = new(scratch.Path);
         state.Write(keys, new Dictionary<string, string>());
+        foreach (string name in ClusterState.KeyFiles.Where(name => KeepsKeys && File.Exists(layout.PkiFile(name))))
+        {
+            PrivateFile.Write(keys.PkiFile(name), File.ReadAllBytes(layout.PkiFile(name)));
+        }
+
         new ClusterPki(keys, time).EnsureStoreClient();
         ClusterOptions machine = new() { DataDir = layout.DataDir, NodeName = options.NodeName };
         await new OperationRunner(machine, time, say)
@@ -106,6 +111,12 @@ internal sealed class ServerRestore(
             PerformHostStep = (step, _) => PerformAsync(step, file, phrase, files, raised + StoreRestore.RevisionBump),
         }.RunAsync(new Restoration(servers, epoch, options.IsCopy), CancellationToken.None);
         Check.That(_facts is not null, "a restoration builds a store");
+
+        if (!options.IsCopy && servers.Length > 1)
+        {
+            say("warning: before a former server starts again, move its folder etcd away and join it with an invitation. Otherwise a "
+                + "majority of them continues the old cluster, and workers may follow that");
+        }
 
         string[] nodes = [options.NodeName, .. _named?.Workers ?? []];
         LocalClaim[] leftOut = [.. _claims.ExceptBy(kept, static c => c.Volume)
