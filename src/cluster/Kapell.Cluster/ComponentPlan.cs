@@ -30,6 +30,8 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
     /// <summary>On a worker: the user's options with the settings that all nodes share.</summary>
     public ClusterOptions Options => options;
 
+    public string PodNetwork => podNetwork;
+
     /// <summary>
     /// The address at which other servers reach this one: the node's address, unless the cluster is bound to a specific one.
     /// </summary>

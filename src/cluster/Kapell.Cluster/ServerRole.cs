@@ -9,6 +9,7 @@ using Kapell.Cluster.Manifests;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
 using Kapell.Component;
+using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Storage.Memory;
 
@@ -78,6 +79,11 @@ internal sealed class ServerRole : MachineRole
             if (new CopyIdentity(Layout).HasOriginalTokens || File.Exists(Layout.StaleTokensFile))
             {
                 yield return new("tokens", "TokensNotReplaced", Period, ReissueTokensAsync);
+            }
+
+            if (!Options.IsHosted && Layout.Record.Read().Epoch != ClusterEpoch.First)
+            {
+                yield return new("workers", "WorkersNotAdmitted", Period, new ReturningWorkers(this).AdmitAsync);
             }
 
             if (_manifests is not null)

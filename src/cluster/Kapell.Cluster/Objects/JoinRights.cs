@@ -33,12 +33,11 @@ internal static class JoinRights
 
     /// <summary>Gives worker nodes the rules of this release, if machines were invited before.</summary>
     /// <returns>The error text, or null on success.</returns>
-    public static async Task<string?> RenewAsync(ClusterClient client, IReadOnlyList<string> disabled, CancellationToken stopping)
-    {
-        Grant workers = Grant.Workers(disabled);
-        bool wereInvited = await client.TryReadAsync($"/apis/{Rbac}/v1/clusterroles/{workers.Role}", stopping) is not null;
-        return wereInvited ? await ComponentRights.EnsureAsync(client, workers, stopping) : null;
-    }
+    public static async Task<string?> RenewAsync(ClusterClient client, IReadOnlyList<string> disabled, CancellationToken stopping) =>
+        await ExistAsync(client, stopping) ? await ComponentRights.EnsureAsync(client, Grant.Workers(disabled), stopping) : null;
+
+    public static async Task<bool> ExistAsync(ClusterClient client, CancellationToken stopping) =>
+        await client.TryReadAsync($"/apis/{Rbac}/v1/clusterroles/{Grant.Workers([]).Role}", stopping) is not null;
 
     /// <summary>Lets all users read cluster-info, including anonymous ones.</summary>
     private static async Task<string?> EnsureReadersAsync(ClusterClient client, CancellationToken stopping)

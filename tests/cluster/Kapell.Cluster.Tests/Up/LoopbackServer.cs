@@ -37,6 +37,8 @@ internal sealed class LoopbackServer : IAsyncDisposable
 
     public KubeClient Client { get; private set; } = null!; // set by StartAsync
 
+    public ServerRole Role { get; private set; } = null!; // set by StartAsync
+
     public StoreMembers Members => new(Layout, Options.EtcdPort, TimeProvider.System);
 
     private static CancellationToken None => TestContext.Current.CancellationToken;
@@ -44,7 +46,8 @@ internal sealed class LoopbackServer : IAsyncDisposable
     public async Task StartAsync(params ComponentFlag[] flags)
     {
         await StopAsync();
-        _host = new ClusterHost(Options with { ComponentFlags = flags }, new NoNodes(), TimeProvider.System, TextWriter.Null);
+        Role = new ServerRole(Options with { ComponentFlags = flags }, new NoNodes(), TimeProvider.System, TextWriter.Null);
+        _host = new ClusterHost(Role);
         await _host.StartAsync(None);
         using KubeClient hasty = ClusterRequests.AsAdministrator(Layout, Options.SecurePort, TimeProvider.System);
         Client = new KubeClient(hasty.Config with { Timeout = Wait.Deadline }, TimeProvider.System);

@@ -5,6 +5,7 @@ using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
 using Kapell.Core.Tokens;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
@@ -82,6 +83,23 @@ public sealed class RestoreInPlaceTests : IAsyncLifetime
         long first = await RevisionAfterRestoreAsync();
 
         Assert.InRange(await RevisionAfterRestoreAsync(), first + 900_000_000, long.MaxValue);
+    }
+
+    [Fact]
+    public async Task A_worker_that_joined_after_the_backup_gets_its_rights_again()
+    {
+        await RestoreAsync(0);
+        await _server.StartAsync();
+        using ClusterClient admin = new(Layout, "ca", "super-admin", _server.Options.SecurePort);
+        ReturningWorkers duty = new(_server.Role);
+        await duty.AdmitAsync(None);
+        Assert.False(await JoinRights.ExistAsync(admin, None));
+
+        await new OwnNode("two", "a-b", TimeProvider.System).RegisterAsync(_server.Client, "192.0.2.2", None);
+        await duty.AdmitAsync(None);
+
+        Assert.True(await JoinRights.ExistAsync(admin, None));
+        Assert.Contains(_server.Role.Duties, static d => d.Name == "workers");
     }
 
     private async Task<string> RestoreAsync(int exitCode)
