@@ -77,18 +77,37 @@ public sealed class StatusManagerTests
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
     }
 
+    [Fact]
+    public async Task A_restored_status_is_corrected_though_the_first_patch_changed_nothing()
+    {
+        static KubeObject At(int version, string phase) => YamlObject.Of(
+            $"{{metadata: {{name: web, namespace: default, uid: u1, resourceVersion: '{version}'}}, status: {{phase: {phase}}}}}");
+        Pod pod = new(At(9, "Running")) { IsFromApi = true };
+        using Server server = new() { Answer = pod.Object.Root.GetRawText() };
+        using KubeClient client = new(new RestConfig { Server = new Uri("http://127.0.0.1:1") }, server, TimeProvider.System);
+        StatusManager manager = new(client, TimeProvider.System, NullLogger.Instance);
+        manager.Set(pod, new JsonObject { ["phase"] = "Running" });
+        await manager.FlushAsync(pod.Uid, TestContext.Current.CancellationToken);
+
+        manager.Compare(pod.Uid, At(5, "Pending"));
+        await manager.FlushAsync(pod.Uid, TestContext.Current.CancellationToken);
+
+        Assert.Equal(2, server.Patches.Count);
+    }
+
     private sealed class Server : HttpMessageHandler
     {
         public List<string> Patches { get; } = [];
+
+        public string Answer { get; init; } =
+            """{"apiVersion":"v1","kind":"Pod","metadata":{"name":"web","namespace":"default","uid":"u1"}}""";
 
         protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
         {
             Patches.Add(await request.Content!.ReadAsStringAsync(cancellationToken));
             return new HttpResponseMessage(HttpStatusCode.OK)
             {
-                Content = new StringContent(
-                    """{"apiVersion":"v1","kind":"Pod","metadata":{"name":"web","namespace":"default","uid":"u1"}}""", Encoding.UTF8,
-                    "application/json"),
+                Content = new StringContent(Answer, Encoding.UTF8, "application/json"),
             };
         }
     }
