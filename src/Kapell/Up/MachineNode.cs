@@ -22,7 +22,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
     : IClusterNodes
 {
     /// <summary>How long the start waits for the fallback images if the Debian mirror is slow or unreachable.</summary>
-    private static readonly TimeSpan BuildWait = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan BuildWait = TimeSpan.FromSeconds(30), MoveGraceMax = TimeSpan.FromMinutes(1);
 
     private readonly ClusterLayout _layout = new(options.DataDir);
     private readonly DnsStandby _names = new(new ClusterLayout(options.DataDir));
@@ -161,6 +161,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
 
     public async Task MoveAsync(string podRange, CancellationToken stopping)
     {
+        await InTurnAsync(() => NodeCleaner.TerminatePodsAsync(_layout, MoveGraceMax, time, output, stopping), stopping);
         await StopPodsAsync(); // the kubelet restarts the pods
         await PodBridge.RemoveAsync(_layout.Bridge, stopping); // drops the old gateway address
         await PodBridge.EnsureAsync(_layout.Bridge, podRange, options, stopping);
