@@ -130,15 +130,14 @@ internal sealed class WorkerRole(
     { Ends = Ending.HostAndPods };
 
     /// <summary>
-    /// Uses the cluster saved in the data folder, or discovers it from an invitation that names another address. If that fails, the saved
+    /// Uses the cluster saved in the data folder, or discovers it from an invitation with another address or CA. If that fails, the saved
     /// cluster is used: upgrades and systemd repeat the first command, whose invitation is stale once the servers have moved.
     /// </summary>
     private async Task<string> FindClusterAsync(CancellationToken stopping)
     {
         ClusterFacts? before = new JoinedFile(Layout).Read();
         _cluster = before is not null && _certificates.IsGood(NodeCertificates.Client, before.AuthorityPem) ? before : null;
-        if (_cluster is not null && (invitation is null
-            || (invitation.Server.Authority, invitation.ServerName) == (new Uri(_cluster.Server).Authority, _cluster.ServerName)))
+        if (_cluster is not null && (invitation is null || !BringsNews(invitation, _cluster)))
         {
             return _cluster.Server;
         }
@@ -165,6 +164,16 @@ internal sealed class WorkerRole(
         {
             return $"{_cluster.Server}, as before: the invitation does not work ({e.Why})";
         }
+    }
+
+    /// <summary>A restore may have dropped the CA of this node's certificate. A used invitation may name a retired one.</summary>
+    private bool BringsNews(JoinRequest given, ClusterFacts known)
+    {
+        bool namesOwnSigner = JoinedFile.Authorities(known.AuthorityPem).Any(authority =>
+            AuthorityHash.Names(given.AuthorityHash, authority)
+            && _certificates.IsGood(NodeCertificates.Client, authority.ExportCertificatePem()));
+        return (given.Server.Authority, given.ServerName) != (new Uri(known.Server).Authority, known.ServerName)
+            || (!namesOwnSigner && !new JoinedFile(Layout).HasUsed(given));
     }
 
     private UpException Outdated(ClusterFacts before) =>

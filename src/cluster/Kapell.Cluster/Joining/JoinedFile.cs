@@ -11,6 +11,8 @@ namespace Kapell.Cluster.Joining;
 /// <summary>The cluster's address, CAs and settings as a worker node saves them, so that it restarts without an invitation.</summary>
 internal sealed class JoinedFile(ClusterLayout layout)
 {
+    private const string Earlier = ".earlier";
+
     public string Path => layout.JoinedFile;
 
     private string TokenIdFile => layout.ConfFile("joined-token-id");
@@ -70,9 +72,18 @@ internal sealed class JoinedFile(ClusterLayout layout)
     }
 
     /// <summary>True if the node was last started with this invitation, and the cluster accepted the node then.</summary>
-    public bool HasUsed(JoinRequest invitation) => File.Exists(TokenIdFile) && File.ReadAllText(TokenIdFile) == invitation.TokenId;
+    public bool HasUsed(JoinRequest invitation) => UsedTokenIds().Contains(invitation.TokenId);
 
-    public void MarkUsed(JoinRequest invitation) => PrivateFile.WritePublic(TokenIdFile, Encoding.UTF8.GetBytes(invitation.TokenId));
+    public void MarkUsed(JoinRequest invitation)
+    {
+        // Earlier releases compare the whole of the first file.
+        if (UsedTokenIds().Except([invitation.TokenId]).ToArray() is [_, ..] earlier)
+        {
+            PrivateFile.WritePublic(TokenIdFile + Earlier, Encoding.UTF8.GetBytes(string.Join('\n', earlier)));
+        }
+
+        PrivateFile.WritePublic(TokenIdFile, Encoding.UTF8.GetBytes(invitation.TokenId));
+    }
 
     public void Write(ClusterFacts cluster, IReadOnlyDictionary<string, string> flags)
     {
@@ -91,4 +102,7 @@ internal sealed class JoinedFile(ClusterLayout layout)
     private UpException Unreadable(Exception e) => new(
         $"{Path} or {layout.PkiFile("ca.crt")} cannot be read: {e.Message}",
         "remove both, and join again: kapell invite, on a machine of the cluster, prints the command");
+
+    private IEnumerable<string> UsedTokenIds() =>
+        new[] { TokenIdFile + Earlier, TokenIdFile }.Where(File.Exists).SelectMany(File.ReadAllLines);
 }

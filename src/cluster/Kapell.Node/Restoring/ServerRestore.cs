@@ -53,7 +53,8 @@ internal sealed record RestoreResult(BackupFacts Facts, long Epoch, VolumeRestor
 internal sealed class ServerRestore(
     ClusterLayout layout, RestoreOptions options, Func<(string Name, string Url)> member, TimeProvider time, Action<string> say)
 {
-    private const string RotateAgain = "run kapell certificates rotate-authority, because the backup's keys may have been retired";
+    private const string RotateAgain = "join each worker again (kapell down there, and the command of kapell invite), and "
+        + "run kapell certificates rotate-authority, because the backup's keys may have been retired";
 
     private readonly NamedRestore? _named =
         !options.IsInPlace && NamedCluster.In(layout) is { } named && !Directory.Exists(layout.Containerd)

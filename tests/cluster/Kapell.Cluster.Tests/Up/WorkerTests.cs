@@ -1,4 +1,6 @@
 using System.Net;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
@@ -92,6 +94,34 @@ public sealed class WorkerTests(ClusterFixture cluster) : IClassFixture<ClusterF
             Node("repeated", invited with { Server = new Uri($"https://127.0.0.1:{unused.Numbers[0]}") }, "192.0.2.69");
         await again.StartAsync(None);
         Assert.Equal(invited.Server, new Uri(new JoinedFile(new ClusterLayout(_folder.FullName)).Read()!.Server));
+    }
+
+    [Fact]
+    public async Task A_new_invitation_replaces_a_certificate_whose_authority_a_restore_has_dropped()
+    {
+        JoinRequest first = await InviteAsync();
+        await using (ClusterHost node = Node("rekeyed", first, "192.0.2.68"))
+        {
+            await node.StartAsync(None);
+        }
+
+        // The node's certificate is its own CA, which only the node trusts.
+        using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        CertificateRequest request = new("CN=system:node:rekeyed", key, HashAlgorithmName.SHA256);
+        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, true));
+        using X509Certificate2 dropped = request.CreateSelfSigned(DateTimeOffset.UnixEpoch, cluster.Clock.GetUtcNow().AddYears(1));
+        ClusterLayout layout = new(_folder.FullName);
+        await File.WriteAllTextAsync(layout.PkiFile(NodeCertificates.Client + ".crt"), dropped.ExportCertificatePem(), None);
+        await File.WriteAllTextAsync(layout.PkiFile(NodeCertificates.Client + ".key"), key.ExportECPrivateKeyPem(), None);
+        await File.AppendAllTextAsync(layout.PkiFile("ca.crt"), dropped.ExportCertificatePem() + "\n", None);
+        NodeCertificates certificates = new(layout, "rekeyed", cluster.Clock);
+        Assert.True(certificates.IsGood(NodeCertificates.Client, new JoinedFile(layout).Read()!.AuthorityPem));
+
+        await using ClusterHost again = Node("rekeyed", await InviteAsync(), "192.0.2.68");
+        await again.StartAsync(None);
+
+        Assert.False(certificates.IsGood(NodeCertificates.Client, dropped.ExportCertificatePem()));
+        Assert.True(new JoinedFile(layout).HasUsed(first));
     }
 
     [Fact]
