@@ -1,14 +1,15 @@
 namespace Kapell.Transport.Names;
 
-/// <summary>Caches the responses of upstream DNS servers for their TTL, at most for an hour.</summary>
+/// <summary>Caches the responses of upstream DNS servers for their TTL: at most an hour, or 30 s for a missing name.</summary>
 /// <param name="source">Identifies the upstream servers. When it returns another object, the cache is emptied.</param>
 internal sealed class CachedForwarder(IForwarder next, Func<object> source, TimeProvider time) : IForwarder
 {
     private const int EntriesMax = 10_000;
     private const int SecondsMax = 3600;
+    private const int NegativeSecondsMax = 30; // as in kubeadm's and k3s' CoreDNS: a name may be created just after a query for it
     private const int FailureSeconds = 5;
     private readonly Lock _gate = new(); // guards the cache and its counters
-    private readonly Dictionary<(string, DnsType), (DnsAnswer Answer, DateTimeOffset Since, DateTimeOffset Until)> _known = [];
+    private readonly Dictionary<(string, DnsType), (DnsAnswer Answer, long Since, int Seconds)> _known = [];
     private object? _source;
 
     public long Hits { get; private set; }
@@ -26,11 +27,9 @@ internal sealed class CachedForwarder(IForwarder next, Func<object> source, Time
                 _known.Clear();
             }
 
-            DateTimeOffset now = time.GetUtcNow();
-            if (_known.TryGetValue((name, type), out var known) && known.Until > now)
+            if (_known.TryGetValue((name, type), out var known) && AgeOf(known.Since) is var passed && passed < known.Seconds)
             {
                 Hits++;
-                int passed = (int)(now - known.Since).TotalSeconds;
                 return known.Answer with { Answers =
                     [.. known.Answer.Answers.Select(r => r with { Seconds = Math.Max(0, r.Seconds - passed) })] };
             }
@@ -39,12 +38,16 @@ internal sealed class CachedForwarder(IForwarder next, Func<object> source, Time
         }
 
         DnsAnswer answer = await next.AskAsync(name, type, cancellation);
+        if (answer.Answers.Count == 0 || answer.Code == DnsCode.NoSuchName)
+        {
+            answer = answer with { Authority = [.. answer.Authority.Select(WithNegativeTtl)] };
+        }
+
         lock (_gate)
         {
-            DateTimeOffset now = time.GetUtcNow();
             if (_known.Count >= EntriesMax)
             {
-                foreach ((string, DnsType) old in _known.Where(k => k.Value.Until <= now).Select(k => k.Key).ToArray())
+                foreach ((string, DnsType) old in _known.Where(k => AgeOf(k.Value.Since) >= k.Value.Seconds).Select(k => k.Key).ToArray())
                 {
                     _known.Remove(old);
                 }
@@ -55,18 +58,22 @@ internal sealed class CachedForwarder(IForwarder next, Func<object> source, Time
                 }
             }
 
-            _known[(name, type)] = (answer, now, now.AddSeconds(asked == _source ? Lifetime(answer) : 0));
+            _known[(name, type)] = (answer, time.GetTimestamp(), asked == _source ? Lifetime(answer) : 0);
         }
 
         return answer;
     }
 
-    private static int Lifetime(DnsAnswer answer) => answer switch
+    private int AgeOf(long since) => (int)time.GetElapsedTime(since).TotalSeconds;
+
+    /// <summary>RFC 2308: a missing name is cached for the lesser of the SOA's own TTL and its MINIMUM, also by the clients.</summary>
+    private static DnsRecord WithNegativeTtl(DnsRecord record) => record.Data is ZoneData zone
+        ? record with { Seconds = (int)Math.Min(Math.Min(record.Seconds, NegativeSecondsMax), zone.NegativeSeconds) } : record;
+
+    private static int Lifetime(DnsAnswer answer)
     {
-        { Answers.Count: > 0 } => Math.Min(SecondsMax, answer.Answers.Min(r => r.Seconds)),
-        { Code: DnsCode.NoError or DnsCode.NoSuchName } =>
-            (int)Math.Min(SecondsMax,
-                answer.Authority.Select(r => r.Data).OfType<ZoneData>().FirstOrDefault()?.NegativeSeconds ?? FailureSeconds),
-        _ => FailureSeconds,
-    };
+        IEnumerable<DnsRecord> records = answer.Answers.Concat(answer.Authority.Where(static r => r.Data is ZoneData));
+        return answer.Code is DnsCode.NoError or DnsCode.NoSuchName
+            ? Math.Min(SecondsMax, records.Select(static r => r.Seconds).DefaultIfEmpty(FailureSeconds).Min()) : FailureSeconds;
+    }
 }

@@ -77,6 +77,30 @@ public sealed class UpstreamServerTests
         Assert.Equal((1, 2), (cache.Hits, cache.Misses));
     }
 
+    [Theory]
+    [InlineData(5, 86400, 5)]
+    [InlineData(3600, 7, 7)]
+    [InlineData(3600, 86400, 30)]
+    public async Task A_missing_name_is_cached_for_its_negative_TTL_and_at_most_30_seconds(int ttl, uint minimum, int cached)
+    {
+        DnsRecord zone = new("example", (DnsType)6, ttl, new ZoneData("ns.example", "me.example", 1, minimum));
+        FixedAnswer upstream = new(DnsAnswer.Failed(DnsCode.NoSuchName) with { Authority = [zone] });
+        CachedForwarder cache = new(upstream, () => upstream, _time);
+        Assert.Equal(cached, (await cache.AskAsync("a.example", DnsType.A, Cancel)).Authority[0].Seconds);
+        foreach (int seconds in (int[])[cached - 1, 1])
+        {
+            _time.Advance(TimeSpan.FromSeconds(seconds));
+            await cache.AskAsync("a.example", DnsType.A, Cancel);
+        }
+
+        Assert.Equal((1, 2), (cache.Hits, cache.Misses));
+    }
+
+    private sealed class FixedAnswer(DnsAnswer answer) : IForwarder
+    {
+        public Task<DnsAnswer> AskAsync(string name, DnsType type, CancellationToken cancellation) => Task.FromResult(answer);
+    }
+
     private static async Task<string> AnswerAsync(UdpClient server)
     {
         UdpReceiveResult query = await server.ReceiveAsync(Cancel);
