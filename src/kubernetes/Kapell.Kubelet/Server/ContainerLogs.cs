@@ -198,7 +198,7 @@ internal sealed class LogLines(LogRequest request)
         bool partial = tag.Length > 0 && tag[0] == 'P';
         if (request.Timestamps && !_inside)
         {
-            Write(stamp);
+            WriteStamp(stamp);
             Write(" "u8);
         }
 
@@ -209,6 +209,23 @@ internal sealed class LogLines(LogRequest request)
         }
 
         _inside = partial;
+    }
+
+    /// <summary>Writes a time with nine decimals, as upstream does. The runtime leaves out the zeros at their end.</summary>
+    private void WriteStamp(ReadOnlySpan<byte> stamp)
+    {
+        const int SecondsEnd = 19; // the length of 2026-01-02T03:04:05
+        ReadOnlySpan<byte> zeros = ".000000000"u8;
+        int fraction = stamp.Length > SecondsEnd ? stamp[SecondsEnd..].IndexOfAny("Z+-"u8) : -1;
+        if (fraction < 0 || fraction >= zeros.Length)
+        {
+            Write(stamp);
+            return;
+        }
+
+        Write(stamp[..(SecondsEnd + fraction)]);
+        Write(zeros[fraction..]);
+        Write(stamp[(SecondsEnd + fraction)..]);
     }
 
     private void Write(ReadOnlySpan<byte> bytes)

@@ -1,4 +1,5 @@
 using System.Runtime.Versioning;
+using System.Text;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Server;
 using Xunit;
@@ -9,6 +10,18 @@ namespace Kapell.Kube.Tests.Kubelet;
 [SupportedOSPlatform("linux")]
 public sealed class ContainerLogsTests
 {
+    [Theory]
+    [InlineData("05.123456789Z", "05.123456789Z")]
+    [InlineData("05.1234Z", "05.123400000Z")]
+    [InlineData("05Z", "05.000000000Z")]
+    [InlineData("05.5+09:00", "05.500000000+09:00")]
+    public void Timestamps_have_nine_decimals(string logged, string shown)
+    {
+        LogLines lines = new(new LogRequest { Timestamps = true });
+        lines.Take(Encoding.ASCII.GetBytes($"2026-01-02T03:04:{logged} stdout F text\n"), final: true);
+        Assert.Equal($"2026-01-02T03:04:{shown} text\n", Encoding.ASCII.GetString(lines.Output.ToArray()));
+    }
+
     [Fact]
     public void A_restarting_container_has_its_former_log_until_the_next_instance_starts()
     {
