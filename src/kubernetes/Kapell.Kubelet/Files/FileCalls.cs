@@ -78,13 +78,28 @@ internal static partial class FileCalls
         return length < 0 ? null : Encoding.UTF8.GetString(target, 0, (int)length);
     }
 
-    /// <summary>Returns a file's mode with the type bits, its size in 512-byte blocks, and its group; zeros if statx fails.</summary>
-    public static (int Mode, long Blocks, int Group) Look(SafeFileHandle file)
+    /// <summary>Returns a file's mode with the type bits, and its group; zeros if statx fails.</summary>
+    public static (int Mode, int Group) Look(SafeFileHandle file)
     {
-        byte[] buffer = new byte[256]; // struct statx, same on all architectures: group at offset 24, mode at 28, blocks at 48
-        return Statx(file, [0], EmptyPath, 0x412, buffer) == 0
-            ? (BitConverter.ToUInt16(buffer, 28), BitConverter.ToInt64(buffer, 48), BitConverter.ToInt32(buffer, 24))
-            : (0, 0, 0);
+        byte[] buffer = new byte[256]; // struct statx, same on all architectures: group at offset 24, mode at 28
+        return Statx(file, [0], EmptyPath, 0x12, buffer) == 0
+            ? (BitConverter.ToUInt16(buffer, 28), BitConverter.ToInt32(buffer, 24))
+            : (0, 0);
+    }
+
+    /// <summary>Returns the bytes that a file occupies, and its inode if it has several names; zeros if statx fails.</summary>
+    public static (long Bytes, (long Device, long Inode)? Shared) SpaceOf(SafeFileHandle file)
+    {
+        const uint TypeLinksInodeBlocks = 0x505;
+        byte[] statx = new byte[256]; // struct statx: links at offset 16, mode at 28, inode at 32, blocks at 48, device at 136
+        if (Statx(file, [0], EmptyPath, TypeLinksInodeBlocks, statx) != 0)
+        {
+            return (0, null);
+        }
+
+        bool isShared = BitConverter.ToUInt32(statx, 16) > 1 && (FileType)(BitConverter.ToUInt16(statx, 28) & 0xF000) != FileType.Folder;
+        (long, long) identity = (BitConverter.ToInt64(statx, 136), BitConverter.ToInt64(statx, 32));
+        return (BitConverter.ToInt64(statx, 48) * 512, isShared ? identity : null);
     }
 
     public static FileStatus StatusOf(SafeFileHandle file)

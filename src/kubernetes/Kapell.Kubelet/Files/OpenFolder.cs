@@ -128,7 +128,7 @@ internal sealed class OpenFolder : IDisposable
     /// <summary>The folder's own mode and group.</summary>
     public (UnixFileMode Mode, int Group) Owner()
     {
-        (int mode, _, int group) = FileCalls.Look(Handle);
+        (int mode, int group) = FileCalls.Look(Handle);
         return ((UnixFileMode)(mode & 0xFFF), group);
     }
 
@@ -140,8 +140,8 @@ internal sealed class OpenFolder : IDisposable
     /// <summary>The disk usage of the tree in bytes. Entries nested deeper than <see cref="DepthMax"/> are not counted.</summary>
     public long BytesUsed() => Used().Bytes;
 
-    /// <summary>The disk usage of the tree in bytes and inodes.</summary>
-    public (long Bytes, long Inodes) Used() => Used(Handle, 0);
+    /// <summary>The disk usage of the tree in bytes and inodes. A file with several names counts once.</summary>
+    public (long Bytes, long Inodes) Used() => Used(Handle, 0, []);
 
     public void Dispose() => Handle.Dispose();
 
@@ -169,7 +169,7 @@ internal sealed class OpenFolder : IDisposable
         }
     }
 
-    private static (long Bytes, long Inodes) Used(SafeFileHandle folder, int depth)
+    private static (long Bytes, long Inodes) Used(SafeFileHandle folder, int depth, HashSet<(long, long)> counted)
     {
         long sum = 0, inodes = 0;
         foreach (byte[] name in FileCalls.List(folder))
@@ -180,12 +180,18 @@ internal sealed class OpenFolder : IDisposable
                 continue; // The entry was deleted after it was listed.
             }
 
-            sum += FileCalls.Look(entry).Blocks * 512;
+            (long own, (long, long)? shared) = FileCalls.SpaceOf(entry);
+            if (shared is { } inode && !counted.Add(inode))
+            {
+                continue;
+            }
+
+            sum += own;
             inodes++;
             if (depth < DepthMax)
             {
                 using SafeFileHandle inner = FileCalls.OpenFolder(folder, name);
-                (long bytes, long files) = inner.IsInvalid ? default : Used(inner, depth + 1);
+                (long bytes, long files) = inner.IsInvalid ? default : Used(inner, depth + 1, counted);
                 (sum, inodes) = (sum + bytes, inodes + files);
             }
         }

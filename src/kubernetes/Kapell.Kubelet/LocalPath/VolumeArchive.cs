@@ -84,7 +84,7 @@ internal sealed class VolumeArchive(string root)
                 continue; // deleted since the folder was read
             }
 
-            (int mode, _, int group) = found.IsInvalid ? throw FileCalls.Error(path) : FileCalls.Look(found);
+            (int mode, int group) = found.IsInvalid ? throw FileCalls.Error(path) : FileCalls.Look(found);
             PaxTarEntry Entry(TarEntryType type) =>
                 new(type, path) { Mode = (UnixFileMode)(mode & ~TypeBits), Uid = FileCalls.UserOf(found), Gid = group };
             if ((mode & TypeBits) == Link && FileCalls.ReadLink(folder, name) is { } target)

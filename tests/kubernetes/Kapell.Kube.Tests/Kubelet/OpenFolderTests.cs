@@ -19,6 +19,15 @@ public sealed class OpenFolderTests : IDisposable
     }
 
     [Fact]
+    public async Task A_file_with_several_names_counts_once()
+    {
+        await File.WriteAllBytesAsync(In("a"), new byte[1 << 20], TestContext.Current.CancellationToken);
+        (long, long) once = _open.Used();
+        await TestKit.TestProcess.RunAsync("ln", [In("a"), In("b")]);
+        Assert.Equal(once, _open.Used());
+    }
+
+    [Fact]
     public void Links_are_not_followed()
     {
         File.CreateSymbolicLink(In("file"), Path.Combine(_outside.FullName, "secret"));
