@@ -28,6 +28,17 @@ public static class Waits
         cancellation.ThrowIfCancellationRequested();
     }
 
+    /// <summary>
+    /// Reads the monotonic clock, which no change of the date moves. Use it for deadlines, back-offs and the age of cached values. The
+    /// result is no date: compare it only with other results, and never store or show it.
+    /// </summary>
+    public static DateTimeOffset GetSteadyNow(this TimeProvider time)
+    {
+        ArgumentNullException.ThrowIfNull(time);
+        Int128 ticks = (Int128)time.GetTimestamp() * TimeSpan.TicksPerSecond / time.TimestampFrequency; // a double would round
+        return DateTimeOffset.UnixEpoch.AddTicks((long)ticks);
+    }
+
     /// <summary>Clamps a duration to between 1 ms and one day, for a timer whose owner checks the due time again when it fires.</summary>
     public static TimeSpan ForTimer(TimeSpan wait) => wait > TimerMax ? TimerMax : wait < TimerMin ? TimerMin : wait;
 

@@ -1,4 +1,5 @@
 using Kapell.Base;
+using Kapell.Client;
 using Kapell.Machinery;
 using Kapell.Scheduler.Extenders;
 using Kapell.Scheduler.Framework;
@@ -21,7 +22,7 @@ internal sealed class BindingCycle(PluginSources sources, SchedulingQueue queue,
     /// <summary>The caller acquires one slot for each <see cref="BindAsync"/> or <see cref="RefuseAsync"/>, which releases it.</summary>
     public SemaphoreSlim Slots { get; } = new(BindingsMax);
 
-    private DateTimeOffset Now => sources.Time.GetUtcNow();
+    private DateTimeOffset Now => sources.Time.GetSteadyNow();
 
     public void Dispose() => Slots.Dispose();
 

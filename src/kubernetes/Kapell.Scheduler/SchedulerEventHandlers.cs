@@ -21,7 +21,7 @@ internal sealed class SchedulerEventHandlers(
     /// <summary>Null until the first pod of a group, so that clusters without groups do no extra work.</summary>
     public PodGroups? Groups { get; private set; }
 
-    private DateTimeOffset Now => sources.Time.GetUtcNow();
+    private DateTimeOffset Now => sources.Time.GetSteadyNow();
 
     /// <param name="running">Stops the informers of optional resources and the writer of the groups' status.</param>
     public void Register(CancellationToken running)

@@ -33,7 +33,7 @@ internal sealed class SchedulerLoop : IDisposable
         _cycle = new SchedulingCycle(sources, promises, queue, extenders, _inbox, _events, _bindings);
     }
 
-    private DateTimeOffset Now => _sources.Time.GetUtcNow();
+    private DateTimeOffset Now => _sources.Time.GetSteadyNow();
 
     public async Task RunAsync(CancellationToken stopping)
     {

@@ -15,7 +15,7 @@ internal sealed class SchedulingCycle(
 {
     private readonly SchedulerCache _cache = sources.Cache;
 
-    private DateTimeOffset Now => sources.Time.GetUtcNow();
+    private DateTimeOffset Now => sources.Time.GetSteadyNow();
 
     /// <summary>
     /// Runs one scheduling cycle. The caller holds a slot of <see cref="BindingCycle.Slots"/>, which the binding or status update

@@ -27,6 +27,7 @@ internal sealed class LocalState
     private readonly string _node;
     private readonly RegistrationFile _file;
     private readonly TimeProvider _time;
+    private readonly (DateTimeOffset Date, long Timestamp) _start;
     private readonly Dictionary<(bool IsService, string ID), string> _dirty = []; // with the token, for a removal
     private readonly Dictionary<string, LocalService> _services = [];
     private readonly Dictionary<string, LocalCheck> _checks = [];
@@ -38,6 +39,7 @@ internal sealed class LocalState
     public LocalState(string folder, string node, TimeProvider time)
     {
         (_file, _node, _time) = (new RegistrationFile(folder), node, time);
+        _start = (time.GetUtcNow(), time.GetTimestamp());
         List<RegistrationChange> saved = _file.Read();
         saved.ForEach(Apply);
         IsNew = saved.Count == 0;
@@ -45,7 +47,7 @@ internal sealed class LocalState
         // Only a TTL check's last result still holds, until its time is over.
         foreach (LocalCheck check in Checks)
         {
-            LocalCheck kept = check with { CriticalSince = check.CriticalSince is null ? null : time.GetUtcNow() };
+            LocalCheck kept = check with { CriticalSince = check.CriticalSince is null ? null : Now };
             _checks[check.Definition.ID] = check.Definition.Type == "ttl" ? kept : Fresh(check.Definition, check.Token, check.IsConfigured);
         }
 
@@ -56,6 +58,9 @@ internal sealed class LocalState
     public bool IsNew { get; }
 
     public CheckSettings Settings { get; init; } = CheckSettings.Default;
+
+    /// <summary>The date of the start plus the monotonic time since, so that setting the date fails no check.</summary>
+    private DateTimeOffset Now => _start.Date + _time.GetElapsedTime(_start.Timestamp);
 
     /// <summary>Completes at the next change that the catalog must get at once.</summary>
     public Task Changed => Locked(() => _changed.Task);
@@ -129,7 +134,7 @@ internal sealed class LocalState
                     return;
                 }
 
-                DateTimeOffset now = _time.GetUtcNow();
+                DateTimeOffset now = Now;
                 _checks[definition.ID] = old with
                 {
                     Status = status,
@@ -168,7 +173,7 @@ internal sealed class LocalState
     {
         lock (_lock)
         {
-            DateTimeOffset now = _time.GetUtcNow();
+            DateTimeOffset now = Now;
             foreach (LocalCheck check in _checks.Values.Where(
                 c => c.Definition.Type == "ttl" && (now - c.Since).Duration() > c.Definition.Interval
                 && !(c.Status == Tables.Check.Critical && c.Output.StartsWith("TTL expired", StringComparison.Ordinal))).ToArray())
@@ -181,7 +186,7 @@ internal sealed class LocalState
 
     /// <summary>Returns the services with a check that has been critical for longer than it allows.</summary>
     public string[] Overdue() => [.. Checks.Where(c => c.Definition is { ServiceID.Length: > 0, DeregisterAfter.Ticks: > 0 }
-            && _time.GetUtcNow() - c.CriticalSince is { } critical && critical > c.Definition.DeregisterAfter
+            && Now - c.CriticalSince is { } critical && critical > c.Definition.DeregisterAfter
             && critical > DeregisterAfterMin)
         .Select(static c => c.Definition.ServiceID).Distinct()];
 
@@ -319,7 +324,7 @@ internal sealed class LocalState
 
     private LocalCheck Fresh(CheckDefinition definition, string token, bool isConfigured) =>
         new(definition, token, isConfigured, definition.Status, "",
-        _time.GetUtcNow(), definition.Status == Tables.Check.Critical ? _time.GetUtcNow() : null);
+        Now, definition.Status == Tables.Check.Critical ? Now : null);
 
     private void Add(Registration registration, bool isConfigured)
     {

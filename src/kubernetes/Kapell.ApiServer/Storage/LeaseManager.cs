@@ -1,3 +1,4 @@
+using Kapell.Client;
 using Kapell.Etcd.Client;
 using Kapell.Machinery;
 
@@ -22,7 +23,7 @@ internal sealed class LeaseManager(IEtcdClient etcd, TimeProvider time, long reu
         await _one.WaitAsync(cancellation);
         try
         {
-            DateTimeOffset now = time.GetUtcNow();
+            DateTimeOffset now = time.GetSteadyNow();
             if (_byTtl.TryGetValue(seconds, out Current? current)
                 && now.PlusSeconds(seconds) < current.Ends
                 && now.PlusSeconds(seconds + reuse) >= current.Ends

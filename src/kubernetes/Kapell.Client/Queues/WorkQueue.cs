@@ -16,8 +16,7 @@ public sealed class WorkQueue<TKey> : IDisposable
     private static readonly TimeSpan RetryMin = TimeSpan.FromMilliseconds(5);
     private static readonly TimeSpan RetryMax = TimeSpan.FromSeconds(1000);
 
-    // Due times use the wall clock, but timers are monotonic. The two drift apart after a suspend or a clock change, so due times are
-    // checked at least this often.
+    // Timers do not count a suspend, but due times do, so they are checked at least this often.
     private static readonly TimeSpan LookAgainMax = TimeSpan.FromMinutes(1);
     private readonly Lock _gate = new(); // guards all fields below
     private readonly Queue<(TKey Key, long Since)> _ready = new();
@@ -28,6 +27,7 @@ public sealed class WorkQueue<TKey> : IDisposable
     private readonly PriorityQueue<TKey, DateTimeOffset> _delayedOrder = new();
     private readonly Queue<TaskCompletionSource<bool>> _waiters = new();
     private readonly TimeProvider _time;
+    private readonly ForwardClock _clock;
     private readonly ITimer _timer;
     private bool _shutDown;
     private long _adds;
@@ -38,6 +38,7 @@ public sealed class WorkQueue<TKey> : IDisposable
     {
         ArgumentNullException.ThrowIfNull(time);
         _time = time;
+        _clock = new ForwardClock(time);
         _timer = time.CreateTimer(_ => ReleaseDue(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
@@ -100,7 +101,7 @@ public sealed class WorkQueue<TKey> : IDisposable
                 return;
             }
 
-            DateTimeOffset due = _time.GetUtcNow().Plus(delay);
+            DateTimeOffset due = _clock.Now().Plus(delay);
             if (_delayed.TryGetValue(key, out DateTimeOffset pending) && pending <= due)
             {
                 return;
@@ -261,7 +262,7 @@ public sealed class WorkQueue<TKey> : IDisposable
     {
         lock (_gate)
         {
-            DateTimeOffset now = _time.GetUtcNow();
+            DateTimeOffset now = _clock.Now();
             while (_delayedOrder.TryPeek(out TKey? key, out DateTimeOffset due) && due <= now)
             {
                 _delayedOrder.Dequeue();
@@ -280,7 +281,7 @@ public sealed class WorkQueue<TKey> : IDisposable
     {
         if (!_shutDown && _delayedOrder.TryPeek(out _, out DateTimeOffset due))
         {
-            TimeSpan wait = due - _time.GetUtcNow();
+            TimeSpan wait = due - _clock.Now();
             // Add a millisecond: a timer that fires slightly early would otherwise spin.
             _timer.Change(wait > LookAgainMax ? LookAgainMax : wait > TimeSpan.Zero ? wait + TimeSpan.FromMilliseconds(1) : TimeSpan.Zero,
                 Timeout.InfiniteTimeSpan);

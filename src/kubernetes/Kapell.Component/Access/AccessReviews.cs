@@ -39,7 +39,7 @@ public sealed class AccessReviews(KubeClient? client, TimeProvider time)
         }
 
         string key = $"{who.User}\n{who.Uid}\n{string.Join(',', who.Groups)}\n{who.Extra}\n{kind}\n{attributes.ToJsonString()}";
-        DateTimeOffset now = time.GetUtcNow();
+        DateTimeOffset now = time.GetSteadyNow();
         if (_cache.TryGetValue(key, out (bool Allowed, DateTimeOffset Until) known) && now < known.Until)
         {
             return known.Allowed;

@@ -49,7 +49,7 @@ public sealed class TokenAuthenticator(KubeClient? client, bool anonymous, TimeP
         }
 
         string key = Convert.ToBase64String(SHA256.HashData(Encoding.UTF8.GetBytes(token)));
-        DateTimeOffset now = time.GetUtcNow();
+        DateTimeOffset now = time.GetSteadyNow();
         if (_tokens.TryGetValue(key, out (ClientIdentity? Who, DateTimeOffset Until) held) && now < held.Until)
         {
             return held.Who;

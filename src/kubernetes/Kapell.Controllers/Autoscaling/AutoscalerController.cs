@@ -140,7 +140,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         }
 
         ScalingHistory history = _histories.GetOrAdd(autoscaler.Key,
-            _ => new ScalingHistory(current, _time.GetUtcNow()) { DownWindow = _options.DownscaleWindow });
+            _ => new ScalingHistory(current, _time.GetSteadyNow()) { DownWindow = _options.DownscaleWindow });
         (long wanted, string why) = current > max ? (max, "Current number of replicas above Spec.MaxReplicas")
             : current < min ? (min, "Current number of replicas below Spec.MinReplicas")
             : await FromMetricsAsync(autoscaler, status, scale, history, min, max, cancellation);
@@ -160,7 +160,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         if (wanted != current)
         {
             await RescaleAsync(autoscaler, status, target, scale, wanted, why, cancellation);
-            history.Scaled(current, wanted, _time.GetUtcNow());
+            history.Scaled(current, wanted, _time.GetSteadyNow());
         }
 
         status["desiredReplicas"] = wanted;
@@ -217,7 +217,7 @@ internal sealed class AutoscalerController : IReconciler<ObjectKey>
         }
 
         Say(status, "ScalingActive", "True", "ValidMetricFound", "the HPA was able to successfully calculate a replica count from " + best);
-        Limited limited = history.Limit(autoscaler.Spec.Get("behavior"), current, most, min, max, _time.GetUtcNow());
+        Limited limited = history.Limit(autoscaler.Spec.Get("behavior"), current, most, min, max, _time.GetSteadyNow());
         if (limited.IsStabilized)
         {
             Say(status, "AbleToScale", "True", limited.StabilizedReason, limited.StabilizedMessage);

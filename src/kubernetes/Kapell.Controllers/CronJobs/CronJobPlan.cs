@@ -17,12 +17,14 @@ internal static class CronJobPlan
     public const string ScheduledAt = "batch.kubernetes.io/cronjob-scheduled-timestamp";
     private const int MissedMany = 100;
     private const string NoInterval = "time difference between two schedules is less than 1 second";
+    private static readonly TimeSpan SkewMax = TimeSpan.FromMinutes(10);
 
     /// <summary>Returns the most recent scheduled time since status.lastScheduleTime.</summary>
     /// <exception cref="FormatException">The schedule is never due, or two of its times are less than a second apart.</exception>
     public static DueTime Due(KubeObject cron, CronSchedule schedule, Zone zone, DateTimeOffset now)
     {
-        DateTimeOffset earliest = LastRun(cron);
+        // A last run far in the future is from a clock that has been set back since. It must not suspend the schedule until then.
+        DateTimeOffset earliest = LastRun(cron) - now > SkewMax ? now - TimeSpan.FromMinutes(1) : LastRun(cron);
         bool limited = cron.Spec.Has("startingDeadlineSeconds");
         if (limited && now.PlusSeconds(-cron.Spec.Long("startingDeadlineSeconds")) is var bound && bound > earliest)
         {

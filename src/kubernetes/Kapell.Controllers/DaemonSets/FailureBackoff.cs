@@ -1,3 +1,5 @@
+using Kapell.Client;
+
 namespace Kapell.Controllers.DaemonSets;
 
 /// <summary>
@@ -15,7 +17,7 @@ internal sealed class FailureBackoff(TimeProvider time)
     /// <summary>Returns the remaining back-off for this pod. When it returns zero, the pod's failure is recorded, once per pod.</summary>
     public TimeSpan Next(string key, string podUid)
     {
-        DateTimeOffset now = time.GetUtcNow();
+        DateTimeOffset now = time.GetSteadyNow();
         lock (_gate)
         {
             if (!_entries.TryGetValue(key, out Entry entry) || now - entry.At > Max * 2)

@@ -4,6 +4,7 @@ using Kapell.Machinery;
 using Kapell.Story.Answers;
 using Kapell.Story.History;
 using Kapell.Story.Watching;
+using Kapell.TestKit;
 using Microsoft.Extensions.Time.Testing;
 using Xunit;
 using KubeResources = Kapell.Client.Resources;
@@ -69,7 +70,7 @@ public sealed class HistoryFilesTests : IDisposable
     [InlineData(-2)]
     public void A_clock_that_was_wrong_deletes_and_hides_nothing(int daysAhead)
     {
-        Up.WrongClock clock = new(_time);
+        WrongClock clock = new(_time);
         HistoryFolder history = new(_folder.FullName, Limits, clock);
         void WriteSnapshot(int revision)
         {

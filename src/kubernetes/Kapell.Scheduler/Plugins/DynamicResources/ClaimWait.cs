@@ -16,7 +16,7 @@ internal sealed class ClaimWait(Informer claims, TimeSpan bindingTimeout, TimePr
     /// <exception cref="DeviceException">The claim did not appear.</exception>
     public async Task CachedAsync(KubeObject claim, CancellationToken stopping)
     {
-        if (!await UntilAsync(() => claims.Get(claim.Key)?.Uid == claim.Uid, time.GetUtcNow() + CacheTimeout, stopping))
+        if (!await UntilAsync(() => claims.Get(claim.Key)?.Uid == claim.Uid, CacheTimeout, stopping))
         {
             throw new DeviceException($"claim {claim.Key} was created, but the watch has not reported it");
         }
@@ -34,14 +34,15 @@ internal sealed class ClaimWait(Informer claims, TimeSpan bindingTimeout, TimePr
         bool IsDecided() => Failure() is not null || Conditions("bindingConditions").All(static c => c.IsTrue);
         if (!IsDecided())
         {
-            DateTimeOffset began = KubeTime.TryParse(allocation.Text("allocationTimestamp"), out DateTimeOffset at) ? at : time.GetUtcNow();
+            bool isPast = KubeTime.TryParse(allocation.Text("allocationTimestamp"), out DateTimeOffset at) && at < time.GetUtcNow();
+            TimeSpan waited = isPast ? time.GetUtcNow() - at : TimeSpan.Zero;
             await UntilAsync(() =>
             {
                 // An older cached state can still hold the conditions of an earlier allocation.
                 latest = claims.Get(claim.Key) is { } cached && cached.Status.Get("allocation").Text("allocationTimestamp")
                     == allocation.Text("allocationTimestamp") ? cached : claim;
                 return IsDecided();
-            }, began + bindingTimeout, stopping);
+            }, bindingTimeout - waited, stopping);
         }
 
         return Failure() is { } type ? $"claim {claim.Key}: the driver reports the binding failure condition {type}"
@@ -52,11 +53,12 @@ internal sealed class ClaimWait(Informer claims, TimeSpan bindingTimeout, TimePr
         .Where(d => Array.TrueForAll(["driver", "pool", "device", "shareID"], (string field) => d.Text(field) == result.Text(field)))
         .SelectMany(static d => d.Items("conditions")).Any(c => c.Text("type") == type && c.Text("status") == "True");
 
-    private async Task<bool> UntilAsync(Func<bool> holds, DateTimeOffset deadline, CancellationToken stopping)
+    private async Task<bool> UntilAsync(Func<bool> holds, TimeSpan limit, CancellationToken stopping)
     {
+        long began = time.GetTimestamp();
         for (TimeSpan pause = PauseMin; !holds(); pause = pause * 2 < PauseMax ? pause * 2 : PauseMax)
         {
-            if (time.GetUtcNow() >= deadline)
+            if (time.GetElapsedTime(began) >= limit)
             {
                 return false;
             }
