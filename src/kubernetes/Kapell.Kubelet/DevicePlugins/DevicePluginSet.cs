@@ -44,7 +44,7 @@ internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> 
     /// <summary>The capacity and allocatable count of each resource, for the node's status.</summary>
     public IEnumerable<(string Resource, int Capacity, int Allocatable)> Counts() => Healthy().Select(h => (
         h.Key,
-        _plugins.TryGetValue(h.Key, out Plugin? plugin) && !(time.GetUtcNow() - plugin.EndedAt > GoneAfter) ? plugin.Devices.Count : 0,
+        _plugins.TryGetValue(h.Key, out Plugin? plugin) && !(time.GetSteadyNow() - plugin.EndedAt > GoneAfter) ? plugin.Devices.Count : 0,
         h.Value.Count));
 
     public Task AddAsync(PluginInfo info, string endpoint, CancellationToken cancellation) =>
@@ -159,7 +159,7 @@ internal sealed class DevicePluginSet(string rootDir, Func<string, GrpcChannel> 
             why = e.Message;
         }
 
-        plugin.EndedAt = time.GetUtcNow();
+        plugin.EndedAt = time.GetSteadyNow();
         Log.DevicePluginGone(log, resource, why);
         changed.Raise();
     }

@@ -39,7 +39,7 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
             {
                 Failures.Count("kubelet");
                 Log.TaskFailed(services.Logger, "looking for pods to evict", Log.Text(e));
-                _idleUntil = services.Time.GetUtcNow() + MeasureEvery;
+                _idleUntil = services.Time.GetSteadyNow() + MeasureEvery;
             }
 
             await services.Time.DelayAsync(LookEvery, cancellation);
@@ -48,7 +48,7 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
 
     private async Task StepAsync(CancellationToken cancellation)
     {
-        DateTimeOffset now = services.Time.GetUtcNow();
+        DateTimeOffset now = services.Time.GetSteadyNow();
         IReadOnlyDictionary<string, NodeSignal> signals = services.Signals();
         (IReadOnlySet<string> conditions, IReadOnlyList<Threshold> due) = services.Pressure.Look(signals);
         if (!conditions.SetEquals(_conditions))
@@ -67,8 +67,7 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
         }
 
         _victim = null;
-        bool isIdle = now < _idleUntil && _idleUntil - now <= MeasureEvery; // not for longer, if the clock was set back
-        if (isIdle || await EnforceLimitsAsync(now, cancellation) || due.Count == 0)
+        if (now < _idleUntil || await EnforceLimitsAsync(now, cancellation) || due.Count == 0)
         {
             return;
         }
@@ -110,14 +109,14 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
         IReadOnlyList<PodConsumption> all = await MeasureAsync(candidates, threshold.Condition == "DiskPressure", cancellation);
         if (EvictionRanking.Rank(all, threshold.Signal, ownImageDisk).FirstOrDefault() is not { } first)
         {
-            _idleUntil = services.Time.GetUtcNow() + MeasureEvery;
+            _idleUntil = services.Time.GetSteadyNow() + MeasureEvery;
             return;
         }
 
         Termination verdict = EvictionRanking.Verdict(first, threshold, left, _settings.PodGraceSecondsMax);
         PodWorker worker = candidates.First(w => w.Pod.Uid == first.Pod.Uid);
         Evict(worker, verdict, threshold.Signal);
-        _victim = (worker, (services.Time.GetUtcNow() + EndsWithin).PlusSeconds(verdict.GraceSeconds ?? 0), threshold.Grace is not null);
+        _victim = (worker, (services.Time.GetSteadyNow() + EndsWithin).PlusSeconds(verdict.GraceSeconds ?? 0), threshold.Grace is not null);
     }
 
     private void Evict(PodWorker worker, Termination verdict, string signal)
@@ -129,7 +128,7 @@ internal sealed class EvictionManager(PodServices services, UsageReader usage, G
     /// <returns>True if a pod was evicted for exceeding its storage limit, which may also relieve the node's pressure.</returns>
     private async Task<bool> EnforceLimitsAsync(DateTimeOffset now, CancellationToken cancellation)
     {
-        if (!_settings.StorageIsolation || (now - _limitsAt).Duration() < MeasureEvery)
+        if (!_settings.StorageIsolation || now - _limitsAt < MeasureEvery)
         {
             return false;
         }

@@ -74,13 +74,14 @@ internal sealed class GarbageCollector(CriClient cri, PodServices services)
             ListImagesResponse images = await cri.Images.ListImagesAsync(new ListImagesRequest(), cancellationToken: cancellation);
             HashSet<string> inUse =
             [
+                .. _settings.ImportedImages(),
                 .. (await ContainersAsync(cancellation)).SelectMany(static c => (string[])[c.ImageRef, c.ImageId, c.Image?.Image ?? ""]),
                 .. services.Admitted().SelectMany(static p => p.AllContainers).SelectMany(static c => NamesOf(c.Image)),
                 .. services.Admitted().SelectMany(static p => p.ImageVolumes)
                     .SelectMany(static v => NamesOf(v.Get("image").Text("reference"))),
             ];
             decimal freed = 0;
-            foreach (Image image in _ledger.Choose(images.Images, inUse, bytes, services.Time.GetUtcNow()))
+            foreach (Image image in _ledger.Choose(images.Images, inUse, bytes, services.Time.GetSteadyNow()))
             {
                 await cri.Images.RemoveImageAsync(new RemoveImageRequest { Image = new ImageSpec { Image = image.Id } },
                     cancellationToken: cancellation);
@@ -111,11 +112,12 @@ internal sealed class GarbageCollector(CriClient cri, PodServices services)
         }
 
         using Activity? span = services.Traces?.Begin("Containers/GarbageCollect");
-        long bornBefore = (services.Time.GetUtcNow() - _settings.ContainerAgeMin - DateTimeOffset.UnixEpoch).Ticks * 100;
+        long nowNanos = (services.Time.GetUtcNow() - DateTimeOffset.UnixEpoch).Ticks * 100;
         IEnumerable<Container> earlier = (await ContainersAsync(cancellation)).Where(static c => c.Labels.ContainsKey(RuntimeLabels.PodUid))
             .GroupBy(static c => (c.Labels[RuntimeLabels.PodUid], c.Metadata.Name))
-            .SelectMany(static runs => runs.OrderByDescending(static c => c.CreatedAt).Skip(1))
-            .Where(c => c.State == ContainerState.ContainerExited && c.CreatedAt <= bornBefore);
+            .SelectMany(static runs => runs.OrderByDescending(static c => (c.Metadata.Attempt, c.CreatedAt)).Skip(1))
+            .Where(c => c.State == ContainerState.ContainerExited
+                && Math.Abs(nowNanos - c.CreatedAt) >= _settings.ContainerAgeMin.TotalNanoseconds);
         foreach (Container old in earlier.OrderByDescending(static c => c.CreatedAt).Skip(keep))
         {
             await services.Runtime.RemoveContainerAsync(old.Id, cancellation);

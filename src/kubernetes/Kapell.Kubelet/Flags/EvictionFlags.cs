@@ -10,7 +10,7 @@ internal sealed class EvictionFlags
     private readonly FlagValue<IReadOnlyList<string>> _hard, _soft, _grace, _reclaim, _signals;
     private readonly FlagValue<TimeSpan> _transition, _imageAgeMin, _imageAgeMax, _containerAgeMin;
     private readonly FlagValue<int> _podGrace, _high, _low, _dead, _deadEach;
-    private readonly FlagValue<bool> _merge, _isolation, _ignore;
+    private readonly FlagValue<bool> _merge, _isolation, _ignore, _beyondClaims;
 
     public EvictionFlags(SettingTable table)
     {
@@ -30,6 +30,8 @@ internal sealed class EvictionFlags
             "How long a pressure condition stays after its threshold was last crossed.");
         _signals = table.List("evict-for", "", [.. EvictionThresholds.Signals],
             "The signals that evict and refuse pods. The others only set the node's condition. Not a flag of upstream.");
+        _beyondClaims = table.Bool("evict-beyond-claims", "", true,
+            "When the disk is nearly full, stop the pods whose local-path volume is furthest beyond its claim. Not a flag of upstream.");
         _isolation = table.Bool("local-storage-capacity-isolation", "localStorageCapacityIsolation", true,
             "Offer ephemeral-storage, and evict pods that exceed their limit of it or the sizeLimit of an emptyDir.");
         _ignore = table.Bool("experimental-allocatable-ignore-eviction", "", false, "Do not subtract hard thresholds from allocatable.");
@@ -62,7 +64,7 @@ internal sealed class EvictionFlags
                     Pairs("eviction-soft-grace-period", _grace.Value))
                 .WithMinimumReclaim(Pairs("eviction-minimum-reclaim", _reclaim.Value)),
             EvictFor = _signals.Value, TransitionPeriod = _transition.Value, PodGraceSecondsMax = _podGrace.Value,
-            StorageIsolation = _isolation.Value, ReducesAllocatable = !_ignore.Value,
+            StorageIsolation = _isolation.Value, ReducesAllocatable = !_ignore.Value, BeyondClaims = _beyondClaims.Value,
         };
     }
 

@@ -14,6 +14,9 @@ internal sealed class BackOff(TimeSpan initial, TimeSpan max)
 
     public TimeSpan Get(string key) => _entries.TryGetValue(key, out Entry entry) ? entry.Wait : TimeSpan.Zero;
 
+    /// <summary>The time of the last attempt; the earliest time if there was none.</summary>
+    public DateTimeOffset LastAttempt(string key) => _entries.GetValueOrDefault(key).UpdatedAt;
+
     /// <summary>
     /// Whether the back-off that began at <paramref name="eventTime"/> (the last failure) still lasts at <paramref name="now"/>.
     /// </summary>

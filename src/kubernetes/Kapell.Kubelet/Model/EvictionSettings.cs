@@ -15,5 +15,8 @@ internal sealed record EvictionSettings
 
     public bool StorageIsolation { get; init; } = true;
 
+    /// <summary>True to stop pods whose local-path volumes fill the disk.</summary>
+    public bool BeyondClaims { get; init; } = true;
+
     public bool ReducesAllocatable { get; init; } = true;
 }

@@ -13,6 +13,9 @@ internal sealed record GarbageSettings
     /// <summary>How long an image may stay unused before it is removed regardless of disk usage; 0 for no limit.</summary>
     public TimeSpan ImageAgeMax { get; init; }
 
+    /// <summary>Lists the full names of the images that a person has imported. They are never removed.</summary>
+    public Func<IEnumerable<string>> ImportedImages { get; init; } = static () => [];
+
     /// <summary>How many dead containers the node keeps; negative for no limit.</summary>
     public int DeadContainersMax { get; init; } = -1;
 

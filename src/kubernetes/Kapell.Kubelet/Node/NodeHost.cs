@@ -23,7 +23,10 @@ namespace Kapell.Kubelet;
 public abstract class NodeHost
 {
     /// <summary>The real machine, with the container runtime that the flags specify.</summary>
-    public static NodeHost Machine { get; } = new RealMachine();
+    public static NodeHost Machine { get; } = new RealMachine(static () => []);
+
+    /// <summary>The real machine, with <see cref="GarbageSettings.ImportedImages"/>.</summary>
+    internal static NodeHost MachineWith(Func<IEnumerable<string>> importedImages) => new RealMachine(importedImages);
 
     internal abstract CriClient Connect(KubeletOptions options, TimeProvider time);
 
@@ -60,7 +63,7 @@ public abstract class NodeHost
     /// <summary>Measures the node's eviction signals, keyed by upstream's signal names.</summary>
     internal abstract IReadOnlyDictionary<string, NodeSignal> Signals(KubeletOptions options, string imageFolder);
 
-    private sealed class RealMachine : NodeHost
+    private sealed class RealMachine(Func<IEnumerable<string>> importedImages) : NodeHost
     {
         internal override CriClient Connect(KubeletOptions options, TimeProvider time) =>
             CriClient.Open(options.RuntimeEndpoint, time, options.ImageEndpoint, options.RuntimeTimeout);
@@ -88,7 +91,10 @@ public abstract class NodeHost
                 systemd = null; // containerd before version 2
             }
 
-            options = new MachineChecks(log).Fit(options, systemd) with { QuickRelists = 30 };
+            options = new MachineChecks(log).Fit(options, systemd) with
+            {
+                QuickRelists = 30, Garbage = options.Garbage with { ImportedImages = importedImages },
+            };
             if (SharedFolder.Ensure(options.RootDir) is { } fault)
             {
                 Log.TaskFailed(log, "making --root-dir a shared mount, which CSI drivers need", fault);

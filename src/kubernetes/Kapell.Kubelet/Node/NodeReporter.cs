@@ -2,6 +2,7 @@ using System.Runtime.Versioning;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Client;
+using Kapell.Component;
 using Kapell.Kubelet.Pods;
 using Kapell.Kubelet.Runtime;
 using Kapell.Machinery;
@@ -76,11 +77,16 @@ internal sealed class NodeReporter(RuntimeMonitor runtime, PodServices services,
             _previous = created.Status;
             Log.Registered(services.Logger, options.NodeName);
         }
-        catch (StatusException e) when (e.IsAlreadyExists)
+        catch (StatusException)
         {
+            // Admission comes before the check for an existing node, so a webhook that is down hides AlreadyExists.
+            if (await client.FindAsync(Resources.Nodes, new ObjectKey("", options.NodeName), cancellation) is not { } there)
+            {
+                throw;
+            }
+
             // The node exists: update the kubelet's own labels and leave all others alone.
             // Kubernetes: pkg/kubelet/kubelet_node_status.go updateDefaultLabels
-            KubeObject there = await client.GetAsync(Resources.Nodes, new ObjectKey("", options.NodeName), cancellation);
             _previous = there.Status;
             JsonObject labels = (JsonObject)node["metadata"]!["labels"]!;
             if (labels.Any(l => there.Labels.GetValueOrDefault(l.Key, "\0") != (string?)l.Value))

@@ -45,8 +45,9 @@ internal static class PodServicesFactory
         NfsVolumes nfs = new(options, files);
         VolumePayloads payloads = new(objects, tokens, new TrustBundles(client, time),
             new PodCertificates(client, options.NodeName, events, time), options, Allocatable);
+        ClaimOverruns overruns = new(options, host.FileSystem, time);
         VolumeManager volumes = new(options, payloads,
-            new ClaimedVolumes(objects, new ExclusiveVolumes(options), new LocalVolumes(options, files, ownership), driven, nfs),
+            new ClaimedVolumes(objects, new ExclusiveVolumes(options), new LocalVolumes(options, files, ownership), driven, nfs, overruns),
             driven, nfs, files, meters, Allocatable, time);
         RuntimeAbilities features = new();
         RuntimeHandlers runtimeHandlers = new(objects);
@@ -64,7 +65,7 @@ internal static class PodServicesFactory
         PodAllocations allocations = new(options, new NodeInventory(options.Allocation, host.Topology(machine)), plugins, cri, log);
         return new PodServices
         {
-            Options = options, Client = client, Reader = reader, Volumes = volumes,
+            Options = options, Client = client, Reader = reader, Objects = objects, Volumes = volumes, Overruns = overruns,
             Plugins = new PluginRegistry(options.RootDir, [drivers, deviceDrivers, plugins], host.ConnectPlugin, time,
                 (what, why) => Log.TaskFailed(log, what, Log.Text(why))), Devices = devices,
             CsiDrivers = drivers, CsiVolumes = driven, Mounts = mounts, Probes = new ProbeManager(handlers, events, time, log),

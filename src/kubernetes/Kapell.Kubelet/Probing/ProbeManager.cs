@@ -95,7 +95,8 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
             (int)Math.Max(1, probe.Long("failureThreshold", 3)));
         try
         {
-            await time.DelayAsync(target.Info.StartedAt.PlusSeconds(probe.Long("initialDelaySeconds")) - time.GetUtcNow(), stop);
+            TimeSpan ran = time.GetUtcNow() - target.Info.StartedAt; // negative if the date was set back
+            await time.DelayAsync(BoundedTime.Seconds(probe.Long("initialDelaySeconds")) - (ran > TimeSpan.Zero ? ran : default), stop);
             if (kind != ProbeKind.Startup)
             {
                 await probes.Started.WaitAsync(stop);

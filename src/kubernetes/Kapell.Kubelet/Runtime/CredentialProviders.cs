@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Base;
+using Kapell.Client;
 using Kapell.Kubelet.Cri.V1;
 using Kapell.Kubelet.Files;
 using Kapell.Kubelet.Model;
@@ -43,7 +44,7 @@ internal sealed class CredentialProviders(IReadOnlyList<CredentialProvider> prov
 
     private RegistryKeyring? Cached(CredentialProvider provider, string repository)
     {
-        foreach (var expired in _cache.Where(e => e.Value.Until <= time.GetUtcNow()))
+        foreach (var expired in _cache.Where(e => e.Value.Until <= time.GetSteadyNow()))
         {
             _cache.TryRemove(expired);
         }
@@ -74,7 +75,7 @@ internal sealed class CredentialProviders(IReadOnlyList<CredentialProvider> prov
         RegistryKeyring keyring = new();
         keyring.AddAll(answer.Get("auth"));
         TimeSpan keep = answer.Text("cacheDuration") is { Length: > 0 } own ? GoDuration.Parse(own) : provider.CacheFor;
-        _cache[(provider.Name, scope)] = (keyring, time.GetUtcNow().Plus(keep));
+        _cache[(provider.Name, scope)] = (keyring, time.GetSteadyNow().Plus(keep));
         return keyring;
     }
 }

@@ -88,7 +88,7 @@ internal sealed class ImagePuller(
         string key = $"{pod.Uid}_{spec.Image}";
         lock (_lock)
         {
-            DateTimeOffset now = time.GetUtcNow();
+            DateTimeOffset now = time.GetSteadyNow();
             if (_backOff.IsInBackOffSince(key, _lastFailure.GetValueOrDefault(key, DateTimeOffset.MinValue), now))
             {
                 string wait = $"Back-off pulling image \"{spec.Image}\"";
@@ -132,7 +132,7 @@ internal sealed class ImagePuller(
             string text = CriClient.Text(e);
             lock (_lock)
             {
-                DateTimeOffset now = time.GetUtcNow();
+                DateTimeOffset now = time.GetSteadyNow();
                 _backOff.Next(key, _lastFailure.GetValueOrDefault(key, now), now);
                 _lastFailure[key] = now;
                 _lastError[key] = text;

@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Text.Json.Nodes;
 using Kapell.Client;
 using Kapell.Client.Informers;
@@ -13,6 +12,11 @@ internal interface IObjectSource
 {
     Task<KubeObject?> GetAsync(GroupVersionResource resource, string ns, string name, CancellationToken cancellation);
 
+    /// <summary>Refreshes an object in the background, so that a container can restart with it while the API server is away.</summary>
+    void Prefetch(GroupVersionResource resource, string ns, string name)
+    {
+    }
+
     Task<JsonObject> TokenAsync(string ns, string serviceAccount, JsonObject request, CancellationToken cancellation);
 
     /// <summary>Lists all services. Waits for the informer to sync, because a container's environment cannot be corrected later.</summary>
@@ -22,18 +26,12 @@ internal interface IObjectSource
     Task<IReadOnlyList<KubeObject>> KnownServicesAsync(CancellationToken cancellation) => ServicesAsync(cancellation);
 }
 
-/// <summary>
-/// Reads objects from the API server through a short-lived cache, so that the containers of a pod and the pods of a Deployment share one
-/// request. Serves stale entries while the server is unreachable, so that running pods keep their volumes.
-/// </summary>
+/// <summary>Reads objects from the API server, through an <see cref="ObjectCache"/>.</summary>
 internal sealed class ApiObjectSource(KubeClient client, Informer services, TimeProvider time) : IObjectSource
 {
-    private static readonly TimeSpan FreshFor = TimeSpan.FromSeconds(2);
-    private const int EntriesMax = 2000;
-
     // Static pods wait for the service list only until this time; a running API server has answered by then.
-    private readonly DateTimeOffset _patientUntil = time.GetUtcNow().AddSeconds(2);
-    private readonly ConcurrentDictionary<(GroupVersionResource, string, string), (KubeObject? Object, DateTimeOffset At)> _cache = new();
+    private readonly DateTimeOffset _patientUntil = time.GetSteadyNow().AddSeconds(2);
+    private readonly ObjectCache _cache = new(client, time);
 
     public async Task<IReadOnlyList<KubeObject>> ServicesAsync(CancellationToken cancellation)
     {
@@ -43,47 +41,21 @@ internal sealed class ApiObjectSource(KubeClient client, Informer services, Time
 
     public async Task<IReadOnlyList<KubeObject>> KnownServicesAsync(CancellationToken cancellation)
     {
-        if (!services.HasSynced && time.GetUtcNow() < _patientUntil)
+        if (!services.HasSynced && time.GetSteadyNow() < _patientUntil)
         {
             using CancellationTokenSource done = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-            await await Task.WhenAny(services.WaitForSyncAsync(done.Token), time.DelayAsync(_patientUntil - time.GetUtcNow(), done.Token));
+            TimeSpan left = _patientUntil - time.GetSteadyNow();
+            await await Task.WhenAny(services.WaitForSyncAsync(done.Token), time.DelayAsync(left, done.Token));
             await done.CancelAsync();
         }
 
         return services.List();
     }
 
-    public async Task<KubeObject?> GetAsync(GroupVersionResource resource, string ns, string name, CancellationToken cancellation)
-    {
-        (GroupVersionResource, string, string) key = (resource, ns, name);
-        bool known = _cache.TryGetValue(key, out (KubeObject? Object, DateTimeOffset At) entry);
-        if (known && time.GetUtcNow() - entry.At < FreshFor)
-        {
-            return entry.Object;
-        }
+    public Task<KubeObject?> GetAsync(GroupVersionResource resource, string ns, string name, CancellationToken cancellation) =>
+        _cache.GetAsync(resource, new ObjectKey(ns, name), cancellation);
 
-        KubeObject? found;
-        try
-        {
-            found = await client.GetAsync(resource, new ObjectKey(ns, name), cancellation);
-        }
-        catch (StatusException e) when (e.IsNotFound)
-        {
-            found = null;
-        }
-        catch (Exception e) when (known && e is HttpRequestException or TimeoutException)
-        {
-            return entry.Object;
-        }
-
-        if (_cache.Count > EntriesMax)
-        {
-            _cache.Clear();
-        }
-
-        _cache[key] = (found, time.GetUtcNow());
-        return found;
-    }
+    public void Prefetch(GroupVersionResource resource, string ns, string name) => _cache.Prefetch(resource, new ObjectKey(ns, name));
 
     public async Task<JsonObject> TokenAsync(string ns, string serviceAccount, JsonObject request, CancellationToken cancellation)
     {

@@ -57,8 +57,8 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
         ContainerInfo?[] infos = await Task.WhenAll(containerList.Containers.Select(c => ContainerAsync(c, cancellation)));
         return new RuntimePod
         {
-            Sandboxes = [.. boxes.OfType<SandboxInfo>().OrderByDescending(s => s.CreatedAt)],
-            Containers = [.. infos.OfType<ContainerInfo>().OrderByDescending(c => c.CreatedAt)],
+            Sandboxes = [.. boxes.OfType<SandboxInfo>().OrderByDescending(s => s.Attempt).ThenByDescending(s => s.CreatedAt)],
+            Containers = NewestFirst([.. infos.OfType<ContainerInfo>()]),
         }.Superseding(Superseded(uid));
     }
 
@@ -109,6 +109,15 @@ internal sealed class RuntimeReader(CriClient cri, KubeletOptions options)
     }
 
     public void Forget(string containerId) => _dead.TryRemove(containerId, out _);
+
+    /// <summary>Orders the instances of one container by their restart counts, because the date may have been set back.</summary>
+    internal static ContainerInfo[] NewestFirst(ContainerInfo[] containers)
+    {
+        ContainerInfo[] byDate = [.. containers.OrderByDescending(static c => c.CreatedAt)];
+        Dictionary<string, Queue<ContainerInfo>> instances = byDate.GroupBy(static c => c.Name)
+            .ToDictionary(static g => g.Key, static g => new Queue<ContainerInfo>(g.OrderByDescending(static c => c.RestartCount)));
+        return [.. byDate.Select(c => instances[c.Name].Dequeue())];
+    }
 
     private string SupersededFile(string uid) => Path.Combine(options.PodDir(uid), "superseded-containers");
 

@@ -128,6 +128,11 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
             shared.Statuses.RunAsync, new Housekeeping(cri, options, time, _log).RunAsync, shared.Plugins.RunAsync, garbage.RunAsync,
             new EvictionManager(shared, new UsageReader(cri, shared, () => agent.Pods), garbage, () => agent.Running).RunAsync,
         ];
+        if (options.LocalPathDir.Length > 0)
+        {
+            parts.Add(new ClaimEviction(shared, () => agent.Running).RunAsync);
+        }
+
         if (options.Allocation.StaticCpus)
         {
             parts.Add(c => shared.Allocations.RunAsync(time, c));

@@ -18,6 +18,9 @@ internal static class AtomicWriter
         | UnixFileMode.GroupRead
         | UnixFileMode.GroupExecute | UnixFileMode.OtherRead | UnixFileMode.OtherExecute;
 
+    /// <summary>True if a write to the volume has completed.</summary>
+    public static bool HasContent(string volume) => new FileInfo(Path.Combine(volume, DataLink)).LinkTarget is not null;
+
     /// <returns>False if the volume already had exactly this content.</returns>
     public static bool Write(string volume, IReadOnlyDictionary<string, PayloadFile> payload, DateTimeOffset now, FileOwner owner)
     {

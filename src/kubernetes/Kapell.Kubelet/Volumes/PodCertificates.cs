@@ -71,7 +71,7 @@ internal sealed class PodCertificates(KubeClient? client, string nodeName, Kubel
     /// <returns>Why the new certificate has not been issued; empty once it has.</returns>
     private async Task<string> StepAsync(KubeClient api, Pod pod, JsonElement source, Entry entry, CancellationToken cancellation)
     {
-        if (entry.Refusal is (string why, DateTimeOffset until) && time.GetUtcNow() < until)
+        if (entry.Refusal is (string why, DateTimeOffset until) && time.GetSteadyNow() < until)
         {
             return why;
         }
@@ -104,7 +104,7 @@ internal sealed class PodCertificates(KubeClient? client, string nodeName, Kubel
 
         string refusal = $"the PodCertificateRequest to {source.Text("signerName")} has no certificate: {verdict.Text("type")}, "
             + $"reason \"{verdict.Text("reason")}\", message \"{verdict.Text("message")}\"";
-        entry.Refusal = (refusal, time.GetUtcNow() + RetryRefusedAfter);
+        entry.Refusal = (refusal, time.GetSteadyNow() + RetryRefusedAfter);
         return refusal;
     }
 

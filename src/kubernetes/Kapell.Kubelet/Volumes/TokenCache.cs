@@ -12,7 +12,10 @@ namespace Kapell.Kubelet.Volumes;
 /// <remarks>Kubernetes: pkg/kubelet/token/token_manager.go</remarks>
 internal sealed class TokenCache(IObjectSource objects, TimeProvider time, ILogger log)
 {
-    private static readonly TimeSpan AgeMax = TimeSpan.FromHours(24);
+    private static readonly TimeSpan AgeMax = TimeSpan.FromHours(24), SkewMax = TimeSpan.FromMinutes(1);
+
+    /// <summary>How long a pod that has a token waits for the next one. A later answer is kept for the next call.</summary>
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
     private readonly ConcurrentDictionary<string, Token> _tokens = new(StringComparer.Ordinal);
 
     /// <exception cref="VolumeException">The token request failed, and no unexpired token is cached.</exception>
@@ -27,14 +30,17 @@ internal sealed class TokenCache(IObjectSource objects, TimeProvider time, ILogg
         string key = $"{pod.Uid}/{audience}/{seconds}";
         DateTimeOffset now = time.GetUtcNow();
         Token? held = _tokens.GetValueOrDefault(key);
-        if (held is not null && now < held.RenewAt)
+
+        // A token from the future comes from a clock that is, or was, ahead. The API server refuses it once that clock is right.
+        if (held is not null && now < held.RenewAt && held.IssuedAt - now < SkewMax)
         {
             return (held.Text, held.EndsAt);
         }
 
         try
         {
-            Token fresh = await AskAsync(pod, audience, seconds, now, cancellation);
+            Task<Token> asking = AskAsync(pod, audience, seconds, now, cancellation);
+            Token fresh = held is null ? await asking : await RenewAsync(key, held, asking).WaitAsync(Patience, time, cancellation);
             _tokens[key] = fresh;
             return (fresh.Text, fresh.EndsAt);
         }
@@ -57,6 +63,13 @@ internal sealed class TokenCache(IObjectSource objects, TimeProvider time, ILogg
         }
     }
 
+    private async Task<Token> RenewAsync(string key, Token held, Task<Token> asking)
+    {
+        Token fresh = await asking;
+        _tokens.TryUpdate(key, fresh, held); // not if the pod is gone
+        return fresh;
+    }
+
     private async Task<Token> AskAsync(Pod pod, string audience, long seconds, DateTimeOffset now, CancellationToken cancellation)
     {
         JsonObject spec = new()
@@ -76,10 +89,11 @@ internal sealed class TokenCache(IObjectSource objects, TimeProvider time, ILogg
             DateTimeStyles.AssumeUniversal, out DateTimeOffset end);
         DateTimeOffset endsAt = says ? end : now.PlusSeconds(seconds);
         TimeSpan life = endsAt - now;
-        return new Token(text, now.Plus(life * 0.8 < AgeMax ? life * 0.8 : AgeMax), endsAt);
+        bool isDated = KubeTime.TryParse((string?)answer["metadata"]?["creationTimestamp"] ?? "", out DateTimeOffset issuedAt);
+        return new Token(text, isDated ? issuedAt : now, now.Plus(life * 0.8 < AgeMax ? life * 0.8 : AgeMax), endsAt);
     }
 
-    private sealed record Token(string Text, DateTimeOffset RenewAt, DateTimeOffset EndsAt)
+    private sealed record Token(string Text, DateTimeOffset IssuedAt, DateTimeOffset RenewAt, DateTimeOffset EndsAt)
     {
         public override string ToString() => $"token until {EndsAt:u}";
     }

@@ -48,7 +48,7 @@ internal sealed class TrustBundles(KubeClient? client, TimeProvider time)
     {
         KubeClient api = client ?? throw new VolumeException("a kubelet without an API server cannot read ClusterTrustBundles");
         Listed? known = _listed;
-        if (known is not null && time.GetUtcNow() - known.At < FreshFor)
+        if (known is not null && time.GetSteadyNow() - known.At < FreshFor)
         {
             return known.Bundles;
         }
@@ -56,7 +56,7 @@ internal sealed class TrustBundles(KubeClient? client, TimeProvider time)
         try
         {
             IReadOnlyList<KubeObject> bundles = (await api.ListAsync(Resources.ClusterTrustBundles, "", cancellation)).Items;
-            _listed = new Listed(bundles, time.GetUtcNow());
+            _listed = new Listed(bundles, time.GetSteadyNow());
             return bundles;
         }
         catch (Exception e) when (e is HttpRequestException or TimeoutException or StatusException { Code: 429 or >= 500 })

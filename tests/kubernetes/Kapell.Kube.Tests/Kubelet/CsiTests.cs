@@ -88,7 +88,7 @@ public sealed class CsiTests
     }
 
     private static Task<IReadOnlyDictionary<string, string>> SetUpAsync(KubeletFixture kubelet, Pod pod) =>
-        kubelet.Services.Volumes.SetUpAsync(pod, [], TestContext.Current.CancellationToken);
+        kubelet.Services.Volumes.SetUpAsync(pod, [], hasStarted: false, TestContext.Current.CancellationToken);
 
     private static async Task<TestDriver> RegisteredAsync(KubeletFixture kubelet)
     {

@@ -37,7 +37,7 @@ public sealed class VolumeTests
              "volumes":[{"name":"s","secret":{"secretName":"s"}},{"name":"c","configMap":{"name":"c"}},{"name":"e","emptyDir":{}},
              {"name":"d","downwardAPI":{"items":[{"path":"n","fieldRef":{"fieldPath":"metadata.name"}}]}},{"name":"p","projected":{"sources":[{"secret":{"name":"s"}}]}}]}
             """);
-        IReadOnlyDictionary<string, string> paths = await kubelet.Services.Volumes.SetUpAsync(pod, [],
+        IReadOnlyDictionary<string, string> paths = await kubelet.Services.Volumes.SetUpAsync(pod, [], hasStarted: false,
             TestContext.Current.CancellationToken);
         Assert.All(["s", "d", "p"], v => Assert.StartsWith(kubelet.Services.Options.MemoryDir, paths[v], StringComparison.Ordinal));
         Assert.Equal("value", await File.ReadAllTextAsync(Path.Combine(paths["s"], "k"), TestContext.Current.CancellationToken));
@@ -50,7 +50,7 @@ public sealed class VolumeTests
         File.Delete(Path.Combine(paths["c"], "k"));
         File.CreateSymbolicLink(Path.Combine(paths["c"], "k"), "/dev/zero");
         kubelet.Clock.Advance(TimeSpan.FromSeconds(1));
-        await kubelet.Services.Volumes.SetUpAsync(pod, [], TestContext.Current.CancellationToken);
+        await kubelet.Services.Volumes.SetUpAsync(pod, [], hasStarted: false, TestContext.Current.CancellationToken);
         Assert.Equal("two", await File.ReadAllTextAsync(Path.Combine(paths["c"], "k"), TestContext.Current.CancellationToken));
         kubelet.Services.Volumes.Remove(pod.Uid);
         Assert.All(paths.Values, p => Assert.False(Directory.Exists(p)));
@@ -65,7 +65,7 @@ public sealed class VolumeTests
             {"securityContext":{"fsGroup":9},"containers":[{"name":"a","volumeMounts":[{"name":"t","mountPath":"/t"}]}],
              "volumes":[{"name":"t","projected":{"sources":[{"serviceAccountToken":{"path":"token"}}]}}]}
             """);
-        IReadOnlyDictionary<string, string> paths = await kubelet.Services.Volumes.SetUpAsync(pod, [],
+        IReadOnlyDictionary<string, string> paths = await kubelet.Services.Volumes.SetUpAsync(pod, [], hasStarted: false,
             TestContext.Current.CancellationToken);
         Assert.Equal((UnixFileMode)0x1A0,
             File.GetUnixFileMode(File.ResolveLinkTarget(Path.Combine(paths["t"], "token"), returnFinalTarget: true)!.FullName));
@@ -132,11 +132,11 @@ public sealed class VolumeTests
              "volumes":[{"name":"c","configMap":{"name":"c","items":[{"key":"k","path":"./dir//k"}]}},
                         {"name":"unused","secret":{"secretName":"absent"}}]}
             """);
-        IReadOnlyDictionary<string, string> paths = await kubelet.Services.Volumes.SetUpAsync(pod, [], cancellation);
+        IReadOnlyDictionary<string, string> paths = await kubelet.Services.Volumes.SetUpAsync(pod, [], hasStarted: false, cancellation);
         await kubelet.Services.Mounts.ForAsync(pod, pod.Containers[0], paths, new Dictionary<string, string>(), cancellation);
 
         kubelet.Objects.Set(Resources.ConfigMaps, "c", """{"data":{"k":"two"}}""");
-        await kubelet.Services.Volumes.SetUpAsync(pod, [], cancellation);
+        await kubelet.Services.Volumes.SetUpAsync(pod, [], hasStarted: false, cancellation);
         Assert.Equal("two", await File.ReadAllTextAsync(paths["c"] + "/dir/k", cancellation));
         Assert.True(Directory.Exists(paths["c"] + "/no"));
         Assert.True(Directory.Exists(paths["c"] + "/in/deep"));

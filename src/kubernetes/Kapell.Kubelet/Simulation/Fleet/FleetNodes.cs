@@ -103,13 +103,13 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
     {
         for (int round = 1; ; round++)
         {
-            DateTimeOffset began = time.GetUtcNow();
+            DateTimeOffset began = time.GetSteadyNow();
             int current = round;
             int[] numbers = Members.All();
             Lazy<Task<HashSet<int>>> registered = new(() => ListRegisteredAsync(stopping));
             await EachAsync(numbers, async (place, number, token) =>
             {
-                TimeSpan early = began + (Round * ((double)place / numbers.Length)) - time.GetUtcNow();
+                TimeSpan early = began + (Round * ((double)place / numbers.Length)) - time.GetSteadyNow();
                 if (early > TimeSpan.FromMilliseconds(1))
                 {
                     await time.DelayAsync(early, token);
@@ -127,7 +127,7 @@ internal sealed class FleetNodes(KubeClient client, FleetOptions options, TimePr
                     }
                 }
             }, stopping);
-            TimeSpan rest = began + Round - time.GetUtcNow();
+            TimeSpan rest = began + Round - time.GetSteadyNow();
             if (rest > TimeSpan.Zero)
             {
                 await time.DelayAsync(rest, stopping);

@@ -1,0 +1,48 @@
+using System.Runtime.Versioning;
+using Kapell.Client;
+using Kapell.Kubelet.Model;
+using Kapell.Kubelet.Pods;
+
+namespace Kapell.Kubelet.Eviction;
+
+/// <summary>
+/// Evicts the pods of the claim that <see cref="Volumes.ClaimOverruns"/> finds. It has a loop of its own, because measuring a large volume
+/// must not delay an eviction for memory.
+/// </summary>
+/// <param name="workers">The workers of admitted pods that may still be running.</param>
+[SupportedOSPlatform("linux")]
+internal sealed class ClaimEviction(PodServices services, Func<IEnumerable<PodWorker>> workers)
+{
+    private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(2);
+
+    public async Task RunAsync(CancellationToken cancellation)
+    {
+        while (true)
+        {
+            await services.Time.DelayAsync(LookEvery, cancellation);
+            try
+            {
+                Step();
+            }
+            catch (IOException e)
+            {
+                Log.TaskFailed(services.Logger, "measuring the volumes of claims", e.Message);
+            }
+        }
+    }
+
+    private void Step()
+    {
+        Dictionary<string, PodWorker> running = workers().Where(static w => w.Termination is null).ToDictionary(static w => w.Pod.Uid);
+        if (services.Overruns.Find(running.Keys.ToHashSet()) is not { } overrun)
+        {
+            return;
+        }
+
+        foreach (string uid in overrun.PodUids)
+        {
+            services.Meters.Evictions.AddOrUpdate("claim.limit", 1, static (_, n) => n + 1);
+            running[uid].Terminate(new Termination("Evicted", overrun.Message, GraceSeconds: 0));
+        }
+    }
+}
