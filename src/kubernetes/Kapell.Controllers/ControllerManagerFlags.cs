@@ -13,7 +13,7 @@ internal sealed class ControllerManagerFlags
         _slices, _gc, _ttl, _tokens, _maskSize, _podGc;
     private readonly FlagValue<bool> _allocateCidrs;
     private readonly FlagValue<string> _clusterCidr, _serviceCidr, _rootCaFile, _privateKeyFile;
-    private readonly FlagValue<TimeSpan> _monitorPeriod, _monitorGrace, _startupGrace;
+    private readonly FlagValue<TimeSpan> _monitorPeriod, _monitorGrace, _failover, _startupGrace;
     private readonly Func<ControllerOptions, ControllerOptions> _tuning;
     private readonly SigningFlags _signing;
 
@@ -56,6 +56,8 @@ internal sealed class ControllerManagerFlags
         _monitorPeriod = Set.Duration("node-monitor-period", TimeSpan.FromSeconds(5), "How often node health is checked.");
         _monitorGrace = Set.Duration("node-monitor-grace-period", TimeSpan.FromSeconds(50),
             "How long a node may miss heartbeats before it is marked unhealthy.");
+        _failover = Set.Duration("failover-after", TimeSpan.Zero,
+            "Evict pods with the default toleration of 300 s this long after their node has failed; 0 is off. Not a flag of upstream.");
         _startupGrace = Set.Duration("node-startup-grace-period", TimeSpan.FromMinutes(1), "Grace period for a node that never reported.");
         _allocateCidrs = Set.Bool("allocate-node-cidrs", false, "Give each node a range of --cluster-cidr for its pods.");
         _clusterCidr = Set.String("cluster-cidr", "", "The range of pod addresses, or one of each IP family.");
@@ -145,7 +147,7 @@ internal sealed class ControllerManagerFlags
         ConcurrentJobSyncs = _jobs.Value, ConcurrentNamespaceSyncs = _namespaces.Value, ConcurrentEndpointSyncs = _endpoints.Value,
         ConcurrentServiceEndpointSyncs = _slices.Value, ConcurrentGcSyncs = _gc.Value, ConcurrentTtlAfterFinishedSyncs = _ttl.Value,
         ConcurrentServiceAccountTokenSyncs = _tokens.Value, TerminatedPodGcThreshold = _podGc.Value,
-        NodeMonitorPeriod = _monitorPeriod.Value,
+        NodeMonitorPeriod = _monitorPeriod.Value, FailoverAfter = _failover.Value > TimeSpan.Zero ? _failover.Value : null,
         NodeMonitorGracePeriod = _monitorGrace.Value, NodeStartupGracePeriod = _startupGrace.Value,
         AllocateNodeCidrs = _allocateCidrs.Value,
         ServiceCidrs = [.. ServiceCidrs().OfType<IPNetwork>()], ClusterCidr = _clusterCidr.Value, NodeCidrMaskSize = _maskSize.Value,

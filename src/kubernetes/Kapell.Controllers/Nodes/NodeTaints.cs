@@ -12,11 +12,17 @@ internal readonly record struct TaintKey(string Key, string Effect);
 /// <summary>The time from which a pod has tolerated its node's taints, and the time of its eviction.</summary>
 internal sealed record Countdown(DateTimeOffset Start, DateTimeOffset End);
 
+/// <summary>The seconds that replace the default toleration of a node that is not ready, and of one that is unreachable.</summary>
+internal sealed record FailoverSeconds(long NotReady, long Unreachable);
+
 /// <summary>Derives a node's taints from its conditions, and the eviction time of pods from NoExecute taints. Pure.</summary>
 /// <remarks>Kubernetes: pkg/controller/nodelifecycle, pkg/controller/tainteviction</remarks>
 internal static class NodeTaints
 {
     private const string Prefix = "node.kubernetes.io/";
+
+    /// <summary>The toleration that admission gives to a pod without its own.</summary>
+    private const long DefaultSeconds = 300;
     private static readonly (string Condition, string Taint)[] Pressures =
     [
         ("MemoryPressure", "memory-pressure"), ("DiskPressure", "disk-pressure"), ("PIDPressure", "pid-pressure"),
@@ -97,7 +103,8 @@ internal static class NodeTaints
     /// matching toleration counts, and the shortest of those applies. A taint's timeAdded does not count: the pod may be younger.
     /// </summary>
     /// <param name="running">The countdown that an earlier call returned. A later taint or toleration never shortens it.</param>
-    public static Countdown? Eviction(KubeObject pod, KubeObject node, DateTimeOffset now, Countdown? running)
+    public static Countdown? Eviction(KubeObject pod, KubeObject node, DateTimeOffset now, Countdown? running,
+        FailoverSeconds? failover = null)
     {
         List<long> seconds = [];
         foreach (JsonElement taint in NoExecute(node))
@@ -110,7 +117,12 @@ internal static class NodeTaints
 
             if (toleration.Has("tolerationSeconds"))
             {
-                seconds.Add(Math.Max(0, toleration.Long("tolerationSeconds")));
+                seconds.Add(Math.Max(0, (toleration.Long("tolerationSeconds"), taint.Text("key"), failover) switch
+                {
+                    (DefaultSeconds, Prefix + "not-ready", not null) => failover.NotReady,
+                    (DefaultSeconds, Prefix + "unreachable", not null) => failover.Unreachable,
+                    (long own, _, _) => own,
+                }));
             }
         }
 

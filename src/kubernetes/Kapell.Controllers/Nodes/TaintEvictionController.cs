@@ -23,6 +23,7 @@ internal sealed class TaintEvictionController : IReconciler<ObjectKey>
     private readonly Informer _nodes;
     private readonly WorkQueue<ObjectKey> _queue;
     private readonly TimeProvider _time;
+    private readonly FailoverSeconds? _failover;
     private readonly ConcurrentDictionary<ObjectKey, (string Uid, Countdown Countdown)> _running = new();
 
     private TaintEvictionController(ControllerContext context)
@@ -30,6 +31,12 @@ internal sealed class TaintEvictionController : IReconciler<ObjectKey>
         _client = context.ClientFor("node-controller");
         _events = context.RecorderFor("taint-eviction-controller", _client);
         _time = context.Time;
+        if (context.Options.FailoverAfter is { } after)
+        {
+            // An unreachable node gets its taint only after the grace period.
+            _failover = new((long)after.TotalSeconds, (long)(after - context.Options.NodeMonitorGracePeriod).TotalSeconds);
+        }
+
         _pods = context.Informers.For(Resources.Pods);
         _nodes = context.Informers.For(Resources.Nodes);
         _pods.AddIndex(NodeIndex, p => [p.NodeName()]);
@@ -77,9 +84,9 @@ internal sealed class TaintEvictionController : IReconciler<ObjectKey>
             return ReconcileResult.Done;
         }
 
-        DateTimeOffset now = _time.GetUtcNow();
+        DateTimeOffset now = _time.GetSteadyNow();
         Countdown? running = earlier.Uid == pod.Uid ? earlier.Countdown : null;
-        if (NodeTaints.Eviction(pod, node, now, running) is not { } countdown)
+        if (NodeTaints.Eviction(pod, node, now, running, _failover) is not { } countdown)
         {
             if (running?.End > now)
             {

@@ -51,6 +51,9 @@ internal sealed record ControllerOptions
 
     public TimeSpan NodeMonitorGracePeriod { get; init; } = TimeSpan.FromSeconds(50);
 
+    /// <summary>How long after a node's failure its pods are evicted, if they have the default tolerations; null for 300 s more.</summary>
+    public TimeSpan? FailoverAfter { get; init; }
+
     public TimeSpan NodeStartupGracePeriod { get; init; } = TimeSpan.FromSeconds(60);
 
     public int TerminatedPodGcThreshold { get; init; } = 12500;
