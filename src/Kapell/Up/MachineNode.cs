@@ -30,6 +30,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
     private DaemonWatch? _containerdWatch, _standbyWatch;
     private Task _watching = Task.CompletedTask;
     private string _podNetwork = options.ClusterCidr;
+    private ImageStore? _images;
     private MirrorServer? _mirror;
     private FileLogs? _mirrorLogs;
     private RegistryProbe? _registries;
@@ -43,7 +44,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
     private string? _linkNote;
 
     public IReadOnlyList<LocalNode> LocalNodes =>
-        [new(options.NodeName, options.KubeletPort, Components.Kubelet,
+        [new(options.NodeName, options.KubeletPort, RunKubeletAsync,
             [$"--resolv-conf={MachinePaths.ResolverFile()}", $"--registry-auth={runtime.AuthFile}", .. MachinePaths.SocketFlags(_layout),
                 .. MachinePaths.LogsOf(_layout) is { } logs ? (string[])[$"--pod-logs-dir={logs}"] : []])];
 
@@ -52,7 +53,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
 
     public string? KubectlHint => NodePackages.KubectlHint();
 
-    public TrafficProcesses? Traffic => field ??= TrafficProcess.Of(options, MachineClock.Current);
+    public TrafficProcesses? Traffic => field ??= TrafficProcess.Of(options, MachineClock.Current, output);
 
     public int MirrorPort => _mirror?.Port ?? 0;
 
@@ -90,7 +91,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
 
         _mirrorLogs = new FileLogs(Path.Combine(_layout.Logs, "mirror.log"), options.LogLevel, time);
         ILogger log = _mirrorLogs.CreateLogger("images");
-        ImageStore images = new(options.Images, message => Log.ImageArchive(log, message)) { OwnFolder = _layout.OwnImages };
+        ImageStore images = _images = new(options.Images, message => Log.ImageArchive(log, message)) { OwnFolder = _layout.OwnImages };
         PushedImages pushed = new(_layout, time);
         _registries = runtime.NoPullsBy is not null ? null
             : new RegistryProbe(new SocketsHttpHandler { UseProxy = true }, time) { IsConfigured = runtime.Configures };
@@ -251,6 +252,10 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
 
         return _registries is null ? cause : $"{cause}: pods get pause, busybox and nginx as this machine built them";
     }
+
+    private Task<int> RunKubeletAsync(
+        IReadOnlyList<string> args, TimeProvider clock, ulong seed, ILoggerFactory logs, TextWriter said, CancellationToken stopping) =>
+        KubeletCommand.RunAsync(args, NodeHost.MachineWith(() => _images?.Imported ?? []), clock, seed, logs, said, stopping);
 
     private void SayStandIn(string image, string why) =>
         output.WriteLine($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z the registry of {image} does not answer ({why}): pods get the image "

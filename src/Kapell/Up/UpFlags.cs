@@ -19,6 +19,9 @@ namespace Kapell.Cli.Up;
 internal sealed class UpFlags
 {
     private const int SimulatedNodesMax = 20_000;
+
+    /// <summary>Three heartbeats of a kubelet, so that one lost heartbeat evicts nothing.</summary>
+    private static readonly TimeSpan FailoverMin = TimeSpan.FromSeconds(30);
     private const string Everyday = """
         Everyday flags:
             --name NAME       a cluster of its own for development, in the background
@@ -38,6 +41,7 @@ internal sealed class UpFlags
     private readonly FlagValue<string> _kubeconfigMode, _kubeconfigGroup;
     private readonly FlagValue<int> _voters, _etcd, _peer, _secure, _hostingPort;
     private readonly FlagValue<bool> _backupVolumes, _seccomp, _accessLog;
+    private readonly FlagValue<TimeSpan> _failover;
     private readonly IngressFlags _ingress;
     private readonly FlagValue<IReadOnlyList<string>> _plugins, _runtime, _names, _classes, _proxies;
 
@@ -78,6 +82,8 @@ internal sealed class UpFlags
                 + ". cni also disables routes and network-policies.");
         _voters = flags.Int("voters", 3,
             "The number of voting members of the store, 3 or 5. Further servers are learners, and one is promoted when a voter is lost.");
+        _failover = flags.Duration("failover-after", TimeSpan.Zero,
+            "How long after a machine's death its pods are replaced, at least 30s; 0 is upstream's six minutes.");
         _virtualIp = flags.String("virtual-ip", "",
             "With several servers: an unused IPv4 or IPv6 address in their network. One healthy server holds it, for "
                 + "kubectl on other machines. Each server needs the flag.");
@@ -143,6 +149,11 @@ internal sealed class UpFlags
             throw new FlagException($"--voters={_voters.Value}: must be 3 or 5; with fewer than three servers one votes");
         }
 
+        if (_failover.Value != TimeSpan.Zero && _failover.Value < FailoverMin)
+        {
+            throw new FlagException($"--failover-after must be at least {GoDuration.Format(FailoverMin)}: a node reports every 10 s");
+        }
+
         IPAddress? ip = null;
         if (_virtualIp.Value.Length > 0 && !IPAddress.TryParse(_virtualIp.Value, out ip))
         {
@@ -183,6 +194,7 @@ internal sealed class UpFlags
             OpenBucket = BackupSource.OpenBucket,
             RegistryPort = Development.RegistryPort,
             Voters = _voters.Value,
+            FailoverAfter = _failover.Value == TimeSpan.Zero ? null : _failover.Value,
             EtcdPort = _etcd.Value,
             EtcdPeerPort = _peer.Value,
             SecurePort = _secure.Value,

@@ -1,3 +1,4 @@
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
@@ -28,25 +29,38 @@ internal sealed class ApiServerWait(ServerRole role)
 
     /// <summary>Creates objects that the API server can serve without; see <see cref="PostponedSetup"/>.</summary>
     public Task EnsureAsync(Func<ClusterClient, Task<string?>> attempt, CancellationToken stopping) =>
-        role.Options.IsHosted ? role.Postponed.TryAsync(() => role.Setup.UseAsync(attempt), stopping) : UntilAsync(attempt, stopping);
+        EnsureAsync("apiserver is not ready", () => role.Setup.UseAsync(attempt), stopping);
+
+    /// <summary>Makes writes that the API server can serve without, as administrator.</summary>
+    public Task EnsureAsAdministratorAsync(Func<KubeClient, Task> requests, CancellationToken stopping) =>
+        EnsureAsync("apiserver does not answer", () => AsAdministratorOnceAsync(requests), stopping);
+
+    /// <param name="what">The failure for the error message.</param>
+    /// <param name="step">Returns the error text, or null on success.</param>
+    public Task EnsureAsync(string what, Func<Task<string?>> step, CancellationToken stopping) =>
+        role.Postponed.IsAllowed ? role.Postponed.TryAsync(step, stopping) : UntilAsync(what, "apiserver", step, stopping);
 
     /// <summary>Repeats requests as administrator until they succeed.</summary>
     public Task AsAdministratorAsync(Func<KubeClient, Task> requests, CancellationToken stopping) =>
-        UntilAsync("apiserver does not answer", "apiserver", () => role.Api.UseAsync<string?>(async client =>
-        {
-            await requests(client);
-            return null;
-        }), stopping);
+        UntilAsync("apiserver does not answer", "apiserver", () => AsAdministratorOnceAsync(requests), stopping);
 
     /// <returns>The node's container runtime.</returns>
     public async Task<string> NodeReadyAsync(string name, NodeReadiness readiness, CancellationToken stopping)
     {
         KubeObject? node = null;
-        await UntilAsync($"node {name} is not Ready", "kubelet", () => role.Api.UseAsync(async client =>
+        Task<string?> WhyNotAsync() => role.Api.UseAsync(async client =>
             readiness.WhyNot(node = await client.FindAsync(Resources.Nodes, new ObjectKey("", name), stopping)) is { } why ? why
             // The first pod also needs the default service account, which a controller creates shortly after the namespace.
             : await client.FindAsync(Resources.ServiceAccounts, new ObjectKey("default", "default"), stopping) is null
-                ? "the service account default/default is missing; see controller-manager.log" : null), stopping);
+                ? "the service account default/default is missing; see controller-manager.log" : null);
+        if (role.Postponed.IsAllowed
+            && await role.Api.UseAsync(client => UserAdmission.RefusalOfStatusAsync(client, name, stopping)) is { } refusal)
+        {
+            role.Postponed.Add(WhyNotAsync, refusal);
+            return "not checked, because its status cannot be written: " + VisibleText.Line(refusal);
+        }
+
+        await UntilAsync($"node {name} is not Ready", "kubelet", WhyNotAsync, stopping);
         return NodeReadiness.Describe(node!);
     }
 
@@ -68,6 +82,12 @@ internal sealed class ApiServerWait(ServerRole role)
                 async client => (there = await ClusterSimulation.CountNodesAsync(client, stopping)) > before ? null : ""), stopping);
         }
     }
+
+    private Task<string?> AsAdministratorOnceAsync(Func<KubeClient, Task> requests) => role.Api.UseAsync<string?>(async client =>
+    {
+        await requests(client);
+        return null;
+    });
 
     private Task UntilAsync(string what, string component, Func<Task<string?>> attempt, CancellationToken stopping) =>
         Polling.UntilAsync(what, $"see {Path.Combine(role.Layout.Logs, component + ".log")}{WebhookHint}", () =>

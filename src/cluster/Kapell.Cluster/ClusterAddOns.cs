@@ -56,7 +56,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
 
         if (options.Runs("ingress"))
         {
-            await server.UntilAsync(c => ClusterIngress.EnsureAsync(c, options.IngressClasses, stopping), stopping);
+            await server.EnsureAsync(c => ClusterIngress.EnsureAsync(c, options.IngressClasses, stopping), stopping);
             foreach (string name in IngressGuards.NamedClasses(options.IngressClasses))
             {
                 parts.Say(IngressGuards.SharedAddresses(name));
@@ -68,13 +68,13 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
                 () => plan().Ingress(), startsAgain: true);
         }
 
-        await server.UntilAsync(c => JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
+        await server.EnsureAsync(c => JoinRights.RenewAsync(c, options.Disabled, stopping), stopping);
         if (!options.Runs("dns"))
         {
             return "no DNS server, as you asked";
         }
 
-        await server.UntilAsync(c => ClusterDns.EnsureAsync(c, options.ServiceCidr, gateway, stopping), stopping);
+        await server.EnsureAsync(c => ClusterDns.EnsureAsync(c, options.ServiceCidr, gateway, stopping), stopping);
         parts.Start("dns", Components.Dns, () => plan().Dns("dns"), startsAgain: true);
         if (options.Consul)
         {
@@ -112,10 +112,11 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
 
     public async Task<string> StartHostingAsync(CancellationToken stopping)
     {
-        await server.AsAdministratorAsync(client => new Applier(client, "kapell-up", time)
+        await server.EnsureAsAdministratorAsync(client => new Applier(client, "kapell-up", time)
             .ApplyAsync(ManifestFiles.Parse(Encoding.UTF8.GetBytes(HostingManifest.Definitions), "hosting"), "", stopping), stopping);
-        await server.UntilAsync(c => AccessBindings.EnsureAsync(c, HostingManifest.Role, HostingManifest.Role, "User", ClusterUsers.Hosting,
-            stopping), stopping);
+        await server.EnsureAsync(
+            c => AccessBindings.EnsureAsync(c, HostingManifest.Role, HostingManifest.Role, "User", ClusterUsers.Hosting, stopping),
+            stopping);
         parts.Start("hosting",
             (args, clock, seed, logs, said, ending) => HostingCommand.RunAsync(Traffic?.Router, args, clock, seed, logs, said, ending),
             () => plan().Hosting(), startsAgain: true);
@@ -124,7 +125,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
 
     public async Task<string> StartStorageAsync(IReadOnlyList<LocalNode> seats, CancellationToken stopping)
     {
-        await server.UntilAsync(c => ClusterStorage.EnsureAsync(c, stopping), stopping);
+        await server.EnsureAsync(c => ClusterStorage.EnsureAsync(c, stopping), stopping);
         foreach (LocalNode node in seats)
         {
             parts.Start(PartOf(node, "local-path"), Components.LocalPath, () => plan().LocalPath(node), startsAgain: true);
@@ -151,5 +152,5 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
     public string PartOf(LocalNode node, string part) => node.Name == options.NodeName ? part : $"{part}-{node.Name}";
 
     private async Task GrantAsync(Grant grant, CancellationToken stopping) =>
-        await server.UntilAsync(client => ComponentRights.EnsureAsync(client, grant, stopping), stopping);
+        await server.EnsureAsync(client => ComponentRights.EnsureAsync(client, grant, stopping), stopping);
 }

@@ -112,6 +112,9 @@ internal sealed record ClusterOptions
     /// <summary>The wanted number of voting etcd members, an odd number. Further servers are learners.</summary>
     public int Voters { get; init; } = 3;
 
+    /// <summary>How long after a machine's death its pods are replaced; null for upstream's six minutes.</summary>
+    public TimeSpan? FailoverAfter { get; init; }
+
     public int SecurePort { get; init; } = 6443;
     public int KubeletPort { get; init; } = 10250;
     public int MirrorPort { get; init; }

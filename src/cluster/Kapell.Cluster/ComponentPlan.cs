@@ -1,3 +1,4 @@
+using Kapell.Base;
 using Kapell.Client.Certificates;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
@@ -135,10 +136,24 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
         $"--root-ca-file={Pki("ca.crt")}", $"--service-account-private-key-file={Pki("sa.key")}",
         $"--cluster-signing-cert-file={Pki("ca.crt")}", $"--cluster-signing-key-file={Pki("ca.key")}",
         .. MetricsPort(10257),
-        "--use-service-account-credentials=true",
+        "--use-service-account-credentials=true", .. Failover(),
         // The three extra controllers serve joining machines, and are idle until kapell invite runs.
         "--controllers=*,bootstrap-signer-controller,token-cleaner-controller,kubelet-serving-approver",
     ]);
+
+    private IEnumerable<string> Failover()
+    {
+        if (options.FailoverAfter is not { } after)
+        {
+            yield break;
+        }
+
+        yield return $"--failover-after={GoDuration.Format(after)}";
+        if (after < TimeSpan.FromSeconds(50)) // the default grace period
+        {
+            yield return $"--node-monitor-grace-period={GoDuration.Format(after)}";
+        }
+    }
 
     public IReadOnlyList<string> Scheduler() =>
         WithOwn("scheduler", [$"--kubeconfig={Kubeconfig("scheduler")}", LeaderElect, Identity, .. MetricsPort(10259)]);

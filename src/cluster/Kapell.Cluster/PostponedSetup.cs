@@ -4,8 +4,8 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Cluster;
 
 /// <summary>
-/// The steps of a hosted cluster's start that its user can block, as with an admission policy. Only through the API can the user mend
-/// that, so the cluster serves without them, and a duty retries and reports them.
+/// The steps of a server's start that a user can block, as with a webhook that is down. Only through the API can the user mend that, so
+/// the cluster serves without them, and a duty retries and reports them.
 /// </summary>
 internal sealed class PostponedSetup(TimeProvider time, TimeSpan interval)
 {
@@ -13,6 +13,9 @@ internal sealed class PostponedSetup(TimeProvider time, TimeSpan interval)
     private const string Next = "check the cluster's admission policies, webhooks and quotas";
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(3);
     private readonly ConcurrentQueue<(Func<Task<string?>> Run, string Why)> _steps = new();
+
+    /// <summary>False for a cluster in which nobody can block a step. A step that fails there is a fault of the start.</summary>
+    public bool IsAllowed { get; set; }
 
     /// <summary>Why the start has postponed a step, which is known before the duty's first round; null once none is left.</summary>
     public string? Fault => _steps.TryPeek(out (Func<Task<string?>>, string Why) first) ? first.Why : null;
@@ -29,9 +32,12 @@ internal sealed class PostponedSetup(TimeProvider time, TimeSpan interval)
         }
         catch (UpException e) when (e.Ends == Ending.Nothing)
         {
-            _steps.Enqueue((step, e.Why));
+            Add(step, e.Why);
         }
     }
+
+    /// <summary>Leaves a step to the duty without trying it.</summary>
+    public void Add(Func<Task<string?>> step, string why) => _steps.Enqueue((step, why));
 
     private async Task RetryAsync(CancellationToken stopping)
     {

@@ -203,6 +203,8 @@ internal sealed class ServerRole : MachineRole
                 await c.TryGetAsync("/readyz", stopping) is (false, var text) ? text : await AccessBindings.EnsureAsync(c, stopping),
                 stopping);
         });
+        await Server.AsAdministratorAsync(
+            async client => Postponed.IsAllowed = Options.IsHosted || await UserAdmission.ExistsAsync(client, stopping), stopping);
         if (!StaysAlone)
         {
             ServerAdmission admission = new(Layout, Api, Time, Parts.Say, _member.ExpectServer);
@@ -349,7 +351,12 @@ internal sealed class ServerRole : MachineRole
                     "choose another name with --node-name, or stop the node there with kapell down");
             }
 
-            await node.RegisterAsync(client, Plan.NodeAddress, stopping);
+            return null;
+        }, stopping);
+        await Server.EnsureAsync($"node {Options.NodeName} cannot be registered", async () =>
+        {
+            using KubeClient own = ClusterRequests.AsNode(Layout, Time);
+            await node.RegisterAsync(own, Plan.NodeAddress, stopping);
             return null;
         }, stopping);
     }
@@ -381,9 +388,9 @@ internal sealed class ServerRole : MachineRole
         bool isReal = _nodes.Gateway(Plan.PodRange) is not null;
         if (_nodes.LocalNodes.Count > 0)
         {
+            await Server.EnsureAsAdministratorAsync(client => Options.Marks.EnsureAsync(client, stopping), stopping);
             await Server.AsAdministratorAsync(async client =>
             {
-                await Options.Marks.EnsureAsync(client, stopping);
                 stored = Platform.IsLinux ? await client.FindAsync(Resources.Nodes, new ObjectKey("", Options.NodeName), stopping) : null;
                 if (isReal && stored is not null)
                 {

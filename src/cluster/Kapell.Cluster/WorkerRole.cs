@@ -258,9 +258,32 @@ internal sealed class WorkerRole(
             async own =>
             {
                 await Options.Marks.EnsureAsync(own, stopping);
-                return (range = await _node.RegisterAsync(own, address, stopping)) is null ? "" : null;
+                return (range = await ClaimAsync(own, address, stopping)) is null ? "" : null;
             }, stopping);
         return range!;
+    }
+
+    /// <summary>
+    /// Registers the node. After a reboot a webhook may refuse that until its pod runs, possibly on this node. So a node that this folder
+    /// has run last starts all the same, and <see cref="FollowClusterAsync"/> claims it later.
+    /// </summary>
+    /// <returns>The node's pod CIDR; null if it has none yet.</returns>
+    private async Task<string?> ClaimAsync(KubeClient own, string address, CancellationToken stopping)
+    {
+        try
+        {
+            return await _node.RegisterAsync(own, address, stopping);
+        }
+        catch (Exception e) when (e is TimeoutException or StatusException { Code: 500 })
+        {
+            if (await _node.FindAsync(own, stopping) is not { } node || !OwnNode.HasAddresses(node, address)
+                || !NodeIdentity.Remembered(Layout).Contains(node.Annotations.GetValueOrDefault(OwnNode.Machine)))
+            {
+                throw;
+            }
+
+            return NodeRange.RangeOf(node.ToNode());
+        }
     }
 
     private async Task<string> EnsureServingAsync(IReadOnlyList<string> names, CancellationToken stopping)

@@ -54,6 +54,9 @@ internal sealed record Daemon(string Name, string LogFile)
     /// <returns>The id of a running process of the daemon; null if there is none.</returns>
     public int? Find() => FindAll() is [int first, ..] ? first : null;
 
+    /// <summary>True if a signal has stopped one of the daemon's processes.</summary>
+    public bool IsSuspended() => FindAll().Any(Signals.IsSuspended);
+
     /// <summary>Signals the daemon's processes, and waits for their end.</summary>
     /// <returns>False if one still runs.</returns>
     public async Task<bool> EndAsync(int signal, TimeSpan within, TimeProvider time, CancellationToken cancellation)

@@ -21,8 +21,8 @@ internal sealed class DaemonWatch(Daemon daemon, Func<CancellationToken, Task<bo
             switch (_policy.Step(await CheckAsync(stopping)))
             {
                 case DaemonStep.Kill:
+                    Say("does not answer, and is killed");
                     await daemon.EndAsync(Signals.Kill, Period, time, stopping);
-                    Say("did not answer, and was killed");
                     break;
                 case DaemonStep.Start:
                     await start(stopping);
@@ -43,12 +43,12 @@ internal sealed class DaemonWatch(Daemon daemon, Func<CancellationToken, Task<bo
             return DaemonHealth.Answers;
         }
 
-        return daemon.Find() switch
+        if (daemon.Find() is null)
         {
-            null => DaemonHealth.Gone,
-            int pid when Signals.IsSuspended(pid) => DaemonHealth.Suspended,
-            _ => DaemonHealth.Silent,
-        };
+            return DaemonHealth.Gone;
+        }
+
+        return daemon.IsSuspended() ? DaemonHealth.Suspended : DaemonHealth.Silent;
     }
 
     private void Say(string text) => output.WriteLine($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z {daemon.Name} {VisibleText.Line(text)}");

@@ -29,6 +29,10 @@ internal sealed class OwnNode(string name, string machine, TimeProvider time)
 
     public bool IsClaimed(KubeObject node) => node.Annotations.GetValueOrDefault(Machine) == machine;
 
+    /// <param name="address">A <see cref="DualStack"/> list.</param>
+    public static bool HasAddresses(KubeObject node, string address) =>
+        !DualStack.Items(address).Except(node.Status.Items("addresses").Select(static a => a.Text("address"))).Any();
+
     /// <summary>
     /// True if a kubelet on another machine keeps the node alive. After a restart of this machine the
     /// annotation proves nothing, so the heartbeat decides.
@@ -88,7 +92,7 @@ internal sealed class OwnNode(string name, string machine, TimeProvider time)
                 stopping);
         }
 
-        if (DualStack.Items(address).Except(node.Status.Items("addresses").Select(static a => a.Text("address"))).Any())
+        if (!HasAddresses(node, address))
         {
             node = await client.PatchAsync(Resources.Nodes, node.Key, PatchKind.Merge, new JsonObject { ["status"] = status },
                 RequestOptions.For("status"), stopping);

@@ -12,7 +12,7 @@ internal static class OwnedFlags
         "cipher-suites", "etcd-compaction-interval", "audit-policy-file", "audit-log-path", "audit-log-maxsize", "audit-log-maxbackup",
         "audit-log-maxage", "admission-control-config-file", "kubelet-preferred-address-types", "authorization-mode", "pod-max-pids",
         "evict-for", "healthz-port", "healthz-bind-address", "cluster-dns", "pod-manifest-path", "resolv-conf", "pod-logs-dir",
-        "nodeport-addresses", "max-megabytes", "coalesce-leader-renewals",
+        "nodeport-addresses", "max-megabytes", "coalesce-leader-renewals", "node-monitor-grace-period",
     ];
 
     /// <summary>Planned flags to whose value the user's is added.</summary>
@@ -43,6 +43,7 @@ internal static class OwnedFlags
         ("cluster-cidr", "use --cluster-cidr"), ("service-cluster-ip-range", "use --service-cidr"),
         ("apiserver/secure-port", "use --secure-port"), ("kubelet/port", "use --kubelet-port"),
         ("etcd/listen-client-urls etcd/listen-peer-urls", "use --etcd-port and --etcd-peer-port"), ("keep-voters", "use --voters"),
+        ("failover-after", "use --failover-after"),
         ("enable-admission-plugins", "use --enable-admission-plugins"), ("runtime-config", "use --runtime-config"),
         ("seccomp-default", "use --seccomp-default"), ("secure-port metrics-bind-address", "use --metrics-address"),
         ("apiserver/tls-cert-file apiserver/tls-private-key-file", "use --tls-san, or tls-sni-cert-key for a certificate of your own"),

@@ -40,6 +40,9 @@ internal sealed class ImageStore(string folder, Action<string> report)
         }
     }
 
+    /// <summary>The tags that were imported or built, in contrast to those of archives that were only copied into a folder.</summary>
+    public IEnumerable<string> Imported => References.Where(reference => RecordsOf(reference).Length > 0);
+
     /// <param name="host">The registry that the client asked for, such as <c>docker.io</c>; empty to match any.</param>
     public BlobPlace? FindManifest(string host, string repository, string reference, out string digest)
     {

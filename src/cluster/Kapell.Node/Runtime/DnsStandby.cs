@@ -24,7 +24,8 @@ internal sealed class DnsStandby(ClusterLayout layout)
         Stop();
         Directory.CreateDirectory(layout.NamesDir);
         Launch();
-        return new DaemonWatch(_daemon, _ => Task.FromResult(_shell is { HasExited: false }), t => Task.Run(Launch, t), time, output);
+        bool IsWaiting() => _shell is { HasExited: false } && !Signals.IsSuspended(_shell.Id);
+        return new DaemonWatch(_daemon, _ => Task.FromResult(IsWaiting()), t => Task.Run(Launch, t), time, output);
     }
 
     /// <summary>Makes the standby start serving now, because this process is about to exit.</summary>

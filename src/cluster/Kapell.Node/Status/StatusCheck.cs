@@ -108,6 +108,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         else if (ours)
         {
             await CheckObjectsAsync(api, hasDns: !isSimulated && !ready.Disabled.Contains("dns"));
+            await CheckWebhooksAsync(ready);
         }
         else
         {
@@ -158,9 +159,9 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
 
     private async Task CheckObjectsAsync(ClusterClient api, bool hasDns)
     {
-        if (await api.TryReadAsync("/api/v1/nodes", default) is JsonObject list)
+        JsonObject[]? nodes = await ListAsync(api, "/api/v1/nodes");
+        if (nodes is not null)
         {
-            JsonObject[] nodes = [.. list.Items("items")];
             Report.Nodes = [.. nodes.Select(AddNode)];
             Add("node", NodeRange.Conflicts(nodes), healthy: false);
         }
@@ -170,18 +171,43 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         }
 
         Add("DNS", hasDns ? (await ClusterDns.CustomFaultsAsync(api, default)).Select(VisibleText.Line) : []);
-        Report.Pods = await CountPhasesAsync(api, "pods", "/api/v1/pods");
+        JsonObject[]? pods = await ListAsync(api, "/api/v1/pods");
+        Report.Pods = CountPhases("pods", pods);
+        await CheckWorkloadsAsync(api, nodes ?? [], pods ?? []);
         if (IsOn("hosting"))
         {
-            Report.HostedClusters = await CountPhasesAsync(api, "hosted", "/apis/kapell.io/v1alpha1/clusters");
+            Report.HostedClusters = CountPhases("hosted", await ListAsync(api, "/apis/kapell.io/v1alpha1/clusters"));
         }
     }
 
-    private async Task<Dictionary<string, int>?> CountPhasesAsync(ClusterClient api, string part, string path)
+    private async Task CheckWorkloadsAsync(ClusterClient api, JsonObject[] nodes, JsonObject[] pods)
     {
-        JsonObject? list = await api.TryReadAsync(path, default) as JsonObject;
-        Dictionary<string, int>? phases = list?.Items("items").CountBy(static o => (string?)o["status"]?["phase"] ?? "Unknown")
-            .ToDictionary();
+        bool areAllReady = Report.Nodes?.TrueForAll(static n => n.Ready) != false;
+        JsonObject[] volumes = areAllReady ? [] : await ListAsync(api, "/api/v1/persistentvolumes") ?? [];
+        WaitingWorkloads waiting = new(nodes.Select(KubeObject.From), volumes.Select(KubeObject.From));
+        Add("waits", waiting.Among(pods.Select(KubeObject.From)).Select(ProblemException.Show), healthy: false);
+    }
+
+    private async Task CheckWebhooksAsync(ReadyState ready)
+    {
+        using KubeClient admin = ClusterRequests.AsAdministrator(layout, ready.SecurePort, time);
+        try
+        {
+            Add("webhook", (await UserAdmission.FindDeadAsync(admin.Config, time, default)).Select(ProblemException.Show), healthy: false);
+        }
+        catch (Exception e) when (Polling.IsTransient(e, default))
+        {
+            Add("webhook", "not checked: " + VisibleText.Line(Polling.Reason(e)), healthy: false);
+        }
+    }
+
+    /// <returns>Null if the request fails.</returns>
+    private static async Task<JsonObject[]?> ListAsync(ClusterClient api, string path) =>
+        await api.TryReadAsync(path, default) is JsonObject list ? [.. list.Items("items")] : null;
+
+    private Dictionary<string, int>? CountPhases(string part, JsonObject[]? objects)
+    {
+        Dictionary<string, int>? phases = objects?.CountBy(static o => (string?)o["status"]?["phase"] ?? "Unknown").ToDictionary();
         IEnumerable<string> counts = phases?.Select(static p => $"{p.Value} {p.Key}") ?? ["cannot be listed"];
         Add(part, VisibleText.Line(string.Join(", ", counts.DefaultIfEmpty("none"))));
         return phases;
@@ -227,6 +253,11 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         string room = pressures.Length > 0 ? $", and takes no more pods: {string.Join(", ", pressures)}" : "";
         string why = $"{Array.Find(conditions, static c => c.Text("type") == "Ready")?["message"]}";
         Add("node", VisibleText.Line($"{status.Name} {(status.Ready ? "Ready" + room : "not Ready: " + why)}"), status is (_, true, []));
+        if (Array.Exists(conditions, static c => (c.Text("type"), c.Text("status")) is ("Ready", "Unknown")))
+        {
+            Continue($"  next: start that machine again; if it is lost for good, kapell remove {VisibleText.Line(status.Name)}");
+        }
+
         return status;
     }
 

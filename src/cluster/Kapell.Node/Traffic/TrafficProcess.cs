@@ -14,11 +14,14 @@ namespace Kapell.Node.Traffic;
 /// <summary>The server's end of a traffic process. It adopts one of the same program and flags, and replaces any other.</summary>
 /// <param name="flags">The settings that only a new process can take.</param>
 [SupportedOSPlatform("linux")]
-internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string> flags, long memoryBytes, TimeProvider time)
-    : ITrafficProcess
+internal sealed class TrafficProcess(
+    TrafficKeeper keeper, IReadOnlyList<string> flags, long memoryBytes, TimeProvider time, TextWriter output) : ITrafficProcess
 {
     private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(90), StartMax = TimeSpan.FromSeconds(45);
     private static readonly TimeSpan RestartMax = TimeSpan.FromSeconds(10), LookEvery = TimeSpan.FromMilliseconds(25);
+
+    /// <summary>A flooded process answers late, and a restart would only cut its visitors.</summary>
+    private static readonly TimeSpan BusyMax = TimeSpan.FromSeconds(15);
     private readonly string _stamp = TrafficCommand.ProgramStamp(), _settings = $"{memoryBytes} {string.Join(' ', flags)}";
 
     /// <summary>Marks the processes that this server has started. They may run a program that was installed after its own start.</summary>
@@ -30,14 +33,15 @@ internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string>
 
     public string? Fault { get; set; }
 
-    public static TrafficProcesses Of(ClusterOptions options, TimeProvider time)
+    public static TrafficProcesses Of(ClusterOptions options, TimeProvider time, TextWriter output)
     {
         ClusterLayout layout = new(options.DataDir);
         long memory = options.IngressMemoryBytes ?? IngressFlags.UsualMemoryBytes;
         string[] ofIngress = options.IngressAccessLog ? [$"--access-log={Path.Combine(layout.Logs, "access.log")}"] : [];
         return new TrafficProcesses(
-            new TrafficProcess(new TrafficKeeper(layout, TrafficFolder.Ingress, time), ofIngress, memory, time),
-            new TrafficProcess(new TrafficKeeper(layout, TrafficFolder.Router, time), [$"--port={options.HostingPort}"], memory, time));
+            new TrafficProcess(new TrafficKeeper(layout, TrafficFolder.Ingress, time), ofIngress, memory, time, output),
+            new TrafficProcess(
+                new TrafficKeeper(layout, TrafficFolder.Router, time), [$"--port={options.HostingPort}"], memory, time, output));
     }
 
     public async Task<byte[]> ApplyAsync(byte[] table, CancellationToken cancellation)
@@ -71,7 +75,31 @@ internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string>
         }
     }
 
-    public async Task<byte[]?> NextNewsAsync(CancellationToken cancellation) => await TryAskAsync(ControlMessage.News, cancellation);
+    /// <summary>Kills a frozen process meanwhile. That ends the wait, and the caller's next table starts a new one.</summary>
+    public async Task<byte[]?> NextNewsAsync(CancellationToken cancellation)
+    {
+        DaemonWatch watch = new(keeper.Daemon, AnswersAsync, static _ => Task.CompletedTask, time, output);
+        using CancellationTokenSource over = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        async Task WatchAsync()
+        {
+            while (true)
+            {
+                await time.DelayAsync(DaemonWatch.Period, over.Token);
+                await watch.StepAsync(over.Token);
+            }
+        }
+
+        Task watching = WatchAsync();
+        try
+        {
+            return await TryAskAsync(ControlMessage.News, cancellation);
+        }
+        finally
+        {
+            await over.CancelAsync();
+            await watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // it ends only by the cancellation
+        }
+    }
 
     public Task StopAsync(CancellationToken cancellation) => keeper.StopAsync(cancellation);
 
@@ -152,6 +180,22 @@ internal sealed class TrafficProcess(TrafficKeeper keeper, IReadOnlyList<string>
         }
 
         return null;
+    }
+
+    private async Task<bool> AnswersAsync(CancellationToken cancellation)
+    {
+        using CancellationTokenSource over = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        Task<byte[]?> asking = TryAskAsync(ControlMessage.Identify, over.Token);
+        await Task.WhenAny(asking, time.DelayAsync(DaemonWatch.Period, over.Token));
+        if (!asking.IsCompleted && !keeper.Daemon.IsSuspended())
+        {
+            await Task.WhenAny(asking, time.DelayAsync(BusyMax, over.Token));
+        }
+
+        bool answers = asking.IsCompletedSuccessfully && await asking is not null;
+        await over.CancelAsync();
+        cancellation.ThrowIfCancellationRequested();
+        return answers;
     }
 
     /// <returns>Null if no process answers.</returns>

@@ -1,0 +1,59 @@
+using System.Text.Json;
+using Kapell.Base;
+using Kapell.Core.Pods;
+using Kapell.Kubelet.LocalPath;
+using Kapell.Lifecycle;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Objects;
+
+/// <summary>Finds the pods that no controller can bring back, because that could lose data. Each needs a person's decision.</summary>
+internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerable<KubeObject> volumes)
+{
+    private readonly HashSet<string> _silentNodes =
+        [.. nodes.Where(static n => n.Condition("Ready").Text("status") == "Unknown").Select(static n => n.Name)];
+
+    private readonly ILookup<string, string> _nodeByClaim = volumes.Where(static v => v.Status.Text("phase") == "Bound")
+        .Select(LocalClaims.Of).OfType<LocalClaim>().ToLookup(static c => c.Name, static c => c.Node);
+
+    /// <returns>One finding for each reason, such as a claim that several pods wait for.</returns>
+    public IEnumerable<ProblemException> Among(IEnumerable<KubeObject> pods) =>
+        pods.Select(Of).OfType<ProblemException>().DistinctBy(static p => p.Message);
+
+    private ProblemException? Of(KubeObject pod)
+    {
+        if (pod.Status.Text("phase") is "Succeeded" or "Failed")
+        {
+            return null;
+        }
+
+        JsonElement owner = pod.Metadata.Items("ownerReferences").FirstOrDefault(static o => o.Bool("controller"));
+        (string kind, string name) = owner.Has("name") ? (owner.Text("kind"), owner.Text("name")) : ("Pod", pod.Name);
+        string workload = VisibleText.Line($"{kind} {pod.Namespace}/{name}");
+        foreach (string claim in PodReferences.ClaimsOf(pod).Select(claim => $"{pod.Namespace}/{claim}"))
+        {
+            if (_nodeByClaim[claim].FirstOrDefault(_silentNodes.Contains) is { } home)
+            {
+                return new ProblemException($"{workload} waits for {home}, whose disk has its claim {VisibleText.Line(claim)}",
+                    $"start {home} again; if its disk is lost, kapell remove {home} --abandon-volumes gives up its files");
+            }
+        }
+
+        string node = pod.Spec.Text("nodeName");
+        if (pod.IsDeleting && kind == "StatefulSet" && _silentNodes.Contains(node))
+        {
+            return new ProblemException($"{workload} waits, because its pod {pod.Name} may still run on {node}",
+                $"kubectl delete pod {pod.Name} --namespace {pod.Namespace} --force; only if {node} is off, or two pods have one identity");
+        }
+
+        JsonElement held = pod.Status.Items("containerStatuses").Select(static c => c.Get("state", "waiting"))
+            .FirstOrDefault(static w => w.Text("reason") == LocalPathName.OverrunReason);
+        if (held.Has("reason"))
+        {
+            return new ProblemException($"{workload} is stopped: {VisibleText.Line(held.Text("message").Trim())}",
+                $"make room on the disk of {VisibleText.Line(node)}; or raise the claim with kubectl edit pvc --namespace {pod.Namespace}");
+        }
+
+        return null;
+    }
+}

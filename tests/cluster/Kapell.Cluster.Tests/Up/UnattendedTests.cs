@@ -1,0 +1,73 @@
+using System.Text;
+using Kapell.Base;
+using Kapell.Client;
+using Kapell.Cluster.Manifests;
+using Kapell.Cluster.Objects;
+using Kapell.Machinery;
+using Kapell.Machinery.Yaml;
+using Kapell.TestKit;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+/// <summary>The faults that a cluster cannot heal, and the commands that <c>kapell status</c> names for them.</summary>
+public sealed class UnattendedTests
+{
+    private static CancellationToken None => TestContext.Current.CancellationToken;
+
+    [Fact]
+    public async Task A_server_starts_beside_a_dead_webhook_and_names_it()
+    {
+        static string Webhook(string name, string policy) => $$"""
+            ---
+            {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: {name: {{name}} },
+             webhooks: [{name: {{name}}.kapell.test, admissionReviewVersions: [v1], sideEffects: None, failurePolicy: {{policy}},
+               clientConfig: {url: "https://127.0.0.1:{{Ports.Next()}}/"},
+               rules: [{apiGroups: ["*"], apiVersions: ["*"], operations: [CREATE, UPDATE], resources: ["*"]}]}]}
+
+            """;
+        GroupVersionResource roles = new("rbac.authorization.k8s.io", "v1", "clusterroles");
+        await using LoopbackServer server = new();
+        await server.StartAsync();
+        await server.Client.DeleteAsync(roles, new ObjectKey("", Grant.History.Role), DeleteOptions.None, None); // as before an upgrade
+        byte[] webhooks = Encoding.UTF8.GetBytes(Webhook("lax", "Ignore") + Webhook("strict", "Fail"));
+        await new Applier(server.Client, "test", TimeProvider.System).ApplyAsync(ManifestFiles.Parse(webhooks, "test"), "", None);
+
+        await server.StartAsync();
+        Assert.Contains("strict.kapell.test", server.Role.Postponed.Fault, StringComparison.Ordinal);
+        ProblemException dead = Assert.Single(await UserAdmission.FindDeadAsync(server.Client.Config, TimeProvider.System, None));
+        Assert.StartsWith("kubectl delete validatingwebhookconfiguration strict;", dead.NextStep, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Workloads_wait_for_a_person_if_a_replacement_could_lose_data()
+    {
+        const string Deleting = "deletionTimestamp: '2026-01-01T00:00:00Z'";
+        static KubeObject Parse(string yaml) => KubeObject.From(YamlToJson.Convert(Encoding.UTF8.GetBytes(yaml), out _)!.AsObject());
+        static KubeObject Node(string name, string ready) =>
+            Parse($"{{metadata: {{name: {name}}}, status: {{conditions: [{{type: Ready, status: '{ready}'}}]}}}}");
+        static KubeObject Pod(string owner, string name, string metadata, string spec, string status = "") => Parse(
+            $"{{metadata: {{namespace: shop, name: {name}-0, ownerReferences: [{{controller: true, kind: {owner}, name: {name}}}], "
+            + $"{metadata}}}, spec: {{{spec}}}, status: {{{status}}}}}");
+        KubeObject volume = Parse("""
+            {metadata: {name: v}, status: {phase: Bound}, spec: {claimRef: {namespace: shop, name: data}, nodeAffinity: {required:
+              {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [dead]}]}]}}}}
+            """);
+        const string Claim = "volumes: [{name: v, persistentVolumeClaim: {claimName: data}}]";
+        KubeObject[] pods =
+        [
+            Pod("ReplicaSet", "web", Deleting, "nodeName: dead"),
+            Pod("StatefulSet", "rolling", Deleting, "nodeName: well"),
+            Pod("StatefulSet", "queue", Deleting, "nodeName: dead"),
+            Pod("ReplicaSet", "db", Deleting, "nodeName: dead, " + Claim),
+            Pod("ReplicaSet", "db", "", Claim),
+            Pod("Job", "done", "", "nodeName: dead, " + Claim, "phase: Succeeded"),
+            Pod("ReplicaSet", "logs", "", "nodeName: well", "containerStatuses: [{state: {waiting: {reason: ClaimExceeded, message: m}}}]"),
+        ];
+
+        ProblemException[] found = [.. new WaitingWorkloads([Node("dead", "Unknown"), Node("well", "True")], [volume]).Among(pods)];
+        Assert.Equal(["shop/queue", "shop/db", "shop/logs"], found.Select(static p => p.Why.Split(' ')[1]));
+        Assert.StartsWith("kubectl delete pod queue-0 --namespace shop --force;", found[0].NextStep, StringComparison.Ordinal);
+        Assert.Contains("kapell remove dead --abandon-volumes", found[1].NextStep, StringComparison.Ordinal);
+    }
+}
