@@ -1,7 +1,7 @@
 namespace Kapell.Storage;
 
 /// <summary>A disk decorator that releases reserved space when the disk is full, and then retries the failed write.</summary>
-/// <param name="giveUp">Releases the reserve; returns false if none is left.</param>
+/// <param name="giveUp">Releases the reserve; returns false if there was none, so that a retry cannot succeed.</param>
 public sealed class ReservingDisk(IDisk disk, Func<bool> giveUp) : PassThroughDisk(disk)
 {
     /// <inheritdoc/>

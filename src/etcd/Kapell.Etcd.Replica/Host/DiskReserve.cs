@@ -52,7 +52,7 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
     }
 
     /// <summary>Marks the disk as full and releases the reserve. Called when a write finds no space, or free space is low.</summary>
-    /// <returns>False if no reserve was held.</returns>
+    /// <returns>False if the disk filled up without a reserve. True also if another thread has just released it.</returns>
     public bool GiveUp()
     {
         lock (_lock)
@@ -61,7 +61,7 @@ public sealed class DiskReserve(IDisk disk, string directory, TimeProvider time,
             _isFull = true;
             if (_held == 0)
             {
-                return false;
+                return !_hadNone;
             }
 
             // Keep an empty file, which tells the next start that the disk was full.

@@ -29,6 +29,24 @@ public sealed class DiskReserveTests
     }
 
     [Fact]
+    public void A_write_is_repeated_if_another_thread_releases_the_reserve_first()
+    {
+        MemoryDisk disk = new(new Prng(1)) { CapacityBytes = 400 * MiB };
+        DiskReserve reserve = new(disk, Directory, TimeProvider.System, NullLogger.Instance);
+        reserve.Look(live: MiB);
+        disk.CapacityBytes = 192 * MiB;
+        ReservingDisk overtaken = new(disk, () =>
+        {
+            Assert.True(reserve.GiveUp()); // the other thread, whose write has failed too
+            return reserve.GiveUp();
+        });
+
+        using IDiskFile file = overtaken.Open(Directory + "/log", DiskOpen.Create);
+        file.Write(0, [1]);
+        Assert.Equal(1, file.Length);
+    }
+
+    [Fact]
     public void The_reserve_is_released_before_a_write_fails_and_restored_when_space_returns()
     {
         MemoryDisk disk = new(new Prng(1)) { CapacityBytes = 500 * MiB };
