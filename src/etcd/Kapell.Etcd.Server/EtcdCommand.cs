@@ -35,6 +35,9 @@ public static class EtcdCommand
     /// <summary>The exit code inside another process if the member must join anew, because its log lacks committed entries.</summary>
     public const int LogIsOutdated = 3;
 
+    /// <summary>The exit code inside another process if the member must be replaced, because its data is damaged.</summary>
+    internal const int DataIsDamaged = 4;
+
     private const long RemainsMin = 32 << 20;
     private const int Failed = 1;
     private const int BadFlags = 2;
@@ -75,7 +78,7 @@ public static class EtcdCommand
             int code = await RunAsync(
                 args, Environment.GetEnvironmentVariables().Keys.Cast<string>(), time, new Prng(seed),
                 settings => logs = new EtcdLogs(settings, time, stdout, stderr), (stdout, stderr), null, null, stopping);
-            return code == LogIsOutdated ? Failed : code;
+            return code is LogIsOutdated or DataIsDamaged ? Failed : code;
         }
         finally
         {
@@ -133,9 +136,16 @@ public static class EtcdCommand
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException or FlagException)
         {
             await console.Error.WriteLineAsync($"etcd: {e.Message}");
-            return Failed;
+            return ExitCodeOf(e);
         }
     }
+
+    private static int ExitCodeOf(Exception failure) => failure switch
+    {
+        Raft.OutdatedLogException => LogIsOutdated,
+        CorruptLogException or DamagedValueException or MemberDiffersException => DataIsDamaged,
+        _ => Failed,
+    };
 
     private static void Announce(EtcdOptions options, ILogger logger)
     {
@@ -195,11 +205,18 @@ public static class EtcdCommand
             StepsRaft = options.StepsRaft,
             FollowsEtcd = options.Membership.EtcdPeerUrls.Count > 0,
         };
+        ValueScrubber scrubber = new(time);
+        FileScrubber files = new(disk, settings, time, logger);
         ValueFolder values = new(disk, settings.CheckpointDirectory, options.ValuesInMemoryBytes ?? options.Memory.ValueBytes)
         {
             Beside = static sync => Task.Factory.StartNew(sync, default, TaskCreationOptions.LongRunning, TaskScheduler.Default),
             RequestBytesMax = options.Memory.Share(16, 512 << 20),
-            Damaged = damage => ServerLog.ValueDamaged(logger, damage),
+            Damaged = damage =>
+            {
+                ServerLog.ValueDamaged(logger, damage);
+                scrubber.Wake();
+                files.Wake();
+            },
         };
         settings = settings with { Values = values };
         await Task.Run(() => EtcdTakeover.Run(disk, settings, logger), stopping);
@@ -229,7 +246,11 @@ public static class EtcdCommand
         using GarbageWatch? garbage = options.GuardsMemory ? new GarbageWatch(options.Memory, time) : null;
         LoadedReplica loaded = await Task.Run(() => ReplicaLoader.Load(disk, settings, prng.Split()), stopping);
         ServerLog.Loaded(logger, options.DataDirectory, loaded.Story);
-        await using ReplicaHost host = new(loaded, disk, settings, options.SnapshotCount, time, prng.Split(), logger) { Reserve = reserve };
+        await using ReplicaHost host = new(loaded, disk, settings, options.SnapshotCount, time, prng.Split(), logger)
+        {
+            Reserve = reserve,
+            StopsIfCorrupt = options.Membership.StopsIfCorrupt,
+        };
         PeerContext context = new(loaded.Replica.ClusterId, loaded.Replica.Raft.Id.Value, options.InitialAdvertisePeerUrls, peers, host,
             time, logger)
         {
@@ -238,7 +259,11 @@ public static class EtcdCommand
             Etcd = EtcdPeersOf(options.Membership, loaded.Replica.ClusterId, prng, logger),
         };
         await using PeerTransport transport = new(context, disk, settings.CheckpointDirectory, values);
-        transport.Snapshots.Resign = () => LeadershipTransfer.BeforeStoppingAsync(host.Shared, transport.IsConnected);
+        transport.Snapshots.Damaged = () =>
+        {
+            files.Wake();
+            return LeadershipTransfer.BeforeStoppingAsync(host.Shared, transport.IsConnected);
+        };
         host.Connect(transport);
         loaded.Replica.Applier.Tokens.Lifetime = options.Auth.SimpleTokenLifetime;
         SnapshotReceiver receiver = new(disk, settings.CheckpointDirectory, loaded.Replica.ClusterId, host.Times, time)
@@ -274,21 +299,28 @@ public static class EtcdCommand
                 loaded.HardState.Commit, logger, stopping);
         }
 
+        ValueRepair repair = new(read => host.Shared.WhileUnchanged(() => read(host.Shared.Store)),
+            new PeerComparison(host.Shared, transport, connected: true), logger);
         SnapshotFiles snapshots = new(disk, Path.Combine(options.DataDirectory, "member", "outgoing"));
         TaskCompletionSource opened = new(TaskCreationOptions.RunContinuationsAsynchronously);
         await using EtcdServer server = await EtcdServer.StartAsync(transport.Context.Etcd, options, host,
-            new PeerMetrics(transport, receiver), backups, snapshots, leader, rules, comparison, prng.Split(), logs, opened.Task, stopping);
+            new PeerMetrics(transport, receiver), backups, snapshots, leader, rules, comparison, repair, files, prng.Split(), logs,
+            opened.Task, stopping);
         ServerLog.Serving(logger, string.Join(", ", options.ListenClientUrls));
         listening?.Invoke();
         ComparisonLoop comparing = new(host.Client, host.Shared, new PeerComparison(host.Shared, transport, connected: true), comparison,
-            options.ComparisonInterval, logger);
+            options.ComparisonInterval, logger)
+        {
+            Stop = host.StopsIfCorrupt ? new CorruptMemberStop(host.Shared, transport) : null,
+        };
         AutoCompactor compactor = new(host.Client, host.Shared, options, logger);
         using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         Task loops = Supervisor.RunAllAsync(
         [
             running => AnnounceAsync(host, options, opened, logger, running), compactor.RunAsync, comparing.RunAsync,
             running => reserve?.RunAsync(() => host.CheckpointBytes, running) ?? Task.CompletedTask,
-            new ValueScrubber(host.Shared).RunAsync,
+            running => scrubber.VerifyAsync(host.Shared, running), running => scrubber.RepairAsync(repair, running),
+            running => files.RunAsync(host, values.Copies, running),
             running => Task.Delay(Timeout.InfiniteTimeSpan, time, running),
         ], ending.Token);
         await Task.WhenAny(Task.Delay(Timeout.InfiniteTimeSpan, time, ending.Token), loops, host.Ended);
@@ -313,7 +345,7 @@ public static class EtcdCommand
 
         ServerLog.Failed(logger, cause);
         await output.WriteLineAsync($"etcd: {cause.Message}");
-        return cause is Raft.OutdatedLogException ? LogIsOutdated : Failed;
+        return ExitCodeOf(cause);
     }
 
     /// <summary>

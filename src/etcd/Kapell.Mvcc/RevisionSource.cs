@@ -1,4 +1,5 @@
 using Kapell.Base;
+using Kapell.Mvcc.Values;
 
 namespace Kapell.Mvcc;
 
@@ -14,6 +15,9 @@ public sealed unsafe class RevisionSource : IDisposable
 {
     private const int EntryCost = 16;
     private const int Ahead = 16;
+
+    // With more lost keys, the disk is failing, and the result should not pass for a copy of the store.
+    private const int LostKeysMax = 1000;
 
     private readonly MvccStore _store;
     private readonly bool _unchangedOnly;
@@ -49,6 +53,11 @@ public sealed unsafe class RevisionSource : IDisposable
 
     /// <summary>The leases that existed when the read began, sorted by ID.</summary>
     public IReadOnlyList<LeaseInfo> Leases { get; }
+
+    /// <summary>
+    /// Set it to leave out the records that the sink finds damaged. It then receives the keys whose value at <see cref="Revision"/> is one.
+    /// </summary>
+    internal List<byte[]>? LostKeys { get; set; }
 
     /// <summary>
     /// Collects the records that were current at the compacted revision and sorts them. The slow sort runs without the store's lock.
@@ -164,7 +173,18 @@ public sealed unsafe class RevisionSource : IDisposable
     private int Give(RevisionSink sink, long main, RecordAddress address)
     {
         KeyValueRecord record = _store.Read(address);
-        sink(new RevisionKey(main, RecordPages.SubOf(address), address.IsTombstone), record);
+        try
+        {
+            sink(new RevisionKey(main, RecordPages.SubOf(address), address.IsTombstone), record);
+        }
+        catch (DamagedValueException) when (LostKeys is { Count: < LostKeysMax })
+        {
+            if (_store.TryGet(record.Key, Revision, out RecordAddress current) && current == address)
+            {
+                LostKeys.Add(record.Key.ToArray());
+            }
+        }
+
         return _store.LengthOf(address) + EntryCost;
     }
 }

@@ -36,6 +36,21 @@ internal static unsafe class ValueReads
         }
     }
 
+    /// <summary>Finds the revision of a damaged record, and whether it is its key's current one; null if the store has freed it.</summary>
+    public static (long Revision, bool IsCurrent)? Locate(this MvccStore store, ValueDamage damage)
+    {
+        KeyEntry* entry = store.Index.Find(damage.Key);
+        for (int i = 0; entry != null && i < entry->Count; i++)
+        {
+            if (RecordPages.PlaceOf(entry->Items[i].Address) == damage.Place)
+            {
+                return (entry->Items[i].Main, i == entry->Count - 1);
+            }
+        }
+
+        return null;
+    }
+
     /// <summary>Adds the reads of all revisions of some keys.</summary>
     /// <returns>The key to continue with; null after the last one.</returns>
     public static byte[]? DeferFrom(this MvccStore store, ReadOnlySpan<byte> start, int keysMax, long bytesMax, DeferredReads reads)

@@ -28,22 +28,17 @@ internal sealed class StoreRoom(KeptClient<EtcdClient> store)
     private const int NamesPerPage = 8192;
     private const int ValuesPerPage = 256;
     private const int Named = 3;
-    private const string DamagePrefix = Etcd.Server.Services.MaintenanceService.DamagePrefix;
 
     private (long Bytes, string Largest)? _counted;
 
     /// <summary>The memory of the process that holds the store; null to check only the quota.</summary>
     public (MemoryBudget Budget, TimeProvider Time)? Memory { get; init; }
 
-    /// <exception cref="UpException">The store is full, or nearly, or has a damaged value.</exception>
+    /// <exception cref="UpException">The store is full, or nearly, or is damaged.</exception>
     public async Task CheckAsync(CancellationToken stopping)
     {
         StatusResponse status = await store.UseAsync(client => StoreMembers.StatusAsync(client, stopping));
-        if (status.Errors.FirstOrDefault(static e => e.StartsWith(DamagePrefix, StringComparison.Ordinal)) is { } damage)
-        {
-            throw new UpException(damage[DamagePrefix.Length..], "check this server's disk with dmesg");
-        }
-
+        StoreDamage.ThrowIfAny(status);
         long percent = status.DbSizeQuota > 0 ? 100 * status.DbSizeInUse / status.DbSizeQuota : 0;
         string? shortage = MemoryShortage(status.DbSizeInUse);
         if (percent < WarningPercent && shortage is null)
@@ -81,26 +76,14 @@ internal sealed class StoreRoom(KeptClient<EtcdClient> store)
             : $"objects nearly fill this server's memory of {budget.Bytes >> 20} MiB, and a full server refuses new ones";
     }
 
-    /// <summary>Splits a key such as <c>/registry/GROUP/PLURAL/NAMESPACE/NAME</c>. Built-in kinds have no group.</summary>
-    private static (string Kind, string? Namespace) PlaceOf(string key) => key.Split('/') switch
-    {
-        ["", "registry", "services", "endpoints", var space, _] => ("endpoints", space),
-        ["", "registry", "services", _, var space, _] => ("services", space),
-        ["", "registry", "minions", _] => ("nodes", null),
-        ["", "registry", var group, var plural, var space, _] => ($"{plural}.{group}", space),
-        ["", "registry", var group, var plural, _] when group.Contains('.') => ($"{plural}.{group}", null),
-        ["", "registry", var plural, var space, _] => (plural, space),
-        ["", "registry", var plural, _] => (plural, null),
-        _ => ("other keys", null),
-    };
-
     private static async Task<string> FindLargestAsync(EtcdClient client, CancellationToken stopping)
     {
         Dictionary<string, long> kinds = [];
         Dictionary<string, long> namespaces = [];
         await foreach (EtcdEntry entry in ReadAllAsync(client, stopping))
         {
-            (string kind, string? space) = PlaceOf(entry.KeyText());
+            StoreKey key = StoreKey.Parse(entry.KeyText());
+            (string kind, string? space) = (key.Kind ?? "other keys", key.Namespace);
             kinds[kind] = kinds.GetValueOrDefault(kind) + entry.Value.Length;
             if (space is not null)
             {

@@ -25,11 +25,15 @@ public sealed class SnapshotFiles
     }
 
     /// <summary>Writes the current store to a file in etcd's database format, without blocking writes.</summary>
-    public async Task<SavedSnapshot> SaveAsync(SharedStore shared, CancellationToken cancellation)
+    public Task<SavedSnapshot> SaveAsync(SharedStore shared, CancellationToken cancellation) => SaveAsync(shared, null, cancellation);
+
+    /// <param name="lostKeys">Receives the keys whose damaged values are left out. Null: a damaged value fails the snapshot.</param>
+    internal async Task<SavedSnapshot> SaveAsync(SharedStore shared, List<byte[]>? lostKeys, CancellationToken cancellation)
     {
         (CheckpointHead head, RevisionSource source) = await shared.OwnAsync(
             static r => (Head: CheckpointContent.HeadOf(r), Source: r.Applier.Store.BeginRevisions()), static begun => begun.Source.End(),
             cancellation);
+        source.LostKeys = lostKeys;
         try
         {
             return await Task.Run(() => Write(shared, head, source, cancellation), CancellationToken.None);

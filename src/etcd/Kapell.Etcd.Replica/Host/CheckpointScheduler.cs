@@ -48,6 +48,7 @@ internal sealed class CheckpointScheduler(
     // A restart would replay too many entries, for example after repeatedly interrupted checkpoints, so throttle less.
     private bool _isLate;
     private long _pausedUntil;
+    private bool _replacesFiles;
     private Task _running = Task.CompletedTask;
 
     public LogIndex Last => _last;
@@ -75,6 +76,9 @@ internal sealed class CheckpointScheduler(
         log.ReleaseBelow(index.Value + 1);
     }
 
+    /// <summary>Makes a checkpoint due that replaces the last one and the log up to now. Call it within the replica's turn.</summary>
+    public void ReplaceFiles() => _replacesFiles = true;
+
     /// <summary>Starts a checkpoint if one is due. Called within the replica's turn, after each applied batch and each tick.</summary>
     public void Consider()
     {
@@ -94,6 +98,7 @@ internal sealed class CheckpointScheduler(
         due |= namesFiles && entries > 0 && loaded.Values.HasNewDamage;
         Volatile.Write(ref _isWanted, shared.Replica.Raft.CheckpointWanted);
         due |= _isWanted && entries > 0;
+        due |= _replacesFiles;
         if (!due || !_running.IsCompleted || shared.NowMilliseconds < Interlocked.Read(ref _pausedUntil))
         {
             return;
@@ -106,7 +111,9 @@ internal sealed class CheckpointScheduler(
         CheckpointSource source = null!;
         shared.Change(() => source = namesFiles ? shared.Store.BeginLocalCheckpoint() : shared.Store.BeginCheckpoint());
         shared.Replica.CheckpointBegun();
-        _running = Task.Run(() => TakeAsync(head, source));
+        bool endsSegment = _replacesFiles;
+        _replacesFiles = false;
+        _running = Task.Run(() => TakeAsync(head, source, endsSegment));
     }
 
     /// <summary>
@@ -126,7 +133,7 @@ internal sealed class CheckpointScheduler(
         _stopping.Dispose();
     }
 
-    private async Task TakeAsync(CheckpointHead head, CheckpointSource source)
+    private async Task TakeAsync(CheckpointHead head, CheckpointSource source, bool endsSegment)
     {
         try
         {
@@ -142,7 +149,7 @@ internal sealed class CheckpointScheduler(
                     return true;
                 },
                 _stopping.Token);
-            log.ReleaseBelow(metadata.Index.Value + 1);
+            log.ReleaseBelow(metadata.Index.Value + 1, endsSegment);
             ReplicaLog.CheckpointTaken(logger, head.Index, info.FileBytes);
 
             // Stepwise deletion truncates a file, which would break a transfer in progress. Unlinked at once, it stays readable for the

@@ -36,6 +36,7 @@ internal sealed class LogWriter : IReadyLog, IDisposable
     private readonly AutoResetEvent _wake = new(false);
     private List<Ready> _waiting = [];
     private ulong _releaseBelow;
+    private bool _endsSegment; // The next release begins with a new segment.
     private bool _stopping;
     private bool _isWriting;
     private bool _isBroken; // A write failed; no further writes are attempted.
@@ -121,11 +122,13 @@ internal sealed class LogWriter : IReadyLog, IDisposable
     }
 
     /// <summary>Schedules the deletion of segments whose entries are all below the index.</summary>
-    public void ReleaseBelow(ulong index)
+    /// <param name="endsSegment">True to include the current segment.</param>
+    public void ReleaseBelow(ulong index, bool endsSegment = false)
     {
         lock (_lock)
         {
             _releaseBelow = index;
+            _endsSegment |= endsSegment;
         }
 
         _wake.Set();
@@ -179,6 +182,7 @@ internal sealed class LogWriter : IReadyLog, IDisposable
         while (true)
         {
             ulong release;
+            bool endsSegment;
             bool stopping;
             lock (_lock)
             {
@@ -195,6 +199,7 @@ internal sealed class LogWriter : IReadyLog, IDisposable
 
                 (_waiting, batch) = (batch, _waiting);
                 (release, _releaseBelow) = (_releaseBelow, 0);
+                (endsSegment, _endsSegment) = (_endsSegment, false);
                 stopping = _stopping;
                 _isWriting = batch.Count > 0 || release > 0;
             }
@@ -202,6 +207,11 @@ internal sealed class LogWriter : IReadyLog, IDisposable
             if (batch.Count > 0)
             {
                 _persisted(WriteBatch(batch));
+            }
+
+            if (endsSegment)
+            {
+                _log.EndSegment();
             }
 
             bool more = release > 0 && ReleaseOne(release);

@@ -133,6 +133,9 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
     /// <summary>The disk space reserved for a full disk; null if the member keeps none.</summary>
     public DiskReserve? Reserve { get; init; }
 
+    /// <summary>True if the member stops when it differs from the majority, so that no CORRUPT alarm need stop the cluster.</summary>
+    internal bool StopsIfCorrupt { get; init; }
+
     /// <summary>For tests: true if the replica's dedicated thread is idle.</summary>
     internal bool IsResting => _taker.IsResting;
 
@@ -194,6 +197,16 @@ public sealed class ReplicaHost : IRounds, IReplicaDuties, IPeerEvents, IAsyncDi
         Check.That(_stepsRaft);
         _taker.Post(order);
         return order.Outcome.Task.WaitAsync(RaftStepper.Lease, _time, cancellation);
+    }
+
+    /// <summary>Writes the store to a new checkpoint, which replaces a damaged one or a damaged part of the log.</summary>
+    internal void ReplaceFiles() => Shared.PostOwned(_checkpoints.ReplaceFiles);
+
+    /// <summary>Stops a member that has <see cref="StopsIfCorrupt"/>.</summary>
+    internal void StopAsCorrupt(string difference)
+    {
+        Check.That(StopsIfCorrupt);
+        _taker.Fail(new MemberDiffersException(difference));
     }
 
     void IPeerEvents.Unreachable(MemberId member) => _taker.Post(new PeerReport(raft => raft.ReportUnreachable(member)));

@@ -15,7 +15,7 @@ internal static class ComparisonEndpoints
 {
     private const int BodyBytesMax = 2 << 20; // A request holds two keys, each of which may be very long.
 
-    public static async Task CompareAsync(HttpContext context, SharedStore shared)
+    public static async Task CompareAsync(HttpContext context, ReplicaHost host)
     {
         CompareRequest request;
         try
@@ -28,7 +28,13 @@ internal static class ComparisonEndpoints
             return;
         }
 
-        CompareAnswer answer = shared.Reading(() => StoreAnswers.Answer(shared.Store, request));
+        CompareAnswer answer = host.Shared.Reading(() => StoreAnswers.Answer(host.Shared.Store, request));
+        answer.StopsIfCorrupt = host.StopsIfCorrupt;
+        if (host.StopsIfCorrupt && request.Difference.Length > 0)
+        {
+            host.StopAsCorrupt(request.Difference);
+        }
+
         context.Response.ContentType = "application/protobuf";
         await context.Response.Body.WriteAsync(answer.ToByteArray(), context.RequestAborted);
     }

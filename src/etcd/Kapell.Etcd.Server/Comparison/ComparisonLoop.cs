@@ -21,6 +21,9 @@ internal sealed class ComparisonLoop(ReplicaClient replica, SharedStore shared, 
     private static readonly TimeSpan PauseMin = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan LookAgain = TimeSpan.FromSeconds(1);
 
+    /// <summary>Null raises the alarm for every difference, as etcd does.</summary>
+    public CorruptMemberStop? Stop { get; init; }
+
     public async Task RunAsync(CancellationToken cancellation)
     {
         if (interval <= TimeSpan.Zero)
@@ -46,9 +49,11 @@ internal sealed class ComparisonLoop(ReplicaClient replica, SharedStore shared, 
 
     private bool Leads => shared.Replica.Raft.Role == Role.Leader && members.Count > 1;
 
+    private bool HasAlarm => shared.Reading(() => shared.Replica.Applier.HasAlarm(AlarmType.Corrupt));
+
     private async Task RoundAsync(CancellationToken cancellation)
     {
-        if (!shared.Reading(() => shared.Replica.Applier.HasAlarm(AlarmType.Corrupt)))
+        if (!HasAlarm)
         {
             state.Forget();
         }
@@ -64,6 +69,16 @@ internal sealed class ComparisonLoop(ReplicaClient replica, SharedStore shared, 
             whole &= outcome.Compared == members.Count;
             if (outcome.Difference is { } difference)
             {
+                if (state.Found(difference))
+                {
+                    ServerLog.MembersDiffer(logger, difference.ToString());
+                }
+
+                if (Stop is not null && !HasAlarm && await Stop.TryAsync(difference, cancellation))
+                {
+                    return;
+                }
+
                 await AccuseAsync(difference, cancellation);
             }
 
@@ -80,11 +95,6 @@ internal sealed class ComparisonLoop(ReplicaClient replica, SharedStore shared, 
 
     private async Task AccuseAsync(Difference difference, CancellationToken cancellation)
     {
-        if (state.Found(difference))
-        {
-            ServerLog.MembersDiffer(logger, difference.ToString());
-        }
-
         foreach (ulong member in difference.Accused)
         {
             if (shared.Reading(() => shared.Replica.Applier.Alarms.Contains((member, AlarmType.Corrupt))))

@@ -22,6 +22,9 @@ internal sealed class PeerComparison(SharedStore shared, PeerTransport transport
 
     public int Count => shared.Reading(() => shared.Replica.Applier.Members.All.Count);
 
+    /// <summary>A member that <see cref="OthersAsync"/> does not ask.</summary>
+    public ulong? Ignored { get; init; }
+
     /// <summary>The total time spent scanning the local store, used to pace the check.</summary>
     public TimeSpan OwnTime { get; private set; }
 
@@ -36,13 +39,14 @@ internal sealed class PeerComparison(SharedStore shared, PeerTransport transport
     public async Task<IReadOnlyDictionary<ulong, CompareAnswer>> OthersAsync(CompareRequest request, CancellationToken cancellation)
     {
         ulong[] others = [.. shared.Reading(() => shared.Replica.Applier.Members.All.Select(static m => m.ID).ToArray())
-            .Where(id => id != Self)];
+            .Where(id => id != Self && id != Ignored)];
         (ulong Id, CompareAnswer? Answer)[] answers =
             await Task.WhenAll(others.Select(async id => (id, await AskAsync(id, request, cancellation))));
         return answers.Where(static a => a.Answer is not null).ToDictionary(static a => a.Id, static a => a.Answer!);
     }
 
-    private async Task<CompareAnswer?> AskAsync(ulong id, CompareRequest request, CancellationToken cancellation)
+    /// <returns>Null if the member does not answer.</returns>
+    public async Task<CompareAnswer?> AskAsync(ulong id, CompareRequest request, CancellationToken cancellation)
     {
         CompareAnswer? answer = null;
         for (int i = 0; i < LagTries && (connected ? transport.IsConnected(id) : !_silent.ContainsKey(id)); i++)

@@ -1,10 +1,11 @@
 using Google.Protobuf;
 using Kapell.Etcd.Protocol;
 using Kapell.Mvcc;
+using Kapell.Mvcc.Values;
 
 namespace Kapell.Etcd.Server.Comparison;
 
-/// <summary>Computes a store's hash or change list for a key range. One answer takes at most a millisecond.</summary>
+/// <summary>Computes a store's hash or change list for a key range, in at most a millisecond, or reads one record.</summary>
 internal static class StoreAnswers
 {
     public const int KeysMax = 1000;
@@ -20,6 +21,12 @@ internal static class StoreAnswers
         if (request.Revision > store.Revision || request.CompactRevision > request.Revision || request.CompactRevision < 0)
         {
             answer.Status = CompareAnswer.Types.Status.Future;
+            return answer;
+        }
+
+        if (request.Read)
+        {
+            answer.Record = RecordOf(store, request);
             return answer;
         }
 
@@ -54,5 +61,18 @@ internal static class StoreAnswers
         bool unseen = !asked && answer.Cut && sum.Keys < query.KeysMax && sum.Bytes < query.BytesMax;
         answer.Status = unseen ? CompareAnswer.Types.Status.Unseen : CompareAnswer.Types.Status.Ok;
         return answer;
+    }
+
+    private static ByteString RecordOf(MvccStore store, CompareRequest request)
+    {
+        try
+        {
+            return store.TryGet(request.Start.Span, request.Revision, out RecordAddress address)
+                ? ByteString.CopyFrom(store.ReadBytes(address)) : ByteString.Empty;
+        }
+        catch (DamagedValueException)
+        {
+            return ByteString.Empty; // The file has reported the damage, so this member repairs it too.
+        }
     }
 }

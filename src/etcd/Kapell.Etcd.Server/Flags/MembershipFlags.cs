@@ -15,6 +15,7 @@ internal sealed class MembershipFlags
     private readonly FlagValue<int> _learnersMax;
     private readonly FlagValue<string> _addresses;
     private readonly FlagValue<IReadOnlyList<string>> _followEtcd;
+    private readonly FlagValue<bool> _stopIfCorrupt;
 
     public MembershipFlags(FlagSet flags)
     {
@@ -39,6 +40,9 @@ internal sealed class MembershipFlags
                 + "take-over. Not a flag of etcd.",
             static url => Uri.TryCreate(url, UriKind.Absolute, out Uri? uri) && uri.Scheme is "http" or "https" ? null
                 : $"{url} is not http(s)://host:port");
+        _stopIfCorrupt = flags.Bool("stop-if-corrupt", false,
+            "The only member whose content differs from the majority's stops, and must be replaced; the others raise no CORRUPT alarm, "
+                + "and write on. Give each member the same value. Not a flag of etcd.");
         _addresses = flags.String("peer-addresses-file", "",
             "A file with further peer URLs, one in each line, which is read again for each attempt to connect. A member that does not "
                 + "answer "
@@ -68,6 +72,7 @@ internal sealed class MembershipFlags
             LearnersMax = _learnersMax.Value,
             PeerAddressesFile = _addresses.Value,
             EtcdPeerUrls = _followEtcd.Value,
+            StopsIfCorrupt = _stopIfCorrupt.Value,
         };
     }
 }

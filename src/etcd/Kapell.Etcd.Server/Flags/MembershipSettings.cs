@@ -20,6 +20,9 @@ internal sealed record MembershipSettings
     /// <summary>Peer URLs of a running etcd that this member joins and follows; empty if it speaks only Kapell's peer protocol.</summary>
     public IReadOnlyList<string> EtcdPeerUrls { get; init; } = [];
 
+    /// <summary>True to stop a member that differs from the majority, in place of the CORRUPT alarm.</summary>
+    public bool StopsIfCorrupt { get; init; }
+
     /// <summary>The path of a file with extra peer URLs, one per line; empty for none.</summary>
     public string PeerAddressesFile { get; init; } = "";
 }

@@ -1,36 +1,55 @@
 using Kapell.Etcd.Replica.Host;
+using Kapell.Etcd.Server.Comparison;
 using Kapell.Mvcc;
 using Kapell.Mvcc.Values;
 
 namespace Kapell.Etcd.Server.Hosting;
 
 /// <summary>
-/// Verifies all values in files once a day, because a start reads none. So damage shows while backups and other members still have the
-/// value. The files report it themselves.
+/// Verifies all values in files once a day, because a start reads none, and whenever one turns out damaged. So damage shows, and is
+/// repaired, while backups and other members still have the value.
 /// </summary>
-internal sealed class ValueScrubber(SharedStore shared)
+internal sealed class ValueScrubber(TimeProvider time)
 {
     private const int KeysAtOnce = 256, BytesAtOnce = 1 << 20, Idleness = 50;
     private static readonly TimeSpan FirstAfter = TimeSpan.FromMinutes(1), Every = TimeSpan.FromDays(1);
-    private static readonly TimeSpan PauseMin = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan PauseMin = TimeSpan.FromMilliseconds(100), RepairAgainAfter = TimeSpan.FromSeconds(5);
 
-    public async Task RunAsync(CancellationToken stopping)
+    private readonly DamageSignal _verify = new(time), _repair = new(time);
+
+    /// <summary>Reports that a read has found new damage. Thread-safe.</summary>
+    public void Wake()
     {
-        await Task.Delay(FirstAfter, shared.Time, stopping);
+        _verify.Set();
+        _repair.Set();
+    }
+
+    public async Task RepairAsync(ValueRepair repair, CancellationToken stopping)
+    {
+        while (true)
+        {
+            bool isIntact = await repair.TryRepairAsync(stopping);
+            await _repair.WaitAsync(isIntact ? Timeout.InfiniteTimeSpan : RepairAgainAfter, stopping);
+        }
+    }
+
+    public async Task VerifyAsync(SharedStore shared, CancellationToken stopping)
+    {
+        await _verify.WaitAsync(FirstAfter, stopping);
         while (true)
         {
             for (byte[]? next = []; next is not null && shared.Store.Values is not null;)
             {
-                long began = shared.Time.GetTimestamp();
-                next = VerifyFrom(next, stopping);
-                await Task.Delay(PauseMin + (shared.Time.GetElapsedTime(began) * Idleness), shared.Time, stopping);
+                long began = time.GetTimestamp();
+                next = VerifyFrom(shared, next, stopping);
+                await Task.Delay(PauseMin + (time.GetElapsedTime(began) * Idleness), time, stopping);
             }
 
-            await Task.Delay(Every, shared.Time, stopping);
+            await _verify.WaitAsync(Every, stopping);
         }
     }
 
-    private byte[]? VerifyFrom(byte[] start, CancellationToken stopping)
+    private static byte[]? VerifyFrom(SharedStore shared, byte[] start, CancellationToken stopping)
     {
         using DeferredReads reads = new();
         byte[]? next = shared.Reading(() => shared.Store.DeferFrom(start, KeysAtOnce, BytesAtOnce, reads));

@@ -16,6 +16,7 @@ using Kapell.Etcd.Server.Comparison;
 using Kapell.Etcd.Server.Concurrency;
 using Kapell.Etcd.Server.Flags;
 using Kapell.Etcd.Server.Gateway;
+using Kapell.Etcd.Server.Hosting;
 using Kapell.Etcd.Server.Logging;
 using Kapell.Etcd.Server.Metrics;
 using Kapell.Etcd.Server.Peers;
@@ -51,7 +52,7 @@ internal sealed class EtcdServer : IAsyncDisposable
     /// <exception cref="IOException">A port is taken, or an address cannot be listened on.</exception>
     public static async Task<EtcdServer> StartAsync(EtcdPeers? etcd,
         EtcdOptions options, ReplicaHost host, PeerMetrics peers, BackupKeeper? backups, SnapshotFiles snapshots, LeaderCalls leader,
-        MembershipRules rules, ComparisonState comparison, Prng prng, ILoggerFactory logs,
+        MembershipRules rules, ComparisonState comparison, ValueRepair repair, FileScrubber files, Prng prng, ILoggerFactory logs,
         Task opened, CancellationToken cancellation)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
@@ -66,6 +67,8 @@ internal sealed class EtcdServer : IAsyncDisposable
         builder.Services.AddSingleton(leader);
         builder.Services.AddSingleton(rules);
         builder.Services.AddSingleton(comparison);
+        builder.Services.AddSingleton(repair);
+        builder.Services.AddSingleton(files);
         builder.Services.AddSingleton(new LeaseIds(prng));
         CallCounter calls = new(options.MeasuresCalls);
         WatchCounts watches = new();
@@ -74,7 +77,7 @@ internal sealed class EtcdServer : IAsyncDisposable
         Authenticator authenticator = new(host.Client, host.Shared, options.Auth);
         builder.Services.AddSingleton(authenticator);
         builder.Services.AddSingleton(ProposerOf(options, host, etcd, authenticator, logs));
-        builder.Services.AddSingleton(new ColdReader(host.Shared, options.Memory));
+        builder.Services.AddSingleton(new ColdReader(host.Shared, options.Memory, repair));
         builder.Services.AddSingleton<RangeReader>();
         builder.Services.AddSingleton<KvService>();
         builder.Services.AddSingleton<WatchService>();
@@ -120,7 +123,7 @@ internal sealed class EtcdServer : IAsyncDisposable
         app.Use(static next => context => PortGuard.ServeAsync(context, next));
         app.Use(next => context => access.ServeAsync(context, next));
         app.UseRouting();
-        new HealthEndpoints(host.Client, host.Shared,
+        new HealthEndpoints(host.Client, host.Shared, files,
             new ServerMetrics(host, options, calls, watches, comparison, leader, peers, backups)).Map(app);
         if (host.Recorder is { } recorder)
         {

@@ -3,6 +3,7 @@ using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.Host;
 using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Metrics;
+using Kapell.Etcd.Server.Hosting;
 using Kapell.Etcd.Server.Metrics;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
@@ -12,7 +13,7 @@ namespace Kapell.Etcd.Server.Http;
 
 /// <summary>Serves /health, /livez, /readyz, /version, /debug/vars, /metrics and the 404 page.</summary>
 /// <remarks>etcd: server/etcdserver/api/etcdhttp/health.go, version.go, debug.go, metrics.go</remarks>
-internal sealed class HealthEndpoints(ReplicaClient replica, SharedStore shared, ServerMetrics metrics)
+internal sealed class HealthEndpoints(ReplicaClient replica, SharedStore shared, FileScrubber files, ServerMetrics metrics)
 {
     private const string PlainText = "text/plain; charset=utf-8";
 
@@ -93,6 +94,12 @@ internal sealed class HealthEndpoints(ReplicaClient replica, SharedStore shared,
             return "";
         }
 
+        // Liveness probes ask with serializable=true, and a restart repairs nothing.
+        if (IsDamaged())
+        {
+            return "DAMAGED FILE";
+        }
+
         if (shared.Replica.Raft.Leader.IsNone)
         {
             return "RAFT NO LEADER";
@@ -137,8 +144,17 @@ internal sealed class HealthEndpoints(ReplicaClient replica, SharedStore shared,
     private async Task<string?> LinearizableReadAsync(CancellationToken cancellation) =>
         (await replica.ReadBarrierAsync(cancellation))?.Text;
 
-    private Task<string?> NotCorruptAsync(CancellationToken cancellation) =>
-        Task.FromResult(shared.Reading(() => shared.Replica.Applier.HasAlarm(AlarmType.Corrupt)) ? "alarm activated: CORRUPT" : null);
+    private Task<string?> NotCorruptAsync(CancellationToken cancellation)
+    {
+        if (shared.Reading(() => shared.Replica.Applier.HasAlarm(AlarmType.Corrupt)))
+        {
+            return Task.FromResult<string?>("alarm activated: CORRUPT");
+        }
+
+        return Task.FromResult(IsDamaged() ? "a file is damaged; see etcdctl endpoint status" : null);
+    }
+
+    private bool IsDamaged() => files.DamagedFile is not null || shared.Reading(() => shared.Store.Values?.Damages.Any() == true);
 
     private Task<string?> NotLearnerAsync(CancellationToken cancellation) =>
         Task.FromResult(shared.Replica.Raft.ConfState.Learners.Contains(shared.Replica.Raft.Id) ? "not supported for learner" : null);

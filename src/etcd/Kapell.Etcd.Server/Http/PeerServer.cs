@@ -130,7 +130,7 @@ internal sealed class PeerServer : IAsyncDisposable
         _app.MapPost(PeerProtocol.TimeToLivePath, context => GuardedAsync(context, (c, _) => TimeToLiveAsync(c)));
         _app.MapPost(PeerProtocol.PromotePath + "{id}", context => GuardedAsync(context, (c, _) => PromoteAsync(c)));
         _app.MapPost(PeerProtocol.ComparePath,
-            context => GuardedAsync(context, (c, _) => ComparisonEndpoints.CompareAsync(c, _host.Shared)));
+            context => GuardedAsync(context, (c, _) => ComparisonEndpoints.CompareAsync(c, _host)));
         _app.Map(PeerProtocol.HashPath, context => ComparisonEndpoints.HashAsync(context, _host.Shared, _host.Hashes, _host.Times));
         _app.MapGet(PeerProtocol.ViewPath, ViewAsync);
         _app.MapGet(PeerProtocol.MembersPath, MembersAsync);

@@ -151,4 +151,21 @@ internal static partial class ServerLog
 
     [LoggerMessage(EventId = 1199, Level = LogLevel.Error, Message = "{Damage}")]
     public static partial void ValueDamaged(ILogger logger, string damage);
+
+    [LoggerMessage(EventId = 1190, Level = LogLevel.Warning,
+        Message = "repaired a value of the key \"{Key}\" from member {Member:x}; check this member's disk")]
+    public static partial void ValueRepaired(ILogger logger, string key, ulong member);
+
+    [LoggerMessage(EventId = 1191, Level = LogLevel.Error, Message = "cannot repair a value of the key \"{Key}\": {Reason}")]
+    public static partial void ValueNotRepaired(ILogger logger, string key, string reason);
+
+    [LoggerMessage(EventId = 1192, Level = LogLevel.Warning, Message = "no copy of the damaged file is kept: {Reason}")]
+    public static partial void DamagedFileNotKept(ILogger logger, string reason);
+
+    [LoggerMessage(EventId = 1193, Level = LogLevel.Error,
+        Message = "{File} is damaged at offset {Offset}: {Reason}. A new checkpoint replaces it; check this member's disk")]
+    public static partial void FileDamaged(ILogger logger, string file, long offset, string reason);
+
+    [LoggerMessage(EventId = 1194, Level = LogLevel.Error, Message = "cannot verify the checkpoint and the log: {Reason}")]
+    public static partial void FilesNotVerified(ILogger logger, string reason);
 }

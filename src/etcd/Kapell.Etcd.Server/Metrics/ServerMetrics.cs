@@ -106,7 +106,7 @@ internal sealed class ServerMetrics(
         text.Gauge("kapell_mvcc_value_files_bytes", "Size of the value files in use; 0 while all values are in memory.",
             store.Values?.FileBytes ?? 0);
         text.Gauge("kapell_mvcc_damaged_value_files", "Value files with a value that could not be read.",
-            store.Values?.Damages.Count() ?? 0);
+            store.Values?.Damages.DistinctBy(static damage => damage.File).Count() ?? 0);
         text.Counter("etcd_mvcc_range_total", "Range reads in this member's store.", store.Counts.Ranges);
         text.Counter("etcd_mvcc_put_total", "Puts into this member's store.", store.Counts.Puts);
         text.Counter("etcd_mvcc_delete_total", "Deletions from this member's store.", store.Counts.Deletes);

@@ -24,8 +24,8 @@ internal sealed class SnapshotSender(PeerContext context, IDisk disk, string dir
     private readonly ConcurrentDictionary<MemberId, Task> _running = new();
     private readonly CancellationTokenSource _stopping = new();
 
-    /// <summary>Passes the leadership on, because this member has a damaged value and so cannot send a snapshot.</summary>
-    public Func<Task>? Resign { get; set; }
+    /// <summary>Called when damage keeps this member from sending a snapshot, to repair it and pass the leadership on.</summary>
+    public Func<Task>? Damaged { get; set; }
 
     public bool IsRunning => _running.Values.Any(static t => !t.IsCompleted);
 
@@ -76,9 +76,9 @@ internal sealed class SnapshotSender(PeerContext context, IDisk disk, string dir
         catch (Exception e) when (e is IOException or HttpRequestException or OperationCanceledException)
         {
             ServerLog.SnapshotRefused(context.Logger, message.To, e.GetBaseException().Message);
-            if (e.GetBaseException() is DamagedValueException && Resign is not null)
+            if (e.GetBaseException() is DamagedValueException or CorruptLogException && Damaged is not null)
             {
-                await Resign();
+                await Damaged();
                 await Task.WhenAny(Task.Delay(PauseAfterDamage, context.Time, _stopping.Token));
             }
         }

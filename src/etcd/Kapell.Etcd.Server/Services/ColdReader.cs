@@ -5,6 +5,7 @@ using Kapell.Etcd.Protocol;
 using Kapell.Etcd.Replica.Host;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Etcd.Rpc.Calls;
+using Kapell.Etcd.Server.Comparison;
 using Kapell.Mvcc;
 using Kapell.Mvcc.Auth;
 using Kapell.Mvcc.Values;
@@ -13,7 +14,7 @@ using Kapell.Storage.Memory;
 namespace Kapell.Etcd.Server.Services;
 
 /// <summary>Runs the reads of requests that wait for value files, on threads of their own and without the store's lock.</summary>
-internal sealed class ColdReader(SharedStore shared, MemoryBudget memory)
+internal sealed class ColdReader(SharedStore shared, MemoryBudget memory, ValueRepair repair)
 {
     private const int ThreadsMax = 16;
 
@@ -40,7 +41,7 @@ internal sealed class ColdReader(SharedStore shared, MemoryBudget memory)
     {
         try
         {
-            await RunAsync(() => reads.ReadInto(reply.Writable, cancellation), cancellation);
+            await RunRepairingAsync(() => reads.ReadInto(reply.Writable, cancellation), cancellation);
         }
         catch
         {
@@ -65,15 +66,18 @@ internal sealed class ColdReader(SharedStore shared, MemoryBudget memory)
                 Plan(shared.Store, write, reads);
             }
         });
-        List<DamagedValueException> damaged = [];
-        if (reads.Count > 0)
+        if (reads.Count == 0)
         {
-            await RunAsync(() => damaged = reads.Verify(cancellation), cancellation);
+            return;
         }
 
-        if (damaged is [var first, ..])
+        try
         {
-            throw ReplyEncoder.ToError(first).ToException();
+            await RunRepairingAsync(() => reads.Verify(cancellation).ForEach(static damage => throw damage), cancellation);
+        }
+        catch (DamagedValueException e)
+        {
+            throw ReplyEncoder.ToError(e).ToException();
         }
     }
 
@@ -116,6 +120,24 @@ internal sealed class ColdReader(SharedStore shared, MemoryBudget memory)
         int length = store.LengthOf(address);
         using IMemoryOwner<byte> buffer = MemoryPool<byte>.Shared.Rent(length);
         return store.TryCopyTo(address, buffer.Memory.Span[..length]);
+    }
+
+    /// <summary>Runs a read, and repeats it after a repair. It fails when the same value is damaged twice.</summary>
+    private async Task RunRepairingAsync(Action read, CancellationToken cancellation)
+    {
+        HashSet<(string File, long Offset)> tried = [];
+        while (true)
+        {
+            try
+            {
+                await RunAsync(read, cancellation);
+                return;
+            }
+            catch (DamagedValueException e) when (tried.Add((e.File, e.Offset)))
+            {
+                await repair.TryRepairAsync(cancellation);
+            }
+        }
     }
 
     private async Task RunAsync(Action read, CancellationToken cancellation)

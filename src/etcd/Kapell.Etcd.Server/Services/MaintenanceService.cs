@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Security.Cryptography;
+using System.Text;
 using Google.Protobuf;
 using Grpc.Core;
 using Kapell.Etcd.Files.Snapshots;
@@ -11,6 +12,7 @@ using Kapell.Etcd.Rpc;
 using Kapell.Etcd.Rpc.Calls;
 using Kapell.Etcd.Server.Authentication;
 using Kapell.Etcd.Server.Comparison;
+using Kapell.Etcd.Server.Hosting;
 using Kapell.Etcd.Server.Logging;
 using Microsoft.Extensions.Logging;
 
@@ -20,13 +22,23 @@ namespace Kapell.Etcd.Server.Services;
 /// <remarks>etcd: server/etcdserver/api/v3rpc/maintenance.go</remarks>
 internal sealed class MaintenanceService(
     SharedStore shared, StoreHashes hashes, MemberTimes times, Proposer proposer, EtcdLimits limits, SnapshotFiles files,
-    Authenticator authenticator, ComparisonState comparison, ILoggerFactory logs)
+    Authenticator authenticator, ComparisonState comparison, ValueRepair repair, FileScrubber scrubber, ILoggerFactory logs)
     : Maintenance.MaintenanceBase
 {
-    /// <summary>Begins those of a status's errors that name a damaged value.</summary>
-    internal const string DamagePrefix = "damaged value: ";
+    /// <summary>Begins those of a status's errors that name a key whose current value no member could supply.</summary>
+    internal const string LostKeyPrefix = "lost value of the key: ";
+
+    /// <summary>Begins the error of a status that names a damaged checkpoint or segment of the log.</summary>
+    internal const string DamagedFilePrefix = "damaged file: ";
+
+    /// <summary>
+    /// The request header with which a snapshot leaves out damaged values. The stream then begins with one message for each key that has
+    /// lost its value, with this text as the version and the key as the blob.
+    /// </summary>
+    internal const string WithoutDamage = "kapell-without-damage";
 
     private const int PieceBytes = 32 * 1024;
+    private const int DamagesShown = 3;
 
     // 3.6 is the only downgrade target that etcd 3.7 accepts, so the error for it explains how to move to etcd 3.6.
     private static readonly EtcdError DowngradeNeedless = new(StatusCode.InvalidArgument,
@@ -90,7 +102,13 @@ internal sealed class MaintenanceService(
         // Matches Go's text format of an AlarmMember message.
         response.Errors.AddRange(replica.Applier.Alarms.Select(static a =>
             $"memberID:{a.Member} alarm:{a.Alarm.ToString().ToUpperInvariant()} "));
-        response.Errors.AddRange(shared.Store.Values?.Damages.Take(3).Select(static damage => DamagePrefix + damage) ?? []);
+        response.Errors.AddRange(shared.Store.Values?.Damages.Take(DamagesShown).Select(static d => "damaged value: " + d.Message) ?? []);
+        response.Errors.AddRange(repair.LostKeys(shared.Store).Take(DamagesShown)
+            .Select(static key => LostKeyPrefix + Encoding.UTF8.GetString(key)));
+        if (scrubber.DamagedFile is { } damaged)
+        {
+            response.Errors.Add(DamagedFilePrefix + damaged);
+        }
 
         // On the member that found the corruption, also report where the members diverge.
         if (replica.Applier.HasAlarm(AlarmType.Corrupt))
@@ -141,7 +159,14 @@ internal sealed class MaintenanceService(
     {
         await authenticator.RequireAdministratorAsync(context);
         long began = shared.Time.GetTimestamp();
-        using SavedSnapshot saved = await files.SaveAsync(shared, context.CancellationToken);
+        List<byte[]>? lostKeys = context.RequestHeaders.Get(WithoutDamage) is null ? null : [];
+        using SavedSnapshot saved = await SaveAsync(lostKeys, context.CancellationToken);
+        foreach (byte[] key in lostKeys ?? [])
+        {
+            SnapshotResponse lost = new() { Version = WithoutDamage, Blob = UnsafeByteOperations.UnsafeWrap(key) };
+            await responseStream.WriteAsync(lost, context.CancellationToken);
+        }
+
         using IncrementalHash hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
         long sent = 0;
         long total = saved.Bytes;
@@ -171,6 +196,21 @@ internal sealed class MaintenanceService(
         };
         await responseStream.WriteAsync(digest, context.CancellationToken);
         times.Snapshots.Observe(shared.Time.GetElapsedTime(began).TotalSeconds);
+    }
+
+    /// <summary>Saves a snapshot, and if that lacks values, saves it again after a repair.</summary>
+    private async Task<SavedSnapshot> SaveAsync(List<byte[]>? lostKeys, CancellationToken cancellation)
+    {
+        SavedSnapshot saved = await files.SaveAsync(shared, lostKeys, cancellation);
+        if (lostKeys is not { Count: > 0 })
+        {
+            return saved;
+        }
+
+        saved.Dispose();
+        lostKeys.Clear();
+        await repair.TryRepairAsync(cancellation);
+        return await files.SaveAsync(shared, lostKeys, cancellation);
     }
 
     public override async Task<MoveLeaderResponse> MoveLeader(MoveLeaderRequest request, ServerCallContext context)

@@ -5,8 +5,8 @@ namespace Kapell.Mvcc.Values;
 
 /// <summary>One value cannot be read from its file. All other keys are unaffected.</summary>
 internal sealed class DamagedValueException(string file, long offset, string reason)
-    : ValueReadException($"{file} is damaged at offset {offset}: {reason}. If the cluster has other members, remove this member, empty its "
-        + "data directory and add it anew; otherwise put or delete the key and compact, or restore a backup")
+    : ValueReadException($"{file} is damaged at offset {offset}: {reason}. The member repairs the value if another member has it; "
+        + "otherwise put or delete the key and compact, or restore a backup")
 {
     private const int ShownKeyBytes = 256;
 

@@ -4,8 +4,8 @@ using Kapell.Storage;
 namespace Kapell.Mvcc.Values;
 
 /// <summary>
-/// An open value file: encoded records back to back, appended once and never changed. Their places and checksums are in memory and in the
-/// checkpoint. Any thread may read or sync the file between its <see cref="Retain"/> and <see cref="Release"/>.
+/// An open value file: encoded records back to back, appended once. Their places and checksums are in memory and in the checkpoint.
+/// Any thread may read, sync or repair the file between its <see cref="Retain"/> and <see cref="Release"/>.
 /// </summary>
 /// <param name="published">The file of a checkpoint; null for a new one, which its first write creates.</param>
 internal sealed class ValueFile(ValueFolder folder, int number, IDiskFile? published)
@@ -13,12 +13,12 @@ internal sealed class ValueFile(ValueFolder folder, int number, IDiskFile? publi
     private const int WriteBackBytes = 256 << 10;
     private const int DamagesMax = 100;
 
-    private readonly Lock _syncing = new(); // guards _isSynced
+    private readonly Lock _syncing = new(); // guards _isSynced, and the file's name
     private readonly Lock _lock = new(); // guards _damages
     private IDiskFile? _file = published;
     private bool _isSynced = published is not null;
     private bool _isPublished = published is not null;
-    private SortedDictionary<int, string>? _damages; // by offset
+    private SortedDictionary<int, ValueDamage>? _damages; // by offset
     private int _users = 1;
 
     public int Number => number;
@@ -29,14 +29,14 @@ internal sealed class ValueFile(ValueFolder folder, int number, IDiskFile? publi
     /// <summary>The bytes of the records that the store still has. Only the store's writer uses it.</summary>
     public int LiveBytes { get; set; }
 
-    /// <summary>The message of a failed read whose record the store still has; null if there is none.</summary>
-    public string? Damage
+    /// <summary>The failed reads whose records the store still has.</summary>
+    public ValueDamage[] Damages
     {
         get
         {
             lock (_lock)
             {
-                return _damages?.Values.FirstOrDefault();
+                return _damages is null ? [] : [.. _damages.Values];
             }
         }
     }
@@ -60,7 +60,7 @@ internal sealed class ValueFile(ValueFolder folder, int number, IDiskFile? publi
     }
 
     /// <summary>Reads and verifies a record without waiting for the device; false if that needs <see cref="Read"/>.</summary>
-    public bool TryRead(ValuePlace place, Span<byte> into) => _file!.TryReadCached(place.Offset, into) && Crc32C.Compute(into) == place.Crc;
+    public bool TryRead(ValuePlace place, Span<byte> into) => _file!.TryReadCached(place.Offset, into) && place.Matches(into);
 
     /// <exception cref="DamagedValueException">The device failed, or returned other bytes than were written.</exception>
     public void Read(ValuePlace place, ReadOnlySpan<byte> key, Span<byte> into)
@@ -69,7 +69,7 @@ internal sealed class ValueFile(ValueFolder folder, int number, IDiskFile? publi
         string fault = Length - place.Offset < place.Length ? "is cut off" : "does not match its checksum";
         try
         {
-            if (_file!.Read(place.Offset, into) == place.Length && Crc32C.Compute(into) == place.Crc)
+            if (_file!.Read(place.Offset, into) == place.Length && place.Matches(into))
             {
                 ForgetDamage(place);
                 return;
@@ -84,7 +84,7 @@ internal sealed class ValueFile(ValueFolder folder, int number, IDiskFile? publi
         lock (_lock)
         {
             _damages ??= [];
-            if (_damages.Count < DamagesMax && _damages.TryAdd(place.Offset, damage.Message))
+            if (_damages.Count < DamagesMax && _damages.TryAdd(place.Offset, new ValueDamage(this, place, key.ToArray(), damage.Message)))
             {
                 folder.HasNewDamage = true;
                 folder.Damaged?.Invoke(damage.Message);
@@ -93,6 +93,28 @@ internal sealed class ValueFile(ValueFolder folder, int number, IDiskFile? publi
 
         throw damage;
     }
+
+    /// <summary>Overwrites a damaged record with the bytes that were written there, which its checksum proves.</summary>
+    /// <exception cref="IOException">The device fails, or the record is still unreadable.</exception>
+    public void Repair(ValueDamage damage, ReadOnlySpan<byte> record)
+    {
+        ValuePlace place = damage.Place;
+        Check.That(damage.File == this && place.Matches(record));
+        lock (_syncing)
+        {
+            using IDiskFile file = folder.OpenToRepair(number, _isPublished);
+            file.Write(place.Offset, record);
+            if (_isSynced)
+            {
+                file.Flush();
+            }
+        }
+
+        Read(place, damage.Key, new byte[place.Length]);
+    }
+
+    /// <inheritdoc cref="DamagedCopies.Keep"/>
+    public void KeepCopy() => folder.Copies.Keep(folder.PathOf(number, _isPublished));
 
     public void ForgetDamage(ValuePlace place)
     {
@@ -138,10 +160,13 @@ internal sealed class ValueFile(ValueFolder folder, int number, IDiskFile? publi
     {
         Sync();
         folder.ThrowIfFailed();
-        if (!_isPublished)
+        lock (_syncing)
         {
-            folder.Publish(number);
-            _isPublished = true;
+            if (!_isPublished)
+            {
+                folder.Publish(number);
+                _isPublished = true;
+            }
         }
     }
 }

@@ -51,6 +51,8 @@ internal sealed class ValueFolder(IDisk disk, string directory, long memoryBytes
 
     public long FreeBytes => disk.FreeBytes(directory);
 
+    public DamagedCopies Copies { get; } = new(disk, Path.Combine(directory, "damaged"));
+
     /// <summary>Deletes the files of an earlier process that no checkpoint names. Call it once, before a store uses the folder.</summary>
     /// <param name="readNamed">Returns the files that the checkpoints name; null if that is not certain.</param>
     public void Recover(Func<IReadOnlySet<int>?> readNamed)
@@ -132,6 +134,12 @@ internal sealed class ValueFolder(IDisk disk, string directory, long memoryBytes
         Path.Combine(directory, number.ToString("x8", CultureInfo.InvariantCulture) + (isPublished ? Published : Unpublished));
 
     public IDiskFile CreateFile(int number) => Scratch?.Invoke() ?? disk.Open(PathOf(number, isPublished: false), DiskOpen.Create);
+
+    public IDiskFile OpenToRepair(int number, bool isPublished)
+    {
+        Check.That(Scratch is null);
+        return disk.Open(PathOf(number, isPublished), DiskOpen.ReadWrite);
+    }
 
     public void Publish(int number)
     {

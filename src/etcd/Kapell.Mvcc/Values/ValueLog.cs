@@ -41,7 +41,7 @@ internal sealed class ValueLog(ValueFolder folder) : IDisposable
     /// <summary>The size of the open files.</summary>
     public long FileBytes => _files.Values.Sum(static file => (long)file.Length);
 
-    public IEnumerable<string> Damages => _files.Values.Select(static file => file.Damage).OfType<string>();
+    public IEnumerable<ValueDamage> Damages => _files.Values.SelectMany(static file => file.Damages);
 
     /// <summary>Counts the disk calls that block the store. Thread-safe.</summary>
     public (long Begun, long Ended) Calls => (Volatile.Read(ref _callsBegun), Volatile.Read(ref _callsEnded));
@@ -170,7 +170,7 @@ internal sealed class ValueLog(ValueFolder folder) : IDisposable
     public HashSet<int> FindSparse(long checkpointBytes)
     {
         bool IsSmall(ValueFile file) => file.Length < folder.FileBytes / SmallShare;
-        ValueFile[] movable = [.. _files.Values.Where(file => file != _newest && file.Damage is null)];
+        ValueFile[] movable = [.. _files.Values.Where(file => file != _newest && file.Damages.Length == 0)];
         bool mergesSmall = movable.Count(IsSmall) > SmallFilesMax;
         long free = folder.Scratch is null ? folder.FreeBytes : 0;
         double liveShare = IsDefragmenting || free < (long)RoomyFiles * folder.FileBytes ? 0.9 : 0.5;

@@ -107,6 +107,13 @@ public sealed class WriteAheadLog : IDisposable
     /// <summary>Makes all appended records durable.</summary>
     public void Sync() => Guarded(Flush);
 
+    /// <summary>Starts a new segment, so that the current one can be released before it is full.</summary>
+    internal void EndSegment() => Guarded(() =>
+    {
+        Cut(recordBytes: 0);
+        WriteBuffer();
+    });
+
     /// <summary>
     /// Deletes the oldest segments whose records all have a tag below this one, which a checkpoint must cover, and returns their number.
     /// The current segment always stays.

@@ -48,6 +48,35 @@ public sealed class ComparisonTests
     }
 
     [Fact]
+    public async Task With_stop_if_corrupt_the_only_member_that_differs_stops_and_the_others_write_on()
+    {
+        using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 3, "--corrupt-check-time=1s", "--stop-if-corrupt");
+        await FillAsync(cluster);
+        int leader = await cluster.LeaderAsync();
+        int damaged = (leader + 1) % 3;
+        cluster.Kill(damaged);
+        DamagedLog.Replace(cluster.DataOf(damaged), "the value of 150", "The value of 150");
+        cluster.Start(damaged);
+        Assert.Equal(1, await cluster.ExitAsync(damaged));
+        Assert.Contains("differs from the majority", cluster.Said(damaged), StringComparison.Ordinal);
+        await cluster.PutAsync(leader, "a", "1");
+    }
+
+    [Fact]
+    public async Task With_stop_if_corrupt_two_members_that_differ_raise_the_alarm_and_none_is_given_up()
+    {
+        using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 3, "--corrupt-check-time=1s", "--stop-if-corrupt");
+        await FillAsync(cluster);
+        Array.ForEach([0, 1, 2], cluster.Kill);
+        DamagedLog.Replace(cluster.DataOf(0), "the value of 150", "The value of 150");
+        DamagedLog.Replace(cluster.DataOf(1), "the value of 250", "The value of 250");
+        Array.ForEach([0, 1, 2], member => cluster.Start(member));
+        await cluster.UntilAsync("the alarm is raised", async () =>
+            (await cluster.StatusAsync(2)).Errors.Any(static error => error.Contains("alarm:CORRUPT", StringComparison.Ordinal)));
+        Assert.DoesNotContain("Remove this member", cluster.Said(0) + cluster.Said(1) + cluster.Said(2), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_diverged_member_fails_the_initial_corruption_check()
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 3, "--compare-members=false");

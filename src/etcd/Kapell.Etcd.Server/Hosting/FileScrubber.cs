@@ -1,0 +1,81 @@
+using Kapell.Etcd.Replica.DataDirectory;
+using Kapell.Etcd.Replica.Host;
+using Kapell.Etcd.Server.Logging;
+using Kapell.Storage;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Etcd.Server.Hosting;
+
+/// <summary>
+/// Verifies the checkpoint and the log once a day, and after any other damage. A running member has their content in memory, so a new
+/// checkpoint repairs them; its next start would fail.
+/// </summary>
+internal sealed class FileScrubber(IDisk disk, ReplicaSettings settings, TimeProvider time, ILogger logger)
+{
+    private static readonly TimeSpan Every = TimeSpan.FromDays(1), Rest = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan RetryMin = TimeSpan.FromSeconds(2), RetryMax = TimeSpan.FromMinutes(10);
+
+    private readonly DamageSignal _signal = new(time);
+    private volatile string? _damagedFile;
+
+    /// <summary>A damaged file that is not replaced yet; null if none is known.</summary>
+    public string? DamagedFile => _damagedFile;
+
+    /// <summary>Reports that a read has found damage. Thread-safe.</summary>
+    public void Wake() => _signal.Set();
+
+    public async Task RunAsync(ReplicaHost host, DamagedCopies copies, CancellationToken stopping)
+    {
+        while (true)
+        {
+            await _signal.WaitAsync(Every, stopping);
+            TimeSpan pause = RetryMin;
+            while (!await Task.Run(() => Verify(host, copies), stopping))
+            {
+                await Task.Delay(pause, time, stopping);
+                pause = pause < RetryMax ? 2 * pause : pause;
+            }
+
+            await Task.Delay(Rest, time, stopping); // Each of many damaged values wakes this loop.
+        }
+    }
+
+    /// <returns>True if the files are intact.</returns>
+    private bool Verify(ReplicaHost host, DamagedCopies copies)
+    {
+        CorruptLogException? damage;
+        try
+        {
+            damage = FileCheck.FindDamage(disk, settings);
+        }
+        catch (IOException e)
+        {
+            ServerLog.FilesNotVerified(logger, e.Message);
+            return false;
+        }
+
+        _damagedFile = damage?.File;
+        if (damage is null)
+        {
+            return true;
+        }
+
+        ServerLog.FileDamaged(logger, damage.File, damage.Offset, damage.Reason);
+        try
+        {
+            copies.Keep(damage.File);
+        }
+        catch (IOException e)
+        {
+            ServerLog.DamagedFileNotKept(logger, e.Message);
+        }
+
+        // A member that finds no room for the log's new segment would stop.
+        if (host.Reserve is not { IsFull: true })
+        {
+            host.ReplaceFiles();
+        }
+
+        return false;
+    }
+}

@@ -1,0 +1,105 @@
+using System.Net;
+using System.Text;
+using Grpc.Core;
+using Kapell.TestKit;
+using Xunit;
+
+namespace Kapell.Conformance.Etcd;
+
+/// <summary>Flips bits in the files of running members.</summary>
+[Trait("Members", "own")]
+public sealed class DamageTests
+{
+    private const string InFiles = "--values-in-memory-bytes=1000";
+
+    private static CancellationToken Cancellation => TestContext.Current.CancellationToken;
+
+    [Fact]
+    public async Task Members_with_different_damage_repair_it_while_they_run_and_keep_the_damaged_files()
+    {
+        using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 3, InFiles);
+        await FillAsync(cluster);
+        Flip(cluster, 0, "*.checkpoint", "n1");
+        Flip(cluster, 1, "*.wal", ValueOf(5));
+        for (int member = 0; member < 3; member++)
+        {
+            Flip(cluster, member, "*.values*", ValueOf(member + 2));
+            Flip(cluster, member, "*.values*", ValueOf(((member + 1) % 3) + 2)); // so only one member has each of these values
+        }
+
+        for (int member = 0; member < 3; member++)
+        {
+            Assert.Equal(ValueOf(member + 2), await cluster.GetAsync(member, $"k{member + 2}"));
+        }
+
+        await cluster.UntilSaidAsync(0, ".checkpoint is damaged");
+        await cluster.UntilSaidAsync(1, ".wal is damaged");
+        await cluster.ConvergesAsync(); // hashes all values
+        for (int member = 0; member < 2; member++)
+        {
+            await cluster.UntilAsync("the member is healthy", async () => await HealthAsync(cluster, member) == HttpStatusCode.OK);
+            Assert.InRange(Directory.GetFiles(Path.Combine(cluster.DataOf(member), "member", "snap", "damaged")).Length, 2, 3);
+            cluster.Kill(member);
+            cluster.Start(member);
+        }
+
+        await cluster.ConvergesAsync();
+    }
+
+    [Fact]
+    public async Task A_lone_member_with_a_damaged_value_is_unhealthy_but_alive()
+    {
+        using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 1, InFiles);
+        await FillAsync(cluster);
+        Flip(cluster, 0, "*.values*", ValueOf(2));
+        Assert.Equal(StatusCode.DataLoss, (await Assert.ThrowsAsync<RpcException>(() => cluster.GetAsync(0, "k2"))).StatusCode);
+        Assert.Contains("lost value of the key: k2", (await cluster.StatusAsync(0)).Errors);
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, await HealthAsync(cluster, 0));
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, await HealthAsync(cluster, 0, "/readyz"));
+        Assert.Equal(HttpStatusCode.OK, await HealthAsync(cluster, 0, "/health?serializable=true"));
+        Assert.Equal(HttpStatusCode.OK, await HealthAsync(cluster, 0, "/livez"));
+    }
+
+    private static string ValueOf(int key) => $"<{key}>".PadRight(30_000, 'x');
+
+    /// <summary>Writes enough values that the first ones have left each member's write buffer.</summary>
+    private static async Task FillAsync(StoreCluster cluster)
+    {
+        for (int key = 0; key < 30; key++)
+        {
+            await cluster.PutAsync(0, $"k{key}", ValueOf(key));
+        }
+
+        await cluster.ConvergesAsync();
+        await Wait.UntilAsync(() => Enumerable.Range(0, cluster.Count).All(member => Files(cluster, member, "*.checkpoint").Length > 0));
+    }
+
+    private static string[] Files(StoreCluster cluster, int member, string pattern) =>
+        Directory.GetFiles(cluster.DataOf(member), pattern, SearchOption.AllDirectories);
+
+    private static void Flip(StoreCluster cluster, int member, string pattern, string text)
+    {
+        int flipped = 0;
+        foreach (string path in Files(cluster, member, pattern))
+        {
+            using FileStream file = new(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
+            byte[] content = new byte[file.Length];
+            file.ReadExactly(content);
+            if (content.AsSpan().IndexOf(Encoding.ASCII.GetBytes(text)) is >= 0 and var at)
+            {
+                file.Position = at;
+                file.WriteByte((byte)(content[at] ^ 1));
+                flipped++;
+            }
+        }
+
+        Assert.NotEqual(0, flipped);
+    }
+
+    private static async Task<HttpStatusCode> HealthAsync(StoreCluster cluster, int member, string path = "/health")
+    {
+        using HttpClient client = new(new SocketsHttpHandler { UseProxy = false });
+        using HttpResponseMessage response = await client.GetAsync(new Uri(cluster.Url(member) + path), Cancellation);
+        return response.StatusCode;
+    }
+}
