@@ -134,6 +134,7 @@ internal static class BackupCommand
         output.WriteLine($"{file}: revision {saved.Revision}, {new FileInfo(file).Length >> 10} KiB"
             + (withVolumes ? ", with volumes" : ""));
         output.Write(saved.LeftOut.Length > 0 ? saved.LeftOut + "\n" : "");
+        BackupSource.WarnOfLostKeys(saved, output);
         output.Write(File.Exists(layout.PhraseShownFile) ? ""
             : ClusterHints.Address("Only the recovery phrase opens it\n  next: kapell backup phrase\n"));
         if (saved.IsStale)

@@ -92,6 +92,14 @@ internal static class BackupSource
         }
     }
 
+    public static void WarnOfLostKeys(BackupFacts facts, TextWriter output)
+    {
+        foreach (string warning in facts.LostKeyWarnings)
+        {
+            output.WriteLine(warning);
+        }
+    }
+
     /// <summary>The phrase in <see cref="PhraseVariable"/>, or else this server's.</summary>
     public static string PhraseOn(ClusterLayout layout)
     {

@@ -123,6 +123,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
 
         BackupFacts facts = await states.SaveAsync(state, server.EtcdPort, CancellationToken.None);
         output.Write(facts.LeftOut.Length > 0 ? facts.LeftOut + "\n" : "");
+        BackupSource.WarnOfLostKeys(facts, output);
         if (facts.LacksClaims)
         {
             throw new UpException($"the state \"{state}\" is saved, but lacks the files above",

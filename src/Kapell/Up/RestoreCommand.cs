@@ -201,6 +201,7 @@ internal static class RestoreCommand
             }
         }
 
+        BackupSource.WarnOfLostKeys(facts, output);
         NameClaimsLeftOut(result.LeftOut, files, output);
         string ofVolumes = result.LeftOut.Length == 0 ? ", with volumes" : ", without the volumes above";
         output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "

@@ -50,6 +50,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
             await using AsideCluster aside = await AsideCluster.OpenAsync(
                 Path.Combine(scratch, "cluster"), file, phrase, at, time, stopping, acceptDamage, volumes: listed);
             BackupSource.WarnOfGap(aside.Facts, at, output);
+            BackupSource.WarnOfLostKeys(aside.Facts, output);
             RestoreReport report = new(output) { Address = ClusterHints.Address };
             using KubeClient live = ClusterRequests.AsAdministrator(layout, server.SecurePort, time);
             using BackupVolumes files = new(layout.Volumes, file, phrase, listed.MayHold, progress, output)

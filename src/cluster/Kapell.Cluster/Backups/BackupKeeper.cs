@@ -14,7 +14,7 @@ namespace Kapell.Cluster.Backups;
 /// Each of the three duties has a method for one round, to be called every
 /// <see cref="RoundEvery"/>; different duties may run concurrently. After a failure each round throws, until the fault is mended.
 /// </summary>
-/// <param name="say">Is told of volume files that a backup lacks.</param>
+/// <param name="say">Is told of volume files and damaged objects that a backup lacks.</param>
 internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcdPort, Action<string> say, TimeProvider time)
 {
     public static readonly TimeSpan RoundEvery = TimeSpan.FromSeconds(10);
@@ -213,6 +213,11 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         if (saved.LeftOut.Length > 0)
         {
             say(saved.LeftOut);
+        }
+
+        foreach (string warning in saved.LostKeyWarnings)
+        {
+            say(warning);
         }
 
         await ExpireAsync(stopping);

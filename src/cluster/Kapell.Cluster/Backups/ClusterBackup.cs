@@ -26,6 +26,13 @@ internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string Cl
     /// <summary>True if a newly made backup lacks files of local-path claims.</summary>
     public bool LacksClaims { get; init; }
 
+    /// <summary>The keys whose values were damaged in the store. The backup lacks them, or has an earlier version.</summary>
+    public IReadOnlyList<string> LostKeys { get; init; } = [];
+
+    /// <summary>A warning for each of <see cref="LostKeys"/>.</summary>
+    public IEnumerable<string> LostKeyWarnings => LostKeys.Select(static key =>
+        VisibleText.Line($"warning: the backup lacks {StoreKey.Parse(key)}, which was damaged in the store; earlier backups may have it"));
+
     /// <summary>The etcd cluster id, which with the epoch identifies the history; null in the backups of older releases.</summary>
     public ulong? Store { get; init; }
 
@@ -151,6 +158,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         };
         EtcdClientOptions store = members.Options([$"https://127.0.0.1:{etcdPort}"]);
         await using SnapshotStream snapshot = await SnapshotStream.OpenAsync(store, stopping);
+        facts = facts with { LostKeys = snapshot.LostKeys };
         facts = await Task.Run(() => WriteAsync(draft.Stream, snapshot, facts, stopping), stopping);
         if (facts.LacksClaims && TimeOf(file) is null && new FileInfo(file) is { Exists: true, Length: > 0 })
         {
@@ -339,7 +347,8 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             }
         }
 
-        return (facts with { Time = reached.Time, Revision = reached.Revision }, existing);
+        string[] stillLost = [.. facts.LostKeys.Where(key => !changes.ContainsKey(key))];
+        return (facts with { Time = reached.Time, Revision = reached.Revision, LostKeys = stillLost }, existing);
     }
 
     private static void Shorten(string why, Action<string>? acceptDamage)
@@ -387,6 +396,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         {
             ["format"] = format, ["time"] = KubeTime.Format(facts.Time), ["revision"] = facts.Revision,
             ["clusterCidr"] = facts.ClusterCidr, ["volumes"] = facts.HasVolumes, ["store"] = facts.Store,
+            ["lostKeys"] = new JsonArray([.. facts.LostKeys.Select(static key => JsonValue.Create(key))]),
         }.ToJsonString()));
         Add(tar, State, ClusterState.Read(layout).ToJson());
         tar.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, Store) { DataStream = snapshot, Mode = DurableFile.Private });
@@ -408,6 +418,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         BackupFacts facts = new(at, root.Long("revision"), root.Text("clusterCidr"), root.Bool("volumes"))
         {
             Store = root.Has("store") ? root.Get("store").GetUInt64() : null,
+            LostKeys = [.. root.Items("lostKeys").Select(static key => key.ToString())],
         };
         return (facts, root.Long("format"));
     }

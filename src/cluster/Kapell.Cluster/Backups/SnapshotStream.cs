@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using Grpc.Core;
 using Kapell.Etcd.Client;
 using Kapell.Etcd.Protocol;
+using Kapell.Etcd.Server.Services;
 using Kapell.Storage;
 
 namespace Kapell.Cluster.Backups;
@@ -22,8 +23,11 @@ internal sealed class SnapshotStream : OneWayStream
     {
         _connections = new EtcdConnections(store);
         _call = new Maintenance.MaintenanceClient(_connections.Current.Channel).Snapshot(new SnapshotRequest(),
-            cancellationToken: stopping);
+            new Metadata { { MaintenanceService.WithoutDamage, "true" } }, cancellationToken: stopping);
     }
+
+    /// <summary>The keys whose values the snapshot lacks, because they are damaged.</summary>
+    public List<string> LostKeys { get; } = [];
 
     public override bool CanSeek => true;
 
@@ -37,8 +41,14 @@ internal sealed class SnapshotStream : OneWayStream
         SnapshotStream snapshot = new(store, stopping);
         try
         {
-            // The database is followed by its SHA-256, which remaining_bytes does not count.
             SnapshotResponse first = await snapshot.NextAsync();
+            while (first.Version == MaintenanceService.WithoutDamage)
+            {
+                snapshot.LostKeys.Add(first.Blob.ToStringUtf8());
+                first = await snapshot.NextAsync();
+            }
+
+            // The database is followed by its SHA-256, which remaining_bytes does not count.
             snapshot._piece = first.Blob.Memory;
             snapshot._length = first.Blob.Length + (long)first.RemainingBytes + SHA256.HashSizeInBytes;
             return snapshot;

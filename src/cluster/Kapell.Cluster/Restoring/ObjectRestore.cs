@@ -9,8 +9,8 @@ using Kapell.Machinery;
 namespace Kapell.Cluster.Restoring;
 
 /// <summary>
-/// Creates the selected objects of a backup in the live cluster. Existing objects are not changed, and nothing that was meant to run once
-/// is started again.
+/// Creates the selected objects of a backup in the live cluster. Existing objects are not changed unless the store has lost their content,
+/// and nothing that was meant to run once is started again.
 /// </summary>
 internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, ClaimRestore claims, RestoreReport report, bool isDryRun)
 {
@@ -200,7 +200,8 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
             return false;
         }
 
-        if (!replaces && await BackupObjects.FindAsync(live, item.Resource.Id, item.Value.Key, stopping) is { } existing)
+        (KubeObject? existing, bool isDamaged) = replaces ? (null, false) : await FindLiveAsync(item, stopping);
+        if (existing is not null)
         {
             if (existing.IsDeleting)
             {
@@ -235,6 +236,18 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         }
 
         RequireDependencies(item);
+        if (isDamaged)
+        {
+            report.Note(item.Title, "it is damaged in the store, so the backup's replaces it");
+            if (isDryRun)
+            {
+                report.Restored(item.Title, "");
+                return true;
+            }
+
+            await live.DeleteAsync(item.Resource.Id, item.Value.Key, DeleteOptions.None, stopping);
+        }
+
         JsonObject json = item.Value.ToNode();
         (json["apiVersion"], json["kind"]) = (item.Resource.Id.ApiVersion, item.Resource.Kind); // Items of a list may lack both.
         Fresh(json, item.Resource.IsBuiltIn);
@@ -272,6 +285,18 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
                 + $"kapell cluster rotate {item.Value.Name} -n {item.Value.Namespace} revokes them");
         }
         return true;
+    }
+
+    private async Task<(KubeObject? Existing, bool IsDamaged)> FindLiveAsync(BackupObject item, CancellationToken stopping)
+    {
+        try
+        {
+            return (await BackupObjects.FindAsync(live, item.Resource.Id, item.Value.Key, stopping), false);
+        }
+        catch (StatusException e) when (e.Status.Reason == "StorageReadError")
+        {
+            return (null, true);
+        }
     }
 
     internal static bool IsFinished(KubeObject job) =>

@@ -147,7 +147,7 @@ internal static class ApiServerBuilder
         ListReader lists = new(storage, mirror);
         ResourceHandler handler = new(
             new GenericRegistry(authorizer, admission, storage, mirror, new FieldOwnership(BuiltinSchemas.Set), context.Served, Below),
-            new Deletion(admission, storage, mirror), storage,
+            new Deletion(admission, storage, mirror), new DamagedDeletion(authorizer, storage), storage,
             mirror, lists, new WatchStream(storage, mirror, lists, catalogue.RetirementOf, time), decoder, new PatchEngine(decoder),
             options, time, Share);
         HealthCheck ping = new("ping", _ => Task.FromResult<string?>(null));

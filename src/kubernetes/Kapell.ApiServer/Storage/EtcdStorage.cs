@@ -21,6 +21,10 @@ namespace Kapell.ApiServer.Storage;
 internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager leases, TimeSpan? eventTtl, StorageMetrics metrics,
     TimeProvider time, StorageEncryption? seals = null, WriterLog? writers = null)
 {
+    /// <summary>The reason of a status about an object whose value is damaged in the store.</summary>
+    /// <remarks>Kubernetes: apimachinery/pkg/apis/meta/v1/types.go StatusReasonStoreReadError</remarks>
+    public const string ReadError = "StorageReadError";
+
     private readonly string _prefix = "/" + prefix.Trim('/') + "/";
     private readonly ReadBatcher _reads = new(etcd, time);
     private readonly OwnWrites _ownWrites = new();
@@ -185,6 +189,29 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
                 : await ConvertedAsync(definition, Read(definition, key, result.Reads[0].Entries[0]), cancellation));
     }
 
+    /// <summary>Deletes the key if the store cannot read its current value; false if it can, or if the key has changed.</summary>
+    public async Task<bool> TryRemoveDamagedAsync(
+        ResourceDefinition definition, string ns, string name, bool dryRun, CancellationToken cancellation)
+    {
+        byte[] fullKey = Bytes(PrefixOf(definition) + KeyOf(ns, name));
+        EtcdRangeResult found = await ReadAsync(definition, new EtcdRange(fullKey) { KeysOnly = true }, "get", cancellation);
+        if (found.Entries is not [var entry])
+        {
+            return false;
+        }
+
+        try
+        {
+            await ReadAsync(definition, new EtcdRange(fullKey), "get", cancellation);
+            return false;
+        }
+        catch (StatusException e) when (e.Status.Reason == ReadError)
+        {
+            EtcdTxn txn = new([new EtcdCompare(EtcdCompareTarget.ModRevision, fullKey, entry.ModRevision)], [new EtcdDelete(fullKey)], []);
+            return dryRun || (await WriteAsync(definition, txn, "delete", cancellation)).Succeeded;
+        }
+    }
+
     /// <summary>
     /// Reads one page of a list in key order, from <paramref name="startKey"/>, which is relative to the resource's prefix.
     /// </summary>
@@ -239,6 +266,7 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
         EtcdErrorKind.TooManyRequests => Status.TooManyRequests("etcdserver: too many requests", 1),
         EtcdErrorKind.Timeout => Status.Timeout("request did not complete within the allotted timeout", 0),
         EtcdErrorKind.Unavailable => Status.InternalError("etcdserver: " + (e.Message.Length == 0 ? "unavailable" : e.Message)),
+        _ when e.IsOfDamagedValue => Status.InternalError(e.Message) with { Reason = ReadError },
         _ => Status.InternalError(e.Message),
     });
 

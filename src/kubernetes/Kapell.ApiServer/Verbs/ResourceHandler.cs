@@ -12,8 +12,8 @@ namespace Kapell.ApiServer.Verbs;
 /// <summary>The HTTP handlers of the standard verbs, for any resource and its views.</summary>
 /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers</remarks>
 internal sealed class ResourceHandler(
-    GenericRegistry registry, Deletion deletion, EtcdStorage storage, StoreMirror mirror, ListReader lists, WatchStream watches,
-    Decoder decoder, PatchEngine patches, ServerOptions options, TimeProvider time, Func<double> random)
+    GenericRegistry registry, Deletion deletion, DamagedDeletion damaged, EtcdStorage storage, StoreMirror mirror, ListReader lists,
+    WatchStream watches, Decoder decoder, PatchEngine patches, ServerOptions options, TimeProvider time, Func<double> random)
 {
     public Task HandleAsync(HttpContext context, RequestInfo info, ResourceDefinition definition, SubresourceDefinition? sub,
         CancellationToken cancellation)
@@ -168,10 +168,21 @@ internal sealed class ResourceHandler(
         byte[] json = await DeleteBodyAsync(context, cancellation);
         (DeleteOptions asked, bool dryRun) = QueryOptions.Delete(json, context.Request.Query);
         VerbRequest request = Request(context, info, definition, null, "DeleteOptions", cancellation, dryRun);
-        Deletion.Outcome outcome = await deletion.DeleteAsync(request, asked);
+        Deletion.Outcome outcome;
+        try
+        {
+            outcome = await deletion.DeleteAsync(request, asked);
+        }
+        catch (StatusException e) when (DamagedDeletion.Applies(e, asked))
+        {
+            await damaged.DeleteAsync(request);
+            await AnswerAsync(context, request, 200, JsonBytes.Of(DeletedStatus(definition, request.Name, uid: "")), format);
+            return;
+        }
+
         bool accepted = !outcome.Removed && asked.OrphanDependents == false;
         ReadOnlyMemory<byte> body = outcome.Removed && !definition.ReturnDeletedObject
-            ? JsonBytes.Of(DeletedStatus(definition, outcome.Object))
+            ? JsonBytes.Of(DeletedStatus(definition, outcome.Object.Name, outcome.Object.Outline.Text("metadata"u8, "uid"u8)))
             : writer.One(outcome.Object);
         await AnswerAsync(context, request, accepted ? 202 : 200, body, format);
     }
@@ -235,12 +246,11 @@ internal sealed class ResourceHandler(
     }
 
     /// <summary>The Status response of a completed delete. kubectl uses its UID to wait for the deletion.</summary>
-    private static JsonObject DeletedStatus(ResourceDefinition definition, StoredObject deleted)
+    private static JsonObject DeletedStatus(ResourceDefinition definition, string name, string uid)
     {
         Status status = new()
         {
-            Code = 200, Reason = "", Message = "", Name = deleted.Name, Group = definition.Group, Kind = definition.Plural,
-            Uid = deleted.Outline.Text("metadata"u8, "uid"u8),
+            Code = 200, Reason = "", Message = "", Name = name, Group = definition.Group, Kind = definition.Plural, Uid = uid,
         };
         JsonObject json = status.ToJson();
         json.Remove("code");

@@ -97,6 +97,28 @@ public sealed class ColdObjectTests
     }
 
     [Fact]
+    public async Task An_object_whose_value_is_lost_is_deleted_only_with_the_right_to_skip_admission()
+    {
+        await using TestServer first = await TestServer.StartAsync();
+        await CreateAsync(first, "a", 'A');
+        const string Rbac = "/apis/rbac.authorization.k8s.io/v1/namespaces/default/";
+        (await first.Post(Rbac + "roles",
+            """{"metadata":{"name":"r"},"rules":[{"apiGroups":[""],"resources":["secrets"],"verbs":["delete"]}]}""")).Is(201);
+        (await first.Post(Rbac + "rolebindings",
+            """{"metadata":{"name":"r"},"roleRef":{"kind":"Role","name":"r"},"subjects":[{"kind":"User","name":"alice"}]}""")).Is(201);
+        first.Store.Damaged = "/registry/secrets/default/a";
+        await using TestServer second = await StartColdAsync(first.Store);
+
+        TestAnswer refused = await second.Send("DELETE", Secrets + "/a", "", ("Authorization", "Bearer alice"));
+        Assert.Contains("unsafe-delete-ignore-read-errors", refused.Is(403).Message, StringComparison.Ordinal);
+        (await second.Send("DELETE", Secrets + "/a", """{"preconditions":{"uid":"1"}}""")).Is(500);
+        (await second.Send("DELETE", Secrets + "/a?dryRun=All", "")).Is(200);
+        Assert.Equal("StorageReadError", (string?)(await second.Get(Secrets + "/a")).Is(500).Json["reason"]);
+        Assert.Single((await second.Send("DELETE", Secrets + "/a", "")).Is(200).Warnings);
+        (await second.Get(Secrets + "/a")).Is(404);
+    }
+
+    [Fact]
     public void Large_bodies_beyond_the_budget_are_refused_and_small_ones_never()
     {
         BodyBudget budget = new(1 << 20);

@@ -1,0 +1,70 @@
+using System.Text;
+using Kapell.Cli;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Servers;
+using Kapell.Cluster.Settings;
+using Kapell.Etcd.Client;
+using Kapell.Machinery;
+using Kapell.TestKit;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+public sealed class DamagedObjectTests
+{
+    private static CancellationToken None => TestContext.Current.CancellationToken;
+
+    [Fact]
+    public async Task A_lone_server_names_a_damaged_object_saves_the_rest_and_restores_it_alone()
+    {
+        using TestFolder backups = new();
+        await using LoopbackServer server = new();
+        await server.StartAsync(new ComponentFlag("etcd", "values-in-memory-bytes", "1000"));
+        await server.CreateMapAsync("victim", 1000);
+        await server.CreateMapAsync("large", 300_000); // flushes the store's write buffer
+        await server.CreateMapAsync("other");
+        await RunAsync(server, 0, "backup", "save", backups.PathOf("intact"));
+        FlipBit(server, "/default/victim");
+
+        Assert.Contains("lacks default/configmaps/victim", await RunAsync(server, 0, "backup", "save", backups.PathOf("damaged")));
+        using KeptClient<EtcdClient> store = new(server.Layout, server.Members.ConnectToOwn);
+        StoreRoom duty = new(store);
+        UpException fault = await Assert.ThrowsAsync<UpException>(() => duty.CheckAsync(None));
+        Assert.Equal("kubectl delete configmaps victim -n default", fault.NextStep);
+
+        const string Only = "--only=default/configmaps/victim";
+        Assert.Contains("earlier backups may have it", await RunAsync(server, 1, "restore", backups.PathOf("damaged"), Only));
+        await RunAsync(server, 0, "restore", backups.PathOf("intact"), Only);
+        KubeObject restored = await server.Client.GetAsync(Resources.ConfigMaps, new ObjectKey("default", "victim"), None);
+        Assert.Equal(1000, restored.Root.Get("data").Text("a").Length);
+
+        // The damaged revision is still in the store's history.
+        await duty.CheckAsync(None);
+        Assert.DoesNotContain("lacks", await RunAsync(server, 0, "backup", "save", backups.PathOf("restored")));
+        Assert.Contains("exists", await RunAsync(server, 0, "restore", backups.PathOf("restored"), Only));
+    }
+
+    private static void FlipBit(LoopbackServer server, string key)
+    {
+        foreach (string path in Directory.GetFiles(server.Layout.Etcd, "*.values*", SearchOption.AllDirectories))
+        {
+            using FileStream file = new(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
+            byte[] content = new byte[file.Length];
+            file.ReadExactly(content);
+            if (content.AsSpan().IndexOf(Encoding.ASCII.GetBytes(key)) is >= 0 and var at)
+            {
+                file.Position = at + 100;
+                file.WriteByte((byte)(content[at + 100] ^ 1));
+            }
+        }
+    }
+
+    private static async Task<string> RunAsync(LoopbackServer server, int code, string command, params string[] args)
+    {
+        using StringWriter output = new();
+        int found = await Program.RunAsync(command, [.. args, "--data-dir", server.Layout.DataDir], output, output);
+        Assert.True(found == code, $"exit code {found}: {output}");
+        return output.ToString();
+    }
+}
