@@ -75,7 +75,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
             .. layout.Record.Read().Seed is { } others ? (string[])["--initial-cluster-state=existing", $"--initial-cluster={others},{own}"]
                 : [$"--initial-cluster={own}"],
             $"--keep-voters={options.Voters}", $"--max-learners={LearnersMax}", $"--peer-addresses-file={layout.PeerAddressesFile}",
-            "--quota-policy=compact", $"--quota-reserved-prefixes={string.Join(',', StoreRoom.ReservedPrefixes)}",
+            "--quota-policy=compact", $"--quota-reserved-prefixes={string.Join(',', StoreRoom.ReservedPrefixes)}", "--stop-if-corrupt",
             $"--cert-file={Pki("etcd-server.crt")}", $"--key-file={Pki("etcd-server.key")}", "--client-cert-auth",
             $"--trusted-ca-file={Pki("etcd-ca.crt")}",
             $"--peer-cert-file={Pki("etcd-peer.crt")}", $"--peer-key-file={Pki("etcd-peer.key")}", "--peer-client-cert-auth",

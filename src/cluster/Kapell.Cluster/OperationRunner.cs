@@ -181,6 +181,9 @@ internal sealed class OperationRunner(ClusterOptions options, TimeProvider time,
             case RenameStore rename:
                 DurableFile.Rename(Path.Combine(_layout.DataDir, rename.From), Path.Combine(_layout.DataDir, rename.To));
                 break;
+            case DeleteDamagedStore damaged:
+                FolderTree.Delete(Path.Combine(_layout.DataDir, damaged.Folder));
+                break;
             case MakeKeys make:
                 Keys.Make(make.Id, make.WithPhrase ? RecoveryPhrase.New() : "");
                 break;

@@ -112,6 +112,7 @@ internal sealed class ServerMember
         null or { IsHeld: true } => MemberState.Stopped,
         { Completion.IsCompleted: false } => MemberState.Running,
         { Completion: { IsCompletedSuccessfully: true } ended } when ended.Result == EtcdCommand.LogIsOutdated => MemberState.Outdated,
+        { Completion: { IsCompletedSuccessfully: true } ended } when ended.Result == EtcdCommand.DataIsDamaged => MemberState.Damaged,
         _ => MemberState.Failed,
     };
 

@@ -84,6 +84,9 @@ internal enum MemberState
     /// <summary>The member has exited, because its log lacks or contradicts entries that its store has committed.</summary>
     Outdated,
 
+    /// <summary>The member has exited, because its files are damaged or its content differs from the majority's.</summary>
+    Damaged,
+
     /// <summary>The member has exited for another reason.</summary>
     Failed,
 }

@@ -4,7 +4,7 @@ namespace Kapell.Lifecycle;
 
 /// <summary>
 /// Makes this server a new member of a store: a learner, which the store's leader promotes. As an operation it follows an invitation;
-/// <see cref="ServerLife"/> takes the same steps when the server's store is outdated.
+/// <see cref="ServerLife"/> takes the same steps when the server's store is outdated or damaged.
 /// </summary>
 /// <param name="servers">The servers that the invitation's answer names.</param>
 internal sealed class Joining(IReadOnlyList<KnownServer> servers, ClusterEpoch epoch) : Operation
@@ -74,7 +74,7 @@ internal sealed class Joining(IReadOnlyList<KnownServer> servers, ClusterEpoch e
             return new WriteNotes(via.Url, (Notes.StepDone + facts.Name, null)); // this disk's keys may be a step behind that report
         }
 
-        return new SaveRecord(Joined(facts, via, added));
+        return new SaveRecord(Joined(facts, via, added, pending.Aside.Length > 0 ? pending.Aside : null));
     }
 
     public override void Completed(Step step)
@@ -112,7 +112,7 @@ internal sealed class Joining(IReadOnlyList<KnownServer> servers, ClusterEpoch e
             : a.Store == pending.Store || a.ServersOfReplaced(pending.Store) is not null))
         .MaxBy(static a => a.Epoch.Number);
 
-    private static MachineRecord Joined(Facts facts, MemberAnswer via, StoreMember own)
+    private static MachineRecord Joined(Facts facts, MemberAnswer via, StoreMember own, string? aside)
     {
         StoreMember[] others = [.. via.Members.Where(static m => m.Name.Length > 0)];
         string url = $"https://{new Uri(facts.PeerUrl).Host}:{new Uri(via.Url).Port}";
@@ -127,7 +127,7 @@ internal sealed class Joining(IReadOnlyList<KnownServer> servers, ClusterEpoch e
             Servers = [.. others.Select(static m => new KnownServer(m.ClientUrl, m.Name)), new KnownServer(url, facts.Name)],
             MarksAfter = via.Revision,
             HasRun = false,
-            Pending = facts.HasStore ? new PendingWork(PendingKind.SetAside, Aside: StoreSwap.AsideName(facts)) : null,
+            Pending = facts.HasStore ? new PendingWork(PendingKind.SetAside, Aside: StoreSwap.AsideName(facts, aside)) : null,
         };
     }
 }

@@ -37,6 +37,9 @@ internal sealed record MachineRecord
     /// <summary>The operation under way, which the next start finishes or refuses to run over.</summary>
     public PendingWork? Pending { get; init; }
 
+    /// <summary>The folder that holds the last store that was replaced for its damage; null if none was.</summary>
+    public string? DamagedStore { get; init; }
+
     /// <summary>The id of the last upgrade whose program this machine has tried to start.</summary>
     public string TriedUpgrade { get; init; } = "";
 
@@ -58,7 +61,7 @@ internal sealed record KnownServer(string Url, string Name)
 }
 
 /// <param name="Store">For <see cref="PendingKind.Join"/>: the store to join; 0 for the one that invited this server.</param>
-/// <param name="Aside">For <see cref="PendingKind.SetAside"/> and <see cref="PendingKind.Swap"/>: the former store's new name.</param>
+/// <param name="Aside">The former store's new name. A <see cref="PendingKind.Join"/> may leave it empty, for a dated one.</param>
 internal sealed record PendingWork(PendingKind Kind, ulong Store = 0, string Aside = "");
 
 internal enum PendingKind

@@ -13,6 +13,7 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
 {
     private ulong? _markedTerm; // the Raft term in which this process has drawn the latest start mark
     private bool _wasReady;
+    private bool _isDamaged; // not in the record, so that the next start tries the store again
 
     public override IEnumerable<KnownServer> Servers(MachineRecord record) => IsJustRestored(record) ? record.Former : record.Servers;
 
@@ -22,8 +23,11 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
     {
         if (facts.Record.Pending is not { } pending)
         {
+            _isDamaged |= facts is { Member: MemberState.Damaged, Record: { Servers.Count: > 1, Store: > 0 } };
             return facts.Member switch
             {
+                MemberState.Damaged when _isDamaged => new StopMember(),
+                MemberState.Stopped when _isDamaged => ReplaceDamaged(facts),
                 MemberState.Stopped => BeforeStart(facts),
                 MemberState.Running => WhileRunning(facts),
                 MemberState.Outdated when facts.Record.HasPeers() && facts.Record.Store > 0 =>
@@ -32,7 +36,7 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
             };
         }
 
-        _markedTerm = null;
+        (_markedTerm, _isDamaged) = (null, false);
         return facts.Member != MemberState.Stopped ? new StopMember()
             : pending.Kind == PendingKind.Join ? Joining.Next(facts, pending)
             : StoreSwap.Next(facts) ?? new Refuse($"a restore into {facts.DataDir} has not finished",
@@ -46,6 +50,42 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
 
     private static SaveRecord? FollowRecovery(Facts facts) => facts.Successor is not { } newer ? null
         : Rejoin(facts, newer.Store, $"the cluster was recovered without this server (epoch {newer.Epoch})");
+
+    /// <summary>
+    /// Joins as a new member, because the damaged one may have lost its vote or entries that it has acknowledged. A quorum of the others
+    /// proves that they have every committed write; until then the store stays as it is.
+    /// </summary>
+    private static Step ReplaceDamaged(Facts facts)
+    {
+        if (FollowRecovery(facts) is { } follow)
+        {
+            return follow;
+        }
+
+        if (facts.Quorum is null)
+        {
+            return new Wait("this server's store is damaged (see kapell logs etcd), and is replaced when the other servers have a majority",
+                "start them. If they are lost or damaged too: kapell recover, on a server whose store is intact", null);
+        }
+
+        if (IsRemoved(facts))
+        {
+            return Joining.Removed(facts);
+        }
+
+        if (facts.Record.DamagedStore is { } earlier && facts.Folders.Contains(earlier))
+        {
+            Check.That(earlier != Facts.StoreFolder);
+            return new DeleteDamagedStore(earlier) { Says = $"deleted {facts.PathOf(earlier)}: only the last damaged store is kept" };
+        }
+
+        string aside = StoreSwap.AsideName(facts, $"{Facts.StoreFolder}.damaged-{facts.Random}");
+        PendingWork join = new(PendingKind.Join, facts.Record.Store, aside);
+        return new SaveRecord(facts.Record with { Pending = join, DamagedStore = aside })
+        {
+            Says = "this server's store is damaged (see kapell logs etcd, and dmesg): it joins again",
+        };
+    }
 
     /// <summary>The member with the newest start mark of this server, if this disk has not drawn that mark.</summary>
     private static MemberAnswer? WitnessOfNewerCopy(Facts facts)

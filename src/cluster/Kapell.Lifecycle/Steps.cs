@@ -26,8 +26,11 @@ internal abstract record LocalStep : Step;
 
 internal sealed record SaveRecord(MachineRecord Record) : LocalStep;
 
-/// <summary>Renames one of <see cref="Facts.Folders"/> durably. No step deletes a store.</summary>
+/// <summary>Renames one of <see cref="Facts.Folders"/> durably.</summary>
 internal sealed record RenameStore(string From, string To) : LocalStep;
+
+/// <summary>Deletes <see cref="MachineRecord.DamagedStore"/>. No other step deletes a store.</summary>
+internal sealed record DeleteDamagedStore(string Folder) : LocalStep;
 
 /// <summary>Generates <see cref="Facts.NextKeys"/>.</summary>
 internal sealed record MakeKeys(string Id, bool WithPhrase) : LocalStep;

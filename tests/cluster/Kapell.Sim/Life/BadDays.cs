@@ -2,7 +2,7 @@ using Kapell.Lifecycle;
 
 namespace Kapell.Sim.Life;
 
-/// <summary>The faults that are neither crashes nor partitions: wrong clocks, paused machines, typos, local volumes and drills.</summary>
+/// <summary>The faults that are neither crashes nor partitions: wrong clocks, paused machines, typos, volumes, drills and damage.</summary>
 internal sealed class BadDays(LifeWorld world)
 {
     public void Strike(Machine machine, Backup backup)
@@ -27,6 +27,10 @@ internal sealed class BadDays(LifeWorld world)
                 break;
             case >= 26 and < 30:
                 Drill(backup);
+                break;
+            case >= 30 and < 36 when machine.Running is { } folder:
+                world.Trace($"the store of {machine} is damaged");
+                (folder.IsDamaged, machine.Member) = (true, MemberState.Damaged);
                 break;
             case >= 80:
                 End();

@@ -169,6 +169,43 @@ public sealed class DisasterTests
     }
 
     [Fact]
+    public void A_damaged_server_joins_as_a_new_member_and_keeps_only_its_last_damaged_store()
+    {
+        for (int round = 0; round < 3; round++)
+        {
+            StoreFolder damaged = Damage(_three);
+            _world.Run(40);
+            AssertWell(_one.Api!, voters: 3);
+            Assert.NotEqual(damaged.Member, _three.Running!.Member);
+            Assert.Same(damaged, Assert.Single(_three.Data.Stores, static store => store.Key != Facts.StoreFolder).Value);
+        }
+    }
+
+    [Fact]
+    public void A_damaged_server_changes_nothing_until_the_others_have_a_majority()
+    {
+        _two.PowerOff();
+        StoreFolder damaged = Damage(_three);
+        _world.Run(60);
+        Assert.Null(_three.Record.Pending);
+        Assert.Same(damaged, Assert.Single(_three.Data.Stores).Value);
+        Start(_two);
+        AssertWell(damaged.Store, voters: 3);
+    }
+
+    [Fact]
+    public void Two_damaged_servers_follow_the_recovery_of_the_third()
+    {
+        Damage(_two);
+        Damage(_three);
+        _world.Run(30);
+        Assert.IsType<Done>(_world.Finish(_world.Recover(_one, "m2", "m3")));
+        Start(_one);
+        _world.Run(60);
+        AssertWell(_one.Api!, voters: 3);
+    }
+
+    [Fact]
     public void An_older_copy_of_a_disk_joins_again_and_a_clone_is_refused()
     {
         DataFolder copy = _three.Data.Copy();
@@ -287,6 +324,13 @@ public sealed class DisasterTests
         _three.PowerOff();
         Assert.IsType<Done>(_world.Finish(_world.Recover(_one, "m3", "m2")));
         _world.Run(10);
+    }
+
+    private static StoreFolder Damage(Machine machine)
+    {
+        StoreFolder folder = machine.Running!;
+        (folder.IsDamaged, machine.Member) = (true, MemberState.Damaged);
+        return folder;
     }
 
     private void Start(Machine machine)

@@ -68,6 +68,20 @@ internal sealed class LifeChecks(LifeWorld world)
         {
             throw world.Fail($"{machine} gives up its store and its acknowledged writes without a person's word");
         }
+
+        if (rename.From == Facts.StoreFolder && machine.Record.Member == machine.Data.Stores[rename.From].Member)
+        {
+            throw world.Fail($"{machine} stays the same member without its log, and so forgets its votes");
+        }
+    }
+
+    /// <summary>Only a damaged store is deleted, and only one that another has replaced.</summary>
+    public void Deleting(Machine machine, string folder)
+    {
+        if (folder == Facts.StoreFolder || !machine.Data.Stores[folder].IsDamaged)
+        {
+            throw world.Fail($"{machine} deletes the store in {folder}");
+        }
     }
 
     /// <summary>Notes which keys the servers of this name know, before the removal's first write.</summary>

@@ -40,6 +40,9 @@ internal sealed record StoreFolder(ModelStore Store, ulong Member, int Index)
 {
     public int Index { get; set; } = Index;
 
+    /// <summary>True if a start fails for a damaged checkpoint or log.</summary>
+    public bool IsDamaged { get; set; }
+
     public StoreState State => Store.Log[Index];
 }
 

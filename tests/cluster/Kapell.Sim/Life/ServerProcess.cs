@@ -75,7 +75,7 @@ internal sealed class ServerProcess(LifeWorld world, Machine machine, string pro
                         : new StoreFolder(World.Stores.Find(s => s.Id == Machine.Record.Store)!, Machine.Record.Member, -1);
                 }
 
-                Machine.Member = MemberState.Running;
+                Machine.Member = data.Stores[Facts.StoreFolder].IsDamaged ? MemberState.Damaged : MemberState.Running;
                 break;
             case StopMember:
                 Machine.Member = MemberState.Stopped;

@@ -183,6 +183,9 @@ internal abstract class SimRunner(LifeWorld world, Machine machine)
                 world.Checks.Renaming(machine, rename);
                 data.Stores.Add(rename.To, data.Stores[rename.From]);
                 return data.Stores.Remove(rename.From);
+            case DeleteDamagedStore delete:
+                world.Checks.Deleting(machine, delete.Folder);
+                return data.Stores.Remove(delete.Folder);
             case MakeKeys make:
                 data.Known.Add(data.NextKeys = make.Id);
                 return true;
