@@ -9,8 +9,8 @@ namespace Kapell.Sim;
 
 /// <summary>
 /// Runs the simulator with <c>--hours H</c>, <c>--seeds FIRST COUNT</c>, <c>--seed S</c> or <c>--trace S</c> (which prints every event).
-/// Each seed runs a store, a cluster's life, Consul's membership and the manager of hosted clusters; after <c>--life</c>,
-/// <c>--store</c>, <c>--consul</c> or <c>--hosting</c> only that. Any other arguments run the xUnit tests.
+/// Each seed runs a store, one with bit flips, a cluster's life, Consul's membership and the manager of hosted clusters; after
+/// <c>--store</c>, <c>--flips</c>, <c>--life</c>, <c>--consul</c> or <c>--hosting</c> only that. Any other arguments run the xUnit tests.
 /// </summary>
 internal static class Program
 {
@@ -18,7 +18,7 @@ internal static class Program
 
     public static int Main(string[] args) => args switch
     {
-        ["--store" or "--life" or "--consul" or "--hosting", .. string[] rest] => RunOnly(args[0], rest),
+        ["--store" or "--flips" or "--life" or "--consul" or "--hosting", .. string[] rest] => RunOnly(args[0], rest),
         ["--hours", string hours] => RunHours(double.Parse(hours, CultureInfo.InvariantCulture)),
         ["--seeds", string first,
             string count] => RunSeeds(ulong.Parse(first, CultureInfo.InvariantCulture), ulong.Parse(count, CultureInfo.InvariantCulture)),
@@ -68,6 +68,11 @@ internal static class Program
         try
         {
             string story = s_only is null or "--store" ? $"{RandomRun.Of(seed, trace: trace)}" : $"seed={seed}";
+            if (s_only is null or "--flips")
+            {
+                story += $" flips={BitFlipRun.Of(seed, trace)}";
+            }
+
             if (s_only is null or "--life")
             {
                 story += $" epochs={LifeRun.Of(seed, trace: trace)} clock-jumps={ClockRun.Of(seed)} refused-as-full={QuotaRun.Of(seed)}";

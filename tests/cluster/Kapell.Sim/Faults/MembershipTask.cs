@@ -26,6 +26,18 @@ internal sealed class MembershipTask(Simulation sim, Prng prng)
 
     public void End() => _ended = true;
 
+    /// <summary>True if no change is under way, and the cluster would survive the loss of this member's disk.</summary>
+    public bool CanSpare(int number) => IsIdle && sim.Leader is { } leader && CanBeSpared(leader.Replica.Raft.ConfState, number);
+
+    /// <summary>Replaces a member by a new one, in the order of <see cref="Lifecycle.Joining"/>.</summary>
+    public void Replace(int number)
+    {
+        int successor = sim.NextNumber;
+        _plan.Enqueue((ConfChangeKind.AddLearner, successor));
+        _plan.Enqueue((ConfChangeKind.Remove, number));
+        _plan.Enqueue((ConfChangeKind.AddVoter, successor));
+    }
+
     private void Later() => sim.EventQueue.In(prng.NextInt(50, 800) * 1000L, () =>
     {
         Step();

@@ -7,7 +7,7 @@ namespace Kapell.Sim.Faults;
 /// Injects random faults. Each seed enables its own mix of fault kinds, because a run without crashes reaches states that a run full of
 /// crashes never does. The nemesis never destroys the disks of a majority, which no cluster survives.
 /// </summary>
-internal sealed class Nemesis(Simulation sim, Prng prng)
+internal sealed class Nemesis(Simulation sim, Prng prng, bool changesMembers = true)
 {
     private readonly bool _crashes = prng.Chance(0.7);
     private readonly bool _pauses = prng.Chance(0.5);
@@ -16,7 +16,7 @@ internal sealed class Nemesis(Simulation sim, Prng prng)
     private readonly bool _fullDisks = prng.Chance(0.2);
     private readonly bool _slowDisks = prng.Chance(0.3);
     private readonly int _restMilliseconds = prng.NextInt(50, 2000);
-    private readonly MembershipTask? _membership = prng.Chance(0.5) ? new MembershipTask(sim, prng.Split()) : null;
+    private readonly MembershipTask? _membership = changesMembers && prng.Chance(0.5) ? new MembershipTask(sim, prng.Split()) : null;
     private bool _ended;
 
     /// <summary>True if no membership change is in progress.</summary>

@@ -54,6 +54,14 @@ public sealed class RandomTests(ITestOutputHelper output)
     }
 
     [Fact]
+    public void Flipped_bits_are_repaired_without_the_loss_of_a_write_or_a_vote()
+    {
+        (int Values, int Files, int Replaced)[] runs = [.. Enumerable.Range(1, 12).Select(static seed => BitFlipRun.Of((ulong)seed))];
+        Assert.Contains(runs, static run => run.Values > 0 && run.Files > run.Replaced);
+        Assert.Contains(runs, static run => run.Replaced > 0);
+    }
+
+    [Fact]
     public void Fresh_seeds_pass()
     {
         long begun = TimeProvider.System.GetTimestamp();

@@ -4,6 +4,7 @@ using Kapell.Etcd.Replica.DataDirectory;
 using Kapell.Etcd.Replica.Machine;
 using Kapell.Etcd.Replica.Times;
 using Kapell.Etcd.Rpc;
+using Kapell.Etcd.Server.Comparison;
 using Kapell.Etcd.Server.Peers;
 using Kapell.Mvcc;
 using Kapell.Mvcc.Values;
@@ -11,6 +12,7 @@ using Kapell.Raft;
 using Kapell.Raft.Encoding;
 using Kapell.Storage;
 using Kapell.Storage.Checkpoints;
+using Microsoft.Extensions.Logging.Abstractions;
 using Role = Kapell.Raft.Role;
 
 namespace Kapell.Sim.World;
@@ -35,6 +37,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
     private List<Ready> _toWrite = [];
     private bool _writing;
     private ulong _releaseBelow;
+    private bool _replacesFiles;
     private LogIndex _lastCheckpoint;
     private CheckpointJob? _checkpoint;
     private ulong _nextRequest;
@@ -70,7 +73,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
             {
                 ValueBytesMin = 1,
                 FileBytes = _prng.NextInt(128, 8192),
-                Damaged = damage => throw sim.Fail($"member {Number} lost a value: {damage}"),
+                Damaged = sim.Options.FlipsBits ? sim.Trace : damage => throw sim.Fail($"member {Number} lost a value: {damage}"),
             };
             _settings = _settings with { Values = values };
         }
@@ -185,6 +188,29 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
         }
     }
 
+    /// <summary>Finds and repairs damage, as <c>ValueScrubber</c> and <c>FileScrubber</c> do.</summary>
+    /// <returns>True if there was none.</returns>
+    public bool Scrub()
+    {
+        bool isIntact = false;
+        Input(() =>
+        {
+            using DeferredReads reads = new();
+            Store.DeferFrom([], int.MaxValue, long.MaxValue, reads);
+            bool hasAllValues = reads.Verify(CancellationToken.None).Count == 0;
+
+            // Completes at once: nothing here waits.
+            ValueRepair repair = new(read => read(Store), new SimComparison(_sim, this), NullLogger.Instance);
+            repair.TryRepairAsync(CancellationToken.None).GetAwaiter().GetResult();
+
+            CorruptLogException? damage = FileCheck.FindDamage(_disk, _settings);
+            _replacesFiles |= damage is not null;
+            _member.HasDamagedFile &= damage is not null;
+            isIntact = hasAllValues && damage is null;
+        });
+        return isIntact;
+    }
+
     public void Pause() => Paused = true;
 
     public void Resume()
@@ -251,6 +277,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
     {
         foreach (Message message in messages)
         {
+            _sim.Checks.Sent(message);
             int to = (int)message.To.Value;
             if (message is InstallSnapshot snapshot)
             {
@@ -356,7 +383,8 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
             work();
             return true;
         }
-        catch (IOException e) when (e is DiskFailedException or DiskFullException)
+        catch (IOException e) when (e is DiskFailedException or DiskFullException
+            || (_sim.Options.FlipsBits && e is DamagedValueException or CorruptLogException))
         {
             _sim.Trace($"{Number} goes on after: {e.Message}");
             return false;
@@ -404,7 +432,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
     private void ConsiderCheckpoint()
     {
         bool due = Replica.AppliedPosition.Index.Value >= _lastCheckpoint.Value + _sim.Options.CheckpointEntries;
-        if (_checkpoint is null && (due || Replica.Raft.CheckpointWanted))
+        if (_checkpoint is null && (due || _replacesFiles || Replica.Raft.CheckpointWanted))
         {
             TakeCheckpoint();
         }
@@ -413,7 +441,7 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
     /// <summary>Starts a checkpoint, whose pieces are written interleaved with other events.</summary>
     public void TakeCheckpoint()
     {
-        if (_checkpoint is null && !Ended && Replica.AppliedPosition.Index > _lastCheckpoint)
+        if (_checkpoint is null && !Ended && (_replacesFiles || Replica.AppliedPosition.Index > _lastCheckpoint))
         {
             bool namesFiles = _sim.Options.HasValueFiles && _prng.Chance(0.9);
             _checkpoint = new CheckpointJob(_disk, _settings.CheckpointDirectory, Replica, namesFiles);
@@ -450,6 +478,12 @@ internal sealed class MemberProcess : IReplicaDuties, IReadyLog, IMessageSender
                 TryInBackground(() => CheckpointContent.DeleteReplaced(
                     _disk, _settings.CheckpointDirectory, job.Metadata.Index.Value, job.Source, _loaded.Values, rest: null));
                 _releaseBelow = Math.Max(_releaseBelow, job.Metadata.Index.Value + 1);
+                if (_replacesFiles && !_writing)
+                {
+                    _replacesFiles = false;
+                    _loaded.Log.EndSegment();
+                    WriteMore();
+                }
             });
         });
     }

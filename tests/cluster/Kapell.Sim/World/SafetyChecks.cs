@@ -11,14 +11,15 @@ using Role = Kapell.Raft.Role;
 namespace Kapell.Sim.World;
 
 /// <summary>
-/// Checks the safety invariants at every step: one leader per term, matching logs, and the same state at each applied index. The first
-/// member to apply an entry defines the result that all others must match.
+/// Checks the safety invariants at every step: one vote and one leader per term, matching logs, and the same state at each applied
+/// index. The first member to apply an entry defines the result that all others must match.
 /// </summary>
 internal sealed class SafetyChecks(Simulation sim)
 {
     private const ulong HashEvery = 7;
 
     private readonly Dictionary<ulong, int> _leaders = [];
+    private readonly Dictionary<(MemberId Voter, Term Term), MemberId> _votes = [];
     private readonly Dictionary<(ulong Index, ulong Term), (uint Crc, ulong PreviousTerm)> _appended = [];
     private readonly Dictionary<(int Member, ulong Index), ulong> _termsOfMember = [];
     private readonly Dictionary<ulong, uint> _hashes = [];
@@ -40,6 +41,16 @@ internal sealed class SafetyChecks(Simulation sim)
 
     /// <summary>The changes of a revision, in order.</summary>
     public IReadOnlyList<Change> ChangesOf(long revision) => _changes[(int)revision];
+
+    /// <summary>Checks that no member grants two candidates its vote in one term, whatever has happened to its disk in between.</summary>
+    public void Sent(Message message)
+    {
+        if (message is VoteResponse { PreVote: false, Granted: true } vote
+            && !_votes.TryAdd((vote.From, vote.Term), vote.To) && _votes[(vote.From, vote.Term)] != vote.To)
+        {
+            throw sim.Fail($"member {vote.From} votes a second time in term {vote.Term} (Raft §5.2)");
+        }
+    }
 
     public void LeaderChanged(MemberProcess process, SoftState soft)
     {
@@ -144,12 +155,20 @@ internal sealed class SafetyChecks(Simulation sim)
         return hash;
     }
 
-    private static uint HashOf(MemberProcess process)
+    private uint HashOf(MemberProcess process)
     {
         MvccStore store = process.Store;
         Applier applier = process.Replica.Applier;
         StringBuilder rest = new();
-        rest.Append($"{StoreHash.Compute(store, store.Revision):x8} {store.Revision} {store.CompactRevision};");
+        StretchQuery all = new()
+        {
+            Revision = store.Revision,
+            CompactRevision = store.CompactRevision,
+            KeysMax = int.MaxValue,
+            BytesMax = long.MaxValue,
+        };
+        uint content = sim.Options.FlipsBits ? Stretch.Sum(store, all, out _).Crc : StoreHash.Compute(store, store.Revision);
+        rest.Append($"{content:x8} {store.Revision} {store.CompactRevision};");
         foreach (LeaseInfo lease in store.Leases.All())
         {
             rest.Append($"{lease.Id} {lease.Ttl}");

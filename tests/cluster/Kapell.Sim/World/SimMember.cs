@@ -25,6 +25,9 @@ internal sealed class SimMember(int number, Founding founding, Prng prng)
     /// <summary>True if the member's disk was destroyed; it is never started again.</summary>
     public bool IsWiped { get; private set; }
 
+    /// <summary>True from a bit flip in the checkpoint or the log until its repair. A start may then be refused.</summary>
+    public bool HasDamagedFile { get; set; }
+
     /// <summary>True if the member was removed from the cluster.</summary>
     public bool IsRemoved { get; set; }
 

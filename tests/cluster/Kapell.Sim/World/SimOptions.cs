@@ -25,6 +25,9 @@ internal sealed record SimOptions
     /// <summary>True if the stores keep nearly all values in small files.</summary>
     public bool HasValueFiles { get; init; }
 
+    /// <summary>True if bits flip in the members' files. The checks then read no old value, and damage is no failure.</summary>
+    public bool FlipsBits { get; init; }
+
     /// <summary>The extra time that the transfer of a snapshot takes.</summary>
     public int SnapshotMilliseconds { get; init; }
 

@@ -146,8 +146,9 @@ internal sealed class Simulation : IDisposable
         {
             member.Process = new MemberProcess(this, member);
         }
-        catch (Storage.CorruptLogException) when (mayRefuse)
+        catch (Storage.CorruptLogException) when (mayRefuse || member.HasDamagedFile)
         {
+            Trace($"{number} refuses to start");
             member.Wipe();
             return;
         }
