@@ -6,6 +6,9 @@ namespace Kapell.Cluster.Backups;
 /// <param name="Volumes">The first row of each volume. A second one is the server's stale copy.</param>
 internal sealed record BackupContents(string File, string Phrase, DateTimeOffset Time, IReadOnlyDictionary<string, VolumeSection> Volumes)
 {
+    /// <inheritdoc cref="BackupFacts.LostKeys"/>
+    public IReadOnlyList<string> LostKeys { get; init; } = [];
+
     /// <summary>The volumes that the backup should hold, and of which it lacks some or all files.</summary>
     public IEnumerable<string> Lacking => Volumes.Keys.Where(volume => !Covers(volume) || Volumes[volume].HasFailed);
 
@@ -34,8 +37,9 @@ internal sealed record BackupContents(string File, string Phrase, DateTimeOffset
                 return null;
             }
 
-            (DateTimeOffset at, IReadOnlyList<VolumeSection> table) = ClusterBackup.ReadTable(file, opening, time);
-            return new BackupContents(file, opening, at, table.DistinctBy(static row => row.Volume).ToDictionary(static row => row.Volume));
+            (BackupFacts facts, IReadOnlyList<VolumeSection> table) = ClusterBackup.ReadTable(file, opening, time);
+            Dictionary<string, VolumeSection> volumes = table.DistinctBy(static row => row.Volume).ToDictionary(static row => row.Volume);
+            return new BackupContents(file, opening, facts.Time, volumes) { LostKeys = facts.LostKeys };
         }
         catch (Exception e) when (e is InvalidDataException or EndOfStreamException or FileNotFoundException)
         {

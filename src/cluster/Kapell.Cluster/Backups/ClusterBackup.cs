@@ -257,7 +257,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 
     /// <summary>Reads which volumes a backup has. In format 1 that takes reading all of it.</summary>
     /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
-    public static (DateTimeOffset Time, IReadOnlyList<VolumeSection> Table) ReadTable(string file, string phrase, TimeProvider time)
+    public static (BackupFacts Facts, IReadOnlyList<VolumeSection> Table) ReadTable(string file, string phrase, TimeProvider time)
     {
         using FileStream source = File.OpenRead(file);
         using GZipStream unpacked = new(SealedFile.Read(source, phrase), CompressionMode.Decompress);
@@ -266,7 +266,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         {
             source.Position = 0;
             SealedFile.Skip(source);
-            return (facts.Time, new VolumeSections(source, phrase).ReadTable());
+            return (facts, new VolumeSections(source, phrase).ReadTable());
         }
 
         VolumeRestore listed = new("", new VolumeProgress(time, null)) { IsWanted = static _ => false };
@@ -275,7 +275,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             Extract(file, phrase, null, listed);
         }
 
-        return (facts.Time, [.. listed.Found.Select(static volume => new VolumeSection(volume, null) { HasFiles = true })]);
+        return (facts, [.. listed.Found.Select(static volume => new VolumeSection(volume, null) { HasFiles = true })]);
     }
 
     private static void RefuseOtherFile(string file)

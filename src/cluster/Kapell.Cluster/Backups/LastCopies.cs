@@ -49,6 +49,11 @@ internal sealed class LastCopies(ClusterLayout layout, TimeProvider time)
             kept.Add(_backups.Find(backup => backup.HasAllFilesOf(volume)));
         }
 
+        foreach (string damaged in _backups.FirstOrDefault()?.LostKeys ?? [])
+        {
+            kept.Add(_backups.Find(backup => !backup.LostKeys.Contains(damaged)));
+        }
+
         // The owner knows only a former recovery phrase until the current one is shown: keep the newest backup of each phrase.
         if (!File.Exists(layout.PhraseShownFile))
         {

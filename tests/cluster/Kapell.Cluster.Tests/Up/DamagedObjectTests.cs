@@ -1,6 +1,7 @@
 using System.Text;
 using Kapell.Cli;
 using Kapell.Client;
+using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Servers;
 using Kapell.Cluster.Settings;
@@ -33,6 +34,8 @@ public sealed class DamagedObjectTests
         UpException fault = await Assert.ThrowsAsync<UpException>(() => duty.CheckAsync(None));
         Assert.Equal("kubectl delete configmaps victim -n default", fault.NextStep);
 
+        AssertTheIntactBackupStays(server.Layout, backups);
+
         const string Only = "--only=default/configmaps/victim";
         Assert.Contains("earlier backups may have it", await RunAsync(server, 1, "restore", backups.PathOf("damaged"), Only));
         await RunAsync(server, 0, "restore", backups.PathOf("intact"), Only);
@@ -43,6 +46,23 @@ public sealed class DamagedObjectTests
         await duty.CheckAsync(None);
         Assert.DoesNotContain("lacks", await RunAsync(server, 0, "backup", "save", backups.PathOf("restored")));
         Assert.Contains("exists", await RunAsync(server, 0, "restore", backups.PathOf("restored"), Only));
+    }
+
+    private static void AssertTheIntactBackupStays(ClusterLayout layout, TestFolder backups)
+    {
+        Directory.CreateDirectory(layout.Backups);
+        File.WriteAllText(layout.PhraseShownFile, "");
+        string Periodic(string source, int daysAgo)
+        {
+            DateTimeOffset saved = DateTimeOffset.UtcNow.AddDays(-daysAgo);
+            string file = Path.Combine(layout.Backups, ClusterBackup.NameAt(saved));
+            File.Copy(backups.PathOf(source), file);
+            return file;
+        }
+
+        string intact = Periodic("intact", daysAgo: 30);
+        Periodic("damaged", daysAgo: 1);
+        Assert.Equal([intact], new LastCopies(layout, TimeProvider.System).Find());
     }
 
     private static void FlipBit(LoopbackServer server, string key)
