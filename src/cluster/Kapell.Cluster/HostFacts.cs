@@ -131,6 +131,21 @@ internal static class HostFacts
     public static bool HasInterface(string name) => OperatingSystem.IsLinux() ? Directory.Exists($"/proc/sys/net/ipv4/neigh/{name}")
         : NetworkInterface.GetAllNetworkInterfaces().Any(n => n.Name == name);
 
+    /// <summary>True if an interface of this machine has the address.</summary>
+    public static bool HasAddress(IPAddress address)
+    {
+        try
+        {
+            using Socket probe = new(address.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
+            probe.Bind(new IPEndPoint(address, 0));
+            return true;
+        }
+        catch (SocketException e) when (e.SocketErrorCode is SocketError.AddressNotAvailable or SocketError.AddressFamilyNotSupported)
+        {
+            return false;
+        }
+    }
+
     /// <summary>Resident memory of a process in bytes; 0 if it has exited.</summary>
     public static long ResidentBytes(int pid)
     {

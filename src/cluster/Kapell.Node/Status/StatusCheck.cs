@@ -1,3 +1,4 @@
+using System.Net;
 using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
@@ -53,6 +54,11 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         }
 
         await (ready.Server is { } server ? CheckJoinedAsync(ready, server) : CheckServerAsync(ready));
+        if (ready.Server is not null || Report.Nodes?.Count > 1)
+        {
+            CheckPinnedAddresses();
+        }
+
         if (Platform.IsLinux && ready.MirrorPort > 0 && MachinePaths.LinkOf(layout)?.Problem() is { } problem)
         {
             Add("kubelet", problem); // a cluster without drivers is healthy
@@ -61,6 +67,19 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         foreach ((string duty, Exception fault) in Duties.FaultsOf(layout).Where(static f => f.Key != "disk")) // measured anew above
         {
             Add(duty, "fails: " + ProblemException.Show(fault), healthy: false);
+        }
+    }
+
+    /// <summary>A node with an address that its machine has lost is still Ready, but the other nodes cannot reach its pods.</summary>
+    private void CheckPinnedAddresses()
+    {
+        foreach (string pinned in DualStack.Items(Setting("node-ip") ?? ""))
+        {
+            if (IPAddress.TryParse(pinned, out IPAddress? address) && !HostFacts.HasAddress(address))
+            {
+                Add("address", $"--node-ip is {address}, which this machine does not have, so other nodes cannot reach its pods\n"
+                    + "  next: give the machine that address again, or restart with another --node-ip", healthy: false);
+            }
         }
     }
 
