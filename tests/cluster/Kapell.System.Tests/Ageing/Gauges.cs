@@ -45,16 +45,16 @@ internal static class Gauges
         ["ingress"] = "http://127.0.0.1:10266/metrics",
     };
 
+    /// <summary>Measures processes, files and the kernel's tables, which needs no flags.</summary>
+    public static async Task<Dictionary<string, long>> SampleMachineAsync(Shell machine) => Lines(await machine.RunAsync(Measure))
+        .Select(static line => line.Split(' ', 2))
+        .AggregateBy(static words => words[1], 0L, static (sum, words) => sum + Number(words[0])).ToDictionary();
+
+    /// <summary>Also counts the series of each component's metrics.</summary>
     public static async Task<Dictionary<string, long>> SampleAsync(Shell machine)
     {
-        Dictionary<string, long> sample = [];
+        Dictionary<string, long> sample = await SampleMachineAsync(machine);
         void Add(string gauge, long value) => sample[gauge] = sample.GetValueOrDefault(gauge) + value;
-
-        foreach (string line in Lines(await machine.RunAsync(Measure)))
-        {
-            string[] words = line.Split(' ', 2);
-            Add(words[1], Number(words[0]));
-        }
 
         foreach ((string component, string url) in Endpoints)
         {

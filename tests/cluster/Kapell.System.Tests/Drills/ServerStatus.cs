@@ -20,6 +20,11 @@ internal sealed class ServerStatus(TestProcess.Outcome outcome)
     public IEnumerable<string> Voters => Lines("servers").Where(static line => line.EndsWith(" vote", StringComparison.Ordinal))
         .SelectMany(static line => Regex.Matches(line, @"server\d")).Select(static name => name.Value).Order();
 
+    /// <summary>The first command of each <c>next:</c> line of a failing item. An earlier release marks no item as healthy.</summary>
+    public IEnumerable<string> Advice => _report.Items("items").Where(item => !IsHealthy && !item.Bool("healthy"))
+        .SelectMany(static item => Regex.Matches(item.Text("text"), "(?m)^  next: ((kapell|kubectl) .*?)(; |$)"))
+        .Select(static next => next.Groups[1].Value.Trim());
+
     public static async Task<ServerStatus> ReadAsync(Shell server) => new(await server.TryAsync("kapell status -o json"));
 
     public static Task<ServerStatus> UntilAsync(Shell server, Func<ServerStatus, bool> holds, string what) =>

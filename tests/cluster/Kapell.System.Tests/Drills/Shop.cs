@@ -12,7 +12,7 @@ internal sealed class Shop : IDisposable
     public const int Pods = 4;
 
     // The web pods have short tolerations, so they are rescheduled quickly. They wait for the database, to avoid a crash's back-off.
-    private const string Objects = """
+    public const string Objects = """
         {apiVersion: v1, kind: Service, metadata: {name: db}, spec: {selector: {app: db}, ports: [{port: 5432}]}}
         ---
         {apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}}

@@ -22,6 +22,8 @@ internal sealed class SteadyWriter : IAsyncDisposable
 
     public string[] Acknowledged => [.. _acknowledged.Select(static write => write.Name)];
 
+    public string? LastError => _lastError;
+
     /// <summary>Waits for two further acknowledgements, so that one is for a write that began after this call.</summary>
     public Task GoesOnAsync()
     {

@@ -1,0 +1,21 @@
+namespace Kapell.SystemTests.Year.Acts;
+
+/// <summary>Rotates the cluster's keys, restarts the pods that have read the former CA, and retires that.</summary>
+internal sealed class KeyRotation(bool isInterrupted) : Act("rotate-keys", isInterrupted)
+{
+    private const string Rotate = "kapell certificates rotate-authority";
+
+    /// <summary>The commands that complete a rotation.</summary>
+    public static string[] Finish { get; } =
+    [
+        $"{Application.Restart} daemonset/canary",
+        $"{Application.RolledOut} && kubectl rollout status daemonset/canary",
+        $"{Rotate} | grep 'no longer trusted'",
+    ];
+
+    protected override string[] LaterCommands => Finish;
+
+    public static IEnumerable<Step> Choices(Shape _) => BothWays(static isInterrupted => new KeyRotation(isInterrupted));
+
+    protected override string[] Commands(YearCluster cluster) => [Rotate];
+}

@@ -1,0 +1,30 @@
+namespace Kapell.SystemTests.Year.Faults;
+
+/// <summary>A webhook for all kinds is down until after the other faults. The API must then be up, so that it can be deleted.</summary>
+internal sealed class DeadWebhook() : Step("dead-webhook")
+{
+    private const string Manifest = """
+        apiVersion: admissionregistration.k8s.io/v1
+        kind: ValidatingWebhookConfiguration
+        metadata: {name: dead}
+        webhooks:
+        - name: dead.year.test
+          admissionReviewVersions: [v1]
+          sideEffects: None
+          clientConfig: {url: "https://127.0.0.1:9/"}
+          rules: [{apiGroups: ["*"], apiVersions: ["*"], operations: [CREATE, UPDATE], resources: ["*"]}]
+        """;
+
+    public static IEnumerable<Step> Choices(Shape _) => [new DeadWebhook()];
+
+    public override async Task RunAsync(YearCluster cluster, Func<Task> meanwhile)
+    {
+        await cluster.Servers[0].AttemptAsync(Machine.Apply(Manifest));
+        await meanwhile();
+        cluster.Chores.Insert(0, () => cluster.Owner.DemandAsync("every API server is up under a dead webhook", async () =>
+        {
+            await Task.WhenAll(cluster.Servers.Select(static server => server.RunAsync("kubectl get namespaces")));
+            await cluster.Servers[0].RunAsync("kubectl delete validatingwebhookconfiguration dead --ignore-not-found");
+        }));
+    }
+}

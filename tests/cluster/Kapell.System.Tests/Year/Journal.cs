@@ -1,0 +1,23 @@
+using System.Diagnostics;
+using Kapell.TestKit;
+
+namespace Kapell.SystemTests.Year;
+
+/// <summary>The log of a year. A file has it at once, because a test's output appears only when the test ends.</summary>
+internal sealed class Journal
+{
+    private readonly Stopwatch _elapsed = Stopwatch.StartNew();
+    private readonly string _file = Path.Combine(
+        Directory.CreateDirectory(Checkout.PathOf("artifacts/test-results/logs")).FullName, $"year-{Environment.ProcessId}.log");
+
+    public void Write(string text)
+    {
+        string line = $"{_elapsed.Elapsed.TotalSeconds,5:0} s  {text.TrimEnd()}";
+        lock (_elapsed)
+        {
+            File.AppendAllLines(_file, [line]);
+        }
+
+        TestContext.Current.TestOutputHelper?.WriteLine(line);
+    }
+}

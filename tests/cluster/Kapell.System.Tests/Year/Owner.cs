@@ -1,0 +1,64 @@
+using System.Diagnostics;
+using Kapell.SystemTests.Drills;
+using Kapell.TestKit;
+
+namespace Kapell.SystemTests.Year;
+
+/// <summary>A person who knows nothing but <c>kapell status</c>, and looks at it only if the cluster does not heal by itself.</summary>
+internal sealed class Owner(YearCluster cluster)
+{
+    /// <summary>The time limit of a command. A rotation of keys takes minutes.</summary>
+    public const int CommandSeconds = 300;
+
+    private const int RoundsMax = 3;
+    private readonly List<string> _commands = [];
+
+    /// <summary>The commands that <c>kapell status</c> has named, and that the owner has run.</summary>
+    public IReadOnlyList<string> Commands => _commands;
+
+    /// <summary>Asserts that a probe stops throwing by itself, or after the commands that a failing <c>kapell status</c> names.</summary>
+    public async Task DemandAsync(string claim, Func<Task> probe)
+    {
+        Stopwatch waited = Stopwatch.StartNew();
+        List<string> tried = [];
+        while (await FailureAsync(probe, tried.Count == 0 ? Wait.Deadline : Wait.Deadline / 2) is { } failure)
+        {
+            string finding = $"After {waited.Elapsed.TotalSeconds:0} s it is not true that {claim}: {failure.Message}\n";
+            (Machine Machine, ServerStatus Status)[] reports = await cluster.StatusAsync();
+            Assert.False(reports.All(static report => report.Status.IsHealthy), finding + "Yet kapell status is healthy on every machine.");
+
+            (Machine Machine, string Command)[] advice = [.. reports
+                .SelectMany(static report => report.Status.Advice.Select(command => (report.Machine, command)))
+                .DistinctBy(static named => named.command).Where(named => !tried.Contains(named.command))];
+            Assert.True(advice.Length > 0 && tried.Count < RoundsMax, finding
+                + (tried.Count == 0 ? "kapell status names no command." : $"The commands did not help: {string.Join("; ", tried)}"));
+            foreach ((Machine machine, string command) in advice)
+            {
+                cluster.Journal.Write($"{finding}The owner runs on {machine.Name}: {command}");
+                tried.Add(command);
+                _commands.Add(command);
+
+                // In the foreground, a start would never return.
+                bool isStart = command is "kapell up" or "kapell join";
+                await machine.RunAsync(isStart ? machine.Up : command, CommandSeconds);
+            }
+
+            await cluster.ReconnectAsync();
+        }
+
+        if (waited.Elapsed.TotalSeconds >= 10)
+        {
+            cluster.Journal.Write($"after {waited.Elapsed.TotalSeconds:0} s, {claim}");
+        }
+    }
+
+    /// <summary>Repeats a probe until it passes. Returns its last exception if the time runs out, else null.</summary>
+    public static Task<Exception?> FailureAsync(Func<Task> probe, TimeSpan within)
+    {
+        Stopwatch waited = Stopwatch.StartNew();
+        return Wait.ForAsync(
+            () => Record.ExceptionAsync(probe).AsTask(),
+            failure => failure is null || waited.Elapsed >= within,
+            within: within + TimeSpan.FromSeconds(CommandSeconds));
+    }
+}

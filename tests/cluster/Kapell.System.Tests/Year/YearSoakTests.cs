@@ -1,0 +1,24 @@
+using Kapell.SystemTests.Harness;
+
+namespace Kapell.SystemTests.Year;
+
+/// <summary>
+/// A generated year of faults and owner's commands. <c>KAPELL_SEED</c> chooses the year, and <c>KAPELL_COUNT</c> its number of episodes.
+/// <c>KAPELL_REPLAY</c> takes the list that a failure prints instead.
+/// </summary>
+[Trait(Suite.Name, Suite.Soak)]
+[Collection(Lanes.Alone)]
+public sealed class YearSoakTests
+{
+    [Fact(Explicit = true)]
+    public async Task An_application_survives_a_year()
+    {
+        Plan plan = Environment.GetEnvironmentVariable("KAPELL_REPLAY") is { Length: > 0 } list
+            ? Plan.Parse(list)
+            : Plan.Draw(Setting("KAPELL_SEED", 1), Setting("KAPELL_COUNT", 30));
+        IReadOnlyList<string> findings = await Judge.RunAsync(plan);
+        Assert.True(findings.Count == 0, string.Join("\n\n", findings));
+    }
+
+    private static int Setting(string name, int usual) => int.Parse(Environment.GetEnvironmentVariable(name) ?? $"{usual}");
+}
