@@ -105,7 +105,8 @@ internal sealed class YearCluster : IAsyncDisposable
     /// <summary>Gives a new machine the shape's settings. Its kubelet's delays are short, because episodes are minutes apart.</summary>
     private async Task ConfigureAsync(Machine machine)
     {
-        List<string> settings = ["kubelet-arg: {evictionPressureTransitionPeriod: 10s, max-container-restart-period: 10s}"];
+        List<string> settings =
+            ["kubelet-arg: {syncFrequency: 10s, evictionPressureTransitionPeriod: 10s, max-container-restart-period: 10s}"];
         if (Servers.Contains(machine))
         {
             bool hasFailover = (await machine.RunAsync("kapell up --help")).Contains("--failover-after", StringComparison.Ordinal);
