@@ -12,8 +12,8 @@ internal sealed class Machine(MachineLab lab, string name, bool isServer, Journa
 
     public string Name => name;
 
-    /// <summary>The command that starts Kapell with its saved flags.</summary>
-    public string Up => isServer ? "kapell up --detach" : "kapell join --detach";
+    /// <summary>The command that starts Kapell with its saved flags. A failed start has not saved a new address.</summary>
+    public string Up => $"kapell {(isServer ? "up" : "join")} --detach --node-ip $(hostname -i)";
 
     public Shell Shell => lab.On(name);
 
