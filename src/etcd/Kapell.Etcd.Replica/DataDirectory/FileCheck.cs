@@ -4,7 +4,7 @@ using Kapell.Storage.Wal;
 
 namespace Kapell.Etcd.Replica.DataDirectory;
 
-/// <summary>Verifies the checksums of what the next start would read: the newest checkpoint, and the log. The member may be running.</summary>
+/// <summary>Verifies the checksums of what the next start would read: the newest checkpoint and the log. The member may run.</summary>
 internal static class FileCheck
 {
     /// <returns>Null if both are intact.</returns>

@@ -114,7 +114,13 @@ internal sealed class ValueFile(ValueFolder folder, int number, IDiskFile? publi
     }
 
     /// <inheritdoc cref="DamagedCopies.Keep"/>
-    public void KeepCopy() => folder.Copies.Keep(folder.PathOf(number, _isPublished));
+    public void KeepCopy()
+    {
+        lock (_syncing)
+        {
+            folder.Copies.Keep(folder.PathOf(number, _isPublished));
+        }
+    }
 
     public void ForgetDamage(ValuePlace place)
     {

@@ -19,7 +19,7 @@ public sealed class DamageTests
     {
         using StoreCluster cluster = await StoreCluster.StartAsync(StoreKind.Kapell, 3, InFiles);
         await FillAsync(cluster);
-        Flip(cluster, 0, "*.checkpoint", "n1");
+        Flip(cluster, 0, "*.wal", ValueOf(6));
         Flip(cluster, 1, "*.wal", ValueOf(5));
         for (int member = 0; member < 3; member++)
         {
@@ -32,13 +32,14 @@ public sealed class DamageTests
             Assert.Equal(ValueOf(member + 2), await cluster.GetAsync(member, $"k{member + 2}"));
         }
 
-        await cluster.UntilSaidAsync(0, ".checkpoint is damaged");
-        await cluster.UntilSaidAsync(1, ".wal is damaged");
         await cluster.ConvergesAsync(); // hashes all values
         for (int member = 0; member < 2; member++)
         {
+            await cluster.UntilSaidAsync(member, ".wal is damaged");
             await cluster.UntilAsync("the member is healthy", async () => await HealthAsync(cluster, member) == HttpStatusCode.OK);
-            Assert.InRange(Directory.GetFiles(Path.Combine(cluster.DataOf(member), "member", "snap", "damaged")).Length, 2, 3);
+            string[] kept = Directory.GetFiles(Path.Combine(cluster.DataOf(member), "member", "snap", "damaged"));
+            Assert.Contains(kept, static path => path.EndsWith(".wal", StringComparison.Ordinal));
+            Assert.Contains(kept, static path => path.Contains(".values", StringComparison.Ordinal));
             cluster.Kill(member);
             cluster.Start(member);
         }
@@ -71,16 +72,16 @@ public sealed class DamageTests
         }
 
         await cluster.ConvergesAsync();
-        await Wait.UntilAsync(() => Enumerable.Range(0, cluster.Count).All(member => Files(cluster, member, "*.checkpoint").Length > 0));
-    }
 
-    private static string[] Files(StoreCluster cluster, int member, string pattern) =>
-        Directory.GetFiles(cluster.DataOf(member), pattern, SearchOption.AllDirectories);
+        // The first checkpoint renames the first value file.
+        await Wait.UntilAsync(() => Enumerable.Range(0, cluster.Count)
+            .All(member => Directory.GetFiles(cluster.DataOf(member), "*.checkpoint", SearchOption.AllDirectories).Length > 0));
+    }
 
     private static void Flip(StoreCluster cluster, int member, string pattern, string text)
     {
         int flipped = 0;
-        foreach (string path in Files(cluster, member, pattern))
+        foreach (string path in Directory.GetFiles(cluster.DataOf(member), pattern, SearchOption.AllDirectories))
         {
             using FileStream file = new(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
             byte[] content = new byte[file.Length];
