@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Net.Http.Headers;
 using Kapell.SystemTests.Ageing;
 using Kapell.SystemTests.Drills;
+using Kapell.SystemTests.Year.Cluster;
 using Kapell.TestKit;
 
 namespace Kapell.SystemTests.Year;

@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year;
 
 /// <summary>Plays the episodes of a plan on one cluster. After a finding, the remaining episodes get a new cluster.</summary>

@@ -1,4 +1,5 @@
 using Kapell.SystemTests.Year.Acts;
+using Kapell.SystemTests.Year.Cluster;
 using Kapell.SystemTests.Year.Faults;
 
 namespace Kapell.SystemTests.Year;

@@ -1,4 +1,5 @@
 using Kapell.SystemTests.Harness;
+using Kapell.SystemTests.Year.Cluster;
 
 namespace Kapell.SystemTests.Year;
 

@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Acts;
 
 /// <summary>Commands of the owner. One that fails or is interrupted is run again after the faults, and must then succeed.</summary>

@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Acts;
 
 /// <summary>Evicts a node's pods, and later lets it take pods again.</summary>

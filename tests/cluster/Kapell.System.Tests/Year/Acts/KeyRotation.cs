@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Acts;
 
 /// <summary>Rotates the cluster's keys, restarts the pods that have read the former CA, and retires that.</summary>
@@ -9,7 +11,8 @@ internal sealed class KeyRotation(bool isInterrupted) : Act("rotate-keys", isInt
     public static string[] Finish { get; } =
     [
         $"{Application.Restart} daemonset/canary",
-        $"{Application.RolledOut} && kubectl rollout status daemonset/canary",
+        Application.RolledOut,
+        "kubectl rollout status daemonset/canary --timeout=10s",
         $"{Rotate} | grep 'no longer trusted'",
     ];
 

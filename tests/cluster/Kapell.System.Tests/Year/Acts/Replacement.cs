@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Acts;
 
 /// <summary>Removes a machine that has no volume, and lets it join with a new disk.</summary>

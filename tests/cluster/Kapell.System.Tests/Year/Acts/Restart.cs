@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Acts;
 
 /// <summary>Stops and starts Kapell on a machine, with or without its containers.</summary>

@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Acts;
 
 /// <summary>Replaces the application's pods.</summary>

@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Acts;
 
 /// <summary>Deletes a namespace by mistake, and restores it from a backup.</summary>

@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Faults;
 
 /// <summary>Flips a bit of one of the ledger's objects in a file of a server's store. Each server loses another object.</summary>

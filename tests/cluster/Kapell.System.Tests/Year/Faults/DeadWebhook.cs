@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Faults;
 
 /// <summary>A webhook for all kinds is down until after the other faults. The API must then be up, so that it can be deleted.</summary>

@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Faults;
 
 /// <summary>A foreign file takes all free space of a machine's disk.</summary>

@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Faults;
 
 /// <summary>A pod writes 50 MB a second into a claim of 200 MiB. A neighbour must start before the owner deletes the files.</summary>

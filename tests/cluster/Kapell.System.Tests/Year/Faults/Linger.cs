@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Kapell.SystemTests.Year.Cluster;
 using Kapell.TestKit;
 
 namespace Kapell.SystemTests.Year.Faults;

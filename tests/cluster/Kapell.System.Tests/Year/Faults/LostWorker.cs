@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Faults;
 
 /// <summary>A worker dies for good. The application must serve without it; only then does the owner replace the machine.</summary>

@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Faults;
 
 /// <summary>All processes of a machine stand still, as in a paused virtual machine.</summary>

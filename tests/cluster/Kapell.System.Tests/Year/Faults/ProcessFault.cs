@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Faults;
 
 /// <summary>Kills or freezes a process. Kapell must revive its own daemons; its main process and the database are thawed.</summary>

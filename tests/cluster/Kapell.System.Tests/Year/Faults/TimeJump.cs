@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Faults;
 
 /// <summary>Hours or months pass on all machines, so that tokens, certificates, backups and history expire.</summary>

@@ -1,3 +1,5 @@
+using Kapell.SystemTests.Year.Cluster;
+
 namespace Kapell.SystemTests.Year.Faults;
 
 /// <summary>The clock of one machine, or of all, is wrong by hours or months, and is then set right.</summary>

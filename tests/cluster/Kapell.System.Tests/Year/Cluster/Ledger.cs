@@ -5,7 +5,7 @@ using Kapell.Client;
 using Kapell.Machinery;
 using Kapell.SystemTests.Harness;
 
-namespace Kapell.SystemTests.Year;
+namespace Kapell.SystemTests.Year.Cluster;
 
 /// <summary>Writes numbered rows, ConfigMaps and Consul keys through the servers in turn, and knows which were acknowledged.</summary>
 internal sealed class Ledger : IAsyncDisposable

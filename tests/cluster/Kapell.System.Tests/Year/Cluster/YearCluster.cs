@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using Kapell.SystemTests.Drills;
 using Kapell.SystemTests.Harness;
 
-namespace Kapell.SystemTests.Year;
+namespace Kapell.SystemTests.Year.Cluster;
 
 /// <summary>The lab of a year, with the application and its clients.</summary>
 internal sealed class YearCluster : IAsyncDisposable

@@ -1,6 +1,6 @@
 using Kapell.SystemTests.Drills;
 
-namespace Kapell.SystemTests.Year;
+namespace Kapell.SystemTests.Year.Cluster;
 
 /// <summary>
 /// The shop behind an Ingress, with a Deployment and a StatefulSet of one pod each. These two have upstream's tolerations and no volume,

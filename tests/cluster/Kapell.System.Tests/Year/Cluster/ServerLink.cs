@@ -4,7 +4,7 @@ using System.Net.Sockets;
 using Kapell.Client;
 using Kapell.SystemTests.Harness;
 
-namespace Kapell.SystemTests.Year;
+namespace Kapell.SystemTests.Year.Cluster;
 
 /// <summary>Reaches the ingress, the API and Consul on one server's loopback. A reboot or a new key needs a new link.</summary>
 internal sealed class ServerLink : IDisposable

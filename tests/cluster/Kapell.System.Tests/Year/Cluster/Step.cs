@@ -1,6 +1,6 @@
-namespace Kapell.SystemTests.Year;
+namespace Kapell.SystemTests.Year.Cluster;
 
-/// <summary>A fault, a jump of the clocks or an act of the owner. <see cref="Plan"/> lists the kinds.</summary>
+/// <summary>A fault, a jump of the clocks or an act of the owner. <c>Plan</c> lists the kinds.</summary>
 /// <param name="text">The step's name in a replay list.</param>
 /// <param name="harmed">The machines that need not work while the step lasts.</param>
 internal abstract class Step(string text, params string[] harmed)

@@ -1,7 +1,7 @@
 using Kapell.SystemTests.Harness;
 using Kapell.TestKit;
 
-namespace Kapell.SystemTests.Year;
+namespace Kapell.SystemTests.Year.Cluster;
 
 /// <summary>A machine of the year's lab. Each command has a time limit, because a fault may make it hang.</summary>
 internal sealed class Machine(MachineLab lab, string name, bool isServer, Journal journal)

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using Kapell.TestKit;
 
-namespace Kapell.SystemTests.Year;
+namespace Kapell.SystemTests.Year.Cluster;
 
 /// <summary>The log of a year. A file has it at once, because a test's output appears only when the test ends.</summary>
 internal sealed class Journal

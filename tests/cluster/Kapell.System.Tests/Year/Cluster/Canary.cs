@@ -1,4 +1,4 @@
-namespace Kapell.SystemTests.Year;
+namespace Kapell.SystemTests.Year.Cluster;
 
 /// <summary>What the probe pod of a node says about itself. A host port reaches the pod also while no server runs.</summary>
 /// <param name="Start">A random word that changes with each start of the container.</param>

@@ -1,8 +1,9 @@
 using System.Diagnostics;
+using System.Text.RegularExpressions;
 using Kapell.SystemTests.Drills;
 using Kapell.TestKit;
 
-namespace Kapell.SystemTests.Year;
+namespace Kapell.SystemTests.Year.Cluster;
 
 /// <summary>A person who knows nothing but <c>kapell status</c>, and looks at it only if the cluster does not heal by itself.</summary>
 internal sealed class Owner(YearCluster cluster)
@@ -39,7 +40,7 @@ internal sealed class Owner(YearCluster cluster)
                 _commands.Add(command);
 
                 // In the foreground, a start would never return.
-                bool isStart = command is "kapell up" or "kapell join";
+                bool isStart = Regex.IsMatch(command, @"^kapell (up|join)( --data-dir \S+)?$");
                 await machine.RunAsync(isStart ? machine.Up : command, CommandSeconds);
             }
 

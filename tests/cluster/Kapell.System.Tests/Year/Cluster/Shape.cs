@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace Kapell.SystemTests.Year;
+namespace Kapell.SystemTests.Year.Cluster;
 
 /// <summary>The machines and settings of a year's cluster.</summary>
 /// <param name="HasConsul">True if the first server runs Consul.</param>
