@@ -31,7 +31,7 @@ internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string Cl
 
     /// <summary>A warning for each of <see cref="LostKeys"/>.</summary>
     public IEnumerable<string> LostKeyWarnings => LostKeys.Select(static key =>
-        VisibleText.Line($"warning: the backup lacks {StoreKey.Parse(key)}, which was damaged in the store; earlier backups may have it"));
+        VisibleText.Line($"warning: {StoreKey.Parse(key)} was damaged in the store, so the backup lacks it or has an earlier version"));
 
     /// <summary>The etcd cluster id, which with the epoch identifies the history; null in the backups of older releases.</summary>
     public ulong? Store { get; init; }

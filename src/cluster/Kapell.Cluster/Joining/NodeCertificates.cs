@@ -73,6 +73,12 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
                 "set the clocks; kapell status on a server shows the skew");
         }
 
+        if (!isServing && Read(name) is { } held && issued.NotBefore < held.NotBefore && IsCurrent(held) && IsYoung(held))
+        {
+            throw new UpException($"the new certificate {name} may reach back before this node's removal, so the present one stays",
+                "wait until five minutes after the node has joined again");
+        }
+
         Directory.CreateDirectory(layout.Pki);
         KeyPairFiles.Write(layout, name, certificate, key.ExportPkcs8PrivateKeyPem() + "\n", durable: true);
     }
@@ -81,6 +87,9 @@ internal sealed class NodeCertificates(ClusterLayout layout, string nodeName, Ti
 
     private bool IsCurrent(X509Certificate2 certificate) =>
         certificate.NotBefore <= time.GetUtcNow().AddMinutes(1) && certificate.NotAfter > time.GetUtcNow();
+
+    /// <summary>True within the time by which the signer backdates, and a minute for clocks that differ.</summary>
+    private bool IsYoung(X509Certificate2 certificate) => certificate.NotBefore > time.GetUtcNow().AddMinutes(-6);
 
     private async Task<string> SignedAsync(KubeClient client, ObjectKey key, CancellationToken stopping)
     {

@@ -13,6 +13,9 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
     private readonly HashSet<string> _silentNodes =
         [.. nodes.Where(static n => n.Condition("Ready").Text("status") == "Unknown").Select(static n => n.Name)];
 
+    private readonly HashSet<string> _fullNodes =
+        [.. nodes.Where(static n => n.Condition("DiskPressure").Text("status") == "True").Select(static n => n.Name)];
+
     private readonly ILookup<string, string> _nodeByClaim = volumes.Where(static v => v.Status.Text("phase") == "Bound")
         .Select(LocalClaims.Of).OfType<LocalClaim>().ToLookup(static c => c.Name, static c => c.Node);
 
@@ -37,13 +40,19 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
                 return new ProblemException($"{workload} waits for {home}, whose disk has its claim {VisibleText.Line(claim)}",
                     $"start {home} again; if its disk is lost, kapell remove {home} --abandon-volumes gives up its files");
             }
+
+            if (pod.Spec.Text("nodeName") == "" && _nodeByClaim[claim].FirstOrDefault(_fullNodes.Contains) is { } full)
+            {
+                return new ProblemException($"{workload} waits for room on {full}, whose disk has its claim {VisibleText.Line(claim)}",
+                    $"make room on the disk of {full}");
+            }
         }
 
         string node = pod.Spec.Text("nodeName");
         if (pod.IsDeleting && kind == "StatefulSet" && _silentNodes.Contains(node))
         {
             return new ProblemException($"{workload} waits, because its pod {pod.Name} may still run on {node}",
-                $"kubectl delete pod {pod.Name} --namespace {pod.Namespace} --force; only if {node} is off, or two pods have one identity");
+                $"kubectl delete pod {pod.Name} --namespace {pod.Namespace} --force; only if {node} is off, since it would run twice");
         }
 
         JsonElement held = pod.Status.Items("containerStatuses").Select(static c => c.Get("state", "waiting"))

@@ -54,7 +54,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         }
 
         await (ready.Server is { } server ? CheckJoinedAsync(ready, server) : CheckServerAsync(ready));
-        if (ready.Server is not null || Report.Nodes?.Count > 1)
+        if (!layout.IsInNode && (ready.Server is not null || Report.Nodes?.Count > 1)) // an isolated node names its host's address
         {
             CheckPinnedAddresses();
         }
@@ -201,8 +201,8 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
 
     private async Task CheckWorkloadsAsync(ClusterClient api, JsonObject[] nodes, JsonObject[] pods)
     {
-        bool areAllReady = Report.Nodes?.TrueForAll(static n => n.Ready) != false;
-        JsonObject[] volumes = areAllReady ? [] : await ListAsync(api, "/api/v1/persistentvolumes") ?? [];
+        bool areAllWell = Report.Nodes?.TrueForAll(static n => n is (_, true, [])) != false;
+        JsonObject[] volumes = areAllWell ? [] : await ListAsync(api, "/api/v1/persistentvolumes") ?? [];
         WaitingWorkloads waiting = new(nodes.Select(KubeObject.From), volumes.Select(KubeObject.From));
         Add("waits", waiting.Among(pods.Select(KubeObject.From)).Select(ProblemException.Show), healthy: false);
     }

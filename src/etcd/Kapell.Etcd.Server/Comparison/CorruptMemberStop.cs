@@ -27,6 +27,7 @@ internal sealed class CorruptMemberStop(SharedStore shared, PeerTransport transp
         }
 
         // The member's successor copies one of the others. If they differ too, a wrong copy could become the majority.
+        // If too few of them answer, stopping the member costs the quorum.
         if (!await AgreeAsync(rest, cancellation))
         {
             return false;
@@ -43,7 +44,7 @@ internal sealed class CorruptMemberStop(SharedStore shared, PeerTransport transp
         for (ByteString? next = ByteString.Empty; next is not null;)
         {
             PieceOutcome outcome = await comparison.PieceAsync(next, cancellation);
-            if (outcome.Difference is not null)
+            if (outcome.Difference is not null || outcome.Compared <= members.Count / 2)
             {
                 return false;
             }

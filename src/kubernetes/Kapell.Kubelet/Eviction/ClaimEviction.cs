@@ -42,7 +42,8 @@ internal sealed class ClaimEviction(PodServices services, Func<IEnumerable<PodWo
         foreach (string uid in overrun.PodUids)
         {
             services.Meters.Evictions.AddOrUpdate("claim.limit", 1, static (_, n) => n + 1);
-            running[uid].Terminate(new Termination("Evicted", overrun.Message, GraceSeconds: 0));
+            long grace = Math.Min(overrun.GraceSeconds, running[uid].Pod.GracePeriodSeconds);
+            running[uid].Terminate(new Termination("Evicted", overrun.Message, grace));
         }
     }
 }

@@ -17,13 +17,13 @@ internal sealed class ObjectCache(KubeClient client, TimeProvider time)
     private readonly Dictionary<(GroupVersionResource, ObjectKey), Entry> _entries = [];
     private long _prunedAt = time.GetTimestamp();
 
-    /// <summary>True from a request that outlasts the patience until the next answer. Nobody who has an older answer waits then.</summary>
+    /// <summary>True after a request has timed out, until the next answer. Meanwhile callers get the last answer without waiting.</summary>
     private volatile bool _isSilent;
 
     /// <returns>Null if the object does not exist.</returns>
     public async Task<KubeObject?> GetAsync(GroupVersionResource resource, ObjectKey key, CancellationToken cancellation)
     {
-        Entry entry = Use(resource, key);
+        Entry entry = Use(resource, key, isPrefetch: false);
         if (entry.Answered is not { } former)
         {
             return await entry.Request.WaitAsync(cancellation);
@@ -40,11 +40,11 @@ internal sealed class ObjectCache(KubeClient client, TimeProvider time)
         }
     }
 
-    /// <summary>Refreshes an object without waiting. A failure shows once a container needs the object.</summary>
-    public void Prefetch(GroupVersionResource resource, ObjectKey key) => Use(resource, key);
+    /// <summary>Refreshes the answer for a later outage. No caller shares this request, which may precede a change.</summary>
+    public void Prefetch(GroupVersionResource resource, ObjectKey key) => Use(resource, key, isPrefetch: true);
 
     /// <summary>Marks an object as used, and requests it unless a request is under way or has just been answered.</summary>
-    private Entry Use(GroupVersionResource resource, ObjectKey key)
+    private Entry Use(GroupVersionResource resource, ObjectKey key, bool isPrefetch)
     {
         lock (_lock)
         {
@@ -53,9 +53,10 @@ internal sealed class ObjectCache(KubeClient client, TimeProvider time)
             Entry? entry = _entries.GetValueOrDefault((resource, key));
             bool isAnswered = entry is { Request.IsCompletedSuccessfully: true };
             bool isFresh = isAnswered && time.GetElapsedTime(entry!.AskedAt, now) < FreshFor;
-            if (entry is null || (entry.Request.IsCompleted && !isFresh))
+            if (entry is null || (entry.Request.IsCompleted && !isFresh) || (entry.IsPrefetch && !isPrefetch))
             {
-                entry = new Entry(RequestAsync(resource, key), isAnswered ? entry!.Request : entry?.Answered, AskedAt: now, UsedAt: now);
+                Task<KubeObject?>? answered = isAnswered ? entry!.Request : entry?.Answered;
+                entry = new Entry(RequestAsync(resource, key), isPrefetch, answered, AskedAt: now, UsedAt: now);
             }
 
             return _entries[(resource, key)] = entry with { UsedAt = now };
@@ -95,5 +96,5 @@ internal sealed class ObjectCache(KubeClient client, TimeProvider time)
 
     /// <param name="Request">The newest request.</param>
     /// <param name="Answered">The last request before it that succeeded; null if none did.</param>
-    private sealed record Entry(Task<KubeObject?> Request, Task<KubeObject?>? Answered, long AskedAt, long UsedAt);
+    private sealed record Entry(Task<KubeObject?> Request, bool IsPrefetch, Task<KubeObject?>? Answered, long AskedAt, long UsedAt);
 }

@@ -9,27 +9,31 @@ using Kapell.Machinery;
 namespace Kapell.Kubelet.Volumes;
 
 /// <summary>A claim whose files endanger the node's disk, with the pods that write to it.</summary>
-internal sealed record ClaimOverrun(string Message, string[] PodUids);
+/// <param name="GraceSeconds">The time in which the volume, at its pace, takes a quarter of the room that is left.</param>
+internal sealed record ClaimOverrun(string Message, string[] PodUids, long GraceSeconds);
 
 /// <summary>
-/// Finds the local-path volumes that fill the node's disk. A folder has no size limit, and many applications live beyond their claims, so
-/// a volume counts only while the disk is short, and only if its excess is more than all the room that is left. Thread-safe.
+/// Finds the local-path volume that fills the node's disk. A folder has no size limit, and many applications live beyond their claims.
+/// Stopping a pod frees nothing, so a volume counts only if it grows while the disk is short. Thread-safe.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSystemUsage?> fileSystem, TimeProvider time)
 {
+    /// <summary>The disk is short when less than a fifth of it is free, within these bounds.</summary>
     private const long ShortMin = 512L << 20, ShortMax = 5L << 30;
-
-    /// <summary>A fifth: DiskPressure, which keeps all new pods off the node, begins at 15 %.</summary>
-    private const int ShortParts = 5;
 
     /// <summary>A folder is measured again after this many times the duration of its last walk.</summary>
     private const int WalkPauses = 20;
     private readonly ConcurrentDictionary<(string PodUid, string Folder), Claim> _claims = new();
-    private readonly ConcurrentDictionary<string, (long Bytes, long At, TimeSpan Took)> _sizes = new(StringComparer.Ordinal);
+
+    /// <summary>The measurements of each folder since the disk became short.</summary>
+    private readonly ConcurrentDictionary<string, Growth> _growths = new(StringComparer.Ordinal);
+
+    /// <summary>The folders whose pods were stopped since the disk became short.</summary>
+    private readonly ConcurrentDictionary<string, bool> _stopped = new(StringComparer.Ordinal);
 
     /// <summary>Notes that a pod writes to a volume. Volumes of other provisioners are left alone.</summary>
-    /// <exception cref="VolumeException">The pod has not started, and its volume is overrun.</exception>
+    /// <exception cref="VolumeException">The pod has not started, and its predecessor was stopped for this volume.</exception>
     public void Add(string podUid, KubeObject volume, bool hasStarted)
     {
         if (!options.Eviction.BeyondClaims || LocalPathName.FolderOf(volume, options.LocalPathDir) is not { } folder)
@@ -39,9 +43,16 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
 
         Claim claim = new($"{volume.Spec.Get("claimRef").Text("namespace")}/{volume.Spec.Get("claimRef").Text("name")}", folder,
             ResourceAmounts.Whole(ResourceAmounts.Of(volume.Spec.Get("capacity"), "storage")));
-        if (!hasStarted && Worst([claim]) is (_, string message))
+        if (!hasStarted && _stopped.ContainsKey(folder) && ShortDisk() is { } disk)
         {
-            throw new VolumeException(message) { Reason = LocalPathName.OverrunReason };
+            Sample size = Measure(folder, disk).Last;
+            if (size.Bytes - claim.Bytes > disk.AvailableBytes)
+            {
+                throw new VolumeException(MessageOf(claim, size)) { Reason = LocalPathName.OverrunReason };
+            }
+
+            _stopped.TryRemove(folder, out _);
+            _growths.TryRemove(folder, out _);
         }
 
         _claims[(podUid, folder)] = claim;
@@ -54,59 +65,75 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
             _claims.TryRemove(key, out _);
         }
 
-        foreach (string folder in _sizes.Keys.Except(_claims.Keys.Select(static k => k.Folder)))
+        foreach (string folder in _growths.Keys.Except(_claims.Keys.Select(static k => k.Folder)))
         {
-            _sizes.TryRemove(folder, out _);
+            _growths.TryRemove(folder, out _);
         }
     }
 
-    /// <summary>Of the volumes that these pods write to, the one that is furthest beyond its claim; null if none is overrun.</summary>
+    /// <summary>Finds the volume of these pods that fills the disk, and holds back its next pods. Null if there is none.</summary>
     public ClaimOverrun? Find(IReadOnlySet<string> podUids)
     {
-        KeyValuePair<(string PodUid, string Folder), Claim>[] used = [.. _claims.Where(c => podUids.Contains(c.Key.PodUid))];
-        if (used.Length == 0 || Worst(used.Select(static c => c.Value).Distinct()) is not (Claim claim, string message))
+        if (ShortDisk() is not { } disk)
         {
-            return null;
-        }
-
-        return new ClaimOverrun(message, [.. used.Where(c => c.Key.Folder == claim.Folder).Select(static c => c.Key.PodUid)]);
-    }
-
-    private (Claim Claim, string Message)? Worst(IEnumerable<Claim> claims)
-    {
-        if (fileSystem(options.RootDir) is not { CapacityBytes: > 0 } disk
-            || disk.AvailableBytes >= Math.Clamp(disk.CapacityBytes / ShortParts, ShortMin, ShortMax))
-        {
+            _growths.Clear();
+            _stopped.Clear();
             return null;
         }
 
         // A volume on a disk of its own harms neither the store nor the other pods.
-        (Claim? claim, long bytes) = claims.Where(c => fileSystem(c.Folder)?.CapacityBytes == disk.CapacityBytes)
-            .Select(c => (Claim: c, Bytes: SizeOf(c.Folder))).OrderByDescending(static c => c.Bytes - c.Claim.Bytes).FirstOrDefault();
-        if (claim is null || bytes - claim.Bytes <= disk.AvailableBytes)
+        KeyValuePair<(string PodUid, string Folder), Claim>[] used = [.. _claims.Where(c => podUids.Contains(c.Key.PodUid))];
+        (Claim Claim, Growth Growth)[] beyond = [.. used.Select(static c => c.Value).Distinct()
+            .Where(c => fileSystem(c.Folder)?.CapacityBytes == disk.CapacityBytes).Select(c => (Claim: c, Growth: Measure(c.Folder, disk)))
+            .Where(c => c.Growth.Last.Bytes - c.Claim.Bytes > disk.AvailableBytes).OrderByDescending(static c => c.Growth.Bytes)];
+
+        // It must have taken a good part of the room, and such volumes together at least half of all that was taken.
+        if (beyond is not [(Claim claim, Growth growth), ..] || growth.Bytes <= disk.AvailableBytes / 8
+            || beyond.Sum(static c => Math.Max(0, c.Growth.Bytes)) < (growth.First.Available - growth.Last.Available) / 2)
         {
             return null;
         }
 
-        return (claim, $"The claim {claim.Name} of {claim.Bytes >> 20} MiB holds {bytes >> 20} MiB, and the node's disk is nearly full. "
-            + "Its files stay. Its pods start again once the disk has room, the files are fewer, or the claim asks for as much storage. ");
+        _stopped[claim.Folder] = true;
+        double seconds = time.GetElapsedTime(growth.First.At, growth.Last.At).TotalSeconds * disk.AvailableBytes / 4 / growth.Bytes;
+        return new ClaimOverrun(MessageOf(claim, growth.Last),
+            [.. used.Where(c => c.Key.Folder == claim.Folder).Select(static c => c.Key.PodUid)], (long)seconds);
     }
 
-    private long SizeOf(string folder)
+    private static string MessageOf(Claim claim, Sample size) =>
+        $"The claim {claim.Name} of {claim.Bytes >> 20} MiB holds {size.Bytes >> 20} MiB, and has nearly filled the node's disk. "
+        + "Its files stay. Its pods start again once the disk has room. ";
+
+    private FileSystemUsage? ShortDisk() =>
+        fileSystem(options.RootDir) is { CapacityBytes: > 0 } disk
+        && disk.AvailableBytes < Math.Clamp(disk.CapacityBytes / 5, ShortMin, ShortMax) ? disk : null;
+
+    private Growth Measure(string folder, FileSystemUsage disk)
     {
-        if (_sizes.TryGetValue(folder, out (long Bytes, long At, TimeSpan Took) known)
-            && time.GetElapsedTime(known.At) < known.Took * WalkPauses)
+        if (_growths.TryGetValue(folder, out Growth? known) && time.GetElapsedTime(known.Last.At) < known.Last.Took * WalkPauses)
         {
-            return known.Bytes;
+            return known;
         }
 
         long began = time.GetTimestamp();
         using OpenFolder open = OpenFolder.Open(folder);
-        long bytes = open.BytesUsed();
-        _sizes[folder] = (bytes, time.GetTimestamp(), time.GetElapsedTime(began));
-        return bytes;
+        Sample now = new(open.BytesUsed(), disk.AvailableBytes, time.GetTimestamp(), time.GetElapsedTime(began));
+        Growth growth = new(known?.First ?? now, now);
+
+        // What others took earlier must not hide a volume that begins to grow later.
+        bool haveOthersTakenMore = growth.First.Available - now.Available - growth.Bytes > Math.Max(growth.Bytes, now.Available / 8);
+        _growths[folder] = haveOthersTakenMore ? new Growth(now, now) : growth;
+        return growth;
     }
 
     /// <param name="Name">The claim's namespace and name.</param>
     private sealed record Claim(string Name, string Folder, long Bytes);
+
+    /// <param name="Available">The disk's free bytes at that time.</param>
+    private sealed record Sample(long Bytes, long Available, long At, TimeSpan Took);
+
+    private sealed record Growth(Sample First, Sample Last)
+    {
+        public long Bytes => Last.Bytes - First.Bytes;
+    }
 }

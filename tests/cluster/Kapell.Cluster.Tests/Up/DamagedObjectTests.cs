@@ -28,7 +28,7 @@ public sealed class DamagedObjectTests
         await RunAsync(server, 0, "backup", "save", backups.PathOf("intact"));
         FlipBit(server, "/default/victim");
 
-        Assert.Contains("lacks default/configmaps/victim", await RunAsync(server, 0, "backup", "save", backups.PathOf("damaged")));
+        Assert.Contains("default/configmaps/victim was damaged", await RunAsync(server, 0, "backup", "save", backups.PathOf("damaged")));
         using KeptClient<EtcdClient> store = new(server.Layout, server.Members.ConnectToOwn);
         StoreRoom duty = new(store);
         UpException fault = await Assert.ThrowsAsync<UpException>(() => duty.CheckAsync(None));
@@ -37,7 +37,7 @@ public sealed class DamagedObjectTests
         AssertTheIntactBackupStays(server.Layout, backups);
 
         const string Only = "--only=default/configmaps/victim";
-        Assert.Contains("earlier backups may have it", await RunAsync(server, 1, "restore", backups.PathOf("damaged"), Only));
+        Assert.Contains("so the backup lacks it", await RunAsync(server, 1, "restore", backups.PathOf("damaged"), Only));
         await RunAsync(server, 0, "restore", backups.PathOf("intact"), Only);
         KubeObject restored = await server.Client.GetAsync(Resources.ConfigMaps, new ObjectKey("default", "victim"), None);
         Assert.Equal(1000, restored.Root.Get("data").Text("a").Length);

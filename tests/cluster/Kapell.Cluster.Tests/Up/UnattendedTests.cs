@@ -69,5 +69,9 @@ public sealed class UnattendedTests
         Assert.Equal(["shop/queue", "shop/db", "shop/logs"], found.Select(static p => p.Why.Split(' ')[1]));
         Assert.StartsWith("kubectl delete pod queue-0 --namespace shop --force;", found[0].NextStep, StringComparison.Ordinal);
         Assert.Contains("kapell remove dead --abandon-volumes", found[1].NextStep, StringComparison.Ordinal);
+
+        KubeObject full = Parse("{metadata: {name: dead}, status: {conditions: [{type: DiskPressure, status: 'True'}]}}");
+        Assert.Equal("ReplicaSet shop/db waits for room on dead, whose disk has its claim shop/data",
+            Assert.Single(new WaitingWorkloads([full], [volume]).Among(pods[..^1])).Why);
     }
 }

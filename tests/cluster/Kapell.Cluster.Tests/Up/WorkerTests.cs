@@ -233,6 +233,13 @@ public sealed class WorkerTests(ClusterFixture cluster) : IClassFixture<ClusterF
         await using ClusterHost again = Node("removed", await InviteAsync(), "192.0.2.66");
         await again.StartAsync(None);
         Assert.True((await cluster.Client.GetAsync(Resources.Nodes, new ObjectKey("", "removed"), None)).IsReady());
+
+        // A key rotation asks for a new certificate at once. The signer would date it back to before the removal.
+        ClusterLayout layout = new(_folder.FullName);
+        using KubeClient own = new(Kubeconfig.LoadRestConfig(layout.ConfFile("kubelet.kubeconfig")), cluster.Clock);
+        NodeCertificates certificates = new(layout, "removed", cluster.Clock);
+        UpException early = await Assert.ThrowsAsync<UpException>(() => certificates.RequestAsync(own, NodeCertificates.Client, [], None));
+        Assert.Contains("the present one stays", early.Why, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -16,6 +16,7 @@ public sealed class ClaimOverrunTests : IDisposable
 {
     private const long MiB = 1 << 20;
     private readonly ScratchFolder _folder = new();
+    private readonly FakeTimeProvider _time = new();
     private readonly ClaimOverruns _overruns;
     private FileSystemUsage _disk = new(AvailableBytes: 1000 * MiB, CapacityBytes: 1500 * MiB, 0, 0, 0);
     private string? _onOwnDisk;
@@ -24,46 +25,78 @@ public sealed class ClaimOverrunTests : IDisposable
     {
         KubeletOptions options = new() { NodeName = "n", RootDir = "/", PodLogsDir = "", RuntimeEndpoint = "" };
         options = options with { LocalPathDir = _folder.Path };
-        _overruns = new(options, path => path == _onOwnDisk ? _disk with { CapacityBytes = 9 } : _disk, new FakeTimeProvider());
+        _overruns = new(options, path => path == _onOwnDisk ? _disk with { CapacityBytes = 9 } : _disk, _time);
         _overruns.Add("within", Volume("large", claimed: "20Mi", usedMiB: 12), hasStarted: false);
         _overruns.Add("beyond", Volume("small", claimed: "1Mi", usedMiB: 4), hasStarted: false);
         _overruns.Add("furthest", Volume("runaway", claimed: "2Mi", usedMiB: 8), hasStarted: false);
     }
 
     [Theory]
-    [InlineData(1000, "within beyond furthest", null)]
-    [InlineData(100, "within beyond furthest", null)] // others have filled the disk
-    [InlineData(2, "within beyond furthest", "furthest")]
-    [InlineData(2, "within beyond", "beyond")]
-    [InlineData(5, "within beyond", null)]
-    [InlineData(0, "within", null)]
-    public void The_pod_furthest_beyond_its_claim_is_stopped_once_its_excess_exceeds_the_room(int free, string running, string? stopped)
+    [InlineData(1000, "runaway", 4, 0, null)]
+    [InlineData(100, "runaway", 4, 0, null)] // the room is more than its excess
+    [InlineData(6, "runaway", 4, 0, "furthest")]
+    [InlineData(6, "small", 4, 0, "beyond")]
+    [InlineData(6, "large", 4, 0, null)] // within its claim
+    [InlineData(6, "runaway", 0, 4, null)]
+    [InlineData(6, "runaway", 1, 4, null)]
+    public void Only_the_pod_whose_volume_fills_the_disk_is_stopped(int free, string claim, int grown, int byOthers, string? stopped)
     {
         _disk = _disk with { AvailableBytes = free * MiB };
-        Assert.Equal(stopped, _overruns.Find(running.Split(' ').ToHashSet())?.PodUids.Single());
+        Assert.Null(Find());
+        Take(byOthers);
+        Grow(claim, grown);
+        Assert.Equal(stopped, Find()?.PodUids.Single());
     }
 
     [Fact]
-    public void Its_successor_waits_until_the_claim_is_raised()
+    public void A_volume_that_grows_after_others_have_taken_much_is_stopped_in_time()
     {
-        _disk = _disk with { AvailableBytes = 2 * MiB };
+        _disk = _disk with { AvailableBytes = 400 * MiB };
+        Assert.Null(Find());
+        Take(394);
+        Assert.Null(Find());
+        _time.Advance(TimeSpan.FromSeconds(84));
+        Grow("runaway", 4);
+        Assert.InRange(Find()!.GraceSeconds, 9, 11);
+    }
+
+    [Fact]
+    public void Only_the_successor_of_a_stopped_pod_waits_until_the_claim_is_raised()
+    {
+        _disk = _disk with { AvailableBytes = 6 * MiB };
+        Assert.Null(Find());
+        Grow("runaway", 4);
+        Assert.NotNull(Find());
+        _overruns.Forget("furthest");
+        _overruns.Add("idle", Volume("small", "1Mi", 4), hasStarted: false);
         VolumeException held = Assert.Throws<VolumeException>(() => _overruns.Add("next", Volume("runaway", "2Mi", 8), hasStarted: false));
         Assert.Equal("ClaimExceeded", held.Reason);
-        Assert.StartsWith("The claim shop/runaway of 2 MiB holds 8 MiB", held.Message, StringComparison.Ordinal);
-        Assert.Null(_overruns.Find(new HashSet<string> { "next" }));
+        Assert.StartsWith("The claim shop/runaway of 2 MiB holds 12 MiB", held.Message, StringComparison.Ordinal);
 
-        _overruns.Add("next", Volume("runaway", "10Mi", 8), hasStarted: false);
-        Assert.Null(_overruns.Find(new HashSet<string> { "next" }));
+        _overruns.Add("next", Volume("runaway", "20Mi", 8), hasStarted: false);
+        Assert.Null(_overruns.Find(new HashSet<string> { "next", "idle" }));
     }
 
     [Fact]
     public void A_volume_on_a_disk_of_its_own_is_left_alone()
     {
-        (_disk, _onOwnDisk) = (_disk with { AvailableBytes = 0 }, _folder["pvc-runaway"]);
-        Assert.Null(_overruns.Find(new HashSet<string> { "furthest" }));
+        (_disk, _onOwnDisk) = (_disk with { AvailableBytes = 6 * MiB }, _folder["pvc-runaway"]);
+        Assert.Null(Find());
+        Grow("runaway", 4);
+        Assert.Null(Find());
     }
 
     public void Dispose() => _folder.Dispose();
+
+    private ClaimOverrun? Find() => _overruns.Find(new HashSet<string> { "within", "beyond", "furthest" });
+
+    private void Take(int mebibytes) => _disk = _disk with { AvailableBytes = _disk.AvailableBytes - (mebibytes * MiB) };
+
+    private void Grow(string claim, int mebibytes)
+    {
+        _folder.Write($"pvc-{claim}/more", new string('x', mebibytes << 20));
+        Take(mebibytes);
+    }
 
     private KubeObject Volume(string claim, string claimed, int usedMiB)
     {

@@ -41,6 +41,16 @@ public sealed class ObjectCacheTests : IDisposable
     }
 
     [Fact]
+    public async Task A_new_pod_does_not_get_the_answer_that_was_fetched_for_a_running_one()
+    {
+        _server.Answer("1");
+        _cache.Prefetch(Resources.ConfigMaps, new("default", "a"));
+        await Wait.UntilAsync(() => _server.IsDrained);
+        _server.Answer("2");
+        Assert.Equal("2", await VersionAsync());
+    }
+
+    [Fact]
     public async Task An_object_that_no_pod_uses_is_forgotten()
     {
         _server.Answer("1");
@@ -64,6 +74,8 @@ public sealed class ObjectCacheTests : IDisposable
     private sealed class HeldAnswers : HttpMessageHandler
     {
         private readonly Channel<string> _versions = Channel.CreateUnbounded<string>();
+
+        public bool IsDrained => _versions.Reader.Count == 0;
 
         public void Answer(string version) => _versions.Writer.TryWrite(version);
 
