@@ -123,9 +123,11 @@ internal sealed class KeyRotation(bool mustFinish) : Operation
         }
 
         string[] workers = [.. WorkersBehind(facts, state, step).Where(static n => n.IsReady).Select(static n => n.Name)];
+
+        // A worker that was removed and has just joined again gets its next certificate only after five minutes.
         return state.Told > step || workers.Length == 0 ? null
             : new Wait($"{string.Join(", ", workers)} did not complete a step of the key rotation",
-                $"see kapell status there; then {Again}", RetryLimit);
+                $"see kapell status there; then {Again}", RetryLimit * 2);
     }
 
     /// <summary>Encrypts the Secrets anew, and pauses the rotation while pods or nodes may still use the former keys.</summary>

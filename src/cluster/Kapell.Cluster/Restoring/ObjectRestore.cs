@@ -238,6 +238,7 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         RequireDependencies(item);
         if (isDamaged)
         {
+            await RequireReplaceableAsync(item, stopping);
             report.Note(item.Title, "it is damaged in the store, so the backup's replaces it");
             if (isDryRun)
             {
@@ -296,6 +297,22 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         catch (StatusException e) when (e.Status.Reason == "StorageReadError")
         {
             return (null, true);
+        }
+    }
+
+    /// <summary>A replacement has a new UID, so all that the damaged object owns is deleted. That must not include data.</summary>
+    private async Task RequireReplaceableAsync(BackupObject item, CancellationToken stopping)
+    {
+        if (item.Resource.BuiltIn == "persistentvolumeclaims")
+        {
+            await claims.RequireRetainedAsync(item.Value.Key, stopping);
+        }
+
+        JsonElement retention = item.Value.Spec.Get("persistentVolumeClaimRetentionPolicy");
+        if (!item.Resource.IsBuiltIn || retention.Text("whenDeleted") == "Delete")
+        {
+            throw new UpException("it is damaged in the store, and replacing it would delete what it owns, which may be claims and Secrets",
+                "remove it from their ownerReferences, delete it, and repeat this; or restore the whole cluster with kapell restore --at");
         }
     }
 

@@ -47,9 +47,14 @@ internal static class StoreDamage
             return new UpException($"{why}. Start any server that is down, or delete the object and create it again", delete);
         }
 
-        return new UpException(
-            $"{why}. Start any server that is down, or take the object from a backup with kapell restore --only {key} --at TIME, "
-                + "or delete it",
+        string restore = $"kapell restore --only {key} --at TIME";
+        if (key.Kind is "persistentvolumeclaims" or "statefulsets" || key.Kind.Contains('.'))
+        {
+            return new UpException($"{why}. Deleting it may delete an application's files. Start any server that is down, or use a backup",
+                restore);
+        }
+
+        return new UpException($"{why}. Start any server that is down, or take the object from a backup with {restore}, or delete it",
             $"{delete} -n {ShellText.Quote(key.Namespace)}");
     }
 }

@@ -28,7 +28,7 @@ internal sealed class CorruptMemberStop(SharedStore shared, PeerTransport transp
 
         // The member's successor copies one of the others. If they differ too, a wrong copy could become the majority.
         // If too few of them answer, stopping the member costs the quorum.
-        if (!await AgreeAsync(rest, cancellation))
+        if (!await AgreeAsync(rest, cancellation) || !HasQuorumWithout(member, rest.Self))
         {
             return false;
         }
@@ -36,6 +36,13 @@ internal sealed class CorruptMemberStop(SharedStore shared, PeerTransport transp
         // A member that stops may do so before it answers.
         CompareRequest order = new() { Difference = difference.ToString(), KeysMax = 1 };
         return await rest.AskAsync(member, order, cancellation) is null or { StopsIfCorrupt: true };
+    }
+
+    private bool HasQuorumWithout(ulong member, ulong self)
+    {
+        ulong[] voters = shared.Reading(
+            () => shared.Replica.Applier.Members.All.Where(static m => !m.IsLearner).Select(static m => m.ID).ToArray());
+        return voters.Count(id => id != member && (id == self || transport.IsConnected(id))) > voters.Length / 2;
     }
 
     private async Task<bool> AgreeAsync(PeerComparison members, CancellationToken cancellation)

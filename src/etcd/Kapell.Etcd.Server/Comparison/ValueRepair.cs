@@ -17,7 +17,7 @@ internal sealed class ValueRepair(Action<Action<MvccStore>> reading, IComparedMe
     private readonly SemaphoreSlim _one = new(1);
     private volatile ValueDamage[] _lost = [];
 
-    /// <summary>The keys whose current values the last attempt could not repair. Call it as a reader of the store.</summary>
+    /// <summary>The keys whose current values no other member had at the last attempt. Call it as a reader of the store.</summary>
     public IEnumerable<byte[]> LostKeys(MvccStore store) =>
         _lost.Where(damage => store.Locate(damage) is { IsCurrent: true }).Select(static damage => damage.Key);
 
@@ -31,16 +31,21 @@ internal sealed class ValueRepair(Action<Action<MvccStore>> reading, IComparedMe
         {
             reading(store => Collect(store, wanted));
             List<ValueDamage> lost = [];
+            bool areAllWritten = true;
             foreach (Wanted value in wanted)
             {
-                if (await FetchAsync(value, cancellation) is not { } copy || !TryWrite(value.Damage, copy.Record, copy.Member))
+                if (await FetchAsync(value, cancellation) is { } copy)
+                {
+                    areAllWritten &= TryWrite(value.Damage, copy.Record, copy.Member);
+                }
+                else
                 {
                     lost.Add(value.Damage);
                 }
             }
 
             _lost = [.. lost];
-            return lost.Count == 0;
+            return lost.Count == 0 && areAllWritten;
         }
         finally
         {

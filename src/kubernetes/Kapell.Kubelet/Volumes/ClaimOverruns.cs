@@ -24,6 +24,9 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
 
     /// <summary>A folder is measured again after this many times the duration of its last walk.</summary>
     private const int WalkPauses = 20;
+
+    /// <summary>Growth counts for this long, so that a database that has weeks of room left keeps running.</summary>
+    private static readonly TimeSpan Window = TimeSpan.FromHours(1);
     private readonly ConcurrentDictionary<(string PodUid, string Folder), Claim> _claims = new();
 
     /// <summary>The measurements of each folder since the disk became short.</summary>
@@ -95,7 +98,8 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
         }
 
         _stopped[claim.Folder] = true;
-        double seconds = time.GetElapsedTime(growth.First.At, growth.Last.At).TotalSeconds * disk.AvailableBytes / 4 / growth.Bytes;
+        double seconds = time.GetElapsedTime(growth.Previous.At, growth.Last.At).TotalSeconds * disk.AvailableBytes / 4
+            / Math.Max(1, growth.Last.Bytes - growth.Previous.Bytes);
         return new ClaimOverrun(MessageOf(claim, growth.Last),
             [.. used.Where(c => c.Key.Folder == claim.Folder).Select(static c => c.Key.PodUid)], (long)seconds);
     }
@@ -118,11 +122,11 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
         long began = time.GetTimestamp();
         using OpenFolder open = OpenFolder.Open(folder);
         Sample now = new(open.BytesUsed(), disk.AvailableBytes, time.GetTimestamp(), time.GetElapsedTime(began));
-        Growth growth = new(known?.First ?? now, now);
+        Growth growth = new(known?.First ?? now, known?.Last ?? now, now);
 
         // What others took earlier must not hide a volume that begins to grow later.
         bool haveOthersTakenMore = growth.First.Available - now.Available - growth.Bytes > Math.Max(growth.Bytes, now.Available / 8);
-        _growths[folder] = haveOthersTakenMore ? new Growth(now, now) : growth;
+        _growths[folder] = haveOthersTakenMore || time.GetElapsedTime(growth.First.At) > Window ? new Growth(now, now, now) : growth;
         return growth;
     }
 
@@ -132,7 +136,7 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
     /// <param name="Available">The disk's free bytes at that time.</param>
     private sealed record Sample(long Bytes, long Available, long At, TimeSpan Took);
 
-    private sealed record Growth(Sample First, Sample Last)
+    private sealed record Growth(Sample First, Sample Previous, Sample Last)
     {
         public long Bytes => Last.Bytes - First.Bytes;
     }

@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.Json.Nodes;
 using Kapell.Cli;
 using Kapell.Client;
 using Kapell.Cluster.Backups;
@@ -44,8 +45,36 @@ public sealed class DamagedObjectTests
 
         // The damaged revision is still in the store's history.
         await duty.CheckAsync(None);
-        Assert.DoesNotContain("lacks", await RunAsync(server, 0, "backup", "save", backups.PathOf("restored")));
+        Assert.DoesNotContain("was damaged", await RunAsync(server, 0, "backup", "save", backups.PathOf("restored")));
         Assert.Contains("exists", await RunAsync(server, 0, "restore", backups.PathOf("restored"), Only));
+    }
+
+    [Fact]
+    public async Task A_damaged_claim_is_replaced_only_when_its_volume_outlives_that()
+    {
+        using TestFolder backups = new();
+        await using LoopbackServer server = new();
+        await server.StartAsync(new ComponentFlag("etcd", "values-in-memory-bytes", "1000"));
+        await server.Client.CreateAsync(Resources.PersistentVolumeClaims, "default", JsonNode.Parse("""
+            {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "victim"}, "spec": {"volumeName": "files",
+              "storageClassName": "", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}
+            """)!.AsObject(), None);
+        await server.Client.CreateAsync(Resources.PersistentVolumes, "", JsonNode.Parse("""
+            {"apiVersion": "v1", "kind": "PersistentVolume",
+              "metadata": {"name": "files", "annotations": {"pv.kubernetes.io/provisioned-by": "example.com/nfs"}},
+              "spec": {"persistentVolumeReclaimPolicy": "Delete", "claimRef": {"namespace": "default", "name": "victim"},
+                "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "nfs": {"server": "192.0.2.1", "path": "/"}}}
+            """)!.AsObject(), None);
+        await server.CreateMapAsync("large", 300_000); // flushes the store's write buffer
+        await RunAsync(server, 0, "backup", "save", backups.PathOf("intact"));
+        FlipBit(server, "persistentvolumeclaims/default/victim");
+        await RunAsync(server, 0, "backup", "save", backups.PathOf("damaged"));
+
+        const string Only = "--only=default/persistentvolumeclaims/victim";
+        Assert.Contains("kubectl patch pv files", await RunAsync(server, 1, "restore", backups.PathOf("intact"), Only));
+        JsonObject retain = new() { ["spec"] = new JsonObject { ["persistentVolumeReclaimPolicy"] = "Retain" } };
+        await server.Client.PatchAsync(Resources.PersistentVolumes, new ObjectKey("", "files"), PatchKind.Merge, retain, None);
+        Assert.Contains("its volume files, which still exists", await RunAsync(server, 0, "restore", backups.PathOf("intact"), Only));
     }
 
     private static void AssertTheIntactBackupStays(ClusterLayout layout, TestFolder backups)
@@ -72,7 +101,7 @@ public sealed class DamagedObjectTests
             using FileStream file = new(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
             byte[] content = new byte[file.Length];
             file.ReadExactly(content);
-            if (content.AsSpan().IndexOf(Encoding.ASCII.GetBytes(key)) is >= 0 and var at)
+            if (content.AsSpan().LastIndexOf(Encoding.ASCII.GetBytes(key)) is >= 0 and var at)
             {
                 file.Position = at + 100;
                 file.WriteByte((byte)(content[at + 100] ^ 1));

@@ -33,7 +33,7 @@ internal sealed class LoopbackServer : IAsyncDisposable
 
     public ClusterLayout Layout { get; }
 
-    public ClusterOptions Options { get; }
+    public ClusterOptions Options { get; set; }
 
     public KubeClient Client { get; private set; } = null!; // set by StartAsync
 

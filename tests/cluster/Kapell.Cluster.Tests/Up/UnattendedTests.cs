@@ -26,13 +26,12 @@ public sealed class UnattendedTests
                rules: [{apiGroups: ["*"], apiVersions: ["*"], operations: [CREATE, UPDATE], resources: ["*"]}]}]}
 
             """;
-        GroupVersionResource roles = new("rbac.authorization.k8s.io", "v1", "clusterroles");
         await using LoopbackServer server = new();
         await server.StartAsync();
-        await server.Client.DeleteAsync(roles, new ObjectKey("", Grant.History.Role), DeleteOptions.None, None); // as before an upgrade
         byte[] webhooks = Encoding.UTF8.GetBytes(Webhook("lax", "Ignore") + Webhook("strict", "Fail"));
         await new Applier(server.Client, "test", TimeProvider.System).ApplyAsync(ManifestFiles.Parse(webhooks, "test"), "", None);
 
+        server.Options = server.Options with { Disabled = [.. server.Options.Disabled.Except(["history"])] }; // needs new roles
         await server.StartAsync();
         Assert.Contains("strict.kapell.test", server.Role.Postponed.Fault, StringComparison.Ordinal);
         ProblemException dead = Assert.Single(await UserAdmission.FindDeadAsync(server.Client.Config, TimeProvider.System, None));

@@ -61,6 +61,18 @@ public sealed class ClaimOverrunTests : IDisposable
     }
 
     [Fact]
+    public void A_volume_that_grows_slowly_keeps_running()
+    {
+        _disk = _disk with { AvailableBytes = 14 * MiB };
+        for (int day = 0; day < 6; day++)
+        {
+            Assert.Null(Find());
+            _time.Advance(TimeSpan.FromDays(1));
+            Grow("runaway", 1);
+        }
+    }
+
+    [Fact]
     public void Only_the_successor_of_a_stopped_pod_waits_until_the_claim_is_raised()
     {
         _disk = _disk with { AvailableBytes = 6 * MiB };
@@ -94,7 +106,7 @@ public sealed class ClaimOverrunTests : IDisposable
 
     private void Grow(string claim, int mebibytes)
     {
-        _folder.Write($"pvc-{claim}/more", new string('x', mebibytes << 20));
+        _folder.Write($"pvc-{claim}/more-{_disk.AvailableBytes}", new string('x', mebibytes << 20));
         Take(mebibytes);
     }
 
