@@ -54,7 +54,8 @@ public sealed class DamagedObjectTests
     {
         using TestFolder backups = new();
         await using LoopbackServer server = new();
-        await server.StartAsync(new ComponentFlag("etcd", "values-in-memory-bytes", "1000"));
+        ComponentFlag[] inFiles = [new("etcd", "values-in-memory-bytes", "1000"), new("etcd", "snapshot-count", "5")];
+        await server.StartAsync(inFiles);
         await server.Client.CreateAsync(Resources.PersistentVolumeClaims, "default", JsonNode.Parse("""
             {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "victim"}, "spec": {"volumeName": "files",
               "storageClassName": "", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}
@@ -65,16 +66,33 @@ public sealed class DamagedObjectTests
               "spec": {"persistentVolumeReclaimPolicy": "Delete", "claimRef": {"namespace": "default", "name": "victim"},
                 "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "nfs": {"server": "192.0.2.1", "path": "/"}}}
             """)!.AsObject(), None);
-        await server.CreateMapAsync("large", 300_000); // flushes the store's write buffer
         await RunAsync(server, 0, "backup", "save", backups.PathOf("intact"));
+
+        // The API server holds claims in memory, so only its next start reads the damage. The log would write the value anew.
+        await CheckpointAsync(server);
+        await server.StopAsync();
         FlipBit(server, "persistentvolumeclaims/default/victim");
-        await RunAsync(server, 0, "backup", "save", backups.PathOf("damaged"));
+        await server.StartAsync(inFiles);
 
         const string Only = "--only=default/persistentvolumeclaims/victim";
-        Assert.Contains("kubectl patch pv files", await RunAsync(server, 1, "restore", backups.PathOf("intact"), Only));
+        Assert.Contains(" patch pv files ", await RunAsync(server, 1, "restore", backups.PathOf("intact"), Only));
         JsonObject retain = new() { ["spec"] = new JsonObject { ["persistentVolumeReclaimPolicy"] = "Retain" } };
         await server.Client.PatchAsync(Resources.PersistentVolumes, new ObjectKey("", "files"), PatchKind.Merge, retain, None);
         Assert.Contains("its volume files, which still exists", await RunAsync(server, 0, "restore", backups.PathOf("intact"), Only));
+    }
+
+    /// <summary>Writes the 64 MiB after which a checkpoint is due, and waits for it.</summary>
+    private static async Task CheckpointAsync(LoopbackServer server)
+    {
+        string[] Files() => Directory.GetFiles(server.Layout.Etcd, "*.checkpoint", SearchOption.AllDirectories);
+        await Wait.UntilAsync(() => Files().Length > 0);
+        string[] first = Files();
+        for (int i = 0; i < 70; i++)
+        {
+            await server.CreateMapAsync($"filler-{i}", 1_000_000);
+        }
+
+        await Wait.UntilAsync(() => Files().Except(first).Any());
     }
 
     private static void AssertTheIntactBackupStays(ClusterLayout layout, TestFolder backups)
