@@ -4,11 +4,11 @@ using Kapell.TestKit;
 namespace Kapell.SystemTests.Year.Cluster;
 
 /// <summary>The log of a year. A file has it at once, because a test's output appears only when the test ends.</summary>
-internal sealed class Journal
+internal sealed class Journal(string name = "year")
 {
     private readonly Stopwatch _elapsed = Stopwatch.StartNew();
     private readonly string _file = Path.Combine(
-        Directory.CreateDirectory(Checkout.PathOf("artifacts/test-results/logs")).FullName, $"year-{Environment.ProcessId}.log");
+        Directory.CreateDirectory(Checkout.PathOf("artifacts/test-results/logs")).FullName, $"{name}-{Environment.ProcessId}.log");
 
     public void Write(string text)
     {
