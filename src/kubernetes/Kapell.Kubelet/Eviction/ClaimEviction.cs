@@ -13,21 +13,12 @@ namespace Kapell.Kubelet.Eviction;
 [SupportedOSPlatform("linux")]
 internal sealed class ClaimEviction(PodServices services, Func<IEnumerable<PodWorker>> workers)
 {
-    private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(2);
-
     public async Task RunAsync(CancellationToken cancellation)
     {
         while (true)
         {
-            await services.Time.DelayAsync(LookEvery, cancellation);
-            try
-            {
-                Step();
-            }
-            catch (IOException e)
-            {
-                Log.TaskFailed(services.Logger, "measuring the volumes of claims", e.Message);
-            }
+            await services.Time.DelayAsync(services.Overruns.NextPause(), cancellation);
+            Step();
         }
     }
 

@@ -84,7 +84,12 @@ internal sealed class VolumeArchive(string root)
                 continue; // deleted since the folder was read
             }
 
-            (int mode, int group) = found.IsInvalid ? throw FileCalls.Error(path) : FileCalls.Look(found);
+            if (found.IsInvalid)
+            {
+                throw FileCalls.Error(path);
+            }
+
+            (int mode, int group) = FileCalls.Look(found);
             PaxTarEntry Entry(TarEntryType type) =>
                 new(type, path) { Mode = (UnixFileMode)(mode & ~TypeBits), Uid = FileCalls.UserOf(found), Gid = group };
             if ((mode & TypeBits) == Link && FileCalls.ReadLink(folder, name) is { } target)

@@ -34,7 +34,7 @@ internal static class PodServicesFactory
         cri.Observer = meters.RuntimeCall;
         RuntimeReader reader = new(cri, options);
         IHostFiles files = host.Files();
-        TokenCache tokens = new(objects, time, log);
+        TokenCache tokens = new(objects, new SavedTokens(options, client?.Config.ClientCertificate, log), time, log);
         VolumeOwnership ownership = new(options, files);
         CsiDrivers drivers = new(options, client, host.ConnectPlugin, time);
         DeviceDrivers deviceDrivers = new(options.NodeName, client, host.ConnectPlugin, time);
@@ -45,7 +45,7 @@ internal static class PodServicesFactory
         NfsVolumes nfs = new(options, files);
         VolumePayloads payloads = new(objects, tokens, new TrustBundles(client, time),
             new PodCertificates(client, options.NodeName, events, time), options, Allocatable);
-        ClaimOverruns overruns = new(options, host.FileSystem, time);
+        ClaimOverruns overruns = new(options, host.FileSystem, time, log);
         VolumeManager volumes = new(options, payloads,
             new ClaimedVolumes(objects, new ExclusiveVolumes(options), new LocalVolumes(options, files, ownership), driven, nfs, overruns),
             driven, nfs, files, meters, Allocatable, time);

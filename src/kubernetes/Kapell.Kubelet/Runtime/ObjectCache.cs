@@ -11,7 +11,7 @@ internal sealed class ObjectCache(KubeClient client, TimeProvider time)
 {
     private static readonly TimeSpan FreshFor = TimeSpan.FromSeconds(2), Patience = TimeSpan.FromSeconds(10);
 
-    /// <summary>Each pod asks for its objects about once a minute, so an object that nobody has asked for this long has no pod.</summary>
+    /// <summary>The time after which an unused object is dropped. A running pod uses its objects about once a minute.</summary>
     private static readonly TimeSpan UnusedMax = TimeSpan.FromMinutes(5);
     private readonly Lock _lock = new(); // guards _entries and _prunedAt
     private readonly Dictionary<(GroupVersionResource, ObjectKey), Entry> _entries = [];

@@ -5,6 +5,7 @@ using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Model;
 using Kapell.Kubelet.Usage;
 using Kapell.Machinery;
+using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.Volumes;
 
@@ -17,7 +18,7 @@ internal sealed record ClaimOverrun(string Message, string[] PodUids, long Grace
 /// Stopping a pod frees nothing, so a volume counts only if it grows while the disk is short. Thread-safe.
 /// </summary>
 [SupportedOSPlatform("linux")]
-internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSystemUsage?> fileSystem, TimeProvider time)
+internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSystemUsage?> fileSystem, TimeProvider time, ILogger log)
 {
     /// <summary>The disk is short when less than a fifth of it is free, within these bounds.</summary>
     private const long ShortMin = 512L << 20, ShortMax = 5L << 30;
@@ -27,6 +28,7 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
 
     /// <summary>Growth counts for this long, so that a database that has weeks of room left keeps running.</summary>
     private static readonly TimeSpan Window = TimeSpan.FromHours(1);
+    private static readonly TimeSpan PauseMin = TimeSpan.FromMilliseconds(50), PauseMax = TimeSpan.FromSeconds(2);
     private readonly ConcurrentDictionary<(string PodUid, string Folder), Claim> _claims = new();
 
     /// <summary>The measurements of each folder since the disk became short.</summary>
@@ -34,6 +36,7 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
 
     /// <summary>The folders whose pods were stopped since the disk became short.</summary>
     private readonly ConcurrentDictionary<string, bool> _stopped = new(StringComparer.Ordinal);
+    private (long Available, long At) _lastLook;
 
     /// <summary>Notes that a pod writes to a volume. Volumes of other provisioners are left alone.</summary>
     /// <exception cref="VolumeException">The pod has not started, and its predecessor was stopped for this volume.</exception>
@@ -74,6 +77,22 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
         }
     }
 
+    /// <summary>Returns the pause before the next <see cref="Find"/>: the time in which the disk loses an eighth of its room.</summary>
+    /// <remarks>Only one loop may call this, because it compares the free space with that of its last call.</remarks>
+    public TimeSpan NextPause()
+    {
+        long available = _claims.IsEmpty ? 0 : fileSystem(options.RootDir)?.AvailableBytes ?? 0;
+        (long lost, TimeSpan within) = (_lastLook.Available - available, time.GetElapsedTime(_lastLook.At));
+        _lastLook = (available, time.GetTimestamp());
+        if (lost <= 0)
+        {
+            return PauseMax;
+        }
+
+        double seconds = within.TotalSeconds * available / 8 / lost;
+        return TimeSpan.FromSeconds(Math.Clamp(seconds, PauseMin.TotalSeconds, PauseMax.TotalSeconds));
+    }
+
     /// <summary>Finds the volume of these pods that fills the disk, and holds back its next pods. Null if there is none.</summary>
     public ClaimOverrun? Find(IReadOnlySet<string> podUids)
     {
@@ -84,24 +103,26 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
             return null;
         }
 
-        // A volume on a disk of its own harms neither the store nor the other pods.
-        KeyValuePair<(string PodUid, string Folder), Claim>[] used = [.. _claims.Where(c => podUids.Contains(c.Key.PodUid))];
-        (Claim Claim, Growth Growth)[] beyond = [.. used.Select(static c => c.Value).Distinct()
-            .Where(c => fileSystem(c.Folder)?.CapacityBytes == disk.CapacityBytes).Select(c => (Claim: c, Growth: Measure(c.Folder, disk)))
-            .Where(c => c.Growth.Last.Bytes - c.Claim.Bytes > disk.AvailableBytes).OrderByDescending(static c => c.Growth.Bytes)];
+        ILookup<Claim, string> writers = _claims.Where(c => podUids.Contains(c.Key.PodUid))
+            .ToLookup(static c => c.Value, static c => c.Key.PodUid);
+        List<(Claim Claim, Growth Growth)> suspects = FarBeyondTheirClaims(writers.Select(static w => w.Key), disk);
+        if (suspects.Count == 0)
+        {
+            return null;
+        }
 
-        // It must have taken a good part of the room, and such volumes together at least half of all that was taken.
-        if (beyond is not [(Claim claim, Growth growth), ..] || growth.Bytes <= disk.AvailableBytes / 8
-            || beyond.Sum(static c => Math.Max(0, c.Growth.Bytes)) < (growth.First.Available - growth.Last.Available) / 2)
+        (Claim claim, Growth growth) = suspects.MaxBy(static s => s.Growth.Bytes);
+        bool hasGrownMuch = growth.Bytes > disk.AvailableBytes / 8;
+        bool areSuspectsTheCause = suspects.Sum(static s => Math.Max(0, s.Growth.Bytes)) >= growth.LostRoom / 2;
+        if (!hasGrownMuch || !areSuspectsTheCause)
         {
             return null;
         }
 
         _stopped[claim.Folder] = true;
-        double seconds = time.GetElapsedTime(growth.Previous.At, growth.Last.At).TotalSeconds * disk.AvailableBytes / 4
-            / Math.Max(1, growth.Last.Bytes - growth.Previous.Bytes);
-        return new ClaimOverrun(MessageOf(claim, growth.Last),
-            [.. used.Where(c => c.Key.Folder == claim.Folder).Select(static c => c.Key.PodUid)], (long)seconds);
+        double bytesPerSecond = Math.Max(1, growth.Last.Bytes - growth.Previous.Bytes)
+            / time.GetElapsedTime(growth.Previous.At, growth.Last.At).TotalSeconds;
+        return new ClaimOverrun(MessageOf(claim, growth.Last), [.. writers[claim]], (long)(disk.AvailableBytes / 4 / bytesPerSecond));
     }
 
     private static string MessageOf(Claim claim, Sample size) =>
@@ -111,6 +132,31 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
     private FileSystemUsage? ShortDisk() =>
         fileSystem(options.RootDir) is { CapacityBytes: > 0 } disk
         && disk.AvailableBytes < Math.Clamp(disk.CapacityBytes / 5, ShortMin, ShortMax) ? disk : null;
+
+    /// <summary>Measures the volumes, and returns those whose excess over their claim is more than the disk's free space.</summary>
+    private List<(Claim Claim, Growth Growth)> FarBeyondTheirClaims(IEnumerable<Claim> claims, FileSystemUsage disk)
+    {
+        List<(Claim, Growth)> found = [];
+
+        // A volume on a disk of its own harms neither the store nor the other pods.
+        foreach (Claim claim in claims.Where(c => fileSystem(c.Folder)?.CapacityBytes == disk.CapacityBytes))
+        {
+            try
+            {
+                Growth growth = Measure(claim.Folder, disk);
+                if (growth.Last.Bytes - claim.Bytes > disk.AvailableBytes)
+                {
+                    found.Add((claim, growth));
+                }
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            {
+                Log.TaskFailed(log, $"measuring the volume of the claim {claim.Name}", e.Message);
+            }
+        }
+
+        return found;
+    }
 
     private Growth Measure(string folder, FileSystemUsage disk)
     {
@@ -124,9 +170,10 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
         Sample now = new(open.BytesUsed(), disk.AvailableBytes, time.GetTimestamp(), time.GetElapsedTime(began));
         Growth growth = new(known?.First ?? now, known?.Last ?? now, now);
 
-        // What others took earlier must not hide a volume that begins to grow later.
-        bool haveOthersTakenMore = growth.First.Available - now.Available - growth.Bytes > Math.Max(growth.Bytes, now.Available / 8);
-        _growths[folder] = haveOthersTakenMore || time.GetElapsedTime(growth.First.At) > Window ? new Growth(now, now, now) : growth;
+        // The comparison starts anew once other files have taken more room, or they would hide this volume's later growth.
+        bool haveOthersTakenMore = growth.LostRoom - growth.Bytes > Math.Max(growth.Bytes, now.Available / 8);
+        bool isWindowOver = time.GetElapsedTime(growth.First.At) > Window;
+        _growths[folder] = haveOthersTakenMore || isWindowOver ? new Growth(now, now, now) : growth;
         return growth;
     }
 
@@ -139,5 +186,8 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
     private sealed record Growth(Sample First, Sample Previous, Sample Last)
     {
         public long Bytes => Last.Bytes - First.Bytes;
+
+        /// <summary>The free space that the disk has lost in the same time, to any file.</summary>
+        public long LostRoom => First.Available - Last.Available;
     }
 }

@@ -10,7 +10,7 @@ namespace Kapell.Kubelet.Volumes;
 
 /// <summary>Caches the service account tokens of this node's pods, and renews each after 80 % of its lifetime or 24 hours.</summary>
 /// <remarks>Kubernetes: pkg/kubelet/token/token_manager.go</remarks>
-internal sealed class TokenCache(IObjectSource objects, TimeProvider time, ILogger log)
+internal sealed class TokenCache(IObjectSource objects, SavedTokens saved, TimeProvider time, ILogger log)
 {
     private static readonly TimeSpan AgeMax = TimeSpan.FromHours(24), SkewMax = TimeSpan.FromMinutes(1);
 
@@ -42,6 +42,11 @@ internal sealed class TokenCache(IObjectSource objects, TimeProvider time, ILogg
             Task<Token> asking = AskAsync(pod, audience, seconds, now, cancellation);
             Token fresh = held is null ? await asking : await RenewAsync(key, held, asking).WaitAsync(Patience, time, cancellation);
             _tokens[key] = fresh;
+            if (audience.Length == 0)
+            {
+                saved.Save(pod, seconds, fresh.Text);
+            }
+
             return (fresh.Text, fresh.EndsAt);
         }
         catch (Exception e) when (e is StatusException or HttpRequestException or TimeoutException && held is not null && now < held.EndsAt)
@@ -51,6 +56,14 @@ internal sealed class TokenCache(IObjectSource objects, TimeProvider time, ILogg
         }
         catch (Exception e) when (e is StatusException or HttpRequestException or TimeoutException)
         {
+            bool mayBeWebhook = e is StatusException { Code: 500 or 504 } or TimeoutException;
+            if (mayBeWebhook && audience.Length == 0 && saved.Read(pod, seconds) is { } last)
+            {
+                Log.TaskFailed(log, $"requesting a token for {pod.FullName}, which keeps its last one", e.Message);
+                _tokens.TryAdd(key, new Token(last, IssuedAt: now, RenewAt: now, EndsAt: now));
+                return (last, now);
+            }
+
             throw new VolumeException($"failed to fetch token: {e.Message}");
         }
     }
@@ -88,9 +101,10 @@ internal sealed class TokenCache(IObjectSource objects, TimeProvider time, ILogg
         bool says = DateTimeOffset.TryParse((string?)answer["status"]?["expirationTimestamp"], CultureInfo.InvariantCulture,
             DateTimeStyles.AssumeUniversal, out DateTimeOffset end);
         DateTimeOffset endsAt = says ? end : now.PlusSeconds(seconds);
-        TimeSpan life = endsAt - now;
+        TimeSpan usedFor = (endsAt - now) * 0.8;
+        DateTimeOffset renewAt = now.Plus(usedFor < AgeMax ? usedFor : AgeMax);
         bool isDated = KubeTime.TryParse((string?)answer["metadata"]?["creationTimestamp"] ?? "", out DateTimeOffset issuedAt);
-        return new Token(text, isDated ? issuedAt : now, now.Plus(life * 0.8 < AgeMax ? life * 0.8 : AgeMax), endsAt);
+        return new Token(text, isDated ? issuedAt : now, renewAt, endsAt);
     }
 
     private sealed record Token(string Text, DateTimeOffset IssuedAt, DateTimeOffset RenewAt, DateTimeOffset EndsAt)

@@ -25,7 +25,7 @@ public sealed class ClaimOverrunTests : IDisposable
     {
         KubeletOptions options = new() { NodeName = "n", RootDir = "/", PodLogsDir = "", RuntimeEndpoint = "" };
         options = options with { LocalPathDir = _folder.Path };
-        _overruns = new(options, path => path == _onOwnDisk ? _disk with { CapacityBytes = 9 } : _disk, _time);
+        _overruns = new(options, path => path == _onOwnDisk ? _disk with { CapacityBytes = 9 } : _disk, _time, new TestLog());
         _overruns.Add("within", Volume("large", claimed: "20Mi", usedMiB: 12), hasStarted: false);
         _overruns.Add("beyond", Volume("small", claimed: "1Mi", usedMiB: 4), hasStarted: false);
         _overruns.Add("furthest", Volume("runaway", claimed: "2Mi", usedMiB: 8), hasStarted: false);
@@ -96,6 +96,28 @@ public sealed class ClaimOverrunTests : IDisposable
         Assert.Null(Find());
         Grow("runaway", 4);
         Assert.Null(Find());
+    }
+
+    [Fact]
+    public void A_volume_that_cannot_be_measured_hides_no_other()
+    {
+        _disk = _disk with { AvailableBytes = 6 * MiB };
+        Directory.Delete(_folder["pvc-small"], recursive: true);
+        Assert.Null(Find());
+        Grow("runaway", 4);
+        Assert.Equal("furthest", Find()?.PodUids.Single());
+    }
+
+    [Theory]
+    [InlineData(0, 2)]
+    [InlineData(10, 2)]
+    [InlineData(500, 0.25)]
+    [InlineData(990, 0.05)]
+    public void The_faster_the_disk_fills_the_sooner_it_is_looked_at_again(int takenMiB, double seconds)
+    {
+        _time.Advance(_overruns.NextPause());
+        Take(takenMiB);
+        Assert.Equal(TimeSpan.FromSeconds(seconds), _overruns.NextPause());
     }
 
     public void Dispose() => _folder.Dispose();

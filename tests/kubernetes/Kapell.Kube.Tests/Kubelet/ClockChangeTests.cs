@@ -62,7 +62,7 @@ public sealed class ClockChangeTests
                 },
             },
         };
-        TokenCache tokens = new(server, _clock, new TestLog());
+        TokenCache tokens = new(server, TestObjects.NoSavedTokens, _clock, new TestLog());
         Task<string> GetAsync() => tokens.GetAsync(PodFixtures.Simple(), "", 3600, TestContext.Current.CancellationToken);
         ofServer.Offset = Hours;
         Assert.Equal("t1", await GetAsync());

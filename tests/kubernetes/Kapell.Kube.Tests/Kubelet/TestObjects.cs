@@ -2,7 +2,9 @@ using System.Collections.Concurrent;
 using System.Text;
 using System.Text.Json.Nodes;
 using Kapell.Client;
+using Kapell.Kubelet;
 using Kapell.Kubelet.Runtime;
+using Kapell.Kubelet.Volumes;
 using Kapell.Machinery;
 
 namespace Kapell.Kube.Tests.Kubelet;
@@ -11,6 +13,10 @@ namespace Kapell.Kube.Tests.Kubelet;
 internal sealed class TestObjects : IObjectSource
 {
     private readonly ConcurrentDictionary<(GroupVersionResource, string), KubeObject> _objects = new();
+
+    /// <summary>The saved tokens of a kubelet without a client certificate, which saves none.</summary>
+    public static SavedTokens NoSavedTokens =>
+        new(new KubeletOptions { NodeName = "n", RootDir = "/", PodLogsDir = "", RuntimeEndpoint = "" }, node: null, new TestLog());
 
     /// <summary>The handler of TokenRequests.</summary>
     public Func<JsonObject, JsonObject> Token { get; set; } = _ => new JsonObject { ["status"] = new JsonObject { ["token"] = "token" } };

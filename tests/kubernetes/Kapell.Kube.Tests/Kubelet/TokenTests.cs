@@ -57,5 +57,5 @@ public sealed class TokenTests
         Assert.Equal("t2", await Get());
     }
 
-    private TokenCache Cache() => new(_objects, _clock, new TestLog());
+    private TokenCache Cache() => new(_objects, TestObjects.NoSavedTokens, _clock, new TestLog());
 }
