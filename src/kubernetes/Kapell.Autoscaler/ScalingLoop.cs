@@ -52,14 +52,14 @@ internal sealed class ScalingLoop(
     {
         try
         {
-            DateTimeOffset now = time.GetUtcNow();
+            DateTimeOffset now = time.GetSteadyNow();
             ClusterSnapshot cluster = view.Snapshot();
             trial.Refresh(cluster.Nodes, cluster.Pods);
             List<GroupState> groups = await StatesAsync(cluster, now, stopping);
             HashSet<string> grown = await GrowAsync(cluster, groups, now, stopping);
             Dictionary<string, int> candidates =
                 options.ScaleDown && grown.Count == 0 ? await ShrinkAsync(cluster, groups, now, stopping) : [];
-            await _status.WriteAsync(new RoundResult(groups, grown, candidates), now, stopping);
+            await _status.WriteAsync(new RoundResult(groups, grown, candidates), time.GetUtcNow(), stopping);
         }
         catch (Exception e) when (!stopping.IsCancellationRequested)
         {
@@ -96,7 +96,8 @@ internal sealed class ScalingLoop(
             KubeObject? template = await group.TemplateAsync(stopping) ?? own.Find(ObjectConditions.IsReady);
             states.Add(new GroupState(group, target, own, template, settings, watch.IsBackedOff(group.Id, now))
             {
-                Starting = own.Where(n => NodeHealth.IsStarting(n, settings.ProvisionTime, now)).Select(static n => n.Name).ToHashSet(),
+                Starting = own.Where(n => NodeHealth.IsStarting(n, settings.ProvisionTime, time.GetUtcNow()))
+                    .Select(static n => n.Name).ToHashSet(),
             });
         }
 
@@ -162,7 +163,7 @@ internal sealed class ScalingLoop(
     private async Task<Dictionary<string, int>> ShrinkAsync(
         ClusterSnapshot cluster, List<GroupState> groups, DateTimeOffset now, CancellationToken stopping)
     {
-        IReadOnlyList<UnneededNode> unneeded = down.Plan(groups, cluster.Unschedulable, cluster.Budgets, now, out _);
+        IReadOnlyList<UnneededNode> unneeded = down.Plan(groups, cluster.Unschedulable, cluster.Budgets, time.GetUtcNow(), out _);
         _unneeded.Update(unneeded.Select(static u => u.Node.Name), now);
         await MarkAsync(groups, [.. unneeded.Select(static u => u.Node.Name)], stopping);
         if (now - _addedAt >= options.DelayAfterAdd)

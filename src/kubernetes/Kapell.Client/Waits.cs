@@ -29,8 +29,8 @@ public static class Waits
     }
 
     /// <summary>
-    /// Reads the monotonic clock, which no change of the date moves. Use it for deadlines, back-offs and the age of cached values. The
-    /// result is no date: compare it only with other results, and never store or show it.
+    /// Reads the monotonic clock, for deadlines, back-offs and the age of cached values. Setting the system clock does not affect it. Its
+    /// origin is arbitrary, so compare the result only with other results of this method, and never store or show it.
     /// </summary>
     public static DateTimeOffset GetSteadyNow(this TimeProvider time)
     {

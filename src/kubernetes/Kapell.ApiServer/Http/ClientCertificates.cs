@@ -32,9 +32,13 @@ internal sealed class ClientCertificates
 
     public CallerCertificate Judge(X509Certificate2 certificate, X509Chain? sent)
     {
-        string? fault = _users is null ? NoAuthority : _users.FaultOf(certificate, sent);
-        string? proxyFault = _proxies is null ? NoAuthority : _proxies.FaultOf(certificate, sent);
-        if (fault is not null && proxyFault is not null)
+        string? fault = _users is null ? NoAuthority : _users.ChainFaultOf(certificate, sent);
+        string? proxyFault = _proxies is null ? NoAuthority : _proxies.ChainFaultOf(certificate, sent);
+        if ((_users ?? _proxies)?.DateFaultOf(certificate) is { } untimely)
+        {
+            Note(certificate, untimely);
+        }
+        else if (fault is not null && proxyFault is not null)
         {
             Note(certificate, _users is null ? proxyFault : fault);
         }

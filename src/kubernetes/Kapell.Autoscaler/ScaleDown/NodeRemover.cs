@@ -118,11 +118,11 @@ internal sealed class NodeRemover(KubeClient client, Informer pods, Informer bud
             return why;
         }
 
-        DateTimeOffset end = time.GetUtcNow() + settings.GraceMax + AfterGrace;
+        DateTimeOffset end = time.GetSteadyNow() + settings.GraceMax + AfterGrace;
         HashSet<string> uids = [.. moving.Select(static p => p.Uid)];
         while (PodsOn(node).Any(p => uids.Contains(p.Uid)))
         {
-            if (time.GetUtcNow() > end)
+            if (time.GetSteadyNow() > end)
             {
                 return "the evicted pods did not terminate in time";
             }
@@ -136,7 +136,7 @@ internal sealed class NodeRemover(KubeClient client, Informer pods, Informer bud
     private async Task<string?> EvictAsync(KubeObject pod, CancellationToken stopping)
     {
         events.Normal(pod, "ScaleDown", "deleting pod for node scale down");
-        DateTimeOffset end = time.GetUtcNow() + settings.EvictionTime;
+        DateTimeOffset end = time.GetSteadyNow() + settings.EvictionTime;
         long grace = Math.Min(pod.Spec.Long("terminationGracePeriodSeconds", 30), (long)settings.GraceMax.TotalSeconds);
         JsonObject eviction = new()
         {
@@ -155,7 +155,7 @@ internal sealed class NodeRemover(KubeClient client, Informer pods, Informer bud
             {
                 return null; // The pod was already deleted, or recreated with another UID.
             }
-            catch (StatusException e) when (time.GetUtcNow() + EvictionPause > end)
+            catch (StatusException e) when (time.GetSteadyNow() + EvictionPause > end)
             {
                 events.Warning(pod, "ScaleDownFailed", "failed to delete pod for ScaleDown");
                 return $"pod {pod.Key} could not be evicted: {e.Message}";

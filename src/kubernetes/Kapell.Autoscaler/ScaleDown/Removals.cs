@@ -1,4 +1,5 @@
 using Kapell.Autoscaler.Groups;
+using Kapell.Client;
 using Kapell.Machinery;
 
 namespace Kapell.Autoscaler.ScaleDown;
@@ -69,7 +70,7 @@ internal sealed class Removals(NodeRemover remover, RemovalSettings settings, Ti
             lock (_gate)
             {
                 _going.Remove(node.Node.Name);
-                _notBefore = time.GetUtcNow() + (why is null ? settings.DelayAfterDelete : settings.DelayAfterFailure);
+                _notBefore = time.GetSteadyNow() + (why is null ? settings.DelayAfterDelete : settings.DelayAfterFailure);
             }
         }
 

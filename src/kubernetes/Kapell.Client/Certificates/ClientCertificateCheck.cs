@@ -13,16 +13,20 @@ public sealed class ClientCertificateCheck(X509Certificate2Collection authoritie
 {
     /// <summary>Returns null if the certificate is valid, otherwise the reason why not, with its subject, issuer and expiry date.</summary>
     /// <param name="sent">The chain that the client sent, which supplies the intermediate CAs.</param>
-    public string? FaultOf(X509Certificate2 certificate, X509Chain? sent)
-    {
-        if (DateFaultOf(certificate) is { } fault)
-        {
-            return fault;
-        }
+    public string? FaultOf(X509Certificate2 certificate, X509Chain? sent) => DateFaultOf(certificate) ?? ChainFaultOf(certificate, sent);
 
+    /// <summary>
+    /// Checks all but the validity period, so that the result holds for a whole connection, also if the clock is corrected meanwhile. Each
+    /// request then needs <see cref="DateFaultOf"/>.
+    /// </summary>
+    public string? ChainFaultOf(X509Certificate2 certificate, X509Chain? sent)
+    {
+        DateTimeOffset now = time.GetUtcNow();
+        DateTime whileValid = now < certificate.NotBefore ? certificate.NotBefore : now.LocalDateTime;
+        whileValid = now > certificate.NotAfter ? certificate.NotAfter.AddSeconds(-1) : whileValid;
         X509ChainStatusFlags flags = new TrustAnchors(authorities).Verify(certificate,
             [.. sent?.ChainElements.Select(static e => e.Certificate) ?? [], .. sent?.ChainPolicy.ExtraStore ?? []],
-            TrustAnchors.ClientUsage, time.GetUtcNow().LocalDateTime);
+            TrustAnchors.ClientUsage, whileValid);
         if (flags == X509ChainStatusFlags.NoError)
         {
             return null;

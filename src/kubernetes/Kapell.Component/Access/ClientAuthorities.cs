@@ -49,10 +49,10 @@ internal sealed class ClientAuthorities
 
         ClientHandshake.Ask(handshake, (shown, chain) =>
         {
-            bool isUser = trust.Users is { } users && users.FaultOf(shown, chain) is null;
-            bool isProxy = trust.Proxies is { } proxies && proxies.FaultOf(shown, chain) is null;
+            bool isUser = trust.Users is { } users && users.ChainFaultOf(shown, chain) is null;
+            bool isProxy = trust.Proxies is { } proxies && proxies.ChainFaultOf(shown, chain) is null;
             connection.Features.Set(new Verdict(shown, isUser, isProxy ? trust.Headers : null, any));
-            if (!isUser && !isProxy && any.FaultOf(shown, chain) is { } fault)
+            if ((isUser || isProxy ? any.DateFaultOf(shown) : any.FaultOf(shown, chain)) is { } fault)
             {
                 Log.CertificateRefused(_log, fault);
             }

@@ -15,11 +15,11 @@ public sealed class ClientHandshake(ClientCertificateCheck check, Action<string>
     /// <summary>Requests a client certificate and stores it in the connection's features as a <see cref="CallerCertificate"/>.</summary>
     public void Accept(ConnectionContext connection, SslServerAuthenticationOptions handshake) => Ask(handshake, (shown, chain) =>
     {
-        string? fault = check.FaultOf(shown, chain);
+        string? fault = check.ChainFaultOf(shown, chain);
         connection.Features.Set(new CallerCertificate(shown, fault));
-        if (fault is not null)
+        if ((check.DateFaultOf(shown) ?? fault) is { } why)
         {
-            refused(fault);
+            refused(why);
         }
     });
 

@@ -41,6 +41,22 @@ public class PortTests
         Assert.Contains(port.Log.Lines, l => l.Contains("\"CN=mallory\", issued by \"CN=strangers\"", StringComparison.Ordinal));
     }
 
+    [Theory]
+    [InlineData(-4000)]
+    [InlineData(4000)]
+    public async Task A_connection_from_the_time_of_a_wrong_clock_is_accepted_once_that_is_set(int days)
+    {
+        await using TestPort port = await TestPort.StartAsync();
+        using X509Certificate2 certificate = port.Authority.Sign("CN=alice, O=system:masters", TestAuthority.ForClients);
+        using HttpClient client = port.Client(certificate);
+        Uri api = new("/api", UriKind.Relative);
+        port.Clock.Offset = TimeSpan.FromDays(days);
+        using HttpResponseMessage refused = await client.GetAsync(api, TestContext.Current.CancellationToken);
+        port.Clock.Offset = TimeSpan.Zero;
+        using HttpResponseMessage accepted = await client.GetAsync(api, TestContext.Current.CancellationToken);
+        Assert.Equal((401, 200), ((int)refused.StatusCode, (int)accepted.StatusCode));
+    }
+
     [Fact]
     public async Task A_server_whose_port_is_taken_ends_and_has_written_nothing()
     {

@@ -3,6 +3,7 @@ using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using Kapell.ApiServer;
 using Kapell.ApiServer.Http;
+using Kapell.TestKit;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kube.Tests.Server;
@@ -33,13 +34,15 @@ internal sealed class TestPort : IAsyncDisposable
             RequestHeaderUsernameHeaders = ["X-Remote-User"],
             RequestHeaderGroupHeaders = ["X-Remote-Group"],
         };
-        _host = new ApiServerHost(change?.Invoke(options) ?? options, new MemoryEtcd(), TimeProvider.System, 1, new LoggerFactory([Log]));
+        _host = new ApiServerHost(change?.Invoke(options) ?? options, new MemoryEtcd(), Clock, 1, new LoggerFactory([Log]));
         _running = _host.RunAsync(ready.SetResult, _stopping.Token);
     }
 
     public TestAuthority Authority { get; } = new("ca", DateTimeOffset.UtcNow);
 
     public TestAuthority ProxyAuthority { get; } = new("proxy-ca", DateTimeOffset.UtcNow);
+
+    public WrongClock Clock { get; } = new(TimeProvider.System);
 
     public LogLines Log { get; } = new();
 
