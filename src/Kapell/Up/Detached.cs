@@ -62,6 +62,13 @@ internal static class Detached
                 return 0;
             }
 
+            if (IsWaiting(layout, child.Id) && !layout.Record.Read().HasPeers())
+            {
+                output.WriteLine("it is not ready, and goes on in the background\n"
+                    + $"  next: kapell status --data-dir {ShellText.Quote(layout.DataDir)} shows what it waits for");
+                return 1;
+            }
+
             if (IsWaiting(layout, child.Id))
             {
                 output.WriteLine($"it goes on in the background, and is ready as soon as there is a majority\n  next: start the other "
@@ -91,7 +98,7 @@ internal static class Detached
         return file.Position;
     }
 
-    /// <summary>True while the process waits for a majority of the servers.</summary>
+    /// <summary>True while the process waits for a majority of the servers, or for a person.</summary>
     public static bool IsWaiting(ClusterLayout layout, int pid)
     {
         try

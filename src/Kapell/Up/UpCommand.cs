@@ -207,7 +207,7 @@ internal static class UpCommand
                         .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }
 
-                _ = starting.IsCompleted ? null : manager.Ready("waits for a majority of the servers"); // the next call reports a failure
+                _ = starting.IsCompleted ? null : manager.Ready("waits; kapell status says for what"); // the next call reports a failure
                 await starting;
                 output.Write(manager.Ready("ready") is { } fault ? fault + "\n" : "");
                 await host.WaitAsync(stopping);

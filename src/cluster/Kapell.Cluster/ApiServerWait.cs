@@ -13,7 +13,11 @@ internal sealed class ApiServerWait(ServerRole role)
     private const string WebhookHint =
         "; if an admission webhook is in the way, start again, and delete its configuration with kubectl while the start waits";
 
-    public Polling Polling { get; } = new(role.Time, StartLimit.Of(role.Options)) { Interval = Interval(role.Options) };
+    public Polling Polling { get; } = new(role.Time, StartLimit.Of(role.Options))
+    {
+        Interval = Interval(role.Options),
+        WaitsForPerson = role.Damage.HoldsUpStartAsync,
+    };
 
     /// <summary>The polling interval, which is shorter for test clusters.</summary>
     public static TimeSpan Interval(ClusterOptions options) => TimeSpan.FromMilliseconds(options.Durable ? 25 : 5);

@@ -143,6 +143,11 @@ internal sealed class ClusterHost : IAsyncDisposable
             _duties.Start(duty);
         }
 
+        foreach (Duty duty in Extensions.SelectMany(static extension => extension.Duties))
+        {
+            _duties.Start(duty);
+        }
+
         if (_role.Options is { Durable: true, IsHosted: false }) // the clusters of a test share their process's calls
         {
             _duties.Start(new Duty("calls", "CallTimedOut", MachineRole.Period, ReportHungCallsAsync));
@@ -191,11 +196,24 @@ internal sealed class ClusterHost : IAsyncDisposable
         catch (UpException e)
         {
             _stopsPods = e.Ends == Ending.HostAndPods;
+            SaveStopReason(e);
             throw;
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.Cancelled && stopping.IsCancellationRequested)
         {
             throw new OperationCanceledException("the machine stops", e, stopping);
+        }
+    }
+
+    private void SaveStopReason(UpException reason)
+    {
+        try
+        {
+            UnsyncedFile.WriteText(_layout.StopReasonFile, ProblemException.Inline(reason));
+        }
+        catch (IOException e)
+        {
+            _role.Parts.Say($"kapell status will not know why this process has stopped: {e.Message}");
         }
     }
 

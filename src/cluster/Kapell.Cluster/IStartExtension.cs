@@ -3,6 +3,9 @@ namespace Kapell.Cluster;
 /// <summary>Adds steps to a server's start. A step that throws fails the start.</summary>
 internal interface IStartExtension
 {
+    /// <summary>The background work that follows the start.</summary>
+    IEnumerable<Duty> Duties => [];
+
     /// <summary>Runs while the data folder is locked, before the first component.</summary>
     Task PrepareAsync(CancellationToken stopping) => Task.CompletedTask;
 

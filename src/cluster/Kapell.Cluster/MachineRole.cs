@@ -1,3 +1,4 @@
+using System.Text;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
@@ -11,6 +12,7 @@ internal abstract class MachineRole(ClusterOptions options, TimeProvider time, T
 {
     /// <summary>The period in which a machine follows changes of itself and of its cluster.</summary>
     public static readonly TimeSpan Period = TimeSpan.FromSeconds(10);
+    private string? _shownWait;
 
     public ClusterOptions Options { get; } = options;
 
@@ -44,6 +46,21 @@ internal abstract class MachineRole(ClusterOptions options, TimeProvider time, T
 
     /// <summary>The role's own duties once the machine is ready.</summary>
     public abstract IEnumerable<Duty> Duties { get; }
+
+    /// <summary>Says that the start waits without a limit, and leaves that for <c>kapell status</c> and <c>--detach</c>.</summary>
+    public void ShowWait(string why, string next)
+    {
+        if (why == _shownWait && File.Exists(Layout.WaitingFile))
+        {
+            return;
+        }
+
+        _shownWait = why;
+        Output.WriteLine(Layout.Record.Read().HasPeers() ? $"  {why}" : $"  {why}\n  next: {next}"); // --detach names the other servers
+        Output.Flush();
+        byte[] text = Encoding.UTF8.GetBytes($"{Environment.ProcessId}\n{why}\n  next: {next}\n");
+        PrivateFile.WritePublic(Layout.WaitingFile, text, durable: false);
+    }
 
     /// <exception cref="UpException">The data folder belongs to the other role.</exception>
     public abstract void CheckFolder();

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Keys;
@@ -158,8 +159,12 @@ internal sealed class OperationRunner(ClusterOptions options, TimeProvider time,
         Authorities = Keys.TrustedAuthorities,
         TrustsNextKeys = Keys.AreTrusted,
         UsesNextKeys = Keys.AreUsed,
-        Folders = Directory.Exists(_layout.DataDir)
-            ? [.. new DirectoryInfo(_layout.DataDir).GetDirectories(Facts.StoreFolder + "*").Select(static d => d.Name)] : [],
+        Folders =
+        [
+            .. FoldersIn(_layout.DataDir, Facts.StoreFolder + "*"), .. FoldersIn(_layout.Etcd, Facts.StoreFolder + "*"),
+            .. FoldersIn(_layout.Etcd, "member"),
+        ],
+        StorePlace = PlaceOfStore(),
         IsStoreEmpty = facts.Member == MemberState.Stopped && Directory.Exists(_layout.Etcd) && !_layout.HasStoreFiles,
         OlderPods = _olderPods,
         Content = Content,
@@ -167,6 +172,24 @@ internal sealed class OperationRunner(ClusterOptions options, TimeProvider time,
         Now = time.GetUtcNow(),
         Random = RandomNumberGenerator.GetHexString(8, lowercase: true),
     };
+
+    private IEnumerable<string> FoldersIn(string parent, string pattern) => !Directory.Exists(parent) ? []
+        : Directory.GetDirectories(parent, pattern).Select(path => Path.GetRelativePath(_layout.DataDir, path));
+
+    private StorePlace PlaceOfStore()
+    {
+        if (!Platform.IsLinux || !Directory.Exists(_layout.Etcd))
+        {
+            return StorePlace.Folder;
+        }
+
+        if (new DirectoryInfo(_layout.Etcd).LinkTarget is not null)
+        {
+            return StorePlace.Link;
+        }
+
+        return MountTable.IsMountPoint(_layout.Etcd) ? StorePlace.MountPoint : StorePlace.Folder;
+    }
 
     private async Task PerformAsync(Step step, CancellationToken stopping)
     {

@@ -14,7 +14,7 @@ internal sealed class PostponedSetup(TimeProvider time, TimeSpan interval)
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(3);
     private readonly ConcurrentQueue<(Func<Task<string?>> Run, string Why)> _steps = new();
 
-    /// <summary>False for a cluster in which nobody can block a step. A step that fails there is a fault of the start.</summary>
+    /// <summary>True in a hosted cluster, and with webhooks, policies or damage. Elsewhere a failed step fails the start.</summary>
     public bool IsAllowed { get; set; }
 
     /// <summary>Why the start has postponed a step, which is known before the duty's first round; null once none is left.</summary>

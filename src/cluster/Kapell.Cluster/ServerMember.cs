@@ -54,15 +54,12 @@ internal sealed class ServerMember
     public async Task<string> StartAsync(Action starting, CancellationToken stopping)
     {
         _starting = starting;
-        string? told = null;
         await _runner.RunAsync(_life, stopping, async wait =>
         {
             TimeSpan waited = await SeekPeersAsync(stopping);
-            if (wait.Limit is null && waited > 2 * PeersLostAfter && wait.Why != told)
+            if (wait.Limit is null && waited > 2 * PeersLostAfter)
             {
-                SayWhileStarting(told = wait.Why);
-                PrivateFile.WritePublic(_role.Layout.WaitingFile,
-                    Encoding.UTF8.GetBytes($"{Environment.ProcessId}\n{wait.Why}\n  next: {wait.Next}\n"), durable: false);
+                _role.ShowWait(wait.Why, wait.Next);
             }
 
             await _role.Time.DelayAsync(waited < PeersLostAfter ? ApiServerWait.Interval(_role.Options) : PeersLostAfter / 10, stopping);

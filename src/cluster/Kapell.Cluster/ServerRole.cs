@@ -28,6 +28,7 @@ internal sealed class ServerRole : MachineRole
     {
         Nodes = _nodes = nodes;
         Postponed = new PostponedSetup(time, ApiServerWait.Interval(options));
+        Damage = new DamageCheck(this);
         _member = new ServerMember(this, () => Certificates.Ensure());
         _manifests = options.ApplyFolder.Length == 0 ? null
             : new ManifestFolder(options.ApplyFolder, () => new KubeClient(Kubeconfig.LoadRestConfig(Layout.Kubeconfig), time), time);
@@ -45,6 +46,8 @@ internal sealed class ServerRole : MachineRole
     public ServerMain ApiServerMain { get; init; } = ApiServer.ApiServerCommand.RunAndSignalAsync;
 
     public PostponedSetup Postponed { get; }
+
+    public DamageCheck Damage { get; }
 
     public ClusterCertificates Certificates =>
         new(Options, Layout, Plan.NodeAddress, [.. _nodes.LocalNodes.Skip(1).Select(static s => s.Name)], Time);
@@ -67,6 +70,7 @@ internal sealed class ServerRole : MachineRole
                 RetryAfter = TimeSpan.FromSeconds(1),
             };
             yield return new("disk", "StoreDiskLow", Period, CheckDiskAsync);
+            yield return new("damage", "StoreDamaged", Period, Damage.RunAsync) { StallsAfter = Duty.TransferMax };
 
             // A hosted cluster's quota is derived from its memory.
             StoreRoom room = new(Store) { Memory = Options.IsHosted ? null : (MemoryBudget.OfProcess, Time) };
@@ -203,8 +207,8 @@ internal sealed class ServerRole : MachineRole
                 await c.TryGetAsync("/readyz", stopping) is (false, var text) ? text : await AccessBindings.EnsureAsync(c, stopping),
                 stopping);
         });
-        await Server.AsAdministratorAsync(
-            async client => Postponed.IsAllowed = Options.IsHosted || await UserAdmission.ExistsAsync(client, stopping), stopping);
+        await Server.AsAdministratorAsync(async client => Postponed.IsAllowed = Options.IsHosted
+            || await UserAdmission.ExistsAsync(client, stopping) || await Damage.IsSuspectedAsync(stopping), stopping);
         if (!StaysAlone)
         {
             ServerAdmission admission = new(Layout, Api, Time, Parts.Say, _member.ExpectServer);
@@ -240,6 +244,8 @@ internal sealed class ServerRole : MachineRole
         {
             await Parts.StepAsync("manifests", () => ApplyAtStartAsync(_manifests, stopping));
         }
+
+        File.Delete(Layout.WaitingFile);
     }
 
     public override void SaveSettings()

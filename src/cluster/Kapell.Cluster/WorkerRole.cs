@@ -1,5 +1,6 @@
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
@@ -396,12 +397,25 @@ internal sealed class WorkerRole(
     private async Task<string> UntilReadyAsync(NodeReadiness readiness, CancellationToken stopping)
     {
         KubeObject? node = null;
+        string? refusal = null;
+        long began = Time.GetTimestamp();
         await UntilAsync($"node {Options.NodeName} is not Ready", "see " + Path.Combine(Layout.Logs, "kubelet.log"), async own =>
         {
             Parts.ThrowIfEnded();
-            return readiness.WhyNot(node = await _node.FindAsync(own, stopping));
+            string? whyNot = readiness.WhyNot(node = await _node.FindAsync(own, stopping));
+
+            // A webhook that is down keeps the kubelet from reporting. The node must stay, because that webhook's pod may need it.
+            if (whyNot is not null && Time.GetElapsedTime(began) > Period
+                && await UserAdmission.RefusalOfStatusAsync(own, Options.NodeName, stopping) is { } error
+                && error.Contains(DeadWebhooks.Failure, StringComparison.Ordinal))
+            {
+                refusal = error;
+            }
+
+            return refusal is null ? whyNot : null;
         }, stopping);
-        return NodeReadiness.Describe(node!);
+        return refusal is null ? NodeReadiness.Describe(node!)
+            : "not checked, because its status cannot be written: " + VisibleText.Line(refusal);
     }
 
     private async Task UntilAsync(string what, string next, Func<KubeClient, Task<string?>> attempt, CancellationToken stopping)

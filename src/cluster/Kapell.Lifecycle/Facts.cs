@@ -6,6 +6,9 @@ internal sealed record Facts
     /// <summary>The folder of the store in the data folder, and that of a store being recovered or restored.</summary>
     public const string StoreFolder = "etcd", NextStoreFolder = "etcd.new";
 
+    /// <summary>The folder with the member's files, which is set aside where <see cref="StoreFolder"/> cannot be.</summary>
+    public const string MemberFolder = StoreFolder + "/member";
+
     /// <summary>This machine's node name.</summary>
     public required string Name { get; init; }
 
@@ -16,11 +19,13 @@ internal sealed record Facts
 
     public MachineRecord Record { get; init; } = new();
 
-    /// <summary>The names of the folders in the data folder that hold a store, present or former.</summary>
+    /// <summary>The folders that hold a store, present or former, relative to the data folder.</summary>
     public IReadOnlyList<string> Folders { get; init; } = [];
 
     /// <summary>True if a stopped member's folder exists without its files, as the mount point of an absent disk does.</summary>
     public bool IsStoreEmpty { get; init; }
+
+    public StorePlace StorePlace { get; init; }
 
     public MemberState Member { get; init; }
 
@@ -75,6 +80,9 @@ internal sealed record Facts
 
     public string PathOf(string folder) => Path.Combine(DataDir, folder);
 }
+
+/// <summary>What <see cref="Facts.StoreFolder"/> is. A link and a mount point put the store on a disk of its own.</summary>
+internal enum StorePlace { Folder, Link, MountPoint }
 
 internal enum MemberState
 {

@@ -127,7 +127,7 @@ internal sealed class Joining(IReadOnlyList<KnownServer> servers, ClusterEpoch e
             Servers = [.. others.Select(static m => new KnownServer(m.ClientUrl, m.Name)), new KnownServer(url, facts.Name)],
             MarksAfter = via.Revision,
             HasRun = false,
-            Pending = facts.HasStore ? new PendingWork(PendingKind.SetAside, Aside: StoreSwap.AsideName(facts, aside)) : null,
+            Pending = facts.HasStore ? new PendingWork(PendingKind.SetAside, Aside: StoreSwap.AsideNameForJoin(facts, aside)) : null,
         };
     }
 }

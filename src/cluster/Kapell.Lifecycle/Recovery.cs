@@ -79,6 +79,12 @@ internal sealed class Recovery(IReadOnlyList<string> confirmed) : Operation
                 "run it on a server that is left, or name its folder with --data-dir; without one, kapell restore takes a backup");
         }
 
+        if (facts.StorePlace == StorePlace.MountPoint && facts.Survey.All.All(static a => !a.HasQuorum))
+        {
+            return new Refuse($"{facts.PathOf(Facts.StoreFolder)} is a mount point, so a recovered store cannot take its place",
+                "kapell down --force; mount that disk elsewhere, and replace the folder with a link to it; then repeat this");
+        }
+
         if (facts.Survey.All.FirstOrDefault(static a => a.HasQuorum) is { } living)
         {
             return new Refuse($"the cluster needs no recovery: the store on {living.Name} has a leader",

@@ -27,6 +27,7 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
             return facts.Member switch
             {
                 MemberState.Damaged when _isDamaged => new StopMember(),
+                MemberState.Damaged when !facts.Record.HasPeers() => RestoreDamaged(facts),
                 MemberState.Stopped when _isDamaged => ReplaceDamaged(facts),
                 MemberState.Stopped => BeforeStart(facts),
                 MemberState.Running => WhileRunning(facts),
@@ -79,12 +80,21 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
             return new DeleteDamagedStore(earlier) { Says = $"deleted {facts.PathOf(earlier)}: only the last damaged store is kept" };
         }
 
-        string aside = StoreSwap.AsideName(facts, $"{Facts.StoreFolder}.damaged-{facts.Random}");
+        string aside = StoreSwap.AsideNameForJoin(facts, $"{Facts.StoreFolder}.damaged-{facts.Random}");
         PendingWork join = new(PendingKind.Join, facts.Record.Store, aside);
         return new SaveRecord(facts.Record with { Pending = join, DamagedStore = aside })
         {
             Says = "this server's store is damaged (see kapell logs etcd, and dmesg): it joins again",
         };
+    }
+
+    private static Refuse RestoreDamaged(Facts facts)
+    {
+        string aside = facts.PathOf(StoreSwap.AsideName(facts, $"{Facts.StoreFolder}.damaged"));
+        return new Refuse("the store is damaged (see kapell logs etcd, and dmesg), and there is no other server. A backup, if kapell "
+                + "backup list shows one, lacks only the last seconds",
+            $"mv {ShellText.Quote(facts.PathOf(Facts.StoreFolder))} {ShellText.Quote(aside)} "
+                + $"&& kapell restore --at now --data-dir {ShellText.Quote(facts.DataDir)}");
     }
 
     /// <summary>The member with the newest start mark of this server, if this disk has not drawn that mark.</summary>

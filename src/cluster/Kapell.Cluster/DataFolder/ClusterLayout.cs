@@ -48,8 +48,8 @@ internal sealed class ClusterLayout(string dataDir)
     /// <summary>The file in which an isolated server asks the host's process to try an upgrade's program.</summary>
     public string NextProgramFile => Path.Combine(Machine, "next-program");
 
-    /// <summary>The file that says why the host's process has stopped an isolated server.</summary>
-    public string StopReasonFile => Path.Combine(Machine, "stop-reason");
+    /// <summary>The file that says why the last process has stopped by itself, or has not started.</summary>
+    public string StopReasonFile => Path.Combine(Logs, "stop-reason");
 
     /// <summary>True if the server runs in an isolated node, and this process outside of it.</summary>
     public bool IsIsolated => !IsInNode && Directory.Exists(Machine);

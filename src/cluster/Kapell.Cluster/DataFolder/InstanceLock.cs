@@ -26,6 +26,11 @@ internal sealed class InstanceLock : IDisposable
             File.Delete(layout.ReadyFile);
             File.Delete(layout.WaitingFile);
             File.Delete(layout.FaultsFile);
+            if (File.Exists(layout.StopReasonFile))
+            {
+                File.Delete(layout.StopReasonFile);
+            }
+
             return new InstanceLock(file, layout.PidFile);
         }
         catch (IOException) when (Holder(layout) is { } pid)

@@ -10,7 +10,12 @@ namespace Kapell.Cluster.DataFolder;
 /// <param name="limit">How long a wait may take.</param>
 internal sealed class Polling(TimeProvider time, TimeSpan limit)
 {
+    private static readonly TimeSpan AskEvery = TimeSpan.FromSeconds(10);
+
     public TimeSpan Interval { get; init; } = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>Is asked every ten seconds of a wait. While it returns true, the limit starts anew, and attempts are rare.</summary>
+    public Func<CancellationToken, Task<bool>>? WaitsForPerson { get; init; }
 
     /// <summary>
     /// True for the errors of an API server or store that is unreachable or refuses a request. A cancellation that the caller did not ask
@@ -30,11 +35,19 @@ internal sealed class Polling(TimeProvider time, TimeSpan limit)
     /// <exception cref="UpException">The limit has passed.</exception>
     public async Task UntilAsync(string what, string next, Func<Task<string?>> attempt, CancellationToken stopping)
     {
-        for (long began = time.GetTimestamp(); ; await time.DelayAsync(Interval, stopping))
+        (long began, long asked, bool isHeld) = (time.GetTimestamp(), time.GetTimestamp(), false);
+        for (; ; await time.DelayAsync(isHeld ? AskEvery / 10 : Interval, stopping))
         {
             string? why;
             try
             {
+                if (WaitsForPerson is not null && time.GetElapsedTime(asked) >= AskEvery)
+                {
+                    asked = time.GetTimestamp();
+                    isHeld = await WaitsForPerson(stopping);
+                }
+
+                began = isHeld ? time.GetTimestamp() : began;
                 why = await attempt();
             }
             catch (Exception e) when (IsTransient(e, stopping))

@@ -23,21 +23,6 @@ internal sealed class ClaimRestore(
 
     public static void Unbind(JsonObject claim) => Array.ForEach(Binding, name => claim.Object("metadata", "annotations")?.Remove(name));
 
-    /// <summary>Checks that a claim can be deleted and created again without losing its files.</summary>
-    /// <exception cref="UpException">Its volume would be deleted with it.</exception>
-    public async Task RequireRetainedAsync(ObjectKey claim, CancellationToken stopping)
-    {
-        foreach (KubeObject volume in (await live.ListAsync(Resources.PersistentVolumes, "", stopping)).Items.Where(IsDeletedWithClaim))
-        {
-            JsonElement holder = volume.Spec.Get("claimRef");
-            if (claim == new ObjectKey(holder.Text("namespace"), holder.Text("name")))
-            {
-                throw new UpException($"it is damaged in the store, and replacing it would delete the files of its volume {volume.Name}",
-                    $"kubectl patch pv {volume.Name} " + """-p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'; then repeat this""");
-            }
-        }
-    }
-
     /// <summary>Reserves a volume for a claim that is about to be created, and makes the claim bind to it.</summary>
     /// <returns>Where the data comes from; empty for a claim that never had a volume.</returns>
     /// <exception cref="UpException">The volume exists, but cannot be taken.</exception>

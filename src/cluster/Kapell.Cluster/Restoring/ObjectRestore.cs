@@ -29,15 +29,21 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
     /// <exception cref="UpException">The namespace is being deleted.</exception>
     public async Task RunAsync(CancellationToken stopping)
     {
-        KubeObject? space = await BackupObjects.FindAsync(live, Resources.Namespaces, backup.Namespace.Key, stopping);
+        (KubeObject? space, bool isDamaged) = await FindLiveAsync(Resources.Namespaces, backup.Namespace.Key, stopping);
         if (space is { IsDeleting: true })
         {
             throw new UpException($"the namespace {Namespace} is still being deleted",
                 $"kubectl describe namespace {Namespace} shows what it waits for");
         }
 
-        _isNewNamespace = space is null;
-        if (_isNewNamespace)
+        _isNewNamespace = space is null && !isDamaged;
+        if (isDamaged)
+        {
+            report.Note($"namespaces/{Namespace}", "it is damaged in the store, so the backup's replaces it. Its objects stay");
+            await live.DeleteAsync(Resources.Namespaces, backup.Namespace.Key, new DeleteOptions { DryRun = isDryRun }, stopping);
+        }
+
+        if (_isNewNamespace || (isDamaged && !isDryRun))
         {
             await live.CreateAsync(Resources.Namespaces, new ObjectKey("", ""), Fresh(backup.Namespace.ToNode()), Options, stopping);
             report.Note($"namespaces/{Namespace}", isDryRun ? "would be created" : "created");
@@ -200,7 +206,7 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
             return false;
         }
 
-        (KubeObject? existing, bool isDamaged) = replaces ? (null, false) : await FindLiveAsync(item, stopping);
+        (KubeObject? existing, bool isDamaged) = replaces ? (null, false) : await FindLiveAsync(item.Resource.Id, item.Value.Key, stopping);
         if (existing is not null)
         {
             if (existing.IsDeleting)
@@ -238,15 +244,14 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         RequireDependencies(item);
         if (isDamaged)
         {
-            await RequireReplaceableAsync(item, stopping);
+            RequireReplaceable(item);
+            await live.DeleteAsync(item.Resource.Id, item.Value.Key, new DeleteOptions { DryRun = isDryRun }, stopping);
             report.Note(item.Title, "it is damaged in the store, so the backup's replaces it");
             if (isDryRun)
             {
                 report.Restored(item.Title, "");
                 return true;
             }
-
-            await live.DeleteAsync(item.Resource.Id, item.Value.Key, DeleteOptions.None, stopping);
         }
 
         JsonObject json = item.Value.ToNode();
@@ -288,11 +293,12 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         return true;
     }
 
-    private async Task<(KubeObject? Existing, bool IsDamaged)> FindLiveAsync(BackupObject item, CancellationToken stopping)
+    private async Task<(KubeObject? Existing, bool IsDamaged)> FindLiveAsync(
+        GroupVersionResource resource, ObjectKey key, CancellationToken stopping)
     {
         try
         {
-            return (await BackupObjects.FindAsync(live, item.Resource.Id, item.Value.Key, stopping), false);
+            return (await BackupObjects.FindAsync(live, resource, key, stopping), false);
         }
         catch (StatusException e) when (e.Status.Reason == "StorageReadError")
         {
@@ -301,13 +307,9 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
     }
 
     /// <summary>A replacement has a new UID, so all that the damaged object owns is deleted. That must not include data.</summary>
-    private async Task RequireReplaceableAsync(BackupObject item, CancellationToken stopping)
+    /// <remarks>The API server itself refuses to delete a damaged claim whose volume is not retained.</remarks>
+    private static void RequireReplaceable(BackupObject item)
     {
-        if (item.Resource.BuiltIn == "persistentvolumeclaims")
-        {
-            await claims.RequireRetainedAsync(item.Value.Key, stopping);
-        }
-
         JsonElement retention = item.Value.Spec.Get("persistentVolumeClaimRetentionPolicy");
         if (!item.Resource.IsBuiltIn || retention.Text("whenDeleted") == "Delete")
         {

@@ -10,51 +10,75 @@ internal static class StoreDamage
 {
     private const string RestoreAll = "kapell down, on each server; then kapell restore --at now, on one";
 
-    /// <exception cref="UpException">The store is damaged, or refuses writes because its members differ.</exception>
-    public static void ThrowIfAny(StatusResponse status)
+    /// <summary>Lists some of the keys whose current values no member has.</summary>
+    public static IEnumerable<string> LostKeys(StatusResponse status) => Find(status, MaintenanceService.LostKeyPrefix);
+
+    /// <param name="server">The server whose member has answered.</param>
+    /// <returns>Null unless the store is damaged, or refuses writes because its members differ.</returns>
+    public static UpException? Explain(StatusResponse status, ClusterOptions server)
     {
         if (status.Errors.Any(static e => e.Contains("alarm:CORRUPT", StringComparison.Ordinal)))
         {
-            throw new UpException($"the servers' stores differ, so they refuse writes: {string.Join("; ", status.Errors)}", RestoreAll);
+            return new UpException($"the servers' stores differ, so they refuse writes: {string.Join("; ", status.Errors)}", RestoreAll);
         }
 
-        if (Find(status, MaintenanceService.LostKeyPrefix) is { } key)
+        if (LostKeys(status).FirstOrDefault() is { } key)
         {
-            throw Lost(StoreKey.Parse(key));
+            return Lost(StoreKey.Parse(key), server);
         }
 
-        if (Find(status, MaintenanceService.DamagedFilePrefix) is { } file)
+        if (status.Errors.Contains(MaintenanceService.RepairNotWritten))
         {
-            throw new UpException($"{file} is damaged (see dmesg). Keep this server running: it replaces the file if the disk has room",
+            return new UpException("the store cannot repair a damaged value, because its file cannot be written (see kapell logs etcd)",
+                $"kapell remove {server.NodeName}; on another server, unless this disk is merely full. Then join again with a new disk");
+        }
+
+        if (Find(status, MaintenanceService.DamagedFilePrefix).FirstOrDefault() is { } file)
+        {
+            return new UpException($"{file} is damaged (see dmesg). Keep this server running: it replaces the file if the disk has room",
                 "kapell logs etcd");
         }
+
+        return null;
     }
 
-    private static string? Find(StatusResponse status, string prefix) =>
-        status.Errors.FirstOrDefault(e => e.StartsWith(prefix, StringComparison.Ordinal))?[prefix.Length..];
+    private static IEnumerable<string> Find(StatusResponse status, string prefix) =>
+        status.Errors.Where(e => e.StartsWith(prefix, StringComparison.Ordinal)).Select(e => e[prefix.Length..]);
 
-    private static UpException Lost(StoreKey key)
+    /// <summary>Uses the certificate that needs no role, because the administrator's rights may come from the damaged object.</summary>
+    private static string KubectlWithoutRoles(ClusterOptions server)
     {
-        string why = $"{key} is damaged on this server's disk (see dmesg), and no other running server has it";
+        string Pki(string file) => ShellText.Quote(new ClusterLayout(server.DataDir).PkiFile(file));
+        return $"kubectl --kubeconfig /dev/null --server https://127.0.0.1:{server.SecurePort} --certificate-authority {Pki("ca.crt")} "
+            + $"--client-certificate {Pki("super-admin.crt")} --client-key {Pki("super-admin.key")}";
+    }
+
+    private static UpException Lost(StoreKey key, ClusterOptions server)
+    {
+        string why = $"{key} is damaged on this server's disk (see dmesg), and neither a running server nor a backup here has it";
         if (key.Kind is null)
         {
             return new UpException(why, RestoreAll);
         }
 
-        string delete = $"kubectl delete {ShellText.Quote(key.Kind)} {ShellText.Quote(key.Name)}";
-        if (key.Namespace is null)
+        // Only a damaged object is deleted alone. A repaired Namespace or CustomResourceDefinition would take its content along.
+        string target = $"{ShellText.Quote(key.Kind)} {ShellText.Quote(key.Name)}"
+            + (key.Namespace is null ? "" : $" -n {ShellText.Quote(key.Namespace)}");
+        string kubectl = key.Kind is "clusterroles" or "clusterrolebindings" ? KubectlWithoutRoles(server) : "kubectl";
+        string delete = $"{kubectl} get {target} 2>&1 | grep -q StorageReadError && {kubectl} delete {target}";
+        string recreate = $"{delete}; then create it again. A restart of Kapell does that for the cluster's own objects";
+        return key switch
         {
-            return new UpException($"{why}. Start any server that is down, or delete the object and create it again", delete);
-        }
-
-        string restore = $"kapell restore --only {key} --at TIME";
-        if (key.Kind is "persistentvolumeclaims" or "statefulsets" || key.Kind.Contains('.'))
-        {
-            return new UpException($"{why}. Deleting it may delete an application's files. Start any server that is down, or use a backup",
-                restore);
-        }
-
-        return new UpException($"{why}. Start any server that is down, or take the object from a backup with {restore}, or delete it",
-            $"{delete} -n {ShellText.Quote(key.Namespace)}");
+            { Namespace: "kube-system", Name: "kapell-removed-nodes" } =>
+                new($"{why}. All nodes are refused meanwhile", $"{delete}; then kapell remove each node again that was removed"),
+            { Kind: "persistentvolumeclaims" or "statefulsets" } =>
+                new($"{why}. Deleting it may delete an application's files", $"kapell restore FILE --only {key}"),
+            { Kind: "namespaces" } => new($"{why}. kapell restore FILE --only {key.Name} takes it from another backup", recreate),
+            _ when key.Kind.Contains('.') =>
+                new($"{why}. Its deletion deletes what it owns, so first remove it from the ownerReferences of claims and Secrets",
+                    $"then {recreate}"),
+            { Namespace: null } => new(why, recreate),
+            _ => new($"{why}. kapell restore FILE --only {key} takes it from another backup", recreate),
+        };
     }
 }

@@ -34,11 +34,10 @@ internal sealed class StoreRoom(KeptClient<EtcdClient> store)
     /// <summary>The memory of the process that holds the store; null to check only the quota.</summary>
     public (MemoryBudget Budget, TimeProvider Time)? Memory { get; init; }
 
-    /// <exception cref="UpException">The store is full, or nearly, or is damaged.</exception>
+    /// <exception cref="UpException">The store is full, or nearly.</exception>
     public async Task CheckAsync(CancellationToken stopping)
     {
         StatusResponse status = await store.UseAsync(client => StoreMembers.StatusAsync(client, stopping));
-        StoreDamage.ThrowIfAny(status);
         long percent = status.DbSizeQuota > 0 ? 100 * status.DbSizeInUse / status.DbSizeQuota : 0;
         string? shortage = MemoryShortage(status.DbSizeInUse);
         if (percent < WarningPercent && shortage is null)

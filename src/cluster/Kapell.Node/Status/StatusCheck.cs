@@ -35,7 +35,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         {
             Report.Items.Add(new("kapell", $"no kapell runs on {layout.DataDir}"
                 + (NodePath.HasPods(layout) ? ", but its containers do; kapell down stops them" : "")
-                + (File.Exists(layout.StopReasonFile) ? $"\n  it has stopped because {File.ReadAllText(layout.StopReasonFile)}" : "")
+                + (MayRead(layout.StopReasonFile) ? $"\n  it has stopped because {StopReason()}" : "")
                 + $"\n  next: kapell {(File.Exists(layout.JoinedFile) ? "join" : "up")} {NamedCluster.FlagOf(layout)}", false, ""));
             return;
         }
@@ -69,6 +69,8 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
             Add(duty, "fails: " + ProblemException.Show(fault), healthy: false);
         }
     }
+
+    private string StopReason() => VisibleText.Line(File.ReadAllText(layout.StopReasonFile));
 
     /// <summary>A node with an address that its machine has lost is still Ready, but the other nodes cannot reach its pods.</summary>
     private void CheckPinnedAddresses()
@@ -212,7 +214,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         using KubeClient admin = ClusterRequests.AsAdministrator(layout, ready.SecurePort, time);
         try
         {
-            Add("webhook", (await UserAdmission.FindDeadAsync(admin.Config, time, default)).Select(ProblemException.Show), healthy: false);
+            Add("webhook", (await DeadWebhooks.FindAsync(admin.Config, time, default)).Select(ProblemException.Show), healthy: false);
         }
         catch (Exception e) when (Polling.IsTransient(e, default))
         {
@@ -335,7 +337,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
             using FileStream probe = File.OpenRead(file);
             return true;
         }
-        catch (Exception e) when (e is UnauthorizedAccessException or FileNotFoundException)
+        catch (Exception e) when (e is UnauthorizedAccessException or FileNotFoundException or DirectoryNotFoundException)
         {
             return false;
         }

@@ -43,6 +43,22 @@ internal sealed class DatabaseReader(IDiskFile file, string path, long length)
         }
     }
 
+    /// <summary>Finds the value that a key got at a revision, without loading the store. Null if the database lacks that write.</summary>
+    /// <exception cref="CorruptDatabaseException">The database is damaged.</exception>
+    public byte[]? FindValue(byte[] key, long revision)
+    {
+        byte[]? found = null;
+        _bolt.Visit(DatabaseBuckets.Key, (place, record) =>
+        {
+            if (RevisionKey.TryRead(place, out RevisionKey written) && written.Main == revision && !written.IsTombstone
+                && KeyValueRecord.Parse(record) is var entry && entry.Key.SequenceEqual(key))
+            {
+                found = entry.Value.ToArray();
+            }
+        });
+        return found;
+    }
+
     /// <summary>Reads the users and roles.</summary>
     /// <exception cref="CorruptDatabaseException">The database is damaged.</exception>
     public AuthTables ReadAuth()

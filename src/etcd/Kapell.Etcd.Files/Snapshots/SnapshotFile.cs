@@ -62,6 +62,14 @@ internal static class SnapshotFile
         }
     }
 
+    /// <summary>Verifies a snapshot, and finds the value that a key got at a revision; null if the snapshot lacks that write.</summary>
+    public static byte[]? FindValue(IDisk disk, string path, byte[] key, long revision)
+    {
+        using IDiskFile file = disk.Open(path, DiskOpen.Read);
+        Verify(file);
+        return new DatabaseReader(file, path, DatabaseBytes(file)).FindValue(key, revision);
+    }
+
     /// <summary>Computes the SHA-256 of a file's first bytes.</summary>
     public static byte[] Digest(IDiskFile file, long bytes)
     {

@@ -21,6 +21,9 @@ internal sealed class ValueRepair(Action<Action<MvccStore>> reading, IComparedMe
     public IEnumerable<byte[]> LostKeys(MvccStore store) =>
         _lost.Where(damage => store.Locate(damage) is { IsCurrent: true }).Select(static damage => damage.Key);
 
+    /// <summary>True if the last attempt got an intact copy of a value, but could not write it.</summary>
+    public bool HasUnwritten { get; private set; }
+
     /// <summary>Tries once to repair each value whose damage is known.</summary>
     /// <returns>True if all were repaired.</returns>
     public async Task<bool> TryRepairAsync(CancellationToken cancellation)
@@ -44,7 +47,7 @@ internal sealed class ValueRepair(Action<Action<MvccStore>> reading, IComparedMe
                 }
             }
 
-            _lost = [.. lost];
+            (_lost, HasUnwritten) = ([.. lost], !areAllWritten);
             return lost.Count == 0 && areAllWritten;
         }
         finally

@@ -31,6 +31,9 @@ internal sealed class MaintenanceService(
     /// <summary>Begins the error of a status that names a damaged checkpoint or segment of the log.</summary>
     internal const string DamagedFilePrefix = "damaged file: ";
 
+    /// <summary>The error of a status whose member cannot write the repair of a value.</summary>
+    internal const string RepairNotWritten = "a damaged value cannot be overwritten";
+
     /// <summary>
     /// The request header with which a snapshot leaves out damaged values. The stream then begins with one message for each key that has
     /// lost its value, with this text as the version and the key as the blob.
@@ -38,7 +41,7 @@ internal sealed class MaintenanceService(
     internal const string WithoutDamage = "kapell-without-damage";
 
     private const int PieceBytes = 32 * 1024;
-    private const int DamagesShown = 3;
+    private const int DamagesShown = 3, LostKeysShown = 1000;
 
     // 3.6 is the only downgrade target that etcd 3.7 accepts, so the error for it explains how to move to etcd 3.6.
     private static readonly EtcdError DowngradeNeedless = new(StatusCode.InvalidArgument,
@@ -103,8 +106,9 @@ internal sealed class MaintenanceService(
         response.Errors.AddRange(replica.Applier.Alarms.Select(static a =>
             $"memberID:{a.Member} alarm:{a.Alarm.ToString().ToUpperInvariant()} "));
         response.Errors.AddRange(shared.Store.Values?.Damages.Take(DamagesShown).Select(static d => "damaged value: " + d.Message) ?? []);
-        response.Errors.AddRange(repair.LostKeys(shared.Store).Take(DamagesShown)
+        response.Errors.AddRange(repair.LostKeys(shared.Store).Take(LostKeysShown)
             .Select(static key => LostKeyPrefix + Encoding.UTF8.GetString(key)));
+        response.Errors.AddRange(repair.HasUnwritten ? [RepairNotWritten] : []);
         if (scrubber.DamagedFile is { } damaged)
         {
             response.Errors.Add(DamagedFilePrefix + damaged);

@@ -19,6 +19,7 @@ internal sealed class RemovedNodes
 {
     public const string NodePrefix = "system:node:";
     private static readonly ObjectKey Key = new("kube-system", "kapell-removed-nodes");
+    private static readonly string KeyText = Key.ToString();
     private readonly IObjectStore _store;
     private readonly ObjectMirror _mirror;
     private readonly ConcurrentDictionary<string, CancellationTokenSource> _revocations = new(StringComparer.Ordinal);
@@ -30,6 +31,9 @@ internal sealed class RemovedNodes
         _mirror = new ObjectMirror(configMaps, store, time, only: Key);
         _mirror.Listen(Revoke, _ => _before = null);
     }
+
+    /// <summary>Lists the ConfigMaps that the mirror lacks because they are damaged.</summary>
+    public Func<IEnumerable<string>> DamagedKeys { get; init; } = static () => [];
 
     /// <summary>Follows the ConfigMap; returns only by cancellation.</summary>
     public Task RunAsync(CancellationToken stopping) => _mirror.RunAsync(stopping);
@@ -51,8 +55,8 @@ internal sealed class RemovedNodes
         // The mirror can lag. A write that would bring the node back, with a new Node or a new certificate, is checked against the store.
         bool mayReturn = context.Features.Get<RequestInfo>()
             is { IsReadOnly: false, Resource: "nodes" or "certificatesigningrequests", Subresource: "" };
-        KubeObject? list = mayReturn || !_mirror.Synced.IsCompleted ? await _store.GetAsync(_mirror.Resource, Key, cancellation)
-            : _mirror.Find(Key);
+        bool asksStore = mayReturn || !_mirror.Synced.IsCompleted || DamagedKeys().Contains(KeyText);
+        KubeObject? list = asksStore ? await _store.GetAsync(_mirror.Resource, Key, cancellation) : _mirror.Find(Key);
         string removed = TimeOf(list, node);
         // A time that cannot be read refuses every certificate of the node.
         bool isRefused = removed.Length > 0

@@ -1,3 +1,4 @@
+using Kapell.ApiServer.Registry;
 using Kapell.ApiServer.Subresources;
 using Microsoft.Extensions.Logging;
 
@@ -32,4 +33,7 @@ public sealed record ServerContext
 
     /// <summary>The server's meter; null if the server has no metrics.</summary>
     internal ServerMeter? Meter { get; init; }
+
+    /// <summary>Lists the keys of a resource's objects that are missing from the caches, because they are damaged in the store.</summary>
+    internal Func<ResourceDefinition, IEnumerable<string>> DamagedKeys { get; init; } = static _ => [];
 }

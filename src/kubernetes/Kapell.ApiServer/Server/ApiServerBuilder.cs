@@ -89,7 +89,7 @@ internal static class ApiServerBuilder
             Served = () => catalogue?.Current.Resources ?? resources,
             Options = options, Store = new ObjectStore(storage, mirror, time), Resources = resources, Time = time,
             Seed = random.NextUInt64(), Logs = logs,
-            Network = network, Meter = meter,
+            Network = network, Meter = meter, DamagedKeys = definition => mirror.For(definition).DamagedKeys,
         };
         parts.OtherStores.AddRange(OtherStores.Add(parts, context, storage, mirror,
             servers => Open(connect?.Invoke(servers) ?? Connect(options, servers, time))));
@@ -147,9 +147,9 @@ internal static class ApiServerBuilder
         ListReader lists = new(storage, mirror);
         ResourceHandler handler = new(
             new GenericRegistry(authorizer, admission, storage, mirror, new FieldOwnership(BuiltinSchemas.Set), context.Served, Below),
-            new Deletion(admission, storage, mirror), new DamagedDeletion(authorizer, storage), storage,
-            mirror, lists, new WatchStream(storage, mirror, lists, catalogue.RetirementOf, time), decoder, new PatchEngine(decoder),
-            options, time, Share);
+            new Deletion(admission, storage, mirror), new DamagedDeletion(authorizer, storage, () => Cached("persistentvolumes")),
+            storage, mirror, lists, new WatchStream(storage, mirror, lists, catalogue.RetirementOf, time), decoder,
+            new PatchEngine(decoder), options, time, Share);
         HealthCheck ping = new("ping", _ => Task.FromResult<string?>(null));
         IEnumerable<HealthCheck> Stores(TimeSpan patience) => parts.OtherStores.Prepend(etcd).Select((store, i) => new HealthCheck(
             i == 0 ? "etcd" : $"etcd-override-{i - 1}", cancellation => readiness.StoreHealthAsync(store, patience, cancellation)));
@@ -293,8 +293,8 @@ internal static class ApiServerBuilder
             context.Options.EnableBootstrapTokenAuth ? new BootstrapTokens(objects, context.Time) : null,
             context.Options.TokenAuthFile is { Length: > 0 } tokenFile ? new StaticTokens(tokenFile, File.ReadAllBytes(tokenFile)) : null,
             issuers, WebhookOf(context, tokens), context.Time);
-        RemovedNodes removed = new(context.Store, BuiltinResources.All.First(static r => r is { Group: "", Plural: "configmaps" }),
-            context.Time);
+        ResourceDefinition configMaps = BuiltinResources.All.First(static r => r is { Group: "", Plural: "configmaps" });
+        RemovedNodes removed = new(context.Store, configMaps, context.Time) { DamagedKeys = () => context.DamagedKeys(configMaps) };
         parts.Background.Add(("removed-nodes", removed.RunAsync));
         parts.Authenticators.Add(new ImpersonatingAuthenticator(
             [new FrontProxyAuthenticator(context.Options, context.Time),
@@ -446,6 +446,7 @@ internal static class ApiServerBuilder
         plugins.Add(("NodeDeclaredFeatureValidator", new NodeDeclaredFeatureValidator(objects)));
         plugins.Add(("PodResizeValidator", new PodResizeValidator(objects)));
         plugins.Add(("ClusterTrustBundleAttest", new ClusterTrustBundleAttest(access)));
+        parts.Admission.Add(new DamagedGuards(context.Resources, context.DamagedKeys));
         parts.Admission.AddRange(plugins.Where(p => !disabled.Contains(p.Name)).Select(p => p.Plugin));
         parts.Admission.AddRange(context.Options.AllowsPrivileged ? [] : [new DenyPrivileged()]);
         parts.Admission.Add(new RbacEscalation(index, access, rbac));

@@ -40,6 +40,7 @@ internal static class OtherStores
             }
 
             parts.Background.Add(($"store-mirror-{store.Key}", otherMirror.RunAsync));
+            parts.Background.Add(($"store-repairs-{store.Key}", otherMirror.Repairs.RunAsync));
             if (context.Options.EtcdCompactionInterval is { Ticks: > 0 } interval)
             {
                 parts.Background.Add(($"compactor-{store.Key}", new Compactor(other.Etcd, interval, context.Time, log).RunAsync));

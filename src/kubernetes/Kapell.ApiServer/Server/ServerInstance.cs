@@ -72,7 +72,7 @@ internal sealed class ServerInstance(
             await loop(ending);
         };
 
-        List<Func<CancellationToken, Task>> loops = [StartHooksAsync];
+        List<Func<CancellationToken, Task>> loops = [StartHooksAsync, Restarting("store-repairs", mirror.Repairs.RunAsync)];
         if (options.EtcdCompactionInterval > TimeSpan.Zero)
         {
             loops.Add(Restarting("compactor", compactor.RunAsync));

@@ -60,12 +60,28 @@ internal sealed class EtcdStorage(IEtcdClient etcd, string prefix, LeaseManager 
     /// <summary>Null if every renewal of a Lease is stored. Set before the first request.</summary>
     public LeaderRenewals? Renewals { get; set; }
 
+    /// <summary>Returns the watch cache's copy of an object, by its key; null without one. Set before the first request.</summary>
+    public Func<ResourceDefinition, string, StoredObject?>? IntactCopy { get; set; }
+
     public string PrefixOf(ResourceDefinition definition) => _prefix + definition.StorageKey + "/";
 
+    /// <summary>Reads an object. If its value is damaged, it is first written again from the cache, provided that is current.</summary>
     public async Task<StoredObject?> GetAsync(ResourceDefinition definition, string ns, string name, CancellationToken cancellation)
     {
         string key = KeyOf(ns, name);
-        EtcdRangeResult result = await ReadAsync(definition, new EtcdRange(Bytes(PrefixOf(definition) + key)), "get", cancellation);
+        byte[] fullKey = Bytes(PrefixOf(definition) + key);
+        EtcdRangeResult result;
+        try
+        {
+            result = await ReadAsync(definition, new EtcdRange(fullKey), "get", cancellation);
+        }
+        catch (StatusException e) when (e.Status.Reason == ReadError && IntactCopy?.Invoke(definition, key) is { } copy)
+        {
+            byte[] value = StoredObject.ValueOf(new IndexedObject(copy.Json, IndexedObjects.AnyKind.OpenValue));
+            await PutAsync(definition, fullKey, value, copy.Revision, [], "update", cancellation);
+            result = await ReadAsync(definition, new EtcdRange(fullKey), "get", cancellation);
+        }
+
         await PrepareAsync(result.Entries, isPatient: false, cancellation);
         return result.Entries.Count == 0 ? null : await ConvertedAsync(definition, Read(definition, key, result.Entries[0]), cancellation);
     }

@@ -41,10 +41,7 @@ internal sealed class RecentKeys(IEtcdClient etcd, byte[] prefix)
             IEnumerable<Change> newestFirst = _changes.Reverse().Concat(_lastPut is { } put ? [put] : []);
             foreach (Change change in newestFirst.DistinctBy(static c => Convert.ToHexString(c.Key.Span)))
             {
-                EtcdRangeResult found = await etcd.RangeAsync(new EtcdRange(change.Key) { Revision = revision }, cancellation);
-                bool isSame = found.Entries is [var entry]
-                    ? entry.ModRevision == change.Revision && entry.Value.Span.SequenceEqual(change.Value.Span) : change.Revision == 0;
-                if (!isSame)
+                if (!await IsInStoreAsync(change, revision, cancellation))
                 {
                     return false;
                 }
@@ -55,6 +52,21 @@ internal sealed class RecentKeys(IEtcdClient etcd, byte[] prefix)
         catch (EtcdException e) when (e.Kind == EtcdErrorKind.FutureRevision)
         {
             return false;
+        }
+    }
+
+    /// <summary>Compares only the revisions if the value is damaged now, or was when the change was seen.</summary>
+    private async Task<bool> IsInStoreAsync(Change change, long revision, CancellationToken cancellation)
+    {
+        EtcdRange range = new(change.Key) { Revision = revision, KeysOnly = change.Value.IsEmpty };
+        try
+        {
+            return (await etcd.RangeAsync(range, cancellation)).Entries is [var entry]
+                ? entry.ModRevision == change.Revision && entry.Value.Span.SequenceEqual(change.Value.Span) : change.Revision == 0;
+        }
+        catch (EtcdException e) when (e.IsOfDamagedValue && !range.KeysOnly)
+        {
+            return await IsInStoreAsync(change with { Value = default }, revision, cancellation);
         }
     }
 

@@ -55,8 +55,14 @@ internal sealed class ResourceCache(TimeProvider time, long since)
     private readonly Queue<(CacheSnapshot Snapshot, long Timestamp)> _paged = new();
     private readonly Dictionary<string, HashSet<CacheReader>> _waiting = new(StringComparer.Ordinal) { [""] = [] }; // by topic
 
+    /// <summary>The reason in <see cref="Unreadable"/> for an object whose value the store has lost.</summary>
+    public const string IsDamaged = "it is damaged in the store";
+
     /// <summary>The stored objects that cannot be decrypted or decoded, by key, each with the reason.</summary>
     public ImmutableSortedDictionary<string, string> Unreadable { get; set; } = ImmutableSortedDictionary<string, string>.Empty;
+
+    public IEnumerable<string> DamagedKeys =>
+        Unreadable.IsEmpty ? [] : Unreadable.Where(static u => u.Value == IsDamaged).Select(static u => u.Key);
 
     /// <summary>The bytes of the events in the ring.</summary>
     public long HistoryBytes => Volatile.Read(ref _ringBytes);

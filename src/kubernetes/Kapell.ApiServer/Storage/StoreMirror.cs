@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.ApiServer.Registry;
 using Kapell.Client;
@@ -58,6 +59,9 @@ internal sealed class StoreMirror
         _recent = new RecentKeys(storage.Etcd, Encoding.UTF8.GetBytes(storage.Prefix));
         (_time, _brokenSince) = (time, time.GetTimestamp());
         _log = log;
+        Repairs = new RepairedKeys(storage.Etcd, time);
+        storage.IntactCopy = (definition, key) => Checked(definition) is { } cache && !cache.Unreadable.ContainsKey(key)
+            ? cache.Get(key) : null;
         _history = new HistoryShare(MemoryBudget.OfProcess.Share(12), () => _byKey.Values);
         foreach (ResourceDefinition definition in resources.All)
         {
@@ -77,6 +81,8 @@ internal sealed class StoreMirror
     public long LastChange { get; private set; }
 
     public bool IsReady => Revision > 0;
+
+    public RepairedKeys Repairs { get; }
 
     /// <summary>False while the store may be a restored one: from a lost connection until its content has been checked.</summary>
     public bool IsFollowing => _isFollowing;
@@ -310,7 +316,13 @@ internal sealed class StoreMirror
         {
             try
             {
-                return await _storage.Etcd.RangeAsync(page, stopping);
+                EtcdRangeResult result = await _storage.Etcd.RangeAsync(page, stopping);
+                if (page.KeysOnly && result.Entries is [var damaged])
+                {
+                    Repairs.AddDamaged(damaged);
+                }
+
+                return result;
             }
             catch (EtcdException e) when (e.IsOfDamagedValue && !page.KeysOnly)
             {
@@ -490,13 +502,29 @@ internal sealed class StoreMirror
         }
         catch (Exception e) when (e is JsonException or CryptographicException)
         {
-            StoreLog.Unreadable(_log, $"{storageKey}/{key}", e.Message);
+            bool isDamaged = entry.Value.IsEmpty; // see ReadPageAsync
+            string why = isDamaged ? ResourceCache.IsDamaged : e.Message;
+            StoreLog.Unreadable(_log, $"{storageKey}/{key}", why);
             lock (_lock)
             {
-                cache.Unreadable = cache.Unreadable.SetItem(key, e.Message);
+                cache.Unreadable = cache.Unreadable.SetItem(key, why);
             }
 
-            return null;
+            return isDamaged && storageKey == "networkpolicies" ? IsolatingPolicy(key, entry.ModRevision) : null;
         }
+    }
+
+    /// <summary>The stand-in for a damaged NetworkPolicy, whose absence would open its pods. It selects all, and allows nothing.</summary>
+    private static StoredObject IsolatingPolicy(string key, long revision)
+    {
+        string[] names = key.Split('/');
+        JsonObject policy = new()
+        {
+            ["kind"] = "NetworkPolicy",
+            ["apiVersion"] = "networking.k8s.io/v1",
+            ["metadata"] = new JsonObject { ["name"] = names[^1], ["namespace"] = names[0] },
+            ["spec"] = new JsonObject { ["podSelector"] = new JsonObject(), ["policyTypes"] = new JsonArray("Ingress", "Egress") },
+        };
+        return StoredObject.Read(key, JsonBytes.Of(policy), revision);
     }
 }

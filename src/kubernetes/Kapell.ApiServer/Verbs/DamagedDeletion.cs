@@ -11,7 +11,7 @@ namespace Kapell.ApiServer.Verbs;
 /// verb with which upstream guards such a deletion.
 /// </summary>
 /// <remarks>Kubernetes: apiserver/pkg/endpoints/handlers/delete.go authorizeUnsafeDelete</remarks>
-internal sealed class DamagedDeletion(IAuthorizer authorizer, EtcdStorage storage)
+internal sealed class DamagedDeletion(IAuthorizer authorizer, EtcdStorage storage, Func<IEnumerable<KubeObject>> volumes)
 {
     /// <summary>True if a plain deletion has failed for that damage. Preconditions cannot be checked without the object.</summary>
     public static bool Applies(StatusException failure, DeleteOptions options) =>
@@ -36,6 +36,13 @@ internal sealed class DamagedDeletion(IAuthorizer authorizer, EtcdStorage storag
                 definition.GroupResource, request.Name, "it is damaged in the store, and " + unsafeDelete.Denial()));
         }
 
+        if (definition is { Group: "", Plural: "persistentvolumeclaims" } && VolumeDeletedWith(request) is { } volume)
+        {
+            throw new StatusException(Status.Forbidden(definition.GroupResource, request.Name,
+                $"it is damaged in the store, and its deletion would delete the files of its volume, even under a running pod. First run: "
+                + $"kubectl patch pv {volume.Name} " + """-p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'"""));
+        }
+
         if (!await storage.TryRemoveDamagedAsync(definition, request.Namespace, request.Name, request.DryRun, request.Cancel))
         {
             throw new StatusException(Status.Conflict(definition.GroupResource, request.Name, "it was repaired or changed; try again"));
@@ -43,4 +50,8 @@ internal sealed class DamagedDeletion(IAuthorizer authorizer, EtcdStorage storag
 
         request.Warn("the object is damaged in the store, so it is deleted without admission, finalizers and grace period");
     }
+
+    private KubeObject? VolumeDeletedWith(VerbRequest claim) => volumes().FirstOrDefault(volume =>
+        volume.Spec.Text("persistentVolumeReclaimPolicy") != "Retain"
+        && volume.Spec.Get("claimRef").Text("namespace") == claim.Namespace && volume.Spec.Get("claimRef").Text("name") == claim.Name);
 }

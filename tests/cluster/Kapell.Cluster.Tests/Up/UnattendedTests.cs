@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using System.Text;
 using Kapell.Base;
 using Kapell.Client;
@@ -34,8 +36,39 @@ public sealed class UnattendedTests
         server.Options = server.Options with { Disabled = [.. server.Options.Disabled.Except(["history"])] }; // needs new roles
         await server.StartAsync();
         Assert.Contains("strict.kapell.test", server.Role.Postponed.Fault, StringComparison.Ordinal);
-        ProblemException dead = Assert.Single(await UserAdmission.FindDeadAsync(server.Client.Config, TimeProvider.System, None));
+        ProblemException dead = Assert.Single(await DeadWebhooks.FindAsync(server.Client.Config, TimeProvider.System, None));
         Assert.StartsWith("kubectl delete validatingwebhookconfiguration strict;", dead.NextStep, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("Fail", "pods", "namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-public}}", "own writes fail")]
+    [InlineData("Fail", "pods", "objectSelector: {matchLabels: {inject: sidecar}}", "own writes fail")]
+    [InlineData("Ignore", "leases", "matchPolicy: Exact", "lose their Lease")]
+    public async Task A_silent_webhook_is_named_despite_its_selector_or_policy(string policy, string resource, string more, string said)
+    {
+        using TcpListener silent = new(IPAddress.Loopback, Ports.Next());
+        silent.Start();
+        await using LoopbackServer server = new();
+        await server.StartAsync();
+        byte[] objects = Encoding.UTF8.GetBytes($$"""
+            ---
+            {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: kube-controller-manager, namespace: kube-system} }
+            ---
+            {apiVersion: v1, kind: ServiceAccount, metadata: {name: default, namespace: default} }
+            ---
+            {apiVersion: v1, kind: ServiceAccount, metadata: {name: default, namespace: kube-public} }
+            ---
+            {apiVersion: admissionregistration.k8s.io/v1, kind: MutatingWebhookConfiguration, metadata: {name: silent},
+             webhooks: [{name: silent.kapell.test, admissionReviewVersions: [v1], sideEffects: None, failurePolicy: {{policy}}, {{more}},
+               timeoutSeconds: 6, clientConfig: {url: "https://{{silent.LocalEndpoint}}/"},
+               rules: [{apiGroups: ["*"], apiVersions: ["*"], operations: [CREATE, UPDATE], resources: [{{resource}}]}]}]}
+            """);
+        await new Applier(server.Client, "test", TimeProvider.System).ApplyAsync(ManifestFiles.Parse(objects, "test"), "", None);
+
+        List<ProblemException> dead = await Wait.ForAsync(
+            () => DeadWebhooks.FindAsync(server.Client.Config, TimeProvider.System, None), static found => found.Count > 0);
+
+        Assert.Contains(said, Assert.Single(dead).Why, StringComparison.Ordinal);
     }
 
     [Fact]

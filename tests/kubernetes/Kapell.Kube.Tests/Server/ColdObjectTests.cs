@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Kapell.ApiServer.Http;
 using Kapell.Machinery;
+using Kapell.TestKit;
 using Microsoft.AspNetCore.Http;
 using Xunit;
 
@@ -94,6 +95,26 @@ public sealed class ColdObjectTests
         TestAnswer list = await second.Get(Secrets);
         Assert.Equal([ValueOf('B')], ValuesOf(list));
         Assert.Contains("default/a", Assert.Single(list.Warnings), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_value_that_is_repaired_after_the_start_reaches_the_lists()
+    {
+        await using TestServer first = await TestServer.StartAsync();
+        await CreateAsync(first, "a", 'A');
+        first.Store.Damaged = "/registry/secrets/default/a";
+        await using TestServer second = await StartColdAsync(first.Store);
+        second.Time.Advance(TimeSpan.FromMinutes(1));
+        Assert.Empty(ValuesOf(await second.Get(Secrets)));
+
+        first.Store.Damaged = null;
+        TestAnswer list = await Wait.ForAsync(() =>
+        {
+            second.Time.Advance(TimeSpan.FromSeconds(1));
+            return second.Get(Secrets);
+        }, static answer => ValuesOf(answer).Any());
+        Assert.Equal([ValueOf('A')], ValuesOf(list));
+        Assert.Empty(list.Warnings);
     }
 
     [Fact]

@@ -22,6 +22,7 @@ public sealed class RemovedNodesTests : IObjectStore, IDisposable
     private readonly FakeTimeProvider _time = new(new DateTimeOffset(2026, 1, 3, 0, 0, 0, TimeSpan.Zero));
     private readonly X509Certificate2 _certificate;
     private readonly RemovedNodes _nodes;
+    private readonly List<string> _damaged = [];
     private Task<KubeObject?> _answer = RemovedAt("2026-01-02T00:00:00Z");
 
     public RemovedNodesTests()
@@ -29,7 +30,10 @@ public sealed class RemovedNodesTests : IObjectStore, IDisposable
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         _certificate = new CertificateRequest("CN=system:node:n", key, HashAlgorithmName.SHA256)
             .CreateSelfSigned(_time.GetUtcNow().AddDays(-2), _time.GetUtcNow().AddDays(2));
-        _nodes = new RemovedNodes(this, BuiltinResources.All.First(static r => r.Plural == "configmaps"), _time);
+        _nodes = new RemovedNodes(this, BuiltinResources.All.First(static r => r.Plural == "configmaps"), _time)
+        {
+            DamagedKeys = () => _damaged,
+        };
     }
 
     public void Dispose() => _certificate.Dispose();
@@ -59,6 +63,18 @@ public sealed class RemovedNodesTests : IObjectStore, IDisposable
         Task following = _nodes.RunAsync(stopping.Token);
         Assert.Null(await FaultAsync("GET", "/api/v1/pods"));
         Assert.Equal(Refusal, await FaultAsync(method, path));
+        await stopping.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => following);
+    }
+
+    [Fact]
+    public async Task A_list_that_the_mirror_lacks_for_its_damage_admits_no_node()
+    {
+        using CancellationTokenSource stopping = new();
+        Task following = _nodes.RunAsync(stopping.Token);
+        _damaged.Add("kube-system/kapell-removed-nodes");
+        _answer = Task.FromException<KubeObject?>(new StatusException(Status.InternalError("damaged")));
+        await Assert.ThrowsAsync<StatusException>(() => FaultAsync("GET", "/api/v1/pods"));
         await stopping.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => following);
     }

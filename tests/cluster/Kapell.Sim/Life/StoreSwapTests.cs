@@ -1,0 +1,29 @@
+using Kapell.Lifecycle;
+using Xunit;
+
+namespace Kapell.Sim.Life;
+
+/// <summary>A store on a disk of its own, which the simulated machines do not have.</summary>
+public sealed class StoreSwapTests
+{
+    private static readonly Facts OnMount = new()
+    {
+        Name = "m1", DataDir = "/data", StorePlace = StorePlace.MountPoint, Folders = [Facts.StoreFolder, Facts.MemberFolder],
+    };
+
+    [Fact]
+    public void A_former_store_is_set_aside_inside_its_mount_point()
+    {
+        PendingWork pending = new(PendingKind.SetAside, Aside: StoreSwap.AsideNameForJoin(OnMount, "etcd.damaged-1"));
+        Facts facts = OnMount with { Record = new MachineRecord { Pending = pending } };
+
+        RenameStore rename = Assert.IsType<RenameStore>(StoreSwap.Next(facts));
+
+        Assert.Equal(("etcd/member", "etcd/etcd.damaged-1"), (rename.From, rename.To));
+        Assert.Null(Assert.IsType<SaveRecord>(StoreSwap.Next(facts with { Folders = [Facts.StoreFolder, rename.To] })).Record.Pending);
+    }
+
+    [Fact]
+    public void A_recovery_onto_a_mount_point_is_refused_before_its_first_change() =>
+        Assert.Contains("is a mount point", Assert.IsType<Refuse>(new Recovery([]).Next(OnMount)).Why, StringComparison.Ordinal);
+}
