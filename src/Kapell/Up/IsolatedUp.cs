@@ -25,8 +25,8 @@ namespace Kapell.Cli.Up;
 internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods, Func<CancellationToken, Task<string>>? share,
     TimeProvider time, TextWriter output)
 {
-    private const int HttpWithoutName = 15080, HttpsWithoutName = 15443;
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20), Period = TimeSpan.FromSeconds(10);
+    private const int HttpWithoutName = 15080, HttpsWithoutName = 15443, RoundsPerShare = 5;
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20);
     private readonly ClusterLayout _layout = new(options.Cluster.DataDir);
     private readonly IsolatedNode _node = new(new(options.Cluster.DataDir), time);
     private readonly ServiceManager _manager = ServiceManager.Take();
@@ -53,11 +53,6 @@ internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods,
         {
             await Foreground.RunAsync(async stopping => code = await ServeAsync(stopping));
             return code;
-        }
-        catch (UpException e) when (File.Exists(_layout.ReadyFile))
-        {
-            UnsyncedFile.WriteText(_layout.StopReasonFile, e.Why);
-            throw;
         }
         finally
         {
@@ -110,7 +105,6 @@ internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods,
         string ready = $"/proc/{process}/root{ClusterLayout.ReadyFileInNode}";
         File.Delete(ready); // a killed server leaves its ready file behind
         File.Delete(_layout.NextProgramFile);
-        File.Delete(_layout.StopReasonFile);
         using Process server = _node.Start(["up", .. TypedFlags()], Environment.CurrentDirectory);
         try
         {
@@ -123,10 +117,14 @@ internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods,
             }
 
             await AnnounceAsync(ready, ports.Notes, stopping);
-            while (!await EndsAsync(server, Period, stopping))
+            DaemonWatch? slirp = uplink.Watch(process, output);
+            for (int round = 1; !await EndsAsync(server, DaemonWatch.Period, stopping); round++)
             {
-                uplink.Check();
-                await (share?.Invoke(stopping) ?? Task.CompletedTask);
+                await (slirp?.StepAsync(stopping) ?? Task.CompletedTask);
+                if (share is not null && round % RoundsPerShare == 0)
+                {
+                    await share(stopping);
+                }
             }
 
             _nextProgram = ProgramExchange.RequestedBy(_layout);

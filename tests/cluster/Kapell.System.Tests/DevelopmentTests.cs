@@ -194,8 +194,16 @@ public sealed class DevelopmentTests
             """);
         await station.UntilAsync(call, "closed");
 
-        await station.RunAsync($"{Kubectl} delete networkpolicy closed; kill $(grep -sl slirp4netns /proc/[0-9]*/comm | cut -d/ -f3)");
-        await station.UntilAsync("kapell status | grep -o 'stopped because slirp4netns'", "stopped because slirp4netns");
+        await station.RunAsync($"{Kubectl} delete networkpolicy closed");
+        foreach (string signal in (string[])["KILL", "STOP"])
+        {
+            string former = await station.RunAsync($"pgrep -x slirp4netns && pkill -{signal} -x slirp4netns");
+            await station.UntilAsync($"! kill -0 {former} 2>/dev/null && pgrep -x slirp4netns >/dev/null", "");
+            await station.UntilAsync("kapell status >/dev/null", "");
+            await station.UntilAsync(call, "open");
+        }
+
+        await station.RunAsync("kapell down --keep-containers");
         await station.RunAsync("ip address add 192.168.7.1 dev lo", user: Workstation.Root);
         await station.RunAsync($"{Up} --bind-address 192.168.7.1 --metrics-address 192.168.7.1; kapell kubeconfig >printed");
         await station.UntilAsync(Visit, "nginx");
@@ -347,6 +355,15 @@ public sealed class DevelopmentTests
             kapell up --name dev --ready-timeout 5m
             run second
             """);
+
+        // The worker's process crashes, and then its machine.
+        foreach (string process in (string[])["[k]apell join", "unshare .*/[w]orkers/1/"])
+        {
+            string crashed = await station.RunAsync($"pgrep -of '{process}'");
+            await station.RunAsync($"kill -KILL {crashed}");
+            await station.UntilAsync($"! kill -0 {crashed} 2>/dev/null && pgrep -f '{process}' >/dev/null", "");
+            await station.UntilAsync("test -e $KAPELL_CLUSTERS/dev/workers/1/disk/data/ready.json && pgrep -cf '[k]apell join'", "1");
+        }
 
         Assert.Contains("--local-volumes-dir", await station.RunAsync("kapell save dev", exitCode: 1));
         Assert.Contains("--local-volumes-dir", await station.RunAsync("kapell reset dev --yes", exitCode: 1));

@@ -4,6 +4,7 @@ using Kapell.Base;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Machines;
 using Kapell.Node.Runtime;
 using Kapell.Node.Starting;
 
@@ -38,6 +39,8 @@ internal sealed class NamedStart : IStartExtension, IAsyncDisposable
 
     /// <summary>The cluster's options, with the server's address and mounts.</summary>
     public ClusterOptions Options { get; }
+
+    public IEnumerable<Duty> Duties { get; private set; } = [];
 
     /// <summary>True if the server's node is the host, as in the clusters of earlier releases.</summary>
     private bool IsOnHost => _plan.Node == NodeKind.Host;
@@ -76,7 +79,9 @@ internal sealed class NamedStart : IStartExtension, IAsyncDisposable
                 client => ClusterStorage.EnsureClassAsync(client, "standard", isDefault: false, stopping), stopping);
         }
 
-        await new WorkerStart(_cluster, _plan, _topology, role).RunAsync(stopping);
+        WorkerStart workers = new(_cluster, _plan, _topology, role);
+        await workers.RunAsync(stopping);
+        Duties = _topology.Workers == 0 ? [] : [new("workers", "WorkerNotRestarted", DaemonWatch.Period, workers.ReviveAsync)];
         foreach (string note in _notes)
         {
             role.Output.WriteLine("  " + VisibleText.Line(note));

@@ -48,26 +48,16 @@ internal sealed class Uplink(ClusterLayout layout, NamedCluster? named, TimeProv
             return await new NodeNetwork(named).RouteToAsync(process, Network + ".2", $"{Address}", options, pods, stopping);
         }
 
-        _slirp = new Daemon("slirp4netns", LogFile) { HasPipes = true }.Start(
-        [
-            "slirp4netns", "--configure", "--disable-host-loopback", "--exit-fd=3", "--ready-fd=4", $"--cidr={Network}.0/24",
-            "--netns-type=path", $"/proc/{process}/ns/net", "eth0",
-        ]);
-        if (await _slirp.StandardOutput.ReadAsync(new char[1], stopping).AsTask().WaitAsync(Patience, time, stopping) == 0)
-        {
-            throw Ended();
-        }
-
+        await StartSlirpAsync(process, stopping);
         return [];
     }
 
-    /// <exception cref="UpException">slirp4netns has exited.</exception>
-    public void Check()
+    /// <summary>Returns the supervisor of slirp4netns; null if the node has a veth pair.</summary>
+    /// <param name="process">A process of the node.</param>
+    public DaemonWatch? Watch(int process, TextWriter output)
     {
-        if (_slirp is { HasExited: true })
-        {
-            throw Ended();
-        }
+        Task<bool> RunsAsync(CancellationToken _) => Task.FromResult(_slirp is { HasExited: false } && !Signals.IsSuspended(_slirp.Id));
+        return _slirp is null ? null : new(SlirpOf(process), RunsAsync, stopping => StartSlirpAsync(process, stopping), time, output);
     }
 
     public async ValueTask DisposeAsync()
@@ -77,6 +67,7 @@ internal sealed class Uplink(ClusterLayout layout, NamedCluster? named, TimeProv
             _slirp.Kill();
             await _slirp.WaitForExitAsync();
             _slirp.Dispose();
+            _slirp = null;
         }
     }
 
@@ -86,6 +77,25 @@ internal sealed class Uplink(ClusterLayout layout, NamedCluster? named, TimeProv
 
     private static bool IsServer(string line) => line.StartsWith("nameserver", StringComparison.Ordinal);
 
-    private UpException Ended() => new("slirp4netns, which connects the node to the network, has ended",
-        $"see {LogFile}; then kapell up {NamedCluster.FlagOf(layout)}");
+    private Daemon SlirpOf(int process) => new("slirp4netns", LogFile)
+    {
+        HasPipes = true,
+        Signature = $"\0--netns-type=path\0/proc/{process}/ns/net\0",
+        IsOwn = pid => pid == _slirp?.Id,
+    };
+
+    private async Task StartSlirpAsync(int process, CancellationToken stopping)
+    {
+        await DisposeAsync();
+        _slirp = SlirpOf(process).Start(
+        [
+            "slirp4netns", "--configure", "--disable-host-loopback", "--exit-fd=3", "--ready-fd=4", $"--cidr={Network}.0/24",
+            "--netns-type=path", $"/proc/{process}/ns/net", "eth0",
+        ]);
+        if (await _slirp.StandardOutput.ReadAsync(new char[1], stopping).AsTask().WaitAsync(Patience, time, stopping) == 0)
+        {
+            throw new UpException("slirp4netns, which connects the node to the network, has ended",
+                $"see {LogFile}; then kapell up {NamedCluster.FlagOf(layout)}");
+        }
+    }
 }

@@ -29,11 +29,15 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
         "containerd-setting", "dns-domain", "kubelet-arg", "proxy-arg", "ready-timeout", "insecure-registry",
     ];
 
+    private readonly HashSet<Worker> _crashed = []; // a start that fails deletes the ready file
+
     private ClusterOptions Options => server.Options;
+
+    private Worker[] Workers => [.. Enumerable.Range(1, topology.Workers).Select(n => new Worker(cluster, n))];
 
     public async Task RunAsync(CancellationToken stopping)
     {
-        Worker[] workers = [.. Enumerable.Range(1, topology.Workers).Select(n => new Worker(cluster, n))];
+        Worker[] workers = Workers;
         if (!workers.Select(PlanFileOf).All(File.Exists))
         {
             server.SaveSettings(); // a new worker stays even if its join fails, so its labels, mounts and ports must stay too
@@ -65,6 +69,31 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
             return AddressesOf(worker);
         })));
     }
+
+    /// <summary>Starts each worker again whose process or machine has crashed. One that was stopped has deleted its ready file.</summary>
+    public async Task ReviveAsync(CancellationToken stopping)
+    {
+        _crashed.UnionWith(Workers.Where(HasCrashed));
+        foreach (Worker worker in _crashed.ToArray())
+        {
+            if (worker.Machine(server.Time).ProcessId is null)
+            {
+                await RebootAsync(worker, stopping);
+            }
+
+            if (InstanceLock.Holder(worker.Data) is null)
+            {
+                await JoinAsync(worker, invitation: null);
+            }
+
+            _crashed.Remove(worker);
+            server.Parts.Say($"{worker.Name} had ended, and runs again; see {worker.Data.Logs}");
+        }
+    }
+
+    // The first test spares a starting worker the probe of its lock. The last one excludes a worker that has just stopped.
+    private static bool HasCrashed(Worker worker) =>
+        File.Exists(worker.Data.ReadyFile) && InstanceLock.Holder(worker.Data) is null && File.Exists(worker.Data.ReadyFile);
 
     /// <summary>The file with the settings of the worker's last successful start.</summary>
     private static string PlanFileOf(Worker worker) => Path.Combine(worker.Folder, "plan");
@@ -98,14 +127,18 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
         }
 
         await RebootAsync(worker, stopping);
+        await JoinAsync(worker, invitation);
+        UnsyncedFile.WriteText(planFile, plan, DurableFile.Private);
+    }
+
+    private async Task JoinAsync(Worker worker, JoinCommandLine? invitation)
+    {
         string[] invited = invitation is null ? [] : [invitation.Server, "--ca-hash=" + invitation.AuthorityHash];
-        (int code, string said) = await worker.RunAsync(["join", .. invited, .. flags], server.Time, invitation?.Token);
+        (int code, string said) = await worker.RunAsync(["join", .. invited, .. FlagsOf(worker)], server.Time, invitation?.Token);
         if (code != 0)
         {
             throw new UpException($"{worker.Name} did not join: {said}", $"see {worker.Data.Logs}");
         }
-
-        UnsyncedFile.WriteText(planFile, plan, DurableFile.Private);
     }
 
     /// <summary>Loads the imports into the shared folder, which reach no worker while its server is stopped.</summary>

@@ -115,6 +115,10 @@ internal sealed class HostPorts(ClusterLayout layout, string plugins, IEnumerabl
 
                 Log.HostPortsRestored(log, pod.ContainerId);
             }
+            catch (DirectoryNotFoundException)
+            {
+                // The sandbox has stopped, and containerd is removing its network.
+            }
             catch (Exception e) when (e is CommandFailedException or IOException or JsonException)
             {
                 Log.HostPortsFailed(log, e.Message);
