@@ -107,6 +107,7 @@ internal sealed partial class ClusterAccess(string folder, string executable, Ti
             UnsyncedFile.Copy(Path.Combine(data, "pki", file), PathOf(file));
         }
 
+        UnsyncedFile.Replace(PathOf("ca.crt"), File.ReadAllBytes(Path.Combine(data, "pki", "ca.crt"))); // for the balancer
         string inside = File.ReadAllText(Path.Combine(data, "kubeconfig"));
         UnsyncedFile.WriteText(PathOf("kubeconfig"), ServerLine().Replace(inside, $"server: https://127.0.0.1:{_api!.Port}"),
             DurableFile.Private); // see Open

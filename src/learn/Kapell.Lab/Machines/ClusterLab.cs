@@ -139,6 +139,7 @@ public sealed class ClusterLab : ILab
         }
         else
         {
+            RefreshCredentials();
             await _access.ForgetNodeAsync(name, cancellation);
             await Task.Run(() => Join(machine, Invite()), cancellation);
         }
@@ -244,9 +245,9 @@ public sealed class ClusterLab : ILab
     /// <inheritdoc/>
     public LabShell ShellOf(string? name)
     {
-        if (name is null && _servers.FirstOrDefault(static s => s.State == "running" && s.HasStore) is { } server)
+        if (name is null)
         {
-            _access.CopyFiles(server);
+            RefreshCredentials();
         }
 
         return name is null ? new LabShell([], _access.Environment)
@@ -338,5 +339,13 @@ public sealed class ClusterLab : ILab
                 $"it is one of {string.Join(", ", All.Select(static m => m.Name))}");
         return states.Length == 0 || states.Contains(machine.State) ? machine
             : throw new LabException($"{name} is {machine.State}, not {string.Join(" or ", states)}", "kapell lab status");
+    }
+
+    private void RefreshCredentials()
+    {
+        if (_servers.FirstOrDefault(static s => s.State == "running" && s.HasStore) is { } server)
+        {
+            _access.CopyFiles(server);
+        }
     }
 }

@@ -24,6 +24,23 @@ internal static class Growth
         }
     }
 
+    /// <summary>Describes each gauge that stays far above all its values of the first half throughout the last quarter.</summary>
+    /// <remarks>This suits samples between which processes restart and pods move, so that each gauge goes up and down.</remarks>
+    public static IEnumerable<string> FindDespiteFaults(IReadOnlyList<Dictionary<string, long>> samples)
+    {
+        foreach (string gauge in samples[^1].Keys.Except(Retained).Order(StringComparer.Ordinal))
+        {
+            long[] values = [.. samples.Select(sample => sample.GetValueOrDefault(gauge))];
+            (long early, long late) = (values.Take(values.Length / 2).Max(), values.TakeLast(values.Length / 4).Min());
+
+            // The proxy keeps a chain for each number of endpoints that a rollout has passed through, which adds a few percent.
+            if (late - early > Math.Max(Tolerance(gauge), early / 10))
+            {
+                yield return $"{gauge} grew: {string.Join(' ', values)}";
+            }
+        }
+    }
+
     // In an hour, 90 generations lie between the two quarters, so a leak of one item in each exceeds every tolerance for counts.
     private static long Tolerance(string gauge) => gauge.Split(' ')[0] switch
     {

@@ -2,7 +2,7 @@ using Kapell.SystemTests.Harness;
 
 namespace Kapell.SystemTests.Drills;
 
-/// <summary>Drills that <see cref="DrillTests"/> leaves out. They mostly wait, so their one lab starts beside the builds.</summary>
+/// <summary>Drills that <see cref="DrillTests"/> and CI's years leave out. They mostly wait, so they start beside the builds.</summary>
 [Trait(Suite.Name, Suite.Slow)]
 [Trait(Suite.Stage, Suite.Background)]
 [TestMethodOrderer(typeof(SourceOrder))]
@@ -10,15 +10,6 @@ public sealed class ShortDrillTests(SharedLab lab) : IClassFixture<SharedLab>
 {
     [Fact(Explicit = true)]
     public Task A_killed_process_returns() => RunAsync(static cluster => cluster.KillProcessAsync("server1"));
-
-    [Fact(Explicit = true)]
-    public Task A_crashed_server_returns() => RunAsync(static cluster => cluster.CrashAsync("server2"));
-
-    [Fact(Explicit = true)]
-    public Task A_server_gets_another_address() => RunAsync(static cluster => cluster.ReaddressAsync("server3"));
-
-    [Fact(Explicit = true)]
-    public Task A_partitioned_server_catches_up() => RunAsync(static cluster => cluster.PartitionAsync("server1", seconds: 10));
 
     [Fact(Explicit = true)]
     public Task All_servers_crash_and_return() => RunAsync(static cluster => cluster.CrashAllAsync());

@@ -10,18 +10,23 @@ namespace Kapell.SystemTests.Year;
 /// <summary>Judges a cluster by the ledger and by probes of its own, and <c>kapell status</c> by them.</summary>
 internal sealed class Checker(YearCluster cluster)
 {
-    private const int SamplesMin = 8;
+    private const int SamplesMin = 12;
     private static readonly TimeSpan EpisodeMin = TimeSpan.FromSeconds(10);
 
-    // The ledger fills these, and a node keeps the images of each pod that it has run.
-    private static readonly string[] MayGrow = ["memory-KiB", "/kapell/volumes/", "/kapell/consul/", "/kapell/containerd/"];
+    // The ledger fills the first three. A node keeps the images of each pod that it has run, and a server its last damaged store.
+    // Backups expire after a week of steady time, so the year's jumps expire none.
+    private static readonly string[] MayGrow =
+        ["memory-KiB", "/kapell/volumes/", "/kapell/consul/", "/kapell/containerd/", "/kapell/etcd.damaged-", "/kapell/backups/"];
 
     private readonly List<Dictionary<string, long>> _samples = [];
     private readonly Dictionary<Machine, Canary> _canaries = [];
 
     private Owner Owner => cluster.Owner;
 
-    /// <summary>Asserts that a crashed container restarts on each machine that the steps leave alone, with or without a server.</summary>
+    /// <summary>
+    /// Asserts that a crashed container restarts on each machine that the steps leave alone, with or without a server. If the only step
+    /// harms one of three servers, the others must take writes.
+    /// </summary>
     public async Task DuringEpisodeAsync(Step[] steps)
     {
         Stopwatch lasted = Stopwatch.StartNew();
@@ -30,6 +35,11 @@ internal sealed class Checker(YearCluster cluster)
             Exception? failure = await Owner.FailureAsync(() => _canaries[node].ProbeRestartAsync(node), Wait.Deadline / 2);
             Assert.True(failure is null, $"During the episode, a crashed container does not restart on {node.Name}: {failure?.Message}");
         }));
+        if (steps is [{ Harmed: [string harmed] }] && cluster.Servers.Length > 1 && cluster.Servers.Contains(cluster[harmed]))
+        {
+            await cluster.Ledger.AssertObjectsAreWrittenAsync();
+        }
+
         await Wait.UntilAsync(() => lasted.Elapsed >= EpisodeMin);
     }
 
@@ -99,7 +109,8 @@ internal sealed class Checker(YearCluster cluster)
         _samples.Add(machines.SelectMany(static gauges => gauges)
             .Where(static gauge => !MayGrow.Any(word => gauge.Key.Contains(word, StringComparison.Ordinal)))
             .GroupBy(static gauge => gauge.Key).ToDictionary(static same => same.Key, static same => same.Sum(static g => g.Value)));
-        string[] grown = _samples.Count < SamplesMin ? [] : [.. Growth.Find(_samples)];
+        cluster.Journal.WriteSample(_samples[^1]);
+        string[] grown = _samples.Count < SamplesMin ? [] : [.. Growth.FindDespiteFaults(_samples)];
         Assert.True(grown.Length == 0, $"In {_samples.Count - 1} episodes, {string.Join("; ", grown)}");
     }
 

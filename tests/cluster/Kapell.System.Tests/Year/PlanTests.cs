@@ -15,6 +15,19 @@ public sealed class PlanTests
         Assert.Distinct(Years.Select(static year => year.ToString()));
     }
 
+    /// <summary>No other test in CI has these faults. A new kind of step changes every year, so it needs other seeds.</summary>
+    [Theory]
+    [InlineData(1, "freeze containerd")]
+    [InlineData(1, "freeze traffic")]
+    [InlineData(1, "dead-webhook")]
+    [InlineData(1, "flip-bit values")]
+    [InlineData(1, "clock server")]
+    [InlineData(3, "crash server")]
+    [InlineData(3, "readdress server")]
+    [InlineData(3, "cut server")]
+    public void The_years_of_CI_have_the_fault(int servers, string step) =>
+        Assert.Contains(step, $"{(servers == 1 ? YearTests.OfOneServer : YearTests.OfThreeServers)}", StringComparison.Ordinal);
+
     [Fact]
     public void A_replay_list_gives_the_same_year() =>
         Assert.All(Years, static year => Assert.Equal(year.ToString(), Plan.Parse(year.ToString()).ToString()));

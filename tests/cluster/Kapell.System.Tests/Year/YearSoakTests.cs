@@ -16,8 +16,7 @@ public sealed class YearSoakTests
         Plan plan = Environment.GetEnvironmentVariable("KAPELL_REPLAY") is { Length: > 0 } list
             ? Plan.Parse(list)
             : Plan.Draw(Setting("KAPELL_SEED", 1), Setting("KAPELL_COUNT", 30));
-        IReadOnlyList<string> findings = await Judge.RunAsync(plan);
-        Assert.True(findings.Count == 0, string.Join("\n\n", findings));
+        await YearTests.AssertNoFindingAsync(plan);
     }
 
     private static int Setting(string name, int usual) => int.Parse(Environment.GetEnvironmentVariable(name) ?? $"{usual}");

@@ -1,6 +1,6 @@
 namespace Kapell.SystemTests.Year.Cluster;
 
-/// <summary>What the probe pod of a node says about itself. A host port reaches the pod also while no server runs.</summary>
+/// <summary>The state of a node's probe pod, read through its host port, which needs no server.</summary>
 /// <param name="Start">A random word that changes with each start of the container.</param>
 /// <param name="Setting">The content of the mounted ConfigMap.</param>
 internal sealed record Canary(string Pod, string Start, string Setting, string Token)

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Text.Json;
 using Kapell.TestKit;
 
 namespace Kapell.SystemTests.Year.Cluster;
@@ -9,6 +10,10 @@ internal sealed class Journal(string name = "year")
     private readonly Stopwatch _elapsed = Stopwatch.StartNew();
     private readonly string _file = Path.Combine(
         Directory.CreateDirectory(Checkout.PathOf("artifacts/test-results/logs")).FullName, $"{name}-{Environment.ProcessId}.log");
+
+    /// <summary>Appends the gauges after an episode to a file beside the log, as one line of JSON.</summary>
+    public void WriteSample(Dictionary<string, long> gauges) =>
+        File.AppendAllLines(Path.ChangeExtension(_file, "gauges.log"), [JsonSerializer.Serialize(gauges)]);
 
     public void Write(string text)
     {

@@ -4,6 +4,7 @@ using System.Text.RegularExpressions;
 using Kapell.Client;
 using Kapell.Machinery;
 using Kapell.SystemTests.Harness;
+using Kapell.TestKit;
 
 namespace Kapell.SystemTests.Year.Cluster;
 
@@ -63,6 +64,13 @@ internal sealed class Ledger : IAsyncDisposable
                 Assert.True(lost.Length == 0, $"{server.Name} lacks {lost.Length} acknowledged {what}: {string.Join(' ', lost.Take(20))}");
             }
         }
+    }
+
+    public Task AssertObjectsAreWrittenAsync()
+    {
+        SteadyWriter writer = _books.Single(static book => book.What == "objects").Writer;
+        int before = writer.Acknowledged.Length;
+        return Wait.UntilAsync(() => writer.Acknowledged.Length > before + 1, what: "the other servers take writes");
     }
 
     public async ValueTask DisposeAsync()

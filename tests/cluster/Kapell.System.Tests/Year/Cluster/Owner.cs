@@ -8,8 +8,8 @@ namespace Kapell.SystemTests.Year.Cluster;
 /// <summary>A person who knows nothing but <c>kapell status</c>, and looks at it only if the cluster does not heal by itself.</summary>
 internal sealed class Owner(YearCluster cluster)
 {
-    /// <summary>The time limit of a command. A rotation of keys takes minutes.</summary>
-    public const int CommandSeconds = 300;
+    /// <summary>The time limit of a command. A rotation of keys waits five minutes for a worker that has just rejoined.</summary>
+    public const int CommandSeconds = 480;
 
     private const int RoundsMax = 3;
     private readonly List<string> _commands = [];
@@ -54,12 +54,17 @@ internal sealed class Owner(YearCluster cluster)
     }
 
     /// <summary>Repeats a probe until it passes. Returns its last exception if the time runs out, else null.</summary>
-    public static Task<Exception?> FailureAsync(Func<Task> probe, TimeSpan within)
+    public static async Task<Exception?> FailureAsync(Func<Task> probe, TimeSpan within)
     {
         Stopwatch waited = Stopwatch.StartNew();
-        return Wait.ForAsync(
-            () => Record.ExceptionAsync(probe).AsTask(),
-            failure => failure is null || waited.Elapsed >= within,
-            within: within + TimeSpan.FromSeconds(CommandSeconds));
+        using PeriodicTimer pace = new(TimeSpan.FromSeconds(2)); // A probe starts several processes.
+        Exception? failure = await Record.ExceptionAsync(probe);
+        while (failure is not null && waited.Elapsed < within)
+        {
+            await pace.WaitForNextTickAsync();
+            failure = await Record.ExceptionAsync(probe);
+        }
+
+        return failure;
     }
 }

@@ -10,6 +10,9 @@ internal sealed record Shape(int ServerCount, int WorkerCount, bool HasConsul, b
     /// <summary>The worker that has the database's volume.</summary>
     public const string DatabaseWorker = "node1";
 
+    /// <summary>The server whose store folder is a link, as to a disk of its own.</summary>
+    public const string ServerWithStoreDisk = "server2";
+
     public string[] Servers => ServerCount == 1 ? ["server"] : [.. Enumerable.Range(1, ServerCount).Select(static n => $"server{n}")];
 
     public string[] Workers => [.. Enumerable.Range(1, WorkerCount).Select(static n => $"node{n}")];

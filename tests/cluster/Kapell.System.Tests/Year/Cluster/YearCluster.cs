@@ -106,7 +106,7 @@ internal sealed class YearCluster : IAsyncDisposable
     private async Task ConfigureAsync(Machine machine)
     {
         List<string> settings =
-            ["kubelet-arg: {syncFrequency: 10s, evictionPressureTransitionPeriod: 10s, max-container-restart-period: 10s}"];
+            ["kubelet-arg: {syncFrequency: 5s, evictionPressureTransitionPeriod: 10s, max-container-restart-period: 2s}"];
         if (Servers.Contains(machine))
         {
             bool hasFailover = (await machine.RunAsync("kapell up --help")).Contains("--failover-after", StringComparison.Ordinal);
@@ -121,7 +121,13 @@ internal sealed class YearCluster : IAsyncDisposable
             await machine.RunAsync("fallocate --length 4500M /run/lab/disk/small");
         }
 
-        await machine.RunAsync($"kapell down --keep-containers --force && {machine.Up}", Owner.CommandSeconds);
+        await machine.RunAsync("kapell down --keep-containers --force", Owner.CommandSeconds);
+        if (machine.Name == Shape.ServerWithStoreDisk)
+        {
+            await machine.RunAsync("mv /var/lib/kapell/etcd /run/lab/disk/store && ln -s /run/lab/disk/store /var/lib/kapell/etcd");
+        }
+
+        await machine.RunAsync(machine.Up, Owner.CommandSeconds);
     }
 
     public async ValueTask DisposeAsync()

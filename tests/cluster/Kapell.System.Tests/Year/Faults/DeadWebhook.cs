@@ -3,9 +3,10 @@ using Kapell.SystemTests.Year.Cluster;
 namespace Kapell.SystemTests.Year.Faults;
 
 /// <summary>A webhook for all kinds is down until after the other faults. The API must then be up, so that it can be deleted.</summary>
-internal sealed class DeadWebhook() : Step("dead-webhook")
+/// <param name="resources">With <c>*/*</c> the webhook also blocks each status, and the pods' tokens.</param>
+internal sealed class DeadWebhook(string name, string resources) : Step(name)
 {
-    private const string Manifest = """
+    private string Manifest => $$"""
         apiVersion: admissionregistration.k8s.io/v1
         kind: ValidatingWebhookConfiguration
         metadata: {name: dead}
@@ -14,10 +15,10 @@ internal sealed class DeadWebhook() : Step("dead-webhook")
           admissionReviewVersions: [v1]
           sideEffects: None
           clientConfig: {url: "https://127.0.0.1:9/"}
-          rules: [{apiGroups: ["*"], apiVersions: ["*"], operations: [CREATE, UPDATE], resources: ["*"]}]
+          rules: [{apiGroups: ["*"], apiVersions: ["*"], operations: [CREATE, UPDATE], resources: ["{{resources}}"]}]
         """;
 
-    public static IEnumerable<Step> Choices(Shape _) => [new DeadWebhook()];
+    public static IEnumerable<Step> Choices(Shape _) => [new DeadWebhook("dead-webhook", "*"), new DeadWebhook("dead-webhook-all", "*/*")];
 
     public override async Task RunAsync(YearCluster cluster, Func<Task> meanwhile)
     {
@@ -25,7 +26,9 @@ internal sealed class DeadWebhook() : Step("dead-webhook")
         await meanwhile();
         cluster.Chores.Insert(0, () => cluster.Owner.DemandAsync("every API server is up under a dead webhook", async () =>
         {
-            await Task.WhenAll(cluster.Servers.Select(static server => server.RunAsync("kubectl get namespaces")));
+            string[] nodes = (await cluster.Servers[0].RunAsync("kubectl get nodes -ojsonpath={.items[*].metadata.name}")).Split();
+            await Task.WhenAll(cluster.Servers.IntersectBy(nodes, static server => server.Name) // The episode may have removed one.
+                .Select(static server => server.RunAsync("kubectl get namespaces")));
             await cluster.Servers[0].RunAsync("kubectl delete validatingwebhookconfiguration dead --ignore-not-found");
         }));
     }
