@@ -92,7 +92,7 @@ internal sealed class DamageCheck(MachineRole role)
             _hadLostKeys = false;
         }
 
-        return StoreDamage.Explain(status, role.Options);
+        return StoreDamage.Explain(status, role.Options.NodeName, role.Layout, role.Options.SecurePort);
     }
 
     /// <returns>No resource while the API server does not answer. The backups need none.</returns>

@@ -13,9 +13,9 @@ internal static class StoreDamage
     /// <summary>Lists some of the keys whose current values no member has.</summary>
     public static IEnumerable<string> LostKeys(StatusResponse status) => Find(status, MaintenanceService.LostKeyPrefix);
 
-    /// <param name="server">The server whose member has answered.</param>
+    /// <param name="server">The name of the server whose member has answered.</param>
     /// <returns>Null unless the store is damaged, or refuses writes because its members differ.</returns>
-    public static UpException? Explain(StatusResponse status, ClusterOptions server)
+    public static UpException? Explain(StatusResponse status, string server, ClusterLayout layout, int securePort)
     {
         if (status.Errors.Any(static e => e.Contains("alarm:CORRUPT", StringComparison.Ordinal)))
         {
@@ -24,13 +24,13 @@ internal static class StoreDamage
 
         if (LostKeys(status).FirstOrDefault() is { } key)
         {
-            return Lost(StoreKey.Parse(key), server);
+            return Lost(StoreKey.Parse(key), layout, securePort);
         }
 
         if (status.Errors.Contains(MaintenanceService.RepairNotWritten))
         {
             return new UpException("the store cannot repair a damaged value, because its file cannot be written (see kapell logs etcd)",
-                $"kapell remove {server.NodeName}; on another server, unless this disk is merely full. Then join again with a new disk");
+                $"kapell remove {server}; on another server, unless this disk is merely full. Then join again with a new disk");
         }
 
         if (Find(status, MaintenanceService.DamagedFilePrefix).FirstOrDefault() is { } file)
@@ -46,14 +46,14 @@ internal static class StoreDamage
         status.Errors.Where(e => e.StartsWith(prefix, StringComparison.Ordinal)).Select(e => e[prefix.Length..]);
 
     /// <summary>Uses the certificate that needs no role, because the administrator's rights may come from the damaged object.</summary>
-    private static string KubectlWithoutRoles(ClusterOptions server)
+    private static string KubectlWithoutRoles(ClusterLayout layout, int securePort)
     {
-        string Pki(string file) => ShellText.Quote(new ClusterLayout(server.DataDir).PkiFile(file));
-        return $"kubectl --kubeconfig /dev/null --server https://127.0.0.1:{server.SecurePort} --certificate-authority {Pki("ca.crt")} "
+        string Pki(string file) => ShellText.Quote(layout.PkiFile(file));
+        return $"kubectl --kubeconfig /dev/null --server https://127.0.0.1:{securePort} --certificate-authority {Pki("ca.crt")} "
             + $"--client-certificate {Pki("super-admin.crt")} --client-key {Pki("super-admin.key")}";
     }
 
-    private static UpException Lost(StoreKey key, ClusterOptions server)
+    private static UpException Lost(StoreKey key, ClusterLayout layout, int securePort)
     {
         string why = $"{key} is damaged on this server's disk (see dmesg), and neither a running server nor a backup here has it";
         if (key.Kind is null)
@@ -64,7 +64,7 @@ internal static class StoreDamage
         // Only a damaged object is deleted alone. A repaired Namespace or CustomResourceDefinition would take its content along.
         string target = $"{ShellText.Quote(key.Kind)} {ShellText.Quote(key.Name)}"
             + (key.Namespace is null ? "" : $" -n {ShellText.Quote(key.Namespace)}");
-        string kubectl = key.Kind is "clusterroles" or "clusterrolebindings" ? KubectlWithoutRoles(server) : "kubectl";
+        string kubectl = key.Kind is "clusterroles" or "clusterrolebindings" ? KubectlWithoutRoles(layout, securePort) : "kubectl";
         string delete = $"{kubectl} get {target} 2>&1 | grep -q StorageReadError && {kubectl} delete {target}";
         string recreate = $"{delete}; then create it again. A restart of Kapell does that for the cluster's own objects";
         return key switch

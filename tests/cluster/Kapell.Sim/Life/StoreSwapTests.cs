@@ -8,7 +8,10 @@ public sealed class StoreSwapTests
 {
     private static readonly Facts OnMount = new()
     {
-        Name = "m1", DataDir = "/data", StorePlace = StorePlace.MountPoint, Folders = [Facts.StoreFolder, Facts.MemberFolder],
+        Name = "m1",
+        DataDir = "/data",
+        StorePlace = StorePlace.MountPoint,
+        Folders = [Facts.StoreFolder, Facts.MemberFolder],
     };
 
     [Fact]
