@@ -28,13 +28,12 @@ internal sealed class WorkerRole(
     TimeProvider time, TextWriter output) : MachineRole(options, time, output)
 {
     private const string AskCluster = "is the cluster up? kapell status, on its machine, shows it";
-    private static readonly TimeSpan SeekEvery = TimeSpan.FromSeconds(5);
     private static readonly string[] BothCertificates = [NodeCertificates.Client, NodeCertificates.Serving];
     private readonly NodeCertificates _certificates = new(new ClusterLayout(options.DataDir), options.NodeName, time);
     private readonly OwnNode _node = new(options.NodeName, NodeIdentity.Of(new ClusterLayout(options.DataDir)), time);
+    private readonly ServerTracker _servers = new(new ClusterLayout(options.DataDir), time);
     private IReadOnlyDictionary<string, string> _saved = new Dictionary<string, string>();
     private ClusterFacts? _cluster;
-    private long? _soughtAt;
 
     public override IEnumerable<(string Flag, int Port)> Ports => Options.NodePorts;
 
@@ -130,62 +129,11 @@ internal sealed class WorkerRole(
         "kapell invite, on a server, prints the command that joins this machine again")
     { Ends = Ending.HostAndPods };
 
-    /// <summary>
-    /// Uses the cluster saved in the data folder, or discovers it from an invitation with another address or CA. If that fails, the saved
-    /// cluster is used: upgrades and systemd repeat the first command, whose invitation is stale once the servers have moved.
-    /// </summary>
     private async Task<string> FindClusterAsync(CancellationToken stopping)
     {
-        ClusterFacts? before = new JoinedFile(Layout).Read();
-        _cluster = before is not null && _certificates.IsGood(NodeCertificates.Client, before.AuthorityPem) ? before : null;
-        if (_cluster is not null && (invitation is null || !BringsNews(invitation, _cluster)))
-        {
-            return _cluster.Server;
-        }
-
-        if (invitation is null)
-        {
-            throw before is null ? new UpException($"{Layout.DataDir} belongs to no cluster yet",
-                "run kapell invite on a machine of the cluster, and use the command that it prints")
-                : Outdated(before);
-        }
-
-        if (before is not null && NodeKubeconfig.NodeName(Layout) is { } earlier && earlier != Options.NodeName)
-        {
-            throw Renamed(earlier);
-        }
-
-        try
-        {
-            _cluster = await ClusterFinder.FindAsync(invitation.Server, invitation.Token, invitation.AuthorityHash, Time, stopping,
-                invitation.ServerName);
-            return _cluster.Server;
-        }
-        catch (UpException e) when (_cluster is not null)
-        {
-            return $"{_cluster.Server}, as before: the invitation does not work ({e.Why})";
-        }
+        (_cluster, string note) = await new ClusterChoice(Layout, Options.NodeName, Time).FindAsync(invitation, stopping);
+        return _cluster.Server + note;
     }
-
-    /// <summary>A restore may have dropped the CA of this node's certificate. A used invitation may name a retired one.</summary>
-    private bool BringsNews(JoinRequest given, ClusterFacts known)
-    {
-        bool namesOwnSigner = JoinedFile.Authorities(known.AuthorityPem).Any(authority =>
-            AuthorityHash.Names(given.AuthorityHash, authority)
-            && _certificates.IsGood(NodeCertificates.Client, authority.ExportCertificatePem()));
-        return (given.Server.Authority, given.ServerName) != (new Uri(known.Server).Authority, known.ServerName)
-            || (!namesOwnSigner && !new JoinedFile(Layout).HasUsed(given));
-    }
-
-    private UpException Outdated(ClusterFacts before) =>
-        NodeKubeconfig.NodeName(Layout) is { } earlier && earlier != Options.NodeName ? Renamed(earlier)
-        : new UpException($"the certificate that the cluster at {before.Server} gave to node {Options.NodeName} is no longer valid: "
-            + $"{_certificates.FaultOf(NodeCertificates.Client)}",
-            $"run kapell invite on a machine of the cluster, and the command that it prints here: node {Options.NodeName} keeps its pods "
-                + $"and volumes");
-
-    private UpException Renamed(string earlier) => new($"{Layout.DataDir} is node {earlier}, which has its pods and volumes there",
-        $"kapell join --node-name={earlier} keeps it; for a node named {Options.NodeName} choose another folder with --data-dir");
 
     private async Task<string> EnsureClientAsync(CancellationToken stopping)
     {
@@ -311,7 +259,7 @@ internal sealed class WorkerRole(
         await (server.HostNameType == UriHostNameType.Dns && new ApiServers(Layout).Known.Count > 0 ? Task.CompletedTask
             : UntilAsync($"{server.Host} has no address", "check the name, and this machine's name servers", async () =>
             {
-                await LookUpAsync(server, stopping);
+                await _servers.LookUpAsync(server, stopping);
                 return null;
             }, stopping));
         Plan = new ComponentPlan(Options with { ServerName = _cluster!.ServerName }, Layout, "", "", "")
@@ -320,9 +268,6 @@ internal sealed class WorkerRole(
         PrivateFile.WritePublic(Layout.PkiFile("ca.crt"), Encoding.ASCII.GetBytes(_cluster.AuthorityPem));
         Parts.Start("apiserver-balancer", Components.ApiServerBalancer, () => Plan.ApiServerBalancer(isServer: false), startsAgain: true);
     }
-
-    private async Task LookUpAsync(Uri server, CancellationToken stopping) => new ApiServers(Layout).Write(
-        [.. (await System.Net.Dns.GetHostAddressesAsync(server.IdnHost, stopping)).Select(a => DualStack.WithPort($"{a}", server.Port))]);
 
     /// <summary>Saves the addresses of the cluster's current API servers, for failover.</summary>
     private async Task LearnServersAsync(KubeClient own, CancellationToken stopping)
@@ -337,40 +282,20 @@ internal sealed class WorkerRole(
             return; // nodes may not read EndpointSlices then
         }
 
-        KubeObject slice = await own.GetAsync(Resources.EndpointSlices, new ObjectKey("default", "kubernetes"), stopping);
-        long port = slice.Root.Items("ports").FirstOrDefault().Long("port");
-        new ApiServers(Layout).Write(
-            [.. slice.Root.Items("endpoints").SelectMany(static e => e.Items("addresses")).Select(a => DualStack.WithPort($"{a}", port))]);
+        await _servers.LearnAsync(own, stopping);
     }
 
-    /// <summary>Discovers the servers by broadcast if none answers at its known address.</summary>
     private async Task SeekServersAsync(CancellationToken stopping)
     {
-        if (_soughtAt is { } at && Time.GetElapsedTime(at) < SeekEvery)
-        {
-            return;
-        }
-
-        _soughtAt = Time.GetTimestamp();
         ClusterFacts cluster = _cluster!; // set by StartAsync
-        if (new Uri(cluster.Server) is { HostNameType: UriHostNameType.Dns } named)
-        {
-            await LookUpAsync(named, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // the known addresses stay
-        }
-
-        ApiServers servers = new(Layout);
-        ServerSearch search = new(new Uri(cluster.Server).Port, HostFacts.BroadcastAddresses, Time);
-        if (cluster.ServerName.Length > 0 || await search.AnyAcceptsAsync(servers.Known, stopping)
-            || await search.AskAsync(JoinedFile.Authorities(cluster.AuthorityPem), stopping) is not [var first, ..] found)
+        if (await _servers.SeekAsync(cluster, stopping) is not { } moved)
         {
             return;
         }
 
-        servers.Write([.. found.Select(static s => s.ApiServer)]);
-        _cluster = cluster with { Server = "https://" + first.ApiServer };
+        _cluster = cluster with { Server = "https://" + moved.ApiServer };
         new JoinedFile(Layout).Write(_cluster, _saved);
-        Parts.Say($"the cluster's servers have new addresses: "
-            + $"{string.Join(", ", found.Select(static s => $"{s.Name} {s.ApiServer}"))}");
+        Parts.Say($"the cluster's servers have new addresses: {moved.All}");
     }
 
     private void StartParts(IClusterNodes nodes)
