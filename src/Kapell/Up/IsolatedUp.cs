@@ -162,10 +162,17 @@ internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods,
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(stopping, late.Token);
         await server.WaitForExitAsync(either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         stopping.ThrowIfCancellationRequested();
+
+        // nsenter stops itself with its child, and would miss the end of a server that was paused and resumed.
+        if (!server.HasExited && Signals.IsSuspended(server.Id) && !NodeCleaner.Children(server.Id).Any(Signals.IsSuspended))
+        {
+            Signals.Send(server.Id, Signals.Continue);
+        }
+
         return server.HasExited;
     }
 
-    /// <param name="server">nsenter, which passes no signal on to its child.</param>
+    /// <param name="server">nsenter, which does not pass SIGTERM on to its child.</param>
     private async Task StopAsync(Process server)
     {
         HashSet<int> told = []; // a second signal would end the server at once
@@ -176,6 +183,7 @@ internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods,
                 Signals.Send(child, Signals.Terminate);
             }
 
+            Signals.Send(server.Id, Signals.Continue); // which also resumes a paused server
             await Task.Delay(Pause, time);
         }
     }

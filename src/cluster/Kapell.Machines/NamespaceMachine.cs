@@ -125,11 +125,29 @@ internal sealed class NamespaceMachine(string folder, string id, string executab
         if (ProcessId is { } outer)
         {
             // The parent of a killed init exits only after all the machine's processes have.
+            int[] suspended = SuspendedBeside(outer);
             Signals.Send(Init ?? outer, Signals.Kill);
+            Array.ForEach(suspended, pid => Signals.Send(pid, Signals.Continue));
             await UntilAsync(() => !Signals.IsAlive(outer), "stop", cancellation);
         }
 
         await ControlGroup.DeleteAsync(id, time, cancellation);
+    }
+
+    /// <summary>Kills one process, by the PID that it has on the machine.</summary>
+    public void Kill(int pid) => Tool.Run([.. Prefix, "sh", "-c", $"kill -KILL {pid}"]);
+
+    /// <summary>
+    /// Lists the stopped processes in the machine's mount namespace. nsenter stops itself with its child, and then reaps it only after a
+    /// SIGCONT. Until then the machine's init cannot exit.
+    /// </summary>
+    private static int[] SuspendedBeside(int outer)
+    {
+        static string? MountsOf(int pid) => new FileInfo($"/proc/{pid}/ns/mnt").LinkTarget;
+
+        return MountsOf(outer) is not { } mounts ? [] : [.. Directory.GetDirectories("/proc")
+            .Select(static path => int.TryParse(Path.GetFileName(path), out int pid) ? pid : 0)
+            .Where(pid => pid > 0 && Signals.IsSuspended(pid) && MountsOf(pid) == mounts)];
     }
 
     private string PathOf(string file) => Path.Combine(folder, file);

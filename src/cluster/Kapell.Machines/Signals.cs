@@ -36,10 +36,14 @@ internal static partial class Signals
     /// <summary>True if a signal has stopped the process. A debugger's stop does not count.</summary>
     public static bool IsSuspended(int pid) => StateOf(pid) == 'T';
 
+    /// <summary>The same for a process of a <see cref="NamespaceMachine"/>, by that machine's root folder and PID.</summary>
+    public static bool IsSuspendedIn(string root, int pid) => StateOf(pid, root) == 'T';
+
     /// <summary>Detaches this process from its terminal (setsid), so that Ctrl-C and a hang-up no longer reach it.</summary>
     public static void LeaveTerminal() => _ = setsid(); // Fails only if the process is already a process group leader.
 
-    private static char? StateOf(int pid) => Daemon.Read($"/proc/{pid}/stat") is [_, ..] stat ? stat[stat.LastIndexOf(')') + 2] : null;
+    private static char? StateOf(int pid, string root = "") =>
+        Daemon.Read($"{root}/proc/{pid}/stat") is [_, ..] stat ? stat[stat.LastIndexOf(')') + 2] : null;
 
     private static bool End(int pid)
     {

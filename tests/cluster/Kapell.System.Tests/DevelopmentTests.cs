@@ -356,17 +356,21 @@ public sealed class DevelopmentTests
             run second
             """);
 
-        // The worker's process crashes, and then its machine.
-        foreach (string process in (string[])["[k]apell join", "unshare .*/[w]orkers/1/"])
+        // The worker's process crashes, then it freezes, and then its machine crashes.
+        const string Joined = "[k]apell join";
+        foreach ((string signal, string process) in new[] { ("KILL", Joined), ("STOP", Joined), ("KILL", "unshare .*/[w]orkers/1/") })
         {
             string crashed = await station.RunAsync($"pgrep -of '{process}'");
-            await station.RunAsync($"kill -KILL {crashed}");
+            await station.RunAsync($"kill -{signal} {crashed}");
             await station.UntilAsync($"! kill -0 {crashed} 2>/dev/null && pgrep -f '{process}' >/dev/null", "");
             await station.UntilAsync("test -e $KAPELL_CLUSTERS/dev/workers/1/disk/data/ready.json && pgrep -cf '[k]apell join'", "1");
         }
 
         Assert.Contains("--local-volumes-dir", await station.RunAsync("kapell save dev", exitCode: 1));
         Assert.Contains("--local-volumes-dir", await station.RunAsync("kapell reset dev --yes", exitCode: 1));
+
+        // A pause of the server also stops the nsenter above it.
+        await station.RunAsync("server=$(pgrep -f '^/run/lab/program/[k]apell up'); kill -STOP $server; sleep 1; kill -CONT $server");
         await station.RunAsync("mkdir disk/foreign $KAPELL_CLUSTERS/dev/volumes/pvc-1; kapell delete dev --yes");
         Assert.Equal("foreign", await station.RunAsync("ls -A disk"));
     }

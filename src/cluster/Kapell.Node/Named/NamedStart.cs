@@ -4,7 +4,6 @@ using Kapell.Base;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
-using Kapell.Machines;
 using Kapell.Node.Runtime;
 using Kapell.Node.Starting;
 
@@ -81,7 +80,7 @@ internal sealed class NamedStart : IStartExtension, IAsyncDisposable
 
         WorkerStart workers = new(_cluster, _plan, _topology, role);
         await workers.RunAsync(stopping);
-        Duties = _topology.Workers == 0 ? [] : [new("workers", "WorkerNotRestarted", DaemonWatch.Period, workers.ReviveAsync)];
+        Duties = workers.Duties;
         foreach (string note in _notes)
         {
             role.Output.WriteLine("  " + VisibleText.Line(note));

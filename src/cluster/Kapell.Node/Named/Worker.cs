@@ -11,6 +11,9 @@ internal sealed record Worker(NamedCluster Cluster, int Number)
     /// <summary>The variable from which <c>kapell join</c> takes its bootstrap token.</summary>
     public const string TokenVariable = "KAPELL_JOIN_TOKEN";
 
+    /// <summary>The program that the worker's commands run.</summary>
+    public string Program { get; init; } = Environment.ProcessPath!;
+
     public string Name => Cluster.NodeName(Number);
 
     public string Folder => Path.Combine(Cluster.Layout.DataDir, "workers", $"{Number}");
@@ -27,7 +30,7 @@ internal sealed record Worker(NamedCluster Cluster, int Number)
     /// <param name="serverRoot">From outside an isolated server, its <see cref="IsolatedNode.Root"/>.</param>
     [SupportedOSPlatform("linux")]
     public NamespaceMachine Machine(TimeProvider time, string? serverRoot = null) =>
-        new(Folder, $"{Cluster.Layout.Id}.{Number}", Environment.ProcessPath!, time, serverRoot); // no lab's name has a dot
+        new(Folder, $"{Cluster.Layout.Id}.{Number}", Program, time, serverRoot); // no lab's name has a dot
 
     /// <summary>Runs a <c>kapell</c> command on the worker's machine.</summary>
     [SupportedOSPlatform("linux")]

@@ -5,6 +5,7 @@ using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Joining;
 using Kapell.Cluster.Objects;
+using Kapell.Cluster.Upgrades;
 using Kapell.Component;
 using Kapell.Kubelet.Model;
 using Kapell.Machinery;
@@ -29,7 +30,9 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
         "containerd-setting", "dns-domain", "kubelet-arg", "proxy-arg", "ready-timeout", "insecure-registry",
     ];
 
-    private readonly HashSet<Worker> _crashed = []; // a start that fails deletes the ready file
+    /// <summary>For each worker, the duty that starts it again after a crash of its process or machine.</summary>
+    /// <remarks>After an upgrade this process has the path of the copy on trial, which another upgrade replaces or deletes.</remarks>
+    public Duty[] Duties => [.. Workers.Select(static worker => worker with { Program = ProgramTrial.Installed }).Select(DutyOf)];
 
     private ClusterOptions Options => server.Options;
 
@@ -70,30 +73,64 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
         })));
     }
 
-    /// <summary>Starts each worker again whose process or machine has crashed. One that was stopped has deleted its ready file.</summary>
-    public async Task ReviveAsync(CancellationToken stopping)
+    private Duty DutyOf(Worker worker)
     {
-        _crashed.UnionWith(Workers.Where(HasCrashed));
-        foreach (Worker worker in _crashed.ToArray())
+        WorkerWatch watch = new(() => HealthOf(worker), () => Kill(worker), stopping => ReviveAsync(worker, stopping));
+        return new Duty($"worker{worker.Number}", "WorkerNotRestarted", DaemonWatch.Period, watch.StepAsync)
         {
-            if (worker.Machine(server.Time).ProcessId is null)
-            {
-                await RebootAsync(worker, stopping);
-            }
-
-            if (InstanceLock.Holder(worker.Data) is null)
-            {
-                await JoinAsync(worker, invitation: null);
-            }
-
-            _crashed.Remove(worker);
-            server.Parts.Say($"{worker.Name} had ended, and runs again; see {worker.Data.Logs}");
-        }
+            RetryAfter = DaemonWatch.Period,
+        };
     }
 
-    // The first test spares a starting worker the probe of its lock. The last one excludes a worker that has just stopped.
-    private static bool HasCrashed(Worker worker) =>
-        File.Exists(worker.Data.ReadyFile) && InstanceLock.Holder(worker.Data) is null && File.Exists(worker.Data.ReadyFile);
+    private async Task ReviveAsync(Worker worker, CancellationToken stopping)
+    {
+        ObjectKey node = new("", worker.Name);
+        if (File.Exists(worker.Data.StopReasonFile) && await server.Api.UseAsync(a => a.FindAsync(Resources.Nodes, node, stopping)) is null)
+        {
+            return; // The worker has stopped because it was removed.
+        }
+
+        if (worker.Machine(server.Time).ProcessId is null)
+        {
+            await RebootAsync(worker, stopping);
+        }
+
+        if (InstanceLock.Holder(worker.Data) is null)
+        {
+            await JoinAsync(worker, invitation: null);
+        }
+
+        server.Parts.Say($"{worker.Name} had ended, and runs again; see {worker.Data.Logs}");
+    }
+
+    /// <summary>A crash leaves the ready file behind, and an error its reason. A worker that was stopped leaves neither.</summary>
+    private DaemonHealth HealthOf(Worker worker)
+    {
+        bool HasTrace() => File.Exists(worker.Data.ReadyFile) || File.Exists(worker.Data.StopReasonFile);
+
+        // The first test spares a starting worker the probe of its lock.
+        if (!HasTrace())
+        {
+            return DaemonHealth.Answers;
+        }
+
+        if (InstanceLock.Holder(worker.Data) is not { } pid)
+        {
+            return HasTrace() ? DaemonHealth.Gone : DaemonHealth.Answers;
+        }
+
+        return worker.Machine(server.Time).Root is { } root && Signals.IsSuspendedIn(root, pid) ? DaemonHealth.Suspended
+            : DaemonHealth.Answers;
+    }
+
+    private void Kill(Worker worker)
+    {
+        if (InstanceLock.Holder(worker.Data) is > 0 and int pid)
+        {
+            server.Parts.Say($"{worker.Name} is frozen, and is killed");
+            worker.Machine(server.Time).Kill(pid);
+        }
+    }
 
     /// <summary>The file with the settings of the worker's last successful start.</summary>
     private static string PlanFileOf(Worker worker) => Path.Combine(worker.Folder, "plan");
