@@ -70,14 +70,25 @@ internal sealed class DamageCheck(MachineRole role)
         StatusResponse status = await StatusAsync(stopping);
         HashSet<string> tried = [];
         IReadOnlyList<BackupResource>? resources = null;
+        UpException? postponed = null;
+        using SavedValues saved = new(role.Layout, role.Parts.Say);
 
         // A status names a limited number of keys, so each repair may reveal another.
         while (StoreDamage.LostKeys(status).FirstOrDefault(tried.Add) is { } key)
         {
             _hadLostKeys = true;
             resources ??= await role.Api.UseAsync(api => DiscoverAsync(api, stopping));
-            bool isRepaired = await role.Api.UseAsync(api => TryFromCacheAsync(api, resources, StoreKey.Parse(key), stopping))
-                || await role.Store.UseAsync(store => TryFromBackupAsync(store, key, status.DbSize, stopping));
+            bool isRepaired = await role.Api.UseAsync(api => TryFromCacheAsync(api, resources, StoreKey.Parse(key), stopping));
+            try
+            {
+                isRepaired = isRepaired || await role.Store.UseAsync(s => TryFromBackupAsync(s, saved, key, status.DbSize, stopping));
+            }
+            catch (UpException e)
+            {
+                postponed ??= new UpException(
+                    $"{StoreKey.Parse(key)} is damaged on this server's disk (see dmesg). A backup may have it, but {e.Why}", e.NextStep);
+            }
+
             if (isRepaired)
             {
                 role.Parts.Say(VisibleText.Line($"{StoreKey.Parse(key)} was damaged on the disk (see dmesg), and is written again"));
@@ -92,7 +103,8 @@ internal sealed class DamageCheck(MachineRole role)
             _hadLostKeys = false;
         }
 
-        return StoreDamage.Explain(status, role.Options.NodeName, role.Layout, role.Options.SecurePort);
+        // No deletion is advised while a backup has not been searched.
+        return postponed ?? StoreDamage.Explain(status, role.Options.NodeName, role.Layout, role.Options.SecurePort);
     }
 
     /// <returns>No resource while the API server does not answer. The backups need none.</returns>
@@ -123,7 +135,9 @@ internal sealed class DamageCheck(MachineRole role)
         }
     }
 
-    private async Task<bool> TryFromBackupAsync(EtcdClient store, string name, long storeBytes, CancellationToken stopping)
+    /// <exception cref="UpException">A backup that may have the value cannot be searched now.</exception>
+    private async Task<bool> TryFromBackupAsync(
+        EtcdClient store, SavedValues saved, string name, long storeBytes, CancellationToken stopping)
     {
         string[] backups = [.. ClusterBackup.List(role.Layout.Backups).Select(static file => file.Name)];
         if (!backups.SequenceEqual(_searched))
@@ -139,18 +153,7 @@ internal sealed class DamageCheck(MachineRole role)
             return false;
         }
 
-        byte[]? value;
-        try
-        {
-            value = await Task.Run(() => new SavedValues(role.Layout, role.Parts.Say).Find(key, lost.ModRevision, storeBytes), stopping);
-        }
-        catch (UpException e)
-        {
-            role.Parts.Say("a damaged object is not yet taken from the backups: " + ProblemException.Inline(e));
-            return false;
-        }
-
-        if (value is null)
+        if (await Task.Run(() => saved.Find(key, lost.ModRevision, storeBytes), stopping) is not { } value)
         {
             _unsaved.Add((name, lost.ModRevision));
             return false;

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using Kapell.Base;
 using Kapell.Client;
+using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Keys;
 using Kapell.Cluster.Objects;
@@ -165,6 +166,7 @@ internal sealed class OperationRunner(ClusterOptions options, TimeProvider time,
             .. FoldersIn(_layout.Etcd, "member"),
         ],
         StorePlace = PlaceOfStore(),
+        CanRestoreDamaged = facts.Member == MemberState.Damaged && ClusterBackup.List(_layout.Backups).Count > 0,
         IsStoreEmpty = facts.Member == MemberState.Stopped && Directory.Exists(_layout.Etcd) && !_layout.HasStoreFiles,
         OlderPods = _olderPods,
         Content = Content,

@@ -27,6 +27,9 @@ internal sealed record Facts
 
     public StorePlace StorePlace { get; init; }
 
+    /// <summary>True if the member is damaged, and the data folder has a backup.</summary>
+    public bool CanRestoreDamaged { get; init; }
+
     public MemberState Member { get; init; }
 
     public Survey Survey { get; init; } = Survey.None;
@@ -81,7 +84,7 @@ internal sealed record Facts
     public string PathOf(string folder) => Path.Combine(DataDir, folder);
 }
 
-/// <summary>What <see cref="Facts.StoreFolder"/> is. A link and a mount point put the store on a disk of its own.</summary>
+/// <summary>The kind of <see cref="Facts.StoreFolder"/>. A link and a mount point put the store on a disk of its own.</summary>
 internal enum StorePlace { Folder, Link, MountPoint }
 
 internal enum MemberState

@@ -90,11 +90,18 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
 
     private static Refuse RestoreDamaged(Facts facts)
     {
-        string aside = facts.PathOf(StoreSwap.AsideName(facts, $"{Facts.StoreFolder}.damaged"));
-        return new Refuse("the store is damaged (see kapell logs etcd, and dmesg), and there is no other server. A backup, if kapell "
-                + "backup list shows one, lacks only the last seconds",
-            $"mv {ShellText.Quote(facts.PathOf(Facts.StoreFolder))} {ShellText.Quote(aside)} "
-                + $"&& kapell restore --at now --data-dir {ShellText.Quote(facts.DataDir)}");
+        const string Damaged = "the store is damaged (see kapell logs etcd, and dmesg), and there is no other server";
+        if (!facts.CanRestoreDamaged)
+        {
+            return new Refuse($"{Damaged} and no backup in {facts.DataDir}",
+                "with a backup from elsewhere: kapell restore FILE, into an empty --data-dir. Keep this folder: it has the volumes");
+        }
+
+        string store = ShellText.Quote(facts.PathOf(Facts.StoreFolder));
+        string aside = ShellText.Quote(facts.PathOf(StoreSwap.AsideName(facts, $"{Facts.StoreFolder}.damaged")));
+        string setAside = facts.StorePlace == StorePlace.MountPoint ? $"umount {store} && rmdir {store}" : $"mv {store} {aside}";
+        return new Refuse($"{Damaged}. Its newest backup lacks only the last seconds",
+            $"{setAside} && kapell restore --at now --data-dir {ShellText.Quote(facts.DataDir)}");
     }
 
     /// <summary>The member with the newest start mark of this server, if this disk has not drawn that mark.</summary>

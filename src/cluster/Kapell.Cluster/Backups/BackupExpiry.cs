@@ -87,7 +87,7 @@ internal sealed class BackupExpiry(ClusterLayout layout, TimeProvider time)
         }
 
         byte[] head = await headOf(name);
-        string? phrase = BackupPhrase.Former(layout).Append(BackupPhrase.Ensure(layout)).FirstOrDefault(p => SealedFile.Opens(head, p));
+        string? phrase = BackupPhrase.Opening(layout, head);
         try
         {
             return phrase is not null && ClusterBackup.HasVolumes(head, phrase);

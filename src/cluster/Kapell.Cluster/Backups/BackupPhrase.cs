@@ -23,6 +23,11 @@ internal static class BackupPhrase
     public static bool IsAvailable(ClusterLayout layout) =>
         Directory.Exists(layout.Etcd) || File.Exists(layout.PkiFile(ClusterLayout.PhraseName));
 
+    /// <summary>Returns the present or former phrase that opens a backup; null if none does.</summary>
+    /// <param name="head">See <see cref="SealedFile.HeadOf"/>.</param>
+    public static string? Opening(ClusterLayout layout, byte[] head) =>
+        Former(layout).Prepend(Ensure(layout)).FirstOrDefault(phrase => SealedFile.Opens(head, phrase));
+
     /// <summary>Returns the phrases that key rotations have replaced on this server, the latest first.</summary>
     public static string[] Former(ClusterLayout layout)
     {

@@ -7,10 +7,18 @@ using Kapell.Storage.Bolt;
 
 namespace Kapell.Cluster.Backups;
 
-/// <summary>Finds the current value of a key in this server's backups, after the store has lost it.</summary>
+/// <summary>
+/// Finds the current values of keys in this server's backups, after the store has lost them. The last snapshot that it has unpacked stays
+/// in the <see cref="ScratchFolder"/> until it is disposed.
+/// </summary>
 /// <param name="say">Is told why a backup was passed over.</param>
-internal sealed class SavedValues(ClusterLayout layout, Action<string> say)
+internal sealed class SavedValues(ClusterLayout layout, Action<string> say) : IDisposable
 {
+    private const string Snapshot = "store.db";
+    private const long SpareBytes = 64 << 20; // for the store's own writes meanwhile
+    private ScratchFolder? _scratch;
+    private string? _unpacked; // the backup whose whole snapshot is in _scratch
+
     /// <param name="modRevision">The revision of the key's last write. Each state of the store since then has the same value.</param>
     /// <param name="storeBytes">The room that an unpacked snapshot needs.</param>
     /// <returns>Null if no backup of this store reaches that revision with the value intact.</returns>
@@ -24,7 +32,9 @@ internal sealed class SavedValues(ClusterLayout layout, Action<string> say)
         {
             try
             {
-                (BackupFacts facts, string phrase) = Open(backup.FullName);
+                string phrase = BackupPhrase.Opening(layout, SealedFile.HeadOf(backup.FullName))
+                    ?? throw new InvalidDataException("no recovery phrase of this server opens it");
+                BackupFacts facts = ClusterBackup.ReadHead(backup.FullName, phrase).Facts;
                 if (facts.Store != store || (facts.Revision >= modRevision && facts.LostKeys.Contains(Encoding.UTF8.GetString(key))))
                 {
                     continue;
@@ -50,43 +60,36 @@ internal sealed class SavedValues(ClusterLayout layout, Action<string> say)
 
         if (readError is not null)
         {
-            throw new UpException(readError, "check the disk with dmesg and df");
+            throw new UpException(readError, "check the disk with dmesg and df; to do without that backup, move it away");
         }
 
         return null;
     }
 
-    private (BackupFacts Facts, string Phrase) Open(string backup)
+    public void Dispose()
     {
-        foreach (string former in BackupPhrase.Former(layout))
-        {
-            try
-            {
-                return (ClusterBackup.ReadHead(backup, former).Facts, former);
-            }
-            catch (InvalidDataException)
-            {
-                // The backup has another phrase.
-            }
-        }
-
-        string phrase = BackupPhrase.Ensure(layout);
-        return (ClusterBackup.ReadHead(backup, phrase).Facts, phrase);
+        _scratch?.Dispose();
+        (_scratch, _unpacked) = (null, null);
     }
 
     /// <exception cref="UpException">The disk has no room for the snapshot, or a restore uses the scratch folder.</exception>
     private byte[]? FromSnapshot(string backup, string phrase, byte[] key, long modRevision, long storeBytes)
     {
-        DiskSpace disk = DiskSpace.Of(layout);
-        if ((disk with { FreeBytes = disk.FreeBytes - storeBytes }).IsLow)
+        if (_scratch is null || _unpacked != backup)
         {
-            throw new UpException($"the disk has no room to unpack a backup of {storeBytes >> 20} MiB", $"make room in {layout.DataDir}");
+            Dispose();
+            long needed = storeBytes + SpareBytes;
+            if (DiskSpace.Of(layout).FreeBytes < needed)
+            {
+                throw new UpException($"the disk lacks the {needed >> 20} MiB to unpack a backup", $"make room in {layout.DataDir}");
+            }
+
+            _scratch = ScratchFolder.Take(layout);
+            Directory.CreateDirectory(_scratch.Path);
+            ClusterBackup.Extract(backup, phrase, Path.Combine(_scratch.Path, Snapshot), volumes: null);
+            _unpacked = backup;
         }
 
-        using ScratchFolder scratch = ScratchFolder.Take(layout);
-        Directory.CreateDirectory(scratch.Path);
-        string snapshot = Path.Combine(scratch.Path, "store.db");
-        ClusterBackup.Extract(backup, phrase, snapshot, volumes: null);
-        return SnapshotFile.FindValue(new FileDisk(), snapshot, key, modRevision);
+        return SnapshotFile.FindValue(new FileDisk(), Path.Combine(_scratch.Path, Snapshot), key, modRevision);
     }
 }

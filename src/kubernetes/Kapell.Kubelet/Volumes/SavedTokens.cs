@@ -40,6 +40,7 @@ internal sealed class SavedTokens(KubeletOptions options, X509Certificate2? node
         }
     }
 
+    /// <summary>Reads the pod's saved token of this lifetime.</summary>
     /// <returns>Null if there is no file, if a power loss has torn it, or if the node has had another key.</returns>
     public string? Read(Pod pod, long seconds)
     {

@@ -147,6 +147,25 @@ public sealed class DamagedObjectTests
     }
 
     [Fact]
+    public async Task No_deletion_is_advised_while_a_backup_cannot_be_searched()
+    {
+        await using LoopbackServer server = new();
+        await server.StartAsync(InFiles);
+        KubeObject made = await server.CreateMapAsync("victim", 1000);
+        await RunAsync(server, 0, "backup", "save");
+        await StopAndDamageAsync(server, "/default/victim");
+        using (ScratchFolder.Take(server.Layout))
+        {
+            await server.StartAsync(InFiles);
+            UpException fault = await UnrepairedAsync(server);
+            Assert.Contains("A backup may have it", fault.Why, StringComparison.Ordinal);
+            Assert.DoesNotContain("kubectl", fault.NextStep, StringComparison.Ordinal);
+        }
+
+        Assert.Equal(made.Uid, (await RepairAsync(server, Resources.ConfigMaps, made.Key)).Uid);
+    }
+
+    [Fact]
     public async Task A_backup_from_before_the_last_write_repairs_nothing()
     {
         await using LoopbackServer server = new();
@@ -186,6 +205,7 @@ public sealed class DamagedObjectTests
             await server.CreateMapAsync(name, 1000);
         }
 
+        await RunAsync(server, 0, "backup", "save");
         await server.StopAsync();
         FlipBit(server, "/default/victim", "*.wal");
 

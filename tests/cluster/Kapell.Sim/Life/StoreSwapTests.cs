@@ -26,6 +26,24 @@ public sealed class StoreSwapTests
         Assert.Null(Assert.IsType<SaveRecord>(StoreSwap.Next(facts with { Folders = [Facts.StoreFolder, rename.To] })).Record.Pending);
     }
 
+    [Theory]
+    [InlineData(true, true, "umount /data/etcd && rmdir /data/etcd && kapell restore --at now")]
+    [InlineData(true, false, "mv /data/etcd /data/etcd.damaged && kapell restore --at now")]
+    [InlineData(false, false, "with a backup from elsewhere")]
+    public void A_lone_damaged_store_is_moved_only_for_a_backup(bool hasBackup, bool isMounted, string next)
+    {
+        Facts facts = OnMount with
+        {
+            Member = MemberState.Damaged,
+            CanRestoreDamaged = hasBackup,
+            StorePlace = isMounted ? StorePlace.MountPoint : StorePlace.Folder,
+        };
+
+        Refuse refusal = Assert.IsType<Refuse>(new ServerLife(machineMark: null, TimeSpan.FromMinutes(1)).Next(facts));
+
+        Assert.StartsWith(next, refusal.Next, StringComparison.Ordinal);
+    }
+
     [Fact]
     public void A_recovery_onto_a_mount_point_is_refused_before_its_first_change() =>
         Assert.Contains("is a mount point", Assert.IsType<Refuse>(new Recovery([]).Next(OnMount)).Why, StringComparison.Ordinal);
