@@ -1,3 +1,5 @@
+using Grpc.Core;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
@@ -100,7 +102,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             catch (Exception e) when (e is not UpException && !stopping.IsCancellationRequested)
             {
                 _ended = Now(backup, TimeSpan.Zero, new UpException($"the change log of {backup.Name} cannot be extended: {e.Message}",
-                    $"check the disk of {layout.Backups}; a new backup starts a new log, or kapell backup save at once"));
+                    $"kapell backup save; that starts a new log. If it fails, check the disk of {layout.Backups}"));
             }
         }
 
@@ -145,8 +147,10 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             }
             catch (Exception e) when (!stopping.IsCancellationRequested)
             {
-                _save = Now(Newest(), LongPause, new UpException($"backups in {layout.Backups} cannot be saved or expired: {e.Message}",
-                    $"check the disk; kapell backup save tries again, or the server every {LongPause.TotalMinutes:0} minutes"));
+                // A restart of the store breaks its snapshot off, and is soon over.
+                TimeSpan pause = e.InnerException is RpcException ? ShortPause : LongPause;
+                _save = Now(Newest(), pause, new UpException($"backups in {layout.Backups} cannot be saved or expired: {e.Message}",
+                    $"kapell backup save; if that fails too, check the disk. The server tries again after {GoDuration.Format(pause)}"));
             }
         }
 

@@ -100,7 +100,7 @@ internal sealed class SnapshotStream : OneWayStream
         }
         catch (RpcException e)
         {
-            throw new IOException($"the store's snapshot broke off: {e.Status.Detail}", e);
+            throw new IOException($"the store's snapshot broke off ({e.StatusCode}) {e.Status.Detail}".TrimEnd(), e);
         }
     }
 }

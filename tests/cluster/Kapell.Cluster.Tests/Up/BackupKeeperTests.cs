@@ -1,3 +1,6 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Runtime.CompilerServices;
 using System.Text.Json.Nodes;
 using Kapell.Cli.Up;
 using Kapell.Client;
@@ -231,6 +234,47 @@ public sealed class BackupKeeperTests : IAsyncLifetime
         await File.AppendAllTextAsync(_layout.PkiFile("sa.pub"), "\n", None);
         Assert.Equal(2, await LookAsync(keeper, BackupKeeper.RoundEvery));
         Assert.Equal(2, await LookAsync(keeper, BackupKeeper.RoundEvery));
+    }
+
+    [Fact]
+    public async Task A_snapshot_that_breaks_off_is_repeated_within_a_minute()
+    {
+        await CreateAsync("large", 500_000);
+        using TcpListener relay = new(IPAddress.Loopback, 0);
+        relay.Start();
+        using CancellationTokenSource ended = new();
+        StrongBox<long> bytesMax = new(200_000);
+        Task relaying = RelayToStoreAsync(relay, bytesMax, ended.Token);
+        BackupKeeper keeper = new(_layout, "one", ((IPEndPoint)relay.LocalEndpoint).Port, Say, _clock);
+
+        UpException fault = await Assert.ThrowsAsync<UpException>(() => LookAsync(keeper, TimeSpan.FromMinutes(10)));
+        Assert.StartsWith("kapell backup save;", fault.NextStep, StringComparison.Ordinal);
+
+        bytesMax.Value = long.MaxValue;
+        Assert.Equal(1, await LookAsync(keeper, TimeSpan.FromMinutes(1)));
+        await ended.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => relaying);
+    }
+
+    /// <summary>Relays each connection until the store has sent <paramref name="bytesMax"/> on it.</summary>
+    private async Task RelayToStoreAsync(TcpListener listener, StrongBox<long> bytesMax, CancellationToken ended)
+    {
+        async Task RelayAsync(TcpClient accepted)
+        {
+            using TcpClient client = accepted, store = new("127.0.0.1", _options.EtcdPort);
+            _ = client.GetStream().CopyToAsync(store.GetStream(), ended);
+            byte[] buffer = new byte[4096];
+            for (long sent = 0; sent < bytesMax.Value && await store.GetStream().ReadAsync(buffer, ended) is > 0 and int count;)
+            {
+                await client.GetStream().WriteAsync(buffer.AsMemory(0, count), ended);
+                sent += count;
+            }
+        }
+
+        while (true)
+        {
+            _ = RelayAsync(await listener.AcceptTcpClientAsync(ended));
+        }
     }
 
     private BackupKeeper Keeper() => new(_layout, "one", _options.EtcdPort, Say, _clock);

@@ -10,6 +10,7 @@ internal sealed class KeyRotation(bool isInterrupted) : Act("rotate-keys", isInt
     /// <summary>The commands that complete a rotation.</summary>
     public static string[] Finish { get; } =
     [
+        Canary.Configure("rotated"), // A new canary needs its ConfigMap, which the episode may have pruned.
         $"{Application.Restart} daemonset/canary",
         Application.RolledOut,
         "kubectl rollout status daemonset/canary --timeout=10s",
