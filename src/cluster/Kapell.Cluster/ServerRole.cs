@@ -389,6 +389,10 @@ internal sealed class ServerRole : MachineRole
         {
             await Parts.StepAsync("services and their names", () => addOns.StartNetworkAsync(gateway, stopping));
         }
+        else if (Options.Consul)
+        {
+            Parts.Say("warning: --consul starts no Consul beside a simulated node; run kapell consul agent instead");
+        }
 
         KubeObject? stored = null;
         bool isReal = _nodes.Gateway(Plan.PodRange) is not null;
