@@ -73,7 +73,7 @@ internal sealed class ClusterDeletion(ClusterNamespace space, TextWriter output,
         string volume = cluster.TakesOver ? $" --volume {cluster.Volume}" : "";
         output.WriteLine(ClusterHints.Address($"cluster {name} {IsDeleted}; its volume {cluster.Volume} stays\n"
             + $"  next: kapell cluster restore {name}{space.Flag}{volume} brings it back, and kapell cluster delete {name}{space.Flag} "
-            + "--purge frees the disk"));
+            + "--purge deletes its volumes"));
     }
 
     private static bool IsUnusedCopy(HostedCluster cluster) => cluster.Object.Spec.Has("from") && !cluster.HasServed;

@@ -5,6 +5,7 @@ using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Cluster.Restoring;
 using Kapell.Lifecycle;
 using Kapell.Machines;
 using Kapell.Node.Named;
@@ -43,6 +44,8 @@ internal static class RestoreCommand
             "As --only, for all namespaces with hosted clusters. One whose files the backup lacks comes from its own bucket.");
         FlagValue<bool> dryRun = flags.Bool("dry-run", false,
             "With --only or --hosted: show what would be restored and left out, and change nothing.");
+        FlagValue<bool> allowsEmpty = flags.Bool(ClaimRestore.EmptyFlag, false,
+            "With --only or --hosted: give a claim whose files are lost an empty volume, on which its pods then start.");
         FlagValue<bool> acceptsDamage = flags.Bool(ClusterBackup.AcceptDamageFlag, false,
             "Do without damaged volumes; with --at, also without the changes after the damage in a backup's log.");
         FlagValue<string> moment = flags.String("at", "",
@@ -73,6 +76,11 @@ internal static class RestoreCommand
         if (replacesKeys.Value && !isWhole)
         {
             throw new FlagException("--replace-keys is for a whole restore");
+        }
+
+        if (allowsEmpty.Value && isWhole)
+        {
+            throw new FlagException($"--{ClaimRestore.EmptyFlag} needs --only; after a whole restore, pods wait for their missing files");
         }
 
         if (hosted.Value && (only.Value.Length > 0 || isCopy.Value))
@@ -118,7 +126,11 @@ internal static class RestoreCommand
                 return 0;
             }
 
-            RestoreObjectsCommand objects = new(layout, dryRun.Value, acceptDamage, time, output);
+            RestoreObjectsCommand objects = new(layout, dryRun.Value, acceptDamage, time, output)
+            {
+                AllowsEmpty = allowsEmpty.Value,
+                AllowsEmptyHosted = hosted.Value,
+            };
             if (!hosted.Value)
             {
                 return await objects.RunAsync(source, at, only.Value);

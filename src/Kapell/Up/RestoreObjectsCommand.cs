@@ -19,6 +19,12 @@ internal delegate Task BackupCopier(
 internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun, Action<string>? acceptDamage,
     TimeProvider time, TextWriter output)
 {
+    /// <inheritdoc cref="ClaimRestore.AllowsEmpty"/>
+    public bool AllowsEmpty { get; init; }
+
+    /// <inheritdoc cref="ClaimRestore.AllowsEmptyHosted"/>
+    public bool AllowsEmptyHosted { get; init; }
+
     /// <param name="only">NAMESPACE, NAMESPACE/KIND or NAMESPACE/KIND/NAME.</param>
     public Task<int> RunAsync(string source, DateTimeOffset? at, string only)
     {
@@ -58,7 +64,12 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
                 Earlier = new EarlierCopies(source, file, phrase, layout, time),
             };
             ClaimRestore ClaimsOf(BackupObjects backup) =>
-                new(backup, live, files, new NodeVolumes(live, layout, time), server.NodeName, time, isDryRun);
+                new(backup, live, files, new NodeVolumes(live, layout, time), server.NodeName, time, isDryRun)
+                {
+                    AllowsEmpty = AllowsEmpty,
+                    AllowsEmptyHosted = AllowsEmptyHosted,
+                    IsUndo = at is not null,
+                };
             await copy(aside.Client, live, ClaimsOf, report, stopping);
             report.End(aside.Facts.Time, isDryRun);
         });

@@ -57,4 +57,7 @@ internal static partial class Log
 
     [LoggerMessage(39, LogLevel.Warning, "static pod manifest {Fault}")]
     public static partial void StaticPodFault(ILogger log, string fault);
+
+    [LoggerMessage(40, LogLevel.Information, "Erased the files of the deleted volume {Volume}: {Reason}")]
+    public static partial void VolumeErased(ILogger log, string volume, string reason);
 }

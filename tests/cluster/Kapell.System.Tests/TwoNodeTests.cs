@@ -47,6 +47,7 @@ public sealed class TwoNodeTests
         await LocalTrafficPolicyHoldsAsync(server, one, two);
         await APodRestartsForAResizeAsync(server);
         await AVolumeLiesOnItsNodeAsync(server, node);
+        await ADeletedClaimReturnsWithItsFilesAsync(server, node);
         await APolicyClosesTheOtherNodeAsync(server, one, two);
 
         await lab.SignalAsync("node1", "KILL");
@@ -171,6 +172,17 @@ public sealed class TwoNodeTests
             """);
         await server.RunAsync("kubectl wait --for=condition=Ready pod/writer --timeout=3m");
         await node.UntilAsync("^kept$", "cat /var/lib/kapell/volumes/*/file");
+    }
+
+    private static async Task ADeletedClaimReturnsWithItsFilesAsync(Shell server, Shell node)
+    {
+        await server.RunAsync("kapell backup save /tmp/objects.backup && kubectl delete pod/writer pvc/data");
+        await server.UntilAsync("^0$", "kubectl get pv -oname | wc -l");
+        Assert.Contains("as they were when it was deleted, on node1",
+            await server.RunAsync("kapell restore /tmp/objects.backup --only default/pvc"), StringComparison.Ordinal);
+        await node.UntilAsync("^kept$", "cat /var/lib/kapell/volumes/*/file");
+        await server.RunAsync("kapell restore /tmp/objects.backup --only default/pods/writer");
+        await server.RunAsync("kubectl wait --for=condition=Ready pod/writer --timeout=3m");
     }
 
     private static async Task APolicyClosesTheOtherNodeAsync(Shell server, WebPod one, WebPod two)

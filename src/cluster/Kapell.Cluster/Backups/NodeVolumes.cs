@@ -13,6 +13,9 @@ namespace Kapell.Cluster.Backups;
 internal enum VolumeContent
 {
     Missing,
+
+    /// <summary>The volume's folder is among the <see cref="DeletedVolumes"/>.</summary>
+    Deleted,
     Empty,
     Files,
 }
@@ -46,6 +49,19 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
     }
 
     public async Task<VolumeContent> LookAsync(LocalClaim claim, CancellationToken stopping) => (await AskAsync(claim, stopping)).Content;
+
+    /// <summary>Lets a node take a volume back from its <see cref="DeletedVolumes"/>.</summary>
+    /// <param name="uid">See <see cref="DeletedVolume.Claim"/>.</param>
+    /// <returns>False if the node has erased the files.</returns>
+    public async Task<bool> TryTakeBackAsync(LocalClaim claim, string uid, CancellationToken stopping)
+    {
+        using CancellationTokenSource deadline = new(SilenceMax, time);
+        using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
+        using ByteArrayContent request = new([]);
+        request.Headers.Add(DeletedVolumes.Header, uid);
+        using HttpResponseMessage answer = await SendAsync(HttpMethod.Post, claim, request, deadline.Token);
+        return answer.IsSuccessStatusCode;
+    }
 
     /// <summary>Sends a volume to its node, which refuses it if the volume has files there.</summary>
     /// <param name="folder">The local folder that holds the volume's folder.</param>
@@ -85,7 +101,7 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
 
     private static VolumeContent ContentOf(HttpResponseMessage answer) => answer.StatusCode switch
     {
-        HttpStatusCode.Gone => VolumeContent.Missing,
+        HttpStatusCode.Gone => answer.Headers.Contains(DeletedVolumes.Header) ? VolumeContent.Deleted : VolumeContent.Missing,
         HttpStatusCode.NoContent => VolumeContent.Empty,
         _ => VolumeContent.Files,
     };

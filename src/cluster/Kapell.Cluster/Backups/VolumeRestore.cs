@@ -1,6 +1,7 @@
 using System.Runtime.Versioning;
 using System.Text;
 using Kapell.Base;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Storage;
 
@@ -45,8 +46,8 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     public List<string> Warnings { get; } = [];
 
     /// <summary>True for the folders that restores keep beside the volumes, on a server or a kubelet.</summary>
-    public static bool IsWorkFolder(string name) => name == Staging || name.StartsWith(Replaced, StringComparison.Ordinal)
-        || name.StartsWith(".receiving-", StringComparison.Ordinal);
+    public static bool IsWorkFolder(string name) => name is Staging or DeletedVolumes.FolderName
+        || name.StartsWith(Replaced, StringComparison.Ordinal) || name.StartsWith(".receiving-", StringComparison.Ordinal);
 
     /// <summary>True if the backup holds files of a volume, or has damage that may hide them.</summary>
     public bool MayHold(string volume) => _mayHideVolumes || Found.Contains(volume);

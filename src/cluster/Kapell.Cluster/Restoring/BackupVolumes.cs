@@ -26,13 +26,16 @@ internal sealed class BackupVolumes(
     {
         if (!Directory.Exists(PathOf(volume)))
         {
-            return VolumeContent.Missing;
+            return new DeletedVolumes(folder).Find(volume) is null ? VolumeContent.Missing : VolumeContent.Deleted;
         }
 
         return IsOnDisk(volume) ? VolumeContent.Files : VolumeContent.Empty;
     }
 
     public bool IsSaved(string volume) => isSaved(volume) || Earlier?.Find(volume) is not null;
+
+    /// <inheritdoc cref="DeletedVolumes.TryTakeBack"/>
+    public bool TryTakeBack(string volume, string claim) => new DeletedVolumes(folder).TryTakeBack(volume, claim);
 
     /// <summary>Restores a volume on another node.</summary>
     public async Task SendAsync(LocalClaim claim, NodeVolumes nodes, CancellationToken stopping)

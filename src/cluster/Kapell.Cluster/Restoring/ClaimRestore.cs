@@ -5,19 +5,33 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Core.Volumes;
+using Kapell.Lifecycle;
 using Kapell.Machinery;
 using static Kapell.Hosting.Decisions.NodeClaims;
+using HostedCluster = Kapell.Hosting.Decisions.HostedCluster;
 
 namespace Kapell.Cluster.Restoring;
 
-/// <summary>Finds the data of a restored claim: in its retained volume, on this machine's disk, or in the backup.</summary>
+/// <summary>Finds the data of a restored claim: in its retained volume, on a node's disk, or in the backup.</summary>
 /// <param name="node">The name of this server's node.</param>
 internal sealed class ClaimRestore(
     BackupObjects backup, KubeClient live, BackupVolumes files, NodeVolumes nodes, string node, TimeProvider time, bool isDryRun)
 {
+    /// <summary>The flag of <c>kapell restore</c> that sets <see cref="AllowsEmpty"/>.</summary>
+    public const string EmptyFlag = "allow-empty-volumes";
+
     /// <summary>The annotations of a finished binding. With them, the binder would take a new claim for lost.</summary>
     private static readonly string[] Binding = [VolumeAnnotations.BindCompleted, VolumeAnnotations.BoundByController,
         VolumeAnnotations.SelectedNode, VolumeAnnotations.Provisioner, VolumeAnnotations.OldProvisioner];
+
+    /// <summary>True if a claim whose files are lost comes back empty. Otherwise it is refused.</summary>
+    public bool AllowsEmpty { get; init; }
+
+    /// <summary>The same for the claims of hosted clusters. One that comes from its bucket has no files for its nodes.</summary>
+    public bool AllowsEmptyHosted { get; init; }
+
+    /// <summary>True prefers the folder of a deleted volume to the backup's copy, which lacks all later writes.</summary>
+    public bool IsUndo { get; init; }
 
     private RequestOptions Options => new() { DryRun = isDryRun };
 
@@ -25,7 +39,7 @@ internal sealed class ClaimRestore(
 
     /// <summary>Reserves a volume for a claim that is about to be created, and makes the claim bind to it.</summary>
     /// <returns>Where the data comes from; empty for a claim that never had a volume.</returns>
-    /// <exception cref="UpException">The volume exists, but cannot be taken.</exception>
+    /// <exception cref="UpException">The volume exists but cannot be taken, or its files are lost.</exception>
     public async Task<string> PrepareAsync(JsonObject claim, CancellationToken stopping)
     {
         Unbind(claim);
@@ -49,26 +63,22 @@ internal sealed class ClaimRestore(
             return refilled ?? $"with its volume {key.Name}, which still exists";
         }
 
-        KubeObject? saved = await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, key, stopping);
-        bool isHere = saved is not null && VolumeRelocation.IsLocalPath(saved) && (files.IsOnDisk(key.Name) || files.IsSaved(key.Name));
-        if (saved is null || (!isHere && IsDeletedWithClaim(saved)))
+        if (await BackupObjects.FindAsync(backup.Client, Resources.PersistentVolumes, key, stopping) is not { } saved)
         {
-            claim.ObjectOrNew("spec").Remove("volumeName");
-            if (claim.Object("metadata", "annotations") is { } marks && marks.ContainsKey(SinceAnnotation))
-            {
-                // Without the annotation, a fork's claim would be filled again with its original's files.
-                marks[SinceAnnotation] = KubeTime.Format(time.GetUtcNow());
-            }
-
-            return $"EMPTY: its volume {key.Name} was deleted, and the backup has none of its files (see --backup-volumes)";
+            return MakeEmpty(claim, key.Name);
         }
 
         JsonObject volume = ObjectRestore.Fresh(saved.ToNode());
         volume.ObjectOrNew("spec")["claimRef"] = reference;
-        string note = isHere ? await TryReturnAsync(saved, stopping) ?? await MoveHereAsync(key.Name, volume.ObjectOrNew("spec"), stopping)
-            : $"with its volume {key.Name}, whose storage is not in the backup and must still exist";
+        string? note = !VolumeRelocation.IsLocalPath(saved) ? null
+            : await TryReturnAsync(saved, stopping) ?? await TryMoveHereAsync(saved, volume.ObjectOrNew("spec"), stopping);
+        if (note is null && IsDeletedWithClaim(saved))
+        {
+            return MakeEmpty(claim, key.Name);
+        }
+
         await live.CreateAsync(Resources.PersistentVolumes, new ObjectKey("", ""), volume, Options, stopping);
-        return note;
+        return note ?? $"with its volume {key.Name}, whose storage is not in the backup and must still exist";
     }
 
     public bool IsSaved(string volume) => files.IsSaved(volume);
@@ -83,7 +93,13 @@ internal sealed class ClaimRestore(
             return false;
         }
 
-        return VolumeRelocation.IsLocalPath(saved) ? files.IsOnDisk(key.Name) || files.IsSaved(key.Name) : !IsDeletedWithClaim(saved);
+        if (!VolumeRelocation.IsLocalPath(saved))
+        {
+            return !IsDeletedWithClaim(saved);
+        }
+
+        return files.IsSaved(key.Name) || files.Look(key.Name) is VolumeContent.Files or VolumeContent.Deleted
+            || await LookElsewhereAsync(LocalClaims.Of(saved), stopping) is VolumeContent.Files or VolumeContent.Deleted;
     }
 
     /// <summary>Brings back the lost files of a claim that exists.</summary>
@@ -115,6 +131,11 @@ internal sealed class ClaimRestore(
             if (content == VolumeContent.Files || (content == VolumeContent.Empty && !isSaved))
             {
                 return null;
+            }
+
+            if (await TryUndeleteAsync(volume, content, claim.Node == node ? null : claim, stopping))
+            {
+                return $"its files on {claim.Node} are back as they were when it was deleted; restart the pods that use it";
             }
 
             if (!isSaved)
@@ -169,22 +190,102 @@ internal sealed class ClaimRestore(
         }, Options, stopping);
     }
 
-    /// <summary>Puts a volume's files back on the other node that had them, because its pods may be tied to that node.</summary>
-    /// <returns>Null if this server had the volume or has files of it, which may be newer, or its node does not answer.</returns>
-    private async Task<string?> TryReturnAsync(KubeObject saved, CancellationToken stopping)
+    /// <summary>Unbinds a claim whose files are lost.</summary>
+    /// <exception cref="UpException">The user has not allowed that.</exception>
+    private string MakeEmpty(JsonObject claim, string volume)
     {
-        if (LocalClaims.Of(saved) is not { } claim || claim.Node == node || files.IsOnDisk(claim.Volume))
+        string why = $"its volume {volume} was deleted, and neither its node nor the backup gives its files";
+        bool isOfHosted = claim.Object("metadata", "labels")?.ContainsKey(HostedCluster.Label) == true;
+        if (!AllowsEmpty && !(AllowsEmptyHosted && isOfHosted))
+        {
+            throw new UpException(why, $"start its node if that is down, or choose a backup with volumes; --{EmptyFlag} does without");
+        }
+
+        claim.ObjectOrNew("spec").Remove("volumeName");
+        if (claim.Object("metadata", "annotations") is { } marks && marks.ContainsKey(SinceAnnotation))
+        {
+            // Without the annotation, a fork's claim would be filled again with its original's files.
+            marks[SinceAnnotation] = KubeTime.Format(time.GetUtcNow());
+        }
+
+        return $"EMPTY: {why}";
+    }
+
+    /// <summary>Takes back the folder that the volume's node has kept, unless the user wants the backup's files.</summary>
+    /// <param name="elsewhere">The claim, if another node has the volume.</param>
+    private async Task<bool> TryUndeleteAsync(KubeObject volume, VolumeContent content, LocalClaim? elsewhere, CancellationToken stopping)
+    {
+        if (content != VolumeContent.Deleted || (!IsUndo && files.IsSaved(volume.Name)))
+        {
+            return false;
+        }
+
+        try
+        {
+            string uid = volume.Spec.Get("claimRef").Text("uid");
+            return isDryRun
+                || (elsewhere is null ? files.TryTakeBack(volume.Name, uid) : await nodes.TryTakeBackAsync(elsewhere, uid, stopping));
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            // The backup's older files must not stand in for these.
+            throw new UpException($"its node has its files, but has not taken them back: {Polling.Reason(e)}",
+                "run the same command again");
+        }
+    }
+
+    /// <returns>Null if the claim is of no other node, or that node does not answer.</returns>
+    /// <exception cref="UpException">An undo would pass over the newer files of a node that may come back.</exception>
+    private async Task<VolumeContent?> LookElsewhereAsync(LocalClaim? claim, CancellationToken stopping)
+    {
+        if (claim is null || claim.Node == node)
         {
             return null;
         }
 
         try
         {
-            if (await nodes.LookAsync(claim, stopping) == VolumeContent.Files)
+            return await nodes.LookAsync(claim, stopping);
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            if (IsUndo && await BackupObjects.FindAsync(live, Resources.Nodes, new ObjectKey("", claim.Node), stopping) is not null)
             {
-                return $"with the files that are still on {claim.Node}";
+                throw new UpException($"{claim.Node} may have its newest files, and does not answer: {Polling.Reason(e)}",
+                    $"start {claim.Node}; if it is lost, kapell remove {claim.Node}");
             }
 
+            return null;
+        }
+    }
+
+    /// <summary>Puts a volume's files back on the other node that had them, because its pods may be tied to that node.</summary>
+    /// <returns>Null if this server had the volume or has files of it, which may be newer, or its node gets none.</returns>
+    private async Task<string?> TryReturnAsync(KubeObject saved, CancellationToken stopping)
+    {
+        if (LocalClaims.Of(saved) is not { } claim || files.IsOnDisk(claim.Volume)
+            || await LookElsewhereAsync(claim, stopping) is not { } content)
+        {
+            return null;
+        }
+
+        if (content == VolumeContent.Files)
+        {
+            return $"with the files that are still on {claim.Node}";
+        }
+
+        if (await TryUndeleteAsync(saved, content, claim, stopping))
+        {
+            return $"with its files as they were when it was deleted, on {claim.Node}";
+        }
+
+        if (!files.IsSaved(claim.Volume))
+        {
+            return null;
+        }
+
+        try
+        {
             if (!isDryRun)
             {
                 await files.SendAsync(claim, nodes, stopping);
@@ -199,21 +300,36 @@ internal sealed class ClaimRestore(
     }
 
     /// <summary>Puts a local-path volume's files on this machine, and points the volume at them.</summary>
-    private async Task<string> MoveHereAsync(string name, JsonObject spec, CancellationToken stopping)
+    /// <returns>Null if neither this machine nor the backup has any.</returns>
+    private async Task<string?> TryMoveHereAsync(KubeObject saved, JsonObject spec, CancellationToken stopping)
     {
+        string name = saved.Name;
+        VolumeContent content = files.Look(name);
+        string note;
+        if (content == VolumeContent.Files)
+        {
+            note = $"with the files that are still in {files.PathOf(name)}";
+        }
+        else if (await TryUndeleteAsync(saved, content, elsewhere: null, stopping))
+        {
+            note = $"with its files as they were when it was deleted, on {node}";
+        }
+        else if (files.IsSaved(name))
+        {
+            if (!isDryRun)
+            {
+                await files.RestoreAsync(name, stopping);
+            }
+
+            note = $"with its files from the backup, on {node}";
+        }
+        else
+        {
+            return null;
+        }
+
         spec.ObjectOrNew("local")["path"] = files.PathOf(name);
         VolumeRelocation.TieTo(node, spec);
-
-        if (files.IsOnDisk(name))
-        {
-            return $"with the files that are still in {files.PathOf(name)}";
-        }
-
-        if (!isDryRun)
-        {
-            await files.RestoreAsync(name, stopping);
-        }
-
-        return $"with its files from the backup, on {node}";
+        return note;
     }
 }

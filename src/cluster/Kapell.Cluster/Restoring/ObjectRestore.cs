@@ -19,6 +19,7 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         "rolebindings", "networkpolicies", "limitranges"];
 
     private readonly List<BackupObject> _failed = [];
+    private readonly Dictionary<BackupObject, BackupObject> _workloads = new(ReferenceEqualityComparer.Instance); // see RolloutState
     private BackupObject[] _unserved = []; // the selected objects whose definition the live cluster lacks
     private bool _isNewNamespace;
 
@@ -52,7 +53,10 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         // Dependents precede their owners, or an operator would generate a new password in place of the one in the backup.
         List<BackupObject> made = [];
         _unserved = await UnservedAsync(stopping);
-        foreach (BackupObject item in backup.Selected.OrderBy(Rank).ThenBy(static o => !o.Owners.Any()))
+        await FindRolloutsAsync(stopping);
+        IEnumerable<BackupObject> ordered =
+            backup.Selected.OrderBy(Rank).ThenBy(o => !_workloads.ContainsKey(o)).ThenBy(static o => !o.Owners.Any());
+        foreach (BackupObject item in ordered)
         {
             await TryAsync(item, async () => made.AddRange(await RestoreAsync(item, stopping) ? [item] : []));
         }
@@ -140,6 +144,22 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         return [.. unserved];
     }
 
+    /// <summary>Notes the <see cref="RolloutState"/> of each missing workload. It is created first, and then adopted.</summary>
+    private async Task FindRolloutsAsync(CancellationToken stopping)
+    {
+        foreach (IGrouping<BackupObject?, BackupObject> parts in backup.Selected.GroupBy(o => RolloutState.WorkloadOf(o, backup.Selected)))
+        {
+            if (parts.Key is { } workload && WhyLeftOut(workload) is null
+                && await FindLiveAsync(workload.Resource.Id, workload.Value.Key, stopping) is (null, false))
+            {
+                foreach (BackupObject part in parts)
+                {
+                    _workloads[part] = workload;
+                }
+            }
+        }
+    }
+
     /// <summary>Refuses an object that a second run could not mend, because it would exist by then.</summary>
     private void RequireDependencies(BackupObject item)
     {
@@ -184,6 +204,7 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         KubeObject value = item.Value;
         return item.Resource.BuiltIn switch
         {
+            _ when _workloads.ContainsKey(item) => null,
             "pods" when value.Status.Text("phase") is "Succeeded" or "Failed" => "it had finished",
             _ when WhyRecreated(item, backup.All) is { } why => why,
             _ when item.IsNamed => null,
@@ -241,7 +262,7 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
             return false;
         }
 
-        RequireDependencies(item);
+        RequireDependencies(_workloads.GetValueOrDefault(item, item));
         if (isDamaged)
         {
             RequireReplaceable(item);
@@ -282,6 +303,14 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         {
             await live.PatchAsync(item.Resource.Id, item.Value.Key, PatchKind.Merge,
                 new JsonObject { ["status"] = item.Value.ToNode()["status"]?.DeepClone() }, RequestOptions.For("status"), stopping);
+        }
+
+        if (item.Resource.BuiltIn == "statefulsets" && !isDryRun && item.Value.Status.Text("currentRevision") is { Length: > 0 } current
+            && current != item.Value.Status.Text("updateRevision"))
+        {
+            // The pods below a rollout's partition are created from this revision.
+            await live.PatchAsync(item.Resource.Id, item.Value.Key, PatchKind.Merge,
+                new JsonObject { ["status"] = new JsonObject { ["currentRevision"] = current } }, RequestOptions.For("status"), stopping);
         }
 
         report.Restored(item.Title, note);

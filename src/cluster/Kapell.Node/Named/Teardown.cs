@@ -139,7 +139,8 @@ internal sealed class Teardown(NamedCluster cluster, TimeProvider time, TextWrit
         catalog.Remove(cluster.Name);
     }
 
-    private static int Count(string folder) => Directory.Exists(folder) ? Directory.GetDirectories(folder).Length : 0;
+    private static int Count(string folder) => !Directory.Exists(folder) ? 0
+        : Directory.GetDirectories(folder).Count(static path => !VolumeRestore.IsWorkFolder(Path.GetFileName(path)));
 
     private void RefuseMounts(IEnumerable<string> mounts)
     {

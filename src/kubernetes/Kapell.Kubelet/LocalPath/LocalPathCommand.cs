@@ -3,6 +3,7 @@ using Kapell.Client;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Component;
+using Kapell.Kubelet.Usage;
 using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.LocalPath;
@@ -41,8 +42,10 @@ public static class LocalPathCommand
             ILogger log = logs.CreateLogger("Kapell.LocalPath");
             string name = node.Value.Length > 0 ? node.Value : Environment.MachineName.ToLowerInvariant();
             EventRecorder events = new(client, LocalPathProvisioner.Provisioner, name, time, log);
-            LocalPathProvisioner provisioner = new(client, informers, events, name, Path.GetFullPath(folder.Value), time, log);
-            await ComponentCommand.RunPartsAsync(stopping, informers.RunAsync, events.RunAsync, provisioner.RunAsync);
+            string volumes = Path.GetFullPath(folder.Value);
+            using DeletedVolumeSweeper sweeper = new(new DeletedVolumes(volumes), FileSystemUsage.Of, time, log);
+            LocalPathProvisioner provisioner = new(client, informers, events, name, volumes, time, log) { OnKept = sweeper.Wake };
+            await ComponentCommand.RunPartsAsync(stopping, informers.RunAsync, events.RunAsync, provisioner.RunAsync, sweeper.RunAsync);
         });
     }
 }

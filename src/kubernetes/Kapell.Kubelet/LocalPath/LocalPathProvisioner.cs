@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
@@ -12,8 +13,9 @@ using Microsoft.Extensions.Logging;
 namespace Kapell.Kubelet.LocalPath;
 
 /// <summary>
-/// Creates a directory and a PersistentVolume for each claim whose pod is scheduled to this node, and deletes both once the volume is
-/// released. A work queue key with a namespace is a claim; one without is a volume.
+/// Creates a directory and a PersistentVolume for each claim whose pod is scheduled to this node, and deletes the volume once it is
+/// released. The directory then joins the <see cref="DeletedVolumes"/>. A work queue key with a namespace is a claim; one without is a
+/// volume.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
@@ -44,6 +46,9 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
     }
 
     public string Name => "local-path";
+
+    /// <summary>Is called after a directory has joined the <see cref="DeletedVolumes"/>.</summary>
+    public Action? OnKept { get; init; }
 
     public async Task RunAsync(CancellationToken stopping)
     {
@@ -178,7 +183,17 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         }
 
         string folder = Path.Combine(_folder, volume.Name);
-        FolderTree.Delete(folder);
+        TimeSpan keep = KeepOf(volume);
+        string claim = volume.Spec.Get("claimRef").Text("uid");
+        if (keep > TimeSpan.Zero && new DeletedVolumes(_folder).TryKeep(volume.Name, claim, _queue.Time.GetUtcNow() + keep))
+        {
+            OnKept?.Invoke();
+        }
+        else
+        {
+            FolderTree.Delete(folder);
+        }
+
         try
         {
             await (volume.IsDeleting ? Task.CompletedTask : _client.DeleteAsync(Resources.PersistentVolumes, volume.Key,
@@ -188,6 +203,27 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         {
             Directory.CreateDirectory(folder); // by which the next attempt recognizes a volume that has moved
             throw;
+        }
+    }
+
+    /// <summary>How long the files of a deleted volume stay, by the annotation of its StorageClass.</summary>
+    private TimeSpan KeepOf(KubeObject volume)
+    {
+        KubeObject? storageClass = _classes.Get(new ObjectKey("", volume.Spec.Text("storageClassName")));
+        if (storageClass?.Annotations.GetValueOrDefault(DeletedVolumes.Annotation) is not { } text)
+        {
+            return DeletedVolumes.UsualKeep;
+        }
+
+        try
+        {
+            return GoDuration.Parse(text);
+        }
+        catch (FormatException)
+        {
+            _events.Warning(storageClass, "InvalidAnnotation",
+                $"{DeletedVolumes.Annotation} must be a duration such as 48h, or 0; the files of {volume.Name} are kept for a week");
+            return DeletedVolumes.UsualKeep;
         }
     }
 

@@ -108,9 +108,7 @@ public abstract class NodeHost
 
         internal override MachineTopology Topology(MachineInfo machine) => MachineTopology.Read(machine);
 
-        internal override FileSystemUsage? FileSystem(string path) => Native.Room(path) is { } room
-            ? new FileSystemUsage((long)room.BytesFree, (long)room.Bytes, (long)room.BytesUsed, (long)room.FilesFree, (long)room.Files)
-            : null;
+        internal override FileSystemUsage? FileSystem(string path) => FileSystemUsage.Of(path);
 
         internal override bool HasDevicePlugins => true;
 

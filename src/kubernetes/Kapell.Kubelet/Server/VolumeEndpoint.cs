@@ -20,7 +20,8 @@ internal sealed class VolumeEndpoint(string root)
 
     /// <summary>
     /// GET returns an archive; 204 if the volume is empty, and 410 if its folder is missing. PUT fills a volume that has no files. The
-    /// archive is a <see cref="TreeArchive"/> if the request has that format's header, and tar otherwise.
+    /// archive is a <see cref="TreeArchive"/> if the request has that format's header, and tar otherwise. POST takes a missing folder back
+    /// from the <see cref="DeletedVolumes"/>.
     /// </summary>
     public async Task ServeAsync(HttpContext context, string volume)
     {
@@ -45,17 +46,29 @@ internal sealed class VolumeEndpoint(string root)
                 context.Response.ContentType = isTar ? "application/x-tar" : "application/octet-stream";
                 await Task.Run(() => Send(context, volume, isTar), context.RequestAborted);
                 break;
-            case ("GET", false):
-                context.Response.StatusCode = Directory.Exists(folder) ? 204 : 410;
+            case ("GET", false) when Directory.Exists(folder):
+                context.Response.StatusCode = 204;
                 break;
-            case ("PUT", true):
+            case ("GET", false):
+                context.Response.StatusCode = 410;
+                if (new DeletedVolumes(root).Find(volume) is not null)
+                {
+                    context.Response.Headers[DeletedVolumes.Header] = "true";
+                }
+
+                break;
+            case ("POST", false):
+                string? claim = context.Request.Headers[DeletedVolumes.Header].FirstOrDefault();
+                context.Response.StatusCode = new DeletedVolumes(root).TryTakeBack(volume, claim) ? 204 : 410;
+                break;
+            case ("PUT" or "POST", true):
                 await KubeletServer.TextAsync(context, 409, "the volume has files, and none is overwritten");
                 break;
             case ("PUT", false):
                 await ReceiveAsync(context, volume, isTar);
                 break;
             default:
-                await KubeletServer.TextAsync(context, 405, "use GET or PUT");
+                await KubeletServer.TextAsync(context, 405, "use GET, PUT or POST");
                 break;
         }
     }

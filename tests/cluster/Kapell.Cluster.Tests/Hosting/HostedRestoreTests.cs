@@ -61,7 +61,10 @@ public sealed class HostedRestoreTests
             TimeProvider time = TimeProvider.System;
             using BackupVolumes files = new(folder.Path, "", "", isSaved: static _ => false, new VolumeProgress(time, null), output);
             ClaimRestore ClaimsOf(BackupObjects saved) =>
-                new(saved, next.Client, files, new(next.Client, new ClusterLayout(folder.Path), time), "one", time, isDryRun);
+                new(saved, next.Client, files, new(next.Client, new ClusterLayout(folder.Path), time), "one", time, isDryRun)
+                {
+                    AllowsEmptyHosted = true,
+                };
             BackupCopier copy = HostedRestore.Copier(isDryRun, _ => new Up.MemoryBucket(bucket), time);
             await copy(lost.Client, next.Client, ClaimsOf, new RestoreReport(output), None);
             return output.ToString();

@@ -8,6 +8,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Restoring;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Machinery;
 using Kapell.Storage.Backups;
 using Kapell.Testing;
@@ -109,19 +110,20 @@ public sealed class BackupCommandTests : IAsyncLifetime
         await ClaimAsync("elsewhere", "Delete", null);
         await ClaimAsync("retained", "Retain", null);
         Assert.Contains("lacks files of the claim shop/elsewhere", await RunAsync(1, "backup", "save", "--backup-volumes"));
-        await _client.DeleteAsync(Resources.Namespaces, new ObjectKey("", "shop"), DeleteOptions.None, None);
-        await UntilAsync(Resources.Namespaces, "shop", static o => o is null);
-        foreach (string volume in (string[])["pvc-saved", "pvc-elsewhere"]) // as the provisioner does
+        await DeleteShopAsync();
+        foreach (string volume in (string[])["pvc-saved", "pvc-elsewhere"]) // as the provisioner does on a full disk
         {
             Storage.FolderTree.Delete(Path.Combine(_layout.Volumes, volume));
             await _client.DeleteAsync(Resources.PersistentVolumes, new ObjectKey("", volume), DeleteOptions.None, None);
             await UntilAsync(Resources.PersistentVolumes, volume, static o => o is null);
         }
 
-        string plan = await RunAsync(0, "restore", Backup, "--only", "shop", "--dry-run");
+        string refused = await RunAsync(1, "restore", Backup, "--only", "shop", "--dry-run");
+        Assert.Matches("persistentvolumeclaims/elsewhere was not restored: .* --allow-empty-volumes", refused);
+        string plan = await RunAsync(0, "restore", Backup, "--only", "shop", "--allow-empty-volumes", "--dry-run");
         Assert.Null(await FindAsync(Resources.Namespaces, "shop"));
         Assert.Empty(Directory.GetFileSystemEntries(_layout.Volumes));
-        string said = await RunAsync(0, "restore", Backup, "--only", "shop");
+        string said = await RunAsync(0, "restore", Backup, "--only", "shop", "--allow-empty-volumes");
         Assert.Equal(plan.Split('\n')[1..^2], said.Split('\n')[1..^2]);
         Assert.Contains("pods/once is left out: it had finished", said);
         Assert.Contains("persistentvolumeclaims/elsewhere: EMPTY", said);
@@ -137,6 +139,73 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Contains("Complete", (await FindAsync(Resources.Jobs, "charge"))!.Status.Items("conditions").Select(c => c.Text("type")));
         await UntilAsync(Resources.Jobs, "running", static o => o!.Status.Items("conditions").Any());
         Assert.Empty((await _client.ListAsync(Resources.Pods, "shop", None)).Items);
+    }
+
+    [Theory]
+    [InlineData("--backup-volumes", "--at=now", "the last row")]
+    [InlineData("--backup-volumes", "--at=", "a row")]
+    [InlineData("--backup-volumes=false", "--at=", "the last row")]
+    public async Task An_undo_takes_the_deleted_folder_and_a_named_backup_its_own_files(string content, string moment, string expected)
+    {
+        string file = Path.Combine(_folder.FullName, "named"), row = Path.Combine(_layout.Volumes, "pvc-db", "row");
+        await ClaimAsync("db", "Delete", "a row");
+        await RunAsync(0, "backup", "save", file, content);
+        await File.WriteAllTextAsync(row, "the last row", None);
+        await DeleteShopAsync();
+        Assert.True(new DeletedVolumes(_layout.Volumes).TryKeep("pvc-db", "", DateTimeOffset.MaxValue)); // as the provisioner does
+        await _client.DeleteAsync(Resources.PersistentVolumes, new ObjectKey("", "pvc-db"), DeleteOptions.None, None);
+        await UntilAsync(Resources.PersistentVolumes, "pvc-db", static o => o is null);
+        await RunAsync(0, "backup", "save");
+        Assert.Empty(ClusterBackup.ReadTable(Backup, BackupPhrase.Ensure(_layout), TimeProvider.System).Table);
+
+        await RunAsync(0, "restore", file, moment, "--only", "shop", "--dry-run");
+        Assert.False(File.Exists(row));
+        await RunAsync(0, "restore", file, moment, "--only", "shop");
+
+        await UntilAsync(Resources.PersistentVolumeClaims, "db", static o => o?.Status.Text("phase") == "Bound");
+        Assert.Equal(expected, await File.ReadAllTextAsync(row, None));
+    }
+
+    [Fact]
+    public async Task A_stuck_rollout_comes_back_with_the_pods_that_served()
+    {
+        const string Typo = """{"spec":{"template":{"spec":{"containers":[{"name":"a","image":"typo"}]}}}}""";
+        const string Ready = """{"status":{"phase":"Running","conditions":[{"type":"Ready","status":"True"}]}}""";
+        static string Spec(string app, int replicas) => $$"""
+            "spec":{"replicas":{{replicas}},"selector":{"matchLabels":{"app":"{{app}}"} },
+              "template":{"metadata":{"labels":{"app":"{{app}}"} },"spec":{ {{Pod}} } } }
+            """;
+        static string ImageOf(KubeObject? pod) => pod?.Spec.Items("containers").Single().Text("image") ?? "";
+        async Task UntilPodsAsync(string expected) => await Wait.ForAsync(
+            async () => string.Join(' ', (await _client.ListAsync(Resources.Pods, "shop", None)).Items
+                .Select(static pod => $"{pod.Labels["app"]}:{ImageOf(pod)}").Order(StringComparer.Ordinal)),
+            found => found == expected, static found => found);
+
+        await CreateAsync(Resources.Deployments, "Deployment", "web", Spec("web", 1));
+        await CreateAsync(Resources.StatefulSets, "StatefulSet", "db", Spec("db", 2));
+        foreach (string pod in (string[])["db-0", "db-1"])
+        {
+            await UntilAsync(Resources.Pods, pod, static o => o is not null);
+            await PatchAsync(Resources.Pods, pod, Ready, "status");
+        }
+
+        await UntilPodsAsync("db:a db:a web:a");
+        await PatchAsync(Resources.Deployments, "web", Typo);
+        await PatchAsync(Resources.StatefulSets, "db", Typo);
+        await UntilPodsAsync("db:a db:typo web:a web:typo");
+        string current = (await FindAsync(Resources.StatefulSets, "db"))!.Status.Text("currentRevision");
+        await RunAsync(0, "backup", "save");
+        await DeleteShopAsync();
+
+        await RunAsync(0, "restore", Backup, "--only", "shop");
+
+        await UntilAsync(Resources.StatefulSets, "db", o => o!.Status.Long("currentReplicas") == 1
+            && o.Status.Text("currentRevision") == current && o.Status.Text("updateRevision") != current);
+        await PatchAsync(Resources.Pods, "db-0", Ready, "status");
+        await UntilPodsAsync("db:a db:typo web:a web:typo");
+        string web = (await FindAsync(Resources.Deployments, "web"))!.Uid;
+        Assert.Equal([web, web], (await _client.ListAsync(Resources.ReplicaSets, "shop", None)).Items
+            .Select(static set => set.Metadata.Items("ownerReferences").Single().Text("uid")));
     }
 
     [Fact]
@@ -472,6 +541,12 @@ public sealed class BackupCommandTests : IAsyncLifetime
     private Task<string> RestoreCopyAsync(string folder, string source, string flag) => TestKit.TestProcess.RunAsync("env",
         $"KAPELL_RECOVERY_PHRASE={BackupPhrase.Ensure(_layout)}", TestKit.Programs.Kapell,
         "restore", source, flag, "--copy", "--node-name=one", "--node-ip=127.0.0.1", "--data-dir", folder);
+
+    private async Task DeleteShopAsync()
+    {
+        await _client.DeleteAsync(Resources.Namespaces, new ObjectKey("", "shop"), DeleteOptions.None, None);
+        await UntilAsync(Resources.Namespaces, "shop", static o => o is null);
+    }
 
     private async Task ClaimAsync(string name, string policy, string? row)
     {

@@ -78,6 +78,19 @@ public sealed class NodeVolumesTests
         Assert.Equal("with its files from the backup, on one", await restore.PrepareAsync(deleted, None));
         Assert.Equal("one", Assert.Single(await LocalClaims.ListAsync(live.Client, None)).Node);
         Assert.True(rows.SequenceEqual(File.ReadAllBytes(file)));
+
+        // An undo takes what the node has kept. It is refused while a node that may have done so is silent.
+        await File.WriteAllTextAsync(file, "newer", None);
+        Assert.True(new DeletedVolumes(layout.Volumes).TryKeep(claim.Volume, "", DateTimeOffset.MaxValue));
+        await using TestCluster next = await TestCluster.StartAsync(new TestClusterOptions { ApiServerOnly = true }, None);
+        await next.Client.CreateAsync(Resources.Nodes, "", JsonNode.Parse("""{"metadata": {"name": "lost"}}""")!, None);
+        BackupObjects objects = new(client, space, [], [], []);
+        ClaimRestore undo = new(objects, next.Client, files, nodes, "other", TimeProvider.System, isDryRun: false) { IsUndo = true };
+        Assert.Equal("with its files as they were when it was deleted, on one", await undo.PrepareAsync(deleted, None));
+        Assert.Equal("newer", await File.ReadAllTextAsync(file, None));
+        deleted.ObjectOrNew("spec")["volumeName"] = "pvc-lost";
+        UpException refusal = await Assert.ThrowsAsync<UpException>(() => undo.PrepareAsync(deleted, None));
+        Assert.StartsWith("lost may have its newest files", refusal.Why, StringComparison.Ordinal);
     }
 
     private static async Task<LocalClaim> CreateVolumeAsync(KubeClient client, string node) =>

@@ -93,7 +93,8 @@ public sealed class StorageTests
                 });
                 Assert.Single(folder.GetDirectories());
                 story.Then("it is deleted", static c => c.Delete("persistentvolumeclaims/data"));
-                Assert.Empty(folder.GetDirectories());
+                Assert.Empty(folder.GetDirectories("pvc-*"));
+                Assert.Single(new DeletedVolumes(folder.FullName).List());
                 Assert.Empty(story.Cluster.List("persistentvolumes"));
             }, chance: "ExternalProvisioning");
         }

@@ -1,0 +1,145 @@
+using System.Runtime.Versioning;
+using Kapell.Client.Queues;
+using Kapell.Kubelet.Files;
+using Kapell.Kubelet.Usage;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Kubelet.LocalPath;
+
+/// <summary>Erases the <see cref="DeletedVolumes"/> whose time is over, and the oldest ones while the disk is short of room.</summary>
+[SupportedOSPlatform("linux")]
+internal sealed class DeletedVolumeSweeper(
+    DeletedVolumes deleted, Func<string, FileSystemUsage?> fileSystem, TimeProvider time, ILogger log) : IReconciler<string>, IDisposable
+{
+    /// <summary>A folder stays this much longer than the wall clock says, so that a clock that is briefly wrong erases nothing.</summary>
+    public static readonly TimeSpan Grace = TimeSpan.FromHours(1);
+
+    private const long ReserveMin = 1L << 30, ReserveMax = 10L << 30;
+    private const long FastDiskBytesPerSecond = 1L << 30;
+    private static readonly TimeSpan PauseMin = TimeSpan.FromSeconds(1), PauseMax = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan RetryAfter = TimeSpan.FromMinutes(10);
+    private readonly WorkQueue<string> _queue = new(time);
+    private readonly Dictionary<long, long> _failedAt = []; // timestamps, by the deletion's number
+    private Dictionary<string, long> _sizes = []; // bytes, by path
+    private Dictionary<string, long> _expiredAt = []; // timestamps, by path
+
+    public string Name => "local-path-deleted";
+
+    public Task RunAsync(CancellationToken stopping)
+    {
+        Wake();
+        return new ReconcilerHost<string>(this, _queue, log).RunAsync(1, stopping);
+    }
+
+    /// <summary>Asks for a round. Without deleted volumes, no timer runs.</summary>
+    public void Wake() => _queue.Add(DeletedVolumes.FolderName);
+
+    public Task<ReconcileResult> ReconcileAsync(string key, CancellationToken cancellation) =>
+        Task.FromResult(new ReconcileResult(Sweep(cancellation)));
+
+    /// <returns>The pause until the next round; null if no deleted volume is left.</returns>
+    public TimeSpan? Sweep(CancellationToken stopping)
+    {
+        List<DeletedVolume> all = deleted.List();
+        _sizes = _sizes.IntersectBy(all.Select(static volume => volume.Path), static size => size.Key).ToDictionary();
+        long now = time.GetUtcNow().ToUnixTimeSeconds();
+        _expiredAt = all.Where(volume => volume.Until <= now)
+            .ToDictionary(static volume => volume.Path, volume => _expiredAt.GetValueOrDefault(volume.Path, time.GetTimestamp()));
+        foreach (DeletedVolume volume in all)
+        {
+            stopping.ThrowIfCancellationRequested();
+            bool isPaused = _failedAt.TryGetValue(volume.Number, out long failed) && time.GetElapsedTime(failed) < RetryAfter;
+            if (!isPaused && WhyErased(volume) is { } reason)
+            {
+                Erase(volume, reason);
+            }
+        }
+
+        if (deleted.List().Count == 0)
+        {
+            deleted.Tidy();
+            _failedAt.Clear();
+            return null;
+        }
+
+        long seconds = SpareBytes() / FastDiskBytesPerSecond;
+        return TimeSpan.FromSeconds(Math.Clamp(seconds, PauseMin.TotalSeconds, PauseMax.TotalSeconds));
+    }
+
+    public void Dispose() => _queue.Dispose();
+
+    private string? WhyErased(DeletedVolume volume)
+    {
+        if (DeletedVolumes.IsBeingErased(volume))
+        {
+            return "its erasure was interrupted";
+        }
+
+        if (_expiredAt.TryGetValue(volume.Path, out long since) && time.GetElapsedTime(since) >= Grace)
+        {
+            return "its time is over";
+        }
+
+        return SpareBytes() < 0 ? "the disk is short of room" : null;
+    }
+
+    private void Erase(DeletedVolume volume, string reason)
+    {
+        try
+        {
+            deleted.Erase(volume);
+            _failedAt.Remove(volume.Number);
+            Log.VolumeErased(log, volume.Volume, reason);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            _failedAt[volume.Number] = time.GetTimestamp();
+            Log.TaskFailed(log, $"erasing {volume.Path}", e.Message);
+        }
+    }
+
+    /// <summary>
+    /// The free bytes beyond the reserve; negative if the disk is short of bytes or inodes. The reserve is above the kubelet's thresholds
+    /// for disk pressure and for a volume beyond its claim, so deleted files go before any pod.
+    /// </summary>
+    private long SpareBytes()
+    {
+        if (fileSystem(deleted.Folder) is not { CapacityBytes: > 0 } disk)
+        {
+            return 0;
+        }
+
+        if (disk.InodesFree < disk.Inodes / 8)
+        {
+            return -1;
+        }
+
+        long reserve = Math.Max(disk.CapacityBytes / 6, Math.Clamp(disk.CapacityBytes / 4, ReserveMin, ReserveMax));
+        bool isErasingUseless = disk.AvailableBytes < reserve && TakeAtMost(disk.CapacityBytes / 1000);
+        return disk.AvailableBytes - (isErasingUseless ? ReserveMin : reserve);
+    }
+
+    /// <summary>True if all deleted volumes together are this small.</summary>
+    private bool TakeAtMost(long bytes)
+    {
+        try
+        {
+            return deleted.List().All(volume => (bytes -= SizeOf(volume)) >= 0);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return false; // A folder that cannot be measured may be large.
+        }
+    }
+
+    private long SizeOf(DeletedVolume volume)
+    {
+        if (!_sizes.TryGetValue(volume.Path, out long bytes))
+        {
+            using OpenFolder folder = OpenFolder.Open(volume.Path);
+            _sizes[volume.Path] = bytes = folder.BytesUsed();
+        }
+
+        return bytes;
+    }
+}

@@ -1,0 +1,139 @@
+using System.Globalization;
+using Kapell.Storage;
+
+namespace Kapell.Kubelet.LocalPath;
+
+/// <summary>The folder of a deleted volume. Its name is <c>VOLUME.NUMBER.UNTIL.CLAIM</c>, with the time in Unix seconds.</summary>
+/// <param name="Number">The order of the deletions, which no clock can confuse.</param>
+/// <param name="Claim">The UID of the volume's last claim. A restored volume keeps its name, but its claim gets a new UID.</param>
+internal sealed record DeletedVolume(string Path, string Volume, long Number, long Until, string Claim);
+
+/// <summary>
+/// The folders of deleted local-path volumes, from which <c>kapell restore</c> undoes a deletion. Each change is one rename, so several
+/// processes may use them at once.
+/// </summary>
+/// <param name="volumes">The folder of all volumes.</param>
+internal sealed class DeletedVolumes(string volumes)
+{
+    public const string FolderName = ".deleted";
+
+    /// <summary>The annotation of a StorageClass that says how long the files of its deleted volumes stay.</summary>
+    public const string Annotation = "kapell.io/keep-deleted";
+
+    /// <summary>The header by which a kubelet says that it keeps a deleted volume, and a server names the claim's UID.</summary>
+    public const string Header = "Kapell-Volume-Deleted";
+
+    /// <summary>The prefix that replaces <c>pvc-</c> when the erasure begins, so that no restore takes a part of the files.</summary>
+    private const string Erasing = "old-";
+
+    public static readonly TimeSpan UsualKeep = TimeSpan.FromDays(7);
+
+    public string Folder { get; } = Path.Combine(volumes, FolderName);
+
+    public static bool IsBeingErased(DeletedVolume deleted) => deleted.Volume.StartsWith(Erasing, StringComparison.Ordinal);
+
+    /// <summary>Lists the folders, the first deletion first. An entry with any other name is not ours, and is left alone.</summary>
+    public List<DeletedVolume> List()
+    {
+        try
+        {
+            return [.. Directory.GetFileSystemEntries(Folder).Select(Parse).OfType<DeletedVolume>().OrderBy(static d => d.Number)];
+        }
+        catch (DirectoryNotFoundException)
+        {
+            return [];
+        }
+    }
+
+    /// <summary>Returns the volume's deletion with this claim, or else its last one; null if its files are not kept.</summary>
+    public DeletedVolume? Find(string volume, string? claim = null)
+    {
+        List<DeletedVolume> all = List().FindAll(deleted => deleted.Volume == volume);
+        return all.FindLast(deleted => deleted.Claim == claim) ?? all.LastOrDefault();
+    }
+
+    /// <summary>Moves a volume's folder here.</summary>
+    /// <returns>False if there is nothing to keep, or the disk is too full for the rename.</returns>
+    public bool TryKeep(string volume, string claim, DateTimeOffset until)
+    {
+        string folder = Path.Combine(volumes, volume);
+
+        // The provisioner leaves an empty folder when it must repeat a deletion. That must not hide the files of the first attempt.
+        if (!Directory.Exists(folder) || (!VolumeFolder.HasFiles(folder) && Find(volume) is not null))
+        {
+            return false;
+        }
+
+        try
+        {
+            long number = (List().LastOrDefault()?.Number ?? 0) + 1;
+            Directory.CreateDirectory(Folder);
+            DurableFile.SyncName(Folder);
+            string uid = Guid.TryParseExact(claim, "D", out Guid parsed) ? $"{parsed}" : "none";
+            DurableFile.Rename(folder, PathOf(new DeletedVolume("", volume, number, Math.Max(0, until.ToUnixTimeSeconds()), uid)));
+            return true;
+        }
+        catch (IOException e) when (DiskError.IsFull(e))
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Makes the folder that <see cref="Find"/> returns the volume again.</summary>
+    /// <returns>False if they are not kept.</returns>
+    /// <exception cref="IOException">The volume has a folder, or the erasure has just begun.</exception>
+    public bool TryTakeBack(string volume, string? claim = null)
+    {
+        if (Find(volume, claim) is not { } deleted)
+        {
+            return false;
+        }
+
+        DurableFile.Rename(deleted.Path, Path.Combine(volumes, volume));
+        return true;
+    }
+
+    /// <exception cref="IOException">A file cannot be deleted, or a restore has just taken the folder.</exception>
+    public void Erase(DeletedVolume deleted)
+    {
+        string path = PathOf(deleted with { Volume = Erasing + deleted.Volume[Erasing.Length..] });
+        if (!IsBeingErased(deleted))
+        {
+            DurableFile.Rename(deleted.Path, path);
+        }
+
+        FolderTree.Delete(path);
+    }
+
+    /// <summary>Removes <see cref="Folder"/> if it is empty.</summary>
+    public void Tidy()
+    {
+        try
+        {
+            Directory.Delete(Folder);
+        }
+        catch (IOException e) when (e is DirectoryNotFoundException || DiskError.IsNotEmpty(e))
+        {
+            // The folder is gone already, or still in use.
+        }
+    }
+
+    private static DeletedVolume? Parse(string path)
+    {
+        static long? Number(string text) =>
+            long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : null;
+
+        if (Path.GetFileName(path).Split('.') is not [.. var name, string first, string second, string claim]
+            || Number(first) is not { } order || Number(second) is not { } until)
+        {
+            return null;
+        }
+
+        string volume = string.Join('.', name);
+        bool isOurs = volume.StartsWith("pvc-", StringComparison.Ordinal) || volume.StartsWith(Erasing, StringComparison.Ordinal);
+        return isOurs ? new DeletedVolume(path, volume, order, until, claim) : null;
+    }
+
+    private string PathOf(DeletedVolume deleted) => Path.Combine(Folder,
+        string.Create(CultureInfo.InvariantCulture, $"{deleted.Volume}.{deleted.Number}.{deleted.Until}.{deleted.Claim}"));
+}

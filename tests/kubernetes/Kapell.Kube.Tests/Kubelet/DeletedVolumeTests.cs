@@ -1,0 +1,108 @@
+using System.Runtime.Versioning;
+using Kapell.Kubelet.LocalPath;
+using Kapell.Kubelet.Usage;
+using Microsoft.Extensions.Time.Testing;
+using Xunit;
+
+namespace Kapell.Kube.Tests.Kubelet;
+
+[SupportedOSPlatform("linux")]
+public sealed class DeletedVolumeTests : IDisposable
+{
+    private const long GiB = 1 << 30;
+    private readonly ScratchFolder _folder = new();
+    private readonly FakeTimeProvider _time = new();
+    private readonly DeletedVolumes _deleted;
+    private readonly DeletedVolumeSweeper _sweeper;
+    private Func<FileSystemUsage> _disk = static () => new(AvailableBytes: 50 * GiB, CapacityBytes: 100 * GiB, 0, 0, 0);
+
+    public DeletedVolumeTests()
+    {
+        _deleted = new DeletedVolumes(_folder.Path);
+        _sweeper = new DeletedVolumeSweeper(_deleted, _ => _disk(), _time, new TestLog());
+    }
+
+    private string[] Kept => [.. _deleted.List().Select(static deleted => deleted.Volume)];
+
+    [Fact]
+    public void The_files_stay_for_their_time_and_leave_no_folder()
+    {
+        Delete("pvc-a", "rows");
+        Pass(DeletedVolumes.UsualKeep);
+        Assert.Equal(["pvc-a"], Kept);
+
+        Assert.Null(Pass(DeletedVolumeSweeper.Grace));
+        Assert.Empty(Directory.GetFileSystemEntries(_folder.Path));
+    }
+
+    [Fact]
+    public void The_last_deletion_comes_back_even_if_the_clock_was_set_back_before_it()
+    {
+        Delete("pvc-a", "first");
+        _folder.Write("pvc-a/file", "second");
+        Assert.True(_deleted.TryKeep("pvc-a", "", _time.GetUtcNow() - TimeSpan.FromDays(400)));
+        Directory.CreateDirectory(_folder["pvc-a"]);
+        Assert.False(_deleted.TryKeep("pvc-a", "", _time.GetUtcNow()));
+        Directory.Delete(_folder["pvc-a"]);
+
+        Assert.True(_deleted.TryTakeBack("pvc-a"));
+        Assert.Equal("second", File.ReadAllText(_folder["pvc-a/file"]));
+        Assert.ThrowsAny<IOException>(() => _deleted.TryTakeBack("pvc-a"));
+        Assert.Equal("second", File.ReadAllText(_folder["pvc-a/file"]));
+    }
+
+    [Theory]
+    [InlineData(1100, 1000, 9 << 20, 1)]
+    [InlineData(1100, 1000, 100, 2)] // erasing would make no room
+    [InlineData(900, 1000, 100, 1)]
+    [InlineData(5000, 10, 100, 1)]
+    public void A_short_disk_loses_the_oldest_and_no_more_than_it_needs(long freeMiB, long freeInodes, int bytes, int kept)
+    {
+        Delete("pvc-b", new string('x', bytes));
+        Delete("pvc-a", "newer");
+        _disk = () => Kept.Length == 2 ? new(freeMiB << 20, 8 * GiB, 0, freeInodes, 1000) : new(2 * GiB, 8 * GiB, 0, 1000, 1000);
+
+        Assert.Equal(TimeSpan.FromSeconds(1), Pass(TimeSpan.Zero));
+        Assert.Equal((kept, "pvc-a"), (Kept.Length, Kept[^1]));
+    }
+
+    [Fact]
+    public void A_second_undo_takes_the_files_of_the_original_claim()
+    {
+        string original = $"{Guid.NewGuid()}";
+        Delete("pvc-a", "all rows", original);
+        Delete("pvc-a", "the backup's rows", $"{Guid.NewGuid()}");
+
+        Assert.True(_deleted.TryTakeBack("pvc-a", original));
+        Assert.Equal("all rows", File.ReadAllText(_folder["pvc-a/file"]));
+    }
+
+    [Fact]
+    public void An_interrupted_erasure_is_finished_and_never_taken_back_and_foreign_files_stay()
+    {
+        string part = _folder.Write($"{DeletedVolumes.FolderName}/old-a.1.99999999999.none/file", "a part");
+        string foreign = _folder.Write($"{DeletedVolumes.FolderName}/photos.1.1.none/file", "not ours");
+        Assert.False(_deleted.TryTakeBack("pvc-a"));
+
+        Assert.Null(Pass(TimeSpan.Zero));
+        Assert.Equal((false, true), (File.Exists(part), File.Exists(foreign)));
+    }
+
+    public void Dispose()
+    {
+        _sweeper.Dispose();
+        _folder.Dispose();
+    }
+
+    private void Delete(string volume, string text, string claim = "")
+    {
+        _folder.Write($"{volume}/file", text);
+        Assert.True(_deleted.TryKeep(volume, claim, _time.GetUtcNow() + DeletedVolumes.UsualKeep));
+    }
+
+    private TimeSpan? Pass(TimeSpan time)
+    {
+        _time.Advance(time);
+        return _sweeper.Sweep(TestContext.Current.CancellationToken);
+    }
+}
