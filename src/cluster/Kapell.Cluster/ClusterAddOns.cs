@@ -18,6 +18,8 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
 {
     public TrafficProcesses? Traffic { get; init; }
 
+    public required ConsulServer Consul { get; init; }
+
     public async Task<string> StartNetworkAsync(string gateway, CancellationToken stopping)
     {
         if (Traffic is not null)
@@ -81,7 +83,7 @@ internal sealed class ClusterAddOns(ClusterOptions options, ClusterLayout layout
             await GrantAsync(Grant.ConsulLogins, stopping);
             Directory.CreateDirectory(plan().ConsulFiles.Folder);
             PrivateFile.Write(plan().ConsulFiles.Defaults, "bind_addr = \"127.0.0.1\"\nbootstrap = true\n"u8.ToArray());
-            parts.Start("consul", Components.Consul, () => plan().Consul(), startsAgain: true);
+            parts.Start("consul", Consul.RunAsync, () => plan().Consul(), startsAgain: true);
         }
 
         return $"DNS on {ClusterDns.Address(options.ServiceCidr)}";

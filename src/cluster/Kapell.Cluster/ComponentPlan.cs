@@ -247,7 +247,7 @@ internal sealed class ComponentPlan(ClusterOptions options, ClusterLayout layout
 
     /// <summary>The server reads the cluster as the DNS server does, whose rights are those that it needs.</summary>
     public IReadOnlyList<string> Consul() =>
-        ["agent", "-server", $"-node={options.NodeName}", $"-data-dir={Path.Combine(layout.DataDir, "consul")}",
+        ["agent", "-server", $"-node={options.NodeName}", $"-data-dir={layout.Consul}",
         $"-kubeconfig={Kubeconfig("dns")}", $"-config-file={ConsulFiles.Defaults}", $"-config-dir={ConsulFiles.Folder}"];
 
     private string[] StubDomains => [.. options.DnsDomains,

@@ -15,7 +15,7 @@ internal sealed record ConsulStatus(string? Address, string? Fault)
         string? address = null;
         try
         {
-            AgentFlags flags = new(["-server", "-data-dir=" + Path.Combine(layout.DataDir, "consul"),
+            AgentFlags flags = new(["-server", "-data-dir=" + layout.Consul,
                 "-config-file=" + layout.ConfFile("consul.hcl"), "-config-dir=" + layout.ConfFile("consul.d")]);
             if (flags.Load().HttpListeners.OfType<IPEndPoint>().FirstOrDefault() is not { } listener)
             {

@@ -19,6 +19,7 @@ namespace Kapell.Cluster;
 internal sealed class ServerRole : MachineRole
 {
     private readonly IClusterNodes _nodes;
+    private readonly ConsulServer _consul;
     private readonly ServerMember _member;
     private readonly ManifestFolder? _manifests;
     private readonly CacheWatchdog _watchdog = new();
@@ -29,6 +30,7 @@ internal sealed class ServerRole : MachineRole
         Nodes = _nodes = nodes;
         Postponed = new PostponedSetup(time, ApiServerWait.Interval(options));
         Damage = new DamageCheck(this);
+        _consul = new ConsulServer(Layout, Time);
         _member = new ServerMember(this, () => Certificates.Ensure());
         _manifests = options.ApplyFolder.Length == 0 ? null
             : new ManifestFolder(options.ApplyFolder, () => new KubeClient(Kubeconfig.LoadRestConfig(Layout.Kubeconfig), time), time);
@@ -88,6 +90,11 @@ internal sealed class ServerRole : MachineRole
             if (!Options.IsHosted && Layout.Record.Read().Epoch != ClusterEpoch.First)
             {
                 yield return new("workers", "WorkersNotAdmitted", Period, new ReturningWorkers(this).AdmitAsync);
+            }
+
+            if (Options.Consul)
+            {
+                yield return new("consul", "ConsulDamaged", Period, _ => _consul.CheckAsync());
             }
 
             if (_manifests is not null)
@@ -230,7 +237,7 @@ internal sealed class ServerRole : MachineRole
             File.Delete(newClusterMark);
         }
 
-        ClusterAddOns addOns = new(Options, Layout, Parts, Server, () => Plan, Time) { Traffic = _nodes.Traffic };
+        ClusterAddOns addOns = new(Options, Layout, Parts, Server, () => Plan, Time) { Traffic = _nodes.Traffic, Consul = _consul };
         if (Options.HasNoNode)
         {
             await Parts.StepAsync("no node", () => addOns.PrepareWorkersAsync(stopping));

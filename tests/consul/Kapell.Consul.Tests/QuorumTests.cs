@@ -33,6 +33,30 @@ public sealed class QuorumTests
     }
 
     [Fact]
+    public async Task A_server_with_a_damaged_log_gets_the_state_from_the_others()
+    {
+        await using TestServers servers = new();
+        await servers.FoundAsync();
+        TestAgent c = servers.All[2];
+        foreach (string key in (string[])["victim", "later", "last"])
+        {
+            await c.PutAsync("kv/" + key, key);
+            await c.UntilAsync($"kv/{key}?raw&stale", answer => answer.Text == key);
+        }
+
+        await c.StopAsync();
+        string log = Directory.GetFiles(c.Data, "*.wal", SearchOption.AllDirectories).Order(StringComparer.Ordinal).First();
+        byte[] bytes = File.ReadAllBytes(log);
+        bytes[bytes.AsSpan().IndexOf("victim"u8)] ^= 1;
+        File.WriteAllBytes(log, bytes);
+        await c.StartAsync();
+
+        await Wait.UntilAsync(() => Directory.GetDirectories(c.Data, "store.former-*").Length == 1);
+        await c.UntilAsync("kv/victim?raw&stale", static answer => answer.Text == "victim");
+        await TestServers.UntilVotersAsync(servers.All);
+    }
+
+    [Fact]
     public async Task A_dead_server_is_dropped_once_it_is_replaced_and_an_operator_removes_others_at_once()
     {
         await using TestServers servers = new();

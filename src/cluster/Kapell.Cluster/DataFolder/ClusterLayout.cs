@@ -126,6 +126,9 @@ internal sealed class ClusterLayout(string dataDir)
     /// <summary>A file that exists if <c>up --name</c> has created the folder, with what it chose.</summary>
     public string NameFile => Path.Combine(DataDir, "named.json");
 
+    /// <summary>The data folder of the Consul server of <c>up --consul</c>.</summary>
+    public string Consul => Path.Combine(DataDir, "consul");
+
     public string Cni => Path.Combine(DataDir, "cni");
 
     public string NamesDir => Path.Combine(DataDir, "dns");

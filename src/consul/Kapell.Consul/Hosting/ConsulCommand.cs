@@ -15,6 +15,9 @@ namespace Kapell.Consul.Hosting;
 /// <summary><c>kapell consul</c>: a server or client agent for Consul's clients, and the commands that operate it.</summary>
 public static class ConsulCommand
 {
+    /// <summary>The exit codes inside another program for faults of the data folder. The output says which file, and what to do.</summary>
+    internal const int StoreIsDamaged = 4, FileIsUnusable = 5;
+
     /// <summary>Runs the command inside another program, until <paramref name="stopping"/> is cancelled. Returns the exit code.</summary>
     public static Task<int> RunAsync(
         IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
@@ -79,7 +82,12 @@ public static class ConsulCommand
         {
             await console.Error.WriteLineAsync(
                 VisibleText.Of($"consul: {e.Message}" + (e is FlagException ? "\n  next: kapell consul agent -help" : "")));
-            return 1;
+            return e switch
+            {
+                DamagedStoreException when !isProcess => StoreIsDamaged,
+                InvalidDataException when !isProcess => FileIsUnusable,
+                _ => 1,
+            };
         }
     }
 

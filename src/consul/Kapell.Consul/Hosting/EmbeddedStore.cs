@@ -86,9 +86,11 @@ internal sealed class EmbeddedStore
     {
         using StringWriter said = new();
         Embedding embedding = new(PeerUrls, _started.SetResult);
-        if (await EtcdCommand.RunEmbeddedAsync(_args, embedding, time, seed, logs, said, stopping) is not (0 or EtcdCommand.LogIsOutdated))
+        int code = await EtcdCommand.RunEmbeddedAsync(_args, embedding, time, seed, logs, said, stopping);
+        if (code is not (0 or EtcdCommand.LogIsOutdated))
         {
-            throw new IOException($"the server's store has ended: {said.ToString().Trim()}");
+            string ending = $"the server's store has ended: {said.ToString().Trim()}";
+            throw code == EtcdCommand.DataIsDamaged ? new DamagedStoreException(ending) : new IOException(ending);
         }
     }
 

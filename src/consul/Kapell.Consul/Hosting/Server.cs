@@ -146,6 +146,15 @@ internal sealed class Server : IDisposable
                     cancellation => store.RunAsync(_world.Time, random.NextUInt64(), _world.Logs.From(LogLevel.Warning), cancellation)],
                     stopping);
             }
+            catch (DamagedStoreException e) when (!wasChosen)
+            {
+                if (!await DoOthersHaveStoreAsync(plan, stopping))
+                {
+                    throw;
+                }
+
+                Log.Failed(_world.Log, "reading the store", e.Message);
+            }
             catch (IOException) when (!plan.IsFounder && !_identity.Current.HasStore)
             {
                 // The leader may have dropped a learner that never started. The next start asks again.
@@ -165,6 +174,17 @@ internal sealed class Server : IDisposable
             Log.Notice(_world.Log,
                 $"this server is no member of the store any more, and joins again by itself; its old data is kept beside {directory}");
         }
+    }
+
+    /// <summary>True if a majority of the servers, without this one, run with the plan's store.</summary>
+    private async Task<bool> DoOthersHaveStoreAsync(StorePlan plan, CancellationToken stopping)
+    {
+        string own = _identity.Self.StoreMember;
+        int others = (await _greeter.GreetAllAsync([], stopping))
+            .Where(hello => hello.StoreId == plan.Id && hello.Recovering is null && hello.Self.StoreMember != own)
+            .DistinctBy(static hello => hello.Self.StoreMember).Count();
+        int all = _identity.Current.Servers.Count(server => server.StoreMember != own) + 1;
+        return others > all / 2;
     }
 
     private async Task ReplicateAsync(EmbeddedStore store, CancellationToken stopping)

@@ -1,0 +1,77 @@
+using Kapell.Base;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Consul.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace Kapell.Cluster;
+
+/// <summary>The Consul server of <c>up --consul</c>. Damage in its folder stops only Consul, and shows in <c>kapell status</c>.</summary>
+internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock)
+{
+    private const string Refill = "without another Consul server it then starts empty, and kapell consul snapshot restore FILE fills it";
+
+    /// <summary>The pause between two attempts, and the time after which a running agent counts as started.</summary>
+    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan JoinsWithin = TimeSpan.FromMinutes(1);
+    private readonly long _began = clock.GetUtcNow().ToUnixTimeSeconds();
+    private volatile UpException? _damage;
+    private long _storeSeenAt = clock.GetTimestamp();
+
+    private string SetAside => $"mv {ShellText.Quote(layout.Consul)} {ShellText.Quote($"{layout.Consul}.damaged-{_began}")}";
+
+    /// <summary>Runs the agent, and repeats a start that damage has ended. A person or the other servers may have mended it.</summary>
+    public async Task<int> RunAsync(
+        IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
+    {
+        while (true)
+        {
+            using StringWriter said = new();
+            Task<int> agent = Components.Consul(args, time, seed, logs, TextWriter.Synchronized(said), stopping);
+            if (await Task.WhenAny(agent, time.DelayAsync(Pause, stopping)) != agent)
+            {
+                _damage = null;
+            }
+
+            int code = await agent;
+            string reason = VisibleText.Line(said.ToString().Trim().Split('\n')[^1]);
+            switch (code)
+            {
+                case ConsulCommand.StoreIsDamaged:
+                    _damage = new UpException($"Consul does not run, and Kubernetes goes on without it. {reason}",
+                        $"{SetAside}; {Refill}");
+                    break;
+                case ConsulCommand.FileIsUnusable:
+                    _damage = new UpException("Consul does not run, and Kubernetes goes on without it", reason);
+                    break;
+                default:
+                    await output.WriteAsync(said.ToString());
+                    return code;
+            }
+
+            await time.DelayAsync(Pause, stopping);
+        }
+    }
+
+    /// <exception cref="UpException">Damage keeps the agent from running, or it has no store.</exception>
+    public Task CheckAsync()
+    {
+        if (_damage is { } damage)
+        {
+            throw damage;
+        }
+
+        // An agent whose store is gone waits for other servers, and never founds a second data centre.
+        if (Directory.Exists(EmbeddedStore.DataDirectory(layout.Consul)) || !Directory.Exists(layout.Consul))
+        {
+            _storeSeenAt = clock.GetTimestamp();
+        }
+        else if (clock.GetElapsedTime(_storeSeenAt) > JoinsWithin)
+        {
+            throw new UpException("Consul has no store, and waits to join other Consul servers",
+                $"start them. If there are none: kapell down --keep-containers, {SetAside}, and kapell up; {Refill}");
+        }
+
+        return Task.CompletedTask;
+    }
+}
