@@ -91,7 +91,15 @@ internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods,
             ports.Notes.Add(ungraceful);
         }
 
-        ports.AdmitLoopback(new BackupCopies(_layout, time, BackupSource.OpenBucket).Place);
+        try
+        {
+            ports.AdmitLoopback(new BackupCopies(_layout, time, BackupSource.OpenBucket).Place);
+        }
+        catch (UpException e)
+        {
+            ports.Notes.Add(ProblemException.Inline(e));
+        }
+
         if (topology.Workers > 0)
         {
             ports.AdmitMirrors(uplink.Address, options.Runtime.Mirrors.Select(static m => m.Url));

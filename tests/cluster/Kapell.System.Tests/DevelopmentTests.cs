@@ -356,7 +356,8 @@ public sealed class DevelopmentTests
             run second
             """);
 
-        // The worker's process crashes, then it freezes, and then its machine crashes.
+        // The worker's process crashes and has lost its key, then it freezes, and then its machine crashes.
+        await station.RunAsync(": >$KAPELL_CLUSTERS/dev/workers/1/disk/data/pki/kubelet-client.key");
         const string Joined = "[k]apell join";
         foreach ((string signal, string process) in new[] { ("KILL", Joined), ("STOP", Joined), ("KILL", "unshare .*/[w]orkers/1/") })
         {
@@ -370,7 +371,9 @@ public sealed class DevelopmentTests
         Assert.Contains("--local-volumes-dir", await station.RunAsync("kapell reset dev --yes", exitCode: 1));
 
         // A pause of the server also stops the nsenter above it.
-        await station.RunAsync("server=$(pgrep -f '^/run/lab/program/[k]apell up'); kill -STOP $server; sleep 1; kill -CONT $server");
+        await station.RunAsync("""
+            server=$(pgrep -P $(pgrep -f '^nsenter .*/[k]apell up ')); kill -STOP $server; sleep 1; kill -CONT $server
+            """);
         await station.RunAsync("mkdir disk/foreign $KAPELL_CLUSTERS/dev/volumes/pvc-1; kapell delete dev --yes");
         Assert.Equal("foreign", await station.RunAsync("ls -A disk"));
     }

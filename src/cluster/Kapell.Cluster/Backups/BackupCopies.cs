@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
 using Kapell.Machinery;
@@ -168,6 +169,20 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
     private IBucket Open(IReadOnlyDictionary<string, string> settings) =>
         open?.Invoke(settings) ?? throw new UpException("this program has no S3 client", "run the server with kapell up");
 
-    private Dictionary<string, string> Settings() =>
-        JsonBytes.ParseObject(File.ReadAllBytes(SettingsFile)).ToDictionary(static s => s.Key, static s => s.Value.AsText() ?? "");
+    /// <exception cref="UpException">The file is damaged.</exception>
+    private Dictionary<string, string> Settings()
+    {
+        try
+        {
+            Dictionary<string, string> settings =
+                JsonBytes.ParseObject(File.ReadAllBytes(SettingsFile)).ToDictionary(static s => s.Key, static s => s.Value.AsText() ?? "");
+            _ = new Uri(settings.GetValueOrDefault(IBucket.Place, ""));
+            return settings;
+        }
+        catch (Exception e) when (e is JsonException or UriFormatException)
+        {
+            throw new UpException($"{SettingsFile} is damaged, so no backup is copied: {e.Message}",
+                "name the bucket again with kapell backup copy-to URL");
+        }
+    }
 }

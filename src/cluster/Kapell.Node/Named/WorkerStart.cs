@@ -1,5 +1,7 @@
+using System.Collections.Concurrent;
 using System.Runtime.Versioning;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
@@ -30,6 +32,12 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
         "containerd-setting", "dns-domain", "kubelet-arg", "proxy-arg", "ready-timeout", "insecure-registry",
     ];
 
+    /// <summary>The numbers of the workers whose start has failed, until their duties have noticed.</summary>
+    private readonly ConcurrentDictionary<int, bool> _failed = new();
+
+    /// <summary>The numbers of the workers whose machine may run without its network.</summary>
+    private readonly ConcurrentDictionary<int, bool> _halfBooted = new();
+
     /// <summary>For each worker, the duty that starts it again after a crash of its process or machine.</summary>
     /// <remarks>After an upgrade this process has the path of the copy on trial, which another upgrade replaces or deletes.</remarks>
     public Duty[] Duties => [.. Workers.Select(static worker => worker with { Program = ProgramTrial.Installed }).Select(DutyOf)];
@@ -57,8 +65,19 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
         {
             // A reset to a state from before the worker has removed its Node.
             ObjectKey node = new("", worker.Name);
-            bool isMember = File.Exists(worker.Data.JoinedFile) && await client.FindAsync(Resources.Nodes, node, stopping) is not null;
-            await StartAsync(worker, isMember ? null : await invitation.Value, stopping);
+            bool hasNode = await client.FindAsync(Resources.Nodes, node, stopping) is not null;
+            bool isUnchanged = hasNode && File.Exists(PlanFileOf(worker)) && File.ReadAllText(PlanFileOf(worker)) == PlanOf(worker);
+            bool isOnTrial = worker.Program != ProgramTrial.Installed;
+            try
+            {
+                await StartAsync(worker, hasNode && HasCertificate(worker) ? null : await invitation.Value, isUnchanged, stopping);
+            }
+            catch (ProblemException e) when (isUnchanged && !isOnTrial && InstanceLock.Holder(worker.Data) is null)
+            {
+                // No new setting or program is to blame, so the cluster starts. The worker's duty tries again, and shows the fault.
+                _failed[worker.Number] = true;
+                return "DOES NOT RUN: " + VisibleText.Line(e.Why);
+            }
 
             // The administrator sets the labels, because a kubelet may not give itself a role.
             JsonObject labels = [];
@@ -85,19 +104,21 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
     private async Task ReviveAsync(Worker worker, CancellationToken stopping)
     {
         ObjectKey node = new("", worker.Name);
-        if (File.Exists(worker.Data.StopReasonFile) && await server.Api.UseAsync(a => a.FindAsync(Resources.Nodes, node, stopping)) is null)
+        bool needsInvitation = !HasCertificate(worker);
+        if ((needsInvitation || File.Exists(worker.Data.StopReasonFile))
+            && await server.Api.UseAsync(api => api.FindAsync(Resources.Nodes, node, stopping)) is null)
         {
-            return; // The worker has stopped because it was removed.
-        }
-
-        if (worker.Machine(server.Time).ProcessId is null)
-        {
-            await RebootAsync(worker, stopping);
+            return; // The worker was removed.
         }
 
         if (InstanceLock.Holder(worker.Data) is null)
         {
-            await JoinAsync(worker, invitation: null);
+            if (worker.Machine(server.Time).ProcessId is null || _halfBooted.ContainsKey(worker.Number))
+            {
+                await RebootAsync(worker, stopping);
+            }
+
+            await JoinAsync(worker, needsInvitation ? await InviteAsync(stopping) : null);
         }
 
         server.Parts.Say($"{worker.Name} had ended, and runs again; see {worker.Data.Logs}");
@@ -107,6 +128,11 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
     private DaemonHealth HealthOf(Worker worker)
     {
         bool HasTrace() => File.Exists(worker.Data.ReadyFile) || File.Exists(worker.Data.StopReasonFile);
+
+        if (_failed.TryRemove(worker.Number, out _))
+        {
+            return DaemonHealth.Gone;
+        }
 
         // The first test spares a starting worker the probe of its lock.
         if (!HasTrace())
@@ -151,13 +177,16 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
             .MakeAsync(address, TimeSpan.FromMinutes(15), stopping);
     }
 
-    private async Task StartAsync(Worker worker, JoinCommandLine? invitation, CancellationToken stopping)
+    private string PlanOf(Worker worker) =>
+        string.Join('\n', [BuildFacts.Version, Options.Images, .. FlagsOf(worker), .. SharesOf(worker).Select(static s => s.Source)]);
+
+    private bool HasCertificate(Worker worker) => new JoinedFile(worker.Data).Read() is { } joined
+        && new NodeCertificates(worker.Data, worker.Name, server.Time).IsGood(NodeCertificates.Client, joined.AuthorityPem);
+
+    private async Task StartAsync(Worker worker, JoinCommandLine? invitation, bool isUnchanged, CancellationToken stopping)
     {
-        string[] flags = FlagsOf(worker);
-        string planFile = PlanFileOf(worker);
-        string plan = string.Join('\n', [BuildFacts.Version, Options.Images, .. flags, .. SharesOf(worker).Select(static s => s.Source)]);
         bool runs = worker.Machine(server.Time).ProcessId is not null && InstanceLock.Holder(worker.Data) is not null;
-        if (runs && invitation is null && File.Exists(planFile) && await File.ReadAllTextAsync(planFile, stopping) == plan)
+        if (runs && invitation is null && isUnchanged)
         {
             await CatchUpAsync(worker, stopping);
             return; // like the server's containers, the worker has outlived the server's process
@@ -165,7 +194,7 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
 
         await RebootAsync(worker, stopping);
         await JoinAsync(worker, invitation);
-        UnsyncedFile.WriteText(planFile, plan, DurableFile.Private);
+        DurableFile.WriteText(PlanFileOf(worker), PlanOf(worker));
     }
 
     private async Task JoinAsync(Worker worker, JoinCommandLine? invitation)
@@ -191,6 +220,7 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
     private async Task RebootAsync(Worker worker, CancellationToken stopping)
     {
         NodeNetwork network = new(cluster);
+        _halfBooted[worker.Number] = true;
         await worker.Machine(server.Time).KillAsync(stopping);
         await network.DetachAsync(worker.Number, stopping);
         foreach ((string source, string target, _) in SharesOf(worker))
@@ -220,6 +250,8 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
             string resolvers = await File.ReadAllTextAsync(MachinePaths.ResolverFile(), stopping);
             UnsyncedFile.WriteText($"/proc/{process}/root/etc/resolv.conf", resolvers);
         }
+
+        _halfBooted.TryRemove(worker.Number, out _);
     }
 
     /// <summary>The folders that a worker shares with the server. With one folder of volumes, a saved state covers all nodes.</summary>
