@@ -121,7 +121,7 @@ internal sealed class HostedRestore(KubeClient live, BucketOpener openBucket, bo
         }
 
         BackupObjects rest = saved with { Selected = [.. saved.Selected.Where(o => !withoutStore.Any(c => IsPartOf(c, o.Value)))] };
-        await new ObjectRestore(rest, live, claims, report, isDryRun).RunAsync(stopping);
+        await new ObjectRestore(rest, live, claims, report, time, isDryRun).RunAsync(stopping);
         foreach (HostedCluster cluster in withoutStore)
         {
             stopping.ThrowIfCancellationRequested();

@@ -38,7 +38,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
         {
             BackupObjects backup = await BackupObjects.ReadAsync(saved, words[0], words.ElementAtOrDefault(1) ?? "",
                 words.ElementAtOrDefault(2) ?? "", report, stopping);
-            await new ObjectRestore(backup, live, claimsOf(backup), report, isDryRun).RunAsync(stopping);
+            await new ObjectRestore(backup, live, claimsOf(backup), report, time, isDryRun).RunAsync(stopping);
         });
     }
 
@@ -61,6 +61,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
             using KubeClient live = ClusterRequests.AsAdministrator(layout, server.SecurePort, time);
             using BackupVolumes files = new(layout.Volumes, file, phrase, listed.MayHold, progress, output)
             {
+                IsShared = File.Exists(layout.NameFile),
                 Earlier = new EarlierCopies(source, file, phrase, layout, time),
             };
             ClaimRestore ClaimsOf(BackupObjects backup) =>

@@ -48,6 +48,7 @@ public sealed class TwoNodeTests
         await APodRestartsForAResizeAsync(server);
         await AVolumeLiesOnItsNodeAsync(server, node);
         await ADeletedClaimReturnsWithItsFilesAsync(server, node);
+        await AStuckDaemonSetReturnsWithItsPodAsync(server);
         await APolicyClosesTheOtherNodeAsync(server, one, two);
 
         await lab.SignalAsync("node1", "KILL");
@@ -60,6 +61,7 @@ public sealed class TwoNodeTests
         await node.RunAsync("kapell down --now");
         await server.RunAsync("kubectl delete node node1");
         await server.UntilAsync("! ip route | grep 'dev vxk'");
+        await DamageInConsulStopsOnlyConsulAsync(server);
     }
 
     /// <summary>A running worker creates its Node again, as it does after the restore of an earlier backup.</summary>
@@ -183,6 +185,39 @@ public sealed class TwoNodeTests
         await node.UntilAsync("^kept$", "cat /var/lib/kapell/volumes/*/file");
         await server.RunAsync("kapell restore /tmp/objects.backup --only default/pods/writer");
         await server.RunAsync("kubectl wait --for=condition=Ready pod/writer --timeout=3m");
+    }
+
+    private static async Task AStuckDaemonSetReturnsWithItsPodAsync(Shell server)
+    {
+        const string Pods = "kubectl get pods -l app=stuck --no-headers | awk '{print $2}' | sort | xargs";
+        await server.ApplyAsync("""
+            {apiVersion: apps/v1, kind: DaemonSet, metadata: {name: stuck}, spec: {selector: {matchLabels: {app: stuck}},
+              template: {metadata: {labels: {app: stuck}}, spec: {terminationGracePeriodSeconds: 0,
+                containers: [{name: a, image: busybox, command: [sleep, 1d]}]}}}}
+            """);
+        await server.RunAsync("kubectl rollout status daemonset/stuck && kubectl set image daemonset/stuck a=typo");
+        await server.UntilAsync("^0/1 1/1$", Pods);
+        await server.RunAsync("kapell backup save /tmp/objects.backup && kubectl delete daemonset/stuck --cascade=foreground");
+        await server.RunAsync("kapell restore /tmp/objects.backup --only default/daemonset/stuck");
+        await server.UntilAsync("kubectl get pods -l app=stuck | grep -E ErrImage\\|BackOff");
+        Assert.Equal("0/1 1/1", (await server.RunAsync(Pods)).Trim());
+        await server.RunAsync("kubectl delete daemonset/stuck");
+    }
+
+    private static async Task DamageInConsulStopsOnlyConsulAsync(Shell server)
+    {
+        const string Put = "for key in victim later last; do kapell consul kv put $key v || exit; done";
+        await server.RunAsync("kapell down --keep-containers && kapell up --detach --consul");
+        await server.UntilAsync(Put);
+        await server.RunAsync("""
+            kapell down --keep-containers; log=$(ls /var/lib/kapell/consul/store/member/wal/*.wal | head -1)
+            printf w | dd of=$log bs=1 seek=$(grep -abo victim $log | head -1 | cut -d: -f1) conv=notrunc
+            kapell up --detach
+            """);
+        await server.UntilAsync("kapell status | grep -o 'mv [^;]*consul.damaged-[0-9]*' >/tmp/advice");
+        await server.RunAsync("! kapell status && sh /tmp/advice");
+        await server.UntilAsync(Put);
+        await server.UntilAsync("kapell status");
     }
 
     private static async Task APolicyClosesTheOtherNodeAsync(Shell server, WebPod one, WebPod two)

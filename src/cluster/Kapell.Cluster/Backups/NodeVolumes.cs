@@ -13,9 +13,6 @@ namespace Kapell.Cluster.Backups;
 internal enum VolumeContent
 {
     Missing,
-
-    /// <summary>The volume's folder is among the <see cref="DeletedVolumes"/>.</summary>
-    Deleted,
     Empty,
     Files,
 }
@@ -49,6 +46,9 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
     }
 
     public async Task<VolumeContent> LookAsync(LocalClaim claim, CancellationToken stopping) => (await AskAsync(claim, stopping)).Content;
+
+    /// <summary>True if a volume without files has an earlier folder among its node's <see cref="DeletedVolumes"/>.</summary>
+    public async Task<bool> IsKeptAsync(LocalClaim claim, CancellationToken stopping) => (await AskAsync(claim, stopping)).IsKept;
 
     /// <summary>Lets a node take a volume back from its <see cref="DeletedVolumes"/>.</summary>
     /// <param name="uid">See <see cref="DeletedVolume.Claim"/>.</param>
@@ -101,17 +101,17 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
 
     private static VolumeContent ContentOf(HttpResponseMessage answer) => answer.StatusCode switch
     {
-        HttpStatusCode.Gone => answer.Headers.Contains(DeletedVolumes.Header) ? VolumeContent.Deleted : VolumeContent.Missing,
+        HttpStatusCode.Gone => VolumeContent.Missing,
         HttpStatusCode.NoContent => VolumeContent.Empty,
         _ => VolumeContent.Files,
     };
 
-    private async Task<(VolumeContent Content, bool IsTar)> AskAsync(LocalClaim claim, CancellationToken stopping)
+    private async Task<(VolumeContent Content, bool IsTar, bool IsKept)> AskAsync(LocalClaim claim, CancellationToken stopping)
     {
         using CancellationTokenSource deadline = new(SilenceMax, time);
         using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
         using HttpResponseMessage answer = await SendAsync(HttpMethod.Get, claim, null, deadline.Token);
-        return (ContentOf(answer), IsTar(answer));
+        return (ContentOf(answer), IsTar(answer), answer.Headers.Contains(DeletedVolumes.Header));
     }
 
     /// <summary>Opens a file without a name, so that no crash leaves a volume's files behind.</summary>

@@ -82,7 +82,7 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
             if (!_silentNodes.Contains(claim.Node))
             {
                 VolumeContent content = await nodes.ReadAsync(claim, tree => row = Add(row, $"{claim}", tree, stopping), stopping);
-                if (content is VolumeContent.Empty or VolumeContent.Files)
+                if (content != VolumeContent.Missing)
                 {
                     return row;
                 }

@@ -18,6 +18,9 @@ internal sealed class BackupVolumes(
 
     public EarlierCopies? Earlier { get; init; }
 
+    /// <summary>True if the workers have their volumes in this server's folder, as those of a named cluster do.</summary>
+    public bool IsShared { get; init; }
+
     public string PathOf(string volume) => Path.Combine(folder, volume);
 
     public bool IsOnDisk(string volume) => VolumeFolder.HasFiles(PathOf(volume));
@@ -26,13 +29,15 @@ internal sealed class BackupVolumes(
     {
         if (!Directory.Exists(PathOf(volume)))
         {
-            return new DeletedVolumes(folder).Find(volume) is null ? VolumeContent.Missing : VolumeContent.Deleted;
+            return VolumeContent.Missing;
         }
 
         return IsOnDisk(volume) ? VolumeContent.Files : VolumeContent.Empty;
     }
 
     public bool IsSaved(string volume) => isSaved(volume) || Earlier?.Find(volume) is not null;
+
+    public bool IsKept(string volume) => new DeletedVolumes(folder).Find(volume) is not null;
 
     /// <inheritdoc cref="DeletedVolumes.TryTakeBack"/>
     public bool TryTakeBack(string volume, string claim) => new DeletedVolumes(folder).TryTakeBack(volume, claim);

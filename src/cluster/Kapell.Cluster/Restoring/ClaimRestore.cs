@@ -98,8 +98,13 @@ internal sealed class ClaimRestore(
             return !IsDeletedWithClaim(saved);
         }
 
-        return files.IsSaved(key.Name) || files.Look(key.Name) is VolumeContent.Files or VolumeContent.Deleted
-            || await LookElsewhereAsync(LocalClaims.Of(saved), stopping) is VolumeContent.Files or VolumeContent.Deleted;
+        if (files.IsSaved(key.Name) || files.IsOnDisk(key.Name) || files.IsKept(key.Name))
+        {
+            return true;
+        }
+
+        return LocalClaims.Of(saved) is { } local && await LookElsewhereAsync(local, stopping) is { } content
+            && (content == VolumeContent.Files || await nodes.IsKeptAsync(local, stopping));
     }
 
     /// <summary>Brings back the lost files of a claim that exists.</summary>
@@ -133,7 +138,8 @@ internal sealed class ClaimRestore(
                 return null;
             }
 
-            if (await TryUndeleteAsync(volume, content, claim.Node == node ? null : claim, stopping))
+            // The claim has lived on after any deletion, so a backup's files are the newer ones.
+            if (!isSaved && await TryUndeleteAsync(volume, claim.Node == node ? null : claim, stopping))
             {
                 return $"its files on {claim.Node} are back as they were when it was deleted; restart the pods that use it";
             }
@@ -213,9 +219,9 @@ internal sealed class ClaimRestore(
 
     /// <summary>Takes back the folder that the volume's node has kept, unless the user wants the backup's files.</summary>
     /// <param name="elsewhere">The claim, if another node has the volume.</param>
-    private async Task<bool> TryUndeleteAsync(KubeObject volume, VolumeContent content, LocalClaim? elsewhere, CancellationToken stopping)
+    private async Task<bool> TryUndeleteAsync(KubeObject volume, LocalClaim? elsewhere, CancellationToken stopping)
     {
-        if (content != VolumeContent.Deleted || (!IsUndo && files.IsSaved(volume.Name)))
+        if (!IsUndo && files.IsSaved(volume.Name))
         {
             return false;
         }
@@ -223,22 +229,26 @@ internal sealed class ClaimRestore(
         try
         {
             string uid = volume.Spec.Get("claimRef").Text("uid");
-            return isDryRun
-                || (elsewhere is null ? files.TryTakeBack(volume.Name, uid) : await nodes.TryTakeBackAsync(elsewhere, uid, stopping));
+            if (elsewhere is null)
+            {
+                return isDryRun ? files.IsKept(volume.Name) : files.TryTakeBack(volume.Name, uid);
+            }
+
+            return await nodes.IsKeptAsync(elsewhere, stopping) && (isDryRun || await nodes.TryTakeBackAsync(elsewhere, uid, stopping));
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
             // The backup's older files must not stand in for these.
-            throw new UpException($"its node has its files, but has not taken them back: {Polling.Reason(e)}",
+            throw new UpException($"its node may have its files, but has not taken them back: {Polling.Reason(e)}",
                 "run the same command again");
         }
     }
 
     /// <returns>Null if the claim is of no other node, or that node does not answer.</returns>
     /// <exception cref="UpException">An undo would pass over the newer files of a node that may come back.</exception>
-    private async Task<VolumeContent?> LookElsewhereAsync(LocalClaim? claim, CancellationToken stopping)
+    private async Task<VolumeContent?> LookElsewhereAsync(LocalClaim claim, CancellationToken stopping)
     {
-        if (claim is null || claim.Node == node)
+        if (claim.Node == node)
         {
             return null;
         }
@@ -263,7 +273,7 @@ internal sealed class ClaimRestore(
     /// <returns>Null if this server had the volume or has files of it, which may be newer, or its node gets none.</returns>
     private async Task<string?> TryReturnAsync(KubeObject saved, CancellationToken stopping)
     {
-        if (LocalClaims.Of(saved) is not { } claim || files.IsOnDisk(claim.Volume)
+        if (LocalClaims.Of(saved) is not { } claim || (files.IsOnDisk(claim.Volume) && !files.IsShared)
             || await LookElsewhereAsync(claim, stopping) is not { } content)
         {
             return null;
@@ -274,12 +284,12 @@ internal sealed class ClaimRestore(
             return $"with the files that are still on {claim.Node}";
         }
 
-        if (await TryUndeleteAsync(saved, content, claim, stopping))
+        if (await TryUndeleteAsync(saved, claim, stopping))
         {
             return $"with its files as they were when it was deleted, on {claim.Node}";
         }
 
-        if (!files.IsSaved(claim.Volume))
+        if (!files.IsSaved(claim.Volume) || files.IsOnDisk(claim.Volume))
         {
             return null;
         }
@@ -304,13 +314,12 @@ internal sealed class ClaimRestore(
     private async Task<string?> TryMoveHereAsync(KubeObject saved, JsonObject spec, CancellationToken stopping)
     {
         string name = saved.Name;
-        VolumeContent content = files.Look(name);
         string note;
-        if (content == VolumeContent.Files)
+        if (files.IsOnDisk(name))
         {
             note = $"with the files that are still in {files.PathOf(name)}";
         }
-        else if (await TryUndeleteAsync(saved, content, elsewhere: null, stopping))
+        else if (await TryUndeleteAsync(saved, elsewhere: null, stopping))
         {
             note = $"with its files as they were when it was deleted, on {node}";
         }

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
+using Kapell.Core.Pods;
 using Kapell.Hosting.Decisions;
 using Kapell.Machinery;
 
@@ -12,7 +13,8 @@ namespace Kapell.Cluster.Restoring;
 /// Creates the selected objects of a backup in the live cluster. Existing objects are not changed unless the store has lost their content,
 /// and nothing that was meant to run once is started again.
 /// </summary>
-internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, ClaimRestore claims, RestoreReport report, bool isDryRun)
+internal sealed class ObjectRestore(
+    BackupObjects backup, KubeClient live, ClaimRestore claims, RestoreReport report, TimeProvider time, bool isDryRun)
 {
     /// <summary>Resources that are created before all others, because pods and controllers refer to them.</summary>
     private static readonly string[] First = ["serviceaccounts", "secrets", "configmaps", "persistentvolumeclaims", "services", "roles",
@@ -54,8 +56,10 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
         List<BackupObject> made = [];
         _unserved = await UnservedAsync(stopping);
         await FindRolloutsAsync(stopping);
-        IEnumerable<BackupObject> ordered =
-            backup.Selected.OrderBy(Rank).ThenBy(o => !_workloads.ContainsKey(o)).ThenBy(static o => !o.Owners.Any());
+
+        // A workload that waits for its pods follows the others, which those pods may need. Only quotas come after it.
+        IEnumerable<BackupObject> ordered = backup.Selected.OrderBy(o => PodsAwaitedBy(o).Length > 0 ? First.Length + 2 : Rank(o))
+            .ThenBy(o => !_workloads.ContainsKey(o)).ThenBy(static o => !o.Owners.Any());
         foreach (BackupObject item in ordered)
         {
             await TryAsync(item, async () => made.AddRange(await RestoreAsync(item, stopping) ? [item] : []));
@@ -109,7 +113,7 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
 
     // A new quota refuses all that it counts until its controller has computed the usage, so it comes last.
     private static int Rank(BackupObject item) => Array.IndexOf(First, item.Resource.BuiltIn) is >= 0 and var i ? i
-        : First.Length + (item.Resource.BuiltIn == "resourcequotas" ? 2 : item.Resource.IsBuiltIn ? 0 : 1);
+        : First.Length + (item.Resource.BuiltIn == "resourcequotas" ? 3 : item.Resource.IsBuiltIn ? 0 : 1);
 
     private async Task TryAsync(BackupObject item, Func<Task> work)
     {
@@ -158,6 +162,15 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
                 }
             }
         }
+    }
+
+    /// <summary>The restored pods that a workload would replace at once if they were not ready.</summary>
+    private KubeObject[] PodsAwaitedBy(BackupObject workload)
+    {
+        bool isOrdered = workload.Value.Spec.Text("podManagementPolicy") == "OrderedReady";
+        return isOrdered || workload.Resource.BuiltIn is not ("daemonsets" or "statefulsets") ? []
+            : [.. _workloads.Where(part => part.Value == workload).Select(static part => part.Key).Except(_failed)
+                .Where(static o => o.Resource.BuiltIn == "pods" && o.Value.IsReady()).Select(static o => o.Value)];
     }
 
     /// <summary>Refuses an object that a second run could not mend, because it would exist by then.</summary>
@@ -272,6 +285,15 @@ internal sealed class ObjectRestore(BackupObjects backup, KubeClient live, Claim
             {
                 report.Restored(item.Title, "");
                 return true;
+            }
+        }
+
+        if (!isDryRun && PodsAwaitedBy(item) is [_, ..] pods)
+        {
+            report.Note(item.Title, "waits until the pods of its earlier revision are ready");
+            if (await RolloutState.AwaitPodsAsync(live, item, pods, time, stopping) is { } late)
+            {
+                report.Note(item.Title, $"{late}. If its rollout is stuck: kubectl -n {Namespace} rollout undo {item.Title}");
             }
         }
 

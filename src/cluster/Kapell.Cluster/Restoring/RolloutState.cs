@@ -1,3 +1,6 @@
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Core.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Restoring;
@@ -8,6 +11,8 @@ namespace Kapell.Cluster.Restoring;
 /// </summary>
 internal static class RolloutState
 {
+    private static readonly TimeSpan PodsWithin = TimeSpan.FromMinutes(2);
+
     /// <returns>The workload that needs the object; null for any other object.</returns>
     public static BackupObject? WorkloadOf(BackupObject item, IReadOnlyList<BackupObject> all)
     {
@@ -21,6 +26,38 @@ internal static class RolloutState
             o => o.Resource.BuiltIn is "deployments" or "statefulsets" or "daemonsets" && o.Value.Uid == uid);
         return workload is not null && (item.Resource.BuiltIn != "pods" || ServesEarlierRevision(item.Value, workload, all)) ? workload
             : null;
+    }
+
+    /// <summary>Waits until a workload's restored pods are available again.</summary>
+    /// <returns>Why a pod is not available in time; null if all are.</returns>
+    public static async Task<string?> AwaitPodsAsync(
+        KubeClient live, BackupObject workload, KubeObject[] pods, TimeProvider time, CancellationToken stopping)
+    {
+        async Task<string?> WhichWaitsAsync()
+        {
+            foreach (KubeObject pod in pods)
+            {
+                if ((await BackupObjects.FindAsync(live, Resources.Pods, pod.Key, stopping))?.IsReady() != true)
+                {
+                    return pod.Name;
+                }
+            }
+
+            return null;
+        }
+
+        try
+        {
+            await new Polling(time, PodsWithin) { Interval = TimeSpan.FromSeconds(1) }
+                .UntilAsync("a pod of its earlier revision is not ready", "", WhichWaitsAsync, stopping);
+        }
+        catch (UpException e)
+        {
+            return e.Why;
+        }
+
+        await time.DelayAsync(TimeSpan.FromSeconds(Math.Min(workload.Value.Spec.Long("minReadySeconds"), 600)), stopping);
+        return null;
     }
 
     /// <summary>A StatefulSet or DaemonSet creates missing pods from its newest revision, also while that does not work.</summary>

@@ -258,17 +258,17 @@ internal sealed class ServerRestore(
         DeletedVolumes deleted = new(layout.Volumes);
         foreach (LocalClaim claim in BackupReplay.Claims(snapshot))
         {
-            if (!options.IsCopy && deleted.Find(claim.Volume) is { } kept)
-            {
-                bool isTaken = !Path.Exists(Path.Combine(layout.Volumes, claim.Volume)) && deleted.TryTakeBack(claim.Volume);
-                say(VisibleText.Line(isTaken ? $"{claim} has its files as they were when it was deleted"
-                    : $"warning: {kept.Path} has the files of {claim} as of its deletion; move them away to keep them"));
-            }
-
             // Files that are still on this disk are newer than any earlier copy, and stay.
             if (!VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume)) && copies.Find(claim.Volume) is { } earlier)
             {
                 files.ReadEarlier(claim.Volume, earlier);
+            }
+
+            if (!options.IsCopy && deleted.Find(claim.Volume) is { } kept)
+            {
+                bool isTaken = !VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume)) && deleted.TryTakeBack(claim.Volume);
+                say(VisibleText.Line(isTaken ? $"{claim} has its files as they were when it was deleted"
+                    : $"warning: {kept.Path} has the files of {claim} as of its deletion; move them away to keep them"));
             }
         }
 

@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Kapell.Kubelet.LocalPath;
 
-/// <summary>Erases the <see cref="DeletedVolumes"/> whose time is over, and the oldest ones while the disk is short of room.</summary>
+/// <summary>Erases the <see cref="DeletedVolumes"/> whose time is over, and the oldest large ones while the disk is short.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class DeletedVolumeSweeper(
     DeletedVolumes deleted, Func<string, FileSystemUsage?> fileSystem, TimeProvider time, ILogger log) : IReconciler<string>, IDisposable
@@ -45,7 +45,7 @@ internal sealed class DeletedVolumeSweeper(
         long now = time.GetUtcNow().ToUnixTimeSeconds();
         _expiredAt = all.Where(volume => volume.Until <= now)
             .ToDictionary(static volume => volume.Path, volume => _expiredAt.GetValueOrDefault(volume.Path, time.GetTimestamp()));
-        foreach (DeletedVolume volume in all)
+        foreach (DeletedVolume volume in SpareBytes() < 0 ? [.. all.OrderBy(volume => AreTiny([volume]))] : all)
         {
             stopping.ThrowIfCancellationRequested();
             bool isPaused = _failedAt.TryGetValue(volume.Number, out long failed) && time.GetElapsedTime(failed) < RetryAfter;
@@ -115,16 +115,17 @@ internal sealed class DeletedVolumeSweeper(
         }
 
         long reserve = Math.Max(disk.CapacityBytes / 6, Math.Clamp(disk.CapacityBytes / 4, ReserveMin, ReserveMax));
-        bool isErasingUseless = disk.AvailableBytes < reserve && TakeAtMost(disk.CapacityBytes / 1000);
+        bool isErasingUseless = disk.AvailableBytes < reserve && AreTiny(deleted.List());
         return disk.AvailableBytes - (isErasingUseless ? ReserveMin : reserve);
     }
 
-    /// <summary>True if all deleted volumes together are this small.</summary>
-    private bool TakeAtMost(long bytes)
+    /// <summary>True if the volumes together take at most a thousandth of the disk.</summary>
+    private bool AreTiny(List<DeletedVolume> volumes)
     {
         try
         {
-            return deleted.List().All(volume => (bytes -= SizeOf(volume)) >= 0);
+            long bytes = (fileSystem(deleted.Folder)?.CapacityBytes ?? 0) / 1000;
+            return volumes.All(volume => (bytes -= SizeOf(volume)) >= 0);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

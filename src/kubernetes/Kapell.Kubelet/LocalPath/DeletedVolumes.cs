@@ -81,7 +81,7 @@ internal sealed class DeletedVolumes(string volumes)
 
     /// <summary>Makes the folder that <see cref="Find"/> returns the volume again.</summary>
     /// <returns>False if they are not kept.</returns>
-    /// <exception cref="IOException">The volume has a folder, or the erasure has just begun.</exception>
+    /// <exception cref="IOException">The volume has files, or the erasure has just begun.</exception>
     public bool TryTakeBack(string volume, string? claim = null)
     {
         if (Find(volume, claim) is not { } deleted)
@@ -89,6 +89,7 @@ internal sealed class DeletedVolumes(string volumes)
             return false;
         }
 
+        VolumeFolder.Vacate(Path.Combine(volumes, volume));
         DurableFile.Rename(deleted.Path, Path.Combine(volumes, volume));
         return true;
     }

@@ -199,7 +199,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
             await (volume.IsDeleting ? Task.CompletedTask : _client.DeleteAsync(Resources.PersistentVolumes, volume.Key,
                 new DeleteOptions { PreconditionUid = volume.Uid }, cancellation));
         }
-        catch (Exception e) when (e is not StatusException { IsNotFound: true } && volume.Spec.Get("local").Text("path") != folder)
+        catch (Exception e) when (e is not StatusException { Code: 403 or 404 } && volume.Spec.Get("local").Text("path") != folder)
         {
             Directory.CreateDirectory(folder); // by which the next attempt recognizes a volume that has moved
             throw;

@@ -20,7 +20,7 @@ internal sealed class VolumeEndpoint(string root)
 
     /// <summary>
     /// GET returns an archive; 204 if the volume is empty, and 410 if its folder is missing. PUT fills a volume that has no files. The
-    /// archive is a <see cref="TreeArchive"/> if the request has that format's header, and tar otherwise. POST takes a missing folder back
+    /// archive is a <see cref="TreeArchive"/> if the request has that format's header, and tar otherwise. POST takes such a volume back
     /// from the <see cref="DeletedVolumes"/>.
     /// </summary>
     public async Task ServeAsync(HttpContext context, string volume)
@@ -46,11 +46,8 @@ internal sealed class VolumeEndpoint(string root)
                 context.Response.ContentType = isTar ? "application/x-tar" : "application/octet-stream";
                 await Task.Run(() => Send(context, volume, isTar), context.RequestAborted);
                 break;
-            case ("GET", false) when Directory.Exists(folder):
-                context.Response.StatusCode = 204;
-                break;
             case ("GET", false):
-                context.Response.StatusCode = 410;
+                context.Response.StatusCode = Directory.Exists(folder) ? 204 : 410;
                 if (new DeletedVolumes(root).Find(volume) is not null)
                 {
                     context.Response.Headers[DeletedVolumes.Header] = "true";

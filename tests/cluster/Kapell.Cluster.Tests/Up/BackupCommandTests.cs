@@ -153,10 +153,11 @@ public sealed class BackupCommandTests : IAsyncLifetime
         await File.WriteAllTextAsync(row, "the last row", None);
         await DeleteShopAsync();
         Assert.True(new DeletedVolumes(_layout.Volumes).TryKeep("pvc-db", "", DateTimeOffset.MaxValue)); // as the provisioner does
+        Directory.CreateDirectory(Path.GetDirectoryName(row)!); // as it does when it must repeat the deletion
         await _client.DeleteAsync(Resources.PersistentVolumes, new ObjectKey("", "pvc-db"), DeleteOptions.None, None);
         await UntilAsync(Resources.PersistentVolumes, "pvc-db", static o => o is null);
         await RunAsync(0, "backup", "save");
-        Assert.Empty(ClusterBackup.ReadTable(Backup, BackupPhrase.Ensure(_layout), TimeProvider.System).Table);
+        Assert.False(Assert.Single(ClusterBackup.ReadTable(Backup, BackupPhrase.Ensure(_layout), TimeProvider.System).Table).HasFiles);
 
         await RunAsync(0, "restore", file, moment, "--only", "shop", "--dry-run");
         Assert.False(File.Exists(row));

@@ -82,12 +82,23 @@ public sealed class NodeVolumesTests
         // An undo takes what the node has kept. It is refused while a node that may have done so is silent.
         await File.WriteAllTextAsync(file, "newer", None);
         Assert.True(new DeletedVolumes(layout.Volumes).TryKeep(claim.Volume, "", DateTimeOffset.MaxValue));
+        Directory.CreateDirectory(Path.GetDirectoryName(file)!);
         await using TestCluster next = await TestCluster.StartAsync(new TestClusterOptions { ApiServerOnly = true }, None);
         await next.Client.CreateAsync(Resources.Nodes, "", JsonNode.Parse("""{"metadata": {"name": "lost"}}""")!, None);
         BackupObjects objects = new(client, space, [], [], []);
         ClaimRestore undo = new(objects, next.Client, files, nodes, "other", TimeProvider.System, isDryRun: false) { IsUndo = true };
         Assert.Equal("with its files as they were when it was deleted, on one", await undo.PrepareAsync(deleted, None));
         Assert.Equal("newer", await File.ReadAllTextAsync(file, None));
+
+        // In a folder that server and worker share, the files of an interrupted undo stay the worker's.
+        await using TestCluster third = await TestCluster.StartAsync(new TestClusterOptions { ApiServerOnly = true }, None);
+        using BackupVolumes shared = new(layout.Volumes, "", "", static _ => false, new(TimeProvider.System, null), warnings)
+        {
+            IsShared = true,
+        };
+        ClaimRestore repeated = new(objects, third.Client, shared, nodes, "other", TimeProvider.System, isDryRun: false);
+        Assert.Equal("with the files that are still on one", await repeated.PrepareAsync(deleted, None));
+
         deleted.ObjectOrNew("spec")["volumeName"] = "pvc-lost";
         UpException refusal = await Assert.ThrowsAsync<UpException>(() => undo.PrepareAsync(deleted, None));
         Assert.StartsWith("lost may have its newest files", refusal.Why, StringComparison.Ordinal);

@@ -67,6 +67,17 @@ public sealed class DeletedVolumeTests : IDisposable
     }
 
     [Fact]
+    public void A_tiny_volume_outlasts_a_newer_one_whose_erasure_makes_the_room()
+    {
+        Delete("pvc-a", "older");
+        Delete("pvc-b", new string('x', 9 << 20));
+        _disk = () => new(Kept.Contains("pvc-b") ? GiB / 2 : 2 * GiB, 8 * GiB, 0, 0, 0);
+
+        Pass(TimeSpan.Zero);
+        Assert.Equal(["pvc-a"], Kept);
+    }
+
+    [Fact]
     public void A_second_undo_takes_the_files_of_the_original_claim()
     {
         string original = $"{Guid.NewGuid()}";
