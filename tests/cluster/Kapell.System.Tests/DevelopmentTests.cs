@@ -369,11 +369,6 @@ public sealed class DevelopmentTests
 
         Assert.Contains("--local-volumes-dir", await station.RunAsync("kapell save dev", exitCode: 1));
         Assert.Contains("--local-volumes-dir", await station.RunAsync("kapell reset dev --yes", exitCode: 1));
-
-        // A pause of the server also stops the nsenter above it.
-        await station.RunAsync("""
-            server=$(pgrep -P $(pgrep -f '^nsenter .*/[k]apell up ')); kill -STOP $server; sleep 1; kill -CONT $server
-            """);
         await station.RunAsync("mkdir disk/foreign $KAPELL_CLUSTERS/dev/volumes/pvc-1; kapell delete dev --yes");
         Assert.Equal("foreign", await station.RunAsync("ls -A disk"));
     }
@@ -410,6 +405,9 @@ public sealed class DevelopmentTests
             kapell delete a --yes
             """);
         await station.UntilAsync("curl -sm 5 localhost:8081 localhost:8082", "b\nc");
+
+        // A pause of the server also stops the nsenter above it.
+        await station.RunAsync("server=$(pgrep -f '^/run/lab/program/[k]apell up .*/b$'); kill -STOP $server; sleep 1; kill -CONT $server");
         await Task.WhenAll(names.Select(name => station.RunAsync($"kapell delete {name} --yes")));
         await AssertAsBeforeAsync(station, before);
     }

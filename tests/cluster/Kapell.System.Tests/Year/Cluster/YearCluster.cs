@@ -67,12 +67,14 @@ internal sealed class YearCluster : IAsyncDisposable
     public Task SetClocksAsync() => Task.WhenAll(Machines.Select(machine =>
         Lab.LabAsync("clock", machine.Name, $"{(Age + machine.ClockError).TotalHours:+0;-0}h")));
 
-    /// <summary>Starts each Kapell that has ended, as systemd would, and then does the chores.</summary>
+    /// <summary>Starts each Kapell that has ended, as systemd would.</summary>
+    public Task StartEndedAsync() => Task.WhenAll(Machines.Select(static machine =>
+        machine.AttemptAsync($"kapell status >/dev/null; [ $? != 3 ] || {machine.Up}", Owner.CommandSeconds)));
+
     public async Task FinishEpisodeAsync()
     {
         Journal.Write("the faults have ended");
-        await Task.WhenAll(Machines.Select(static machine =>
-            machine.AttemptAsync($"kapell status >/dev/null; [ $? != 3 ] || {machine.Up}", Owner.CommandSeconds)));
+        await StartEndedAsync();
         foreach (Func<Task> chore in Chores)
         {
             await ReconnectAsync();

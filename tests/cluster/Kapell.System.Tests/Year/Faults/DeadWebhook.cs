@@ -31,5 +31,8 @@ internal sealed class DeadWebhook(string name, string resources) : Step(name)
                 .Select(static server => server.RunAsync("kubectl get namespaces")));
             await cluster.Servers[0].RunAsync("kubectl delete validatingwebhookconfiguration dead --ignore-not-found");
         }));
+
+        // A worker with a new address ends until it may register that, and systemd goes on restarting it.
+        cluster.Chores.Insert(1, cluster.StartEndedAsync);
     }
 }
