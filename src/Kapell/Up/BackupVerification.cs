@@ -17,6 +17,7 @@ namespace Kapell.Cli.Up;
 /// <summary><c>kapell backup verify</c>: restores a backup and its log into a scratch folder, and compares it with the store.</summary>
 internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time, TextWriter output)
 {
+    private const string SecretPrefix = "/registry/secrets/";
     private const int PageKeys = 200, KeysNamed = 5;
 
     /// <param name="source">A backup's path or URL; null for this server's newest. Of a copy in a bucket, the log is not read.</param>
@@ -43,6 +44,15 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
                 output.WriteLine($"{source} restores to revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z: "
                     + $"{CountedNoun.Of(digests.Count, "key")}, {CountedNoun.Of(secrets.Items.Count, "Secret")} decrypted, "
                     + $"{CountedNoun.Of(volumes.Found.Except(volumes.Failed).Count(), "volume")} read");
+                IEnumerable<string> decrypted = secrets.Items.Select(static secret => $"{SecretPrefix}{secret.Namespace}/{secret.Name}");
+                string[] unreadable = [.. digests.Keys.Where(static key => key.StartsWith(SecretPrefix, StringComparison.Ordinal))
+                    .Except(decrypted).Select(static key => key[SecretPrefix.Length..])];
+                if (unreadable.Length > 0)
+                {
+                    throw new UpException($"the backup's keys do not decrypt {CountedNoun.Of(unreadable.Length, "Secret")}, such as "
+                        + VisibleText.Line(unreadable[0]), "keep the earlier backups, and try them: kapell backup verify FILE");
+                }
+
                 foreach (LocalClaim claim in await LocalClaims.ListAsync(aside.Client, stopping))
                 {
                     bool hasFiles = volumes.Found.Contains(claim.Volume) && !volumes.Failed.Contains(claim.Volume);

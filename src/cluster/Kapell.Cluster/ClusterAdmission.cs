@@ -33,6 +33,11 @@ internal static class ClusterAdmission
 
     public static void Ensure(ClusterLayout layout)
     {
+        if (new FileInfo(SettingsFile(layout)) is { Exists: true, Length: 0 } empty)
+        {
+            throw new UpException($"{empty.FullName} is empty", "write your settings into it again, or remove it for the default ones");
+        }
+
         if (!File.Exists(SettingsFile(layout)))
         {
             PrivateFile.Write(SettingsFile(layout), Encoding.UTF8.GetBytes(Settings));

@@ -37,6 +37,11 @@ internal static class ClusterAudit
 
     public static void Ensure(ClusterLayout layout)
     {
+        if (new FileInfo(PolicyFile(layout)) is { Exists: true, Length: 0 } empty)
+        {
+            throw new UpException($"{empty.FullName} is empty", "write your settings into it again, or remove it for the default ones");
+        }
+
         if (!File.Exists(PolicyFile(layout)))
         {
             PrivateFile.Write(PolicyFile(layout), Encoding.UTF8.GetBytes(Policy));

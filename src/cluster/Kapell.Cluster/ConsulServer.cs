@@ -42,7 +42,8 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock)
                         $"{SetAside}; {Refill}");
                     break;
                 case ConsulCommand.FileIsUnusable:
-                    _damage = new UpException("Consul does not run, and Kubernetes goes on without it", reason);
+                    _damage = new UpException("Consul does not run, and Kubernetes goes on without it",
+                        $"{reason}. For an empty folder: {SetAside}; {Refill}");
                     break;
                 default:
                     await output.WriteAsync(said.ToString());

@@ -7,6 +7,7 @@ using Kapell.Cluster.Joining;
 using Kapell.Cluster.Keys;
 using Kapell.Cluster.Manifests;
 using Kapell.Cluster.Objects;
+using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
 using Kapell.Component;
 using Kapell.Lifecycle;
@@ -92,6 +93,11 @@ internal sealed class ServerRole : MachineRole
                 yield return new("workers", "WorkersNotAdmitted", Period, new ReturningWorkers(this).AdmitAsync);
             }
 
+            if (!Options.IsHosted)
+            {
+                yield return new("spare", "KeysNotCopied", Period, _ => CheckSpareKeysAsync());
+            }
+
             if (Options.Consul)
             {
                 yield return new("consul", "ConsulDamaged", Period, _ => _consul.CheckAsync());
@@ -171,7 +177,8 @@ internal sealed class ServerRole : MachineRole
         ClusterAdmission.Ensure(Layout);
         bool isNetworkKnown = Options.ClusterCidr.Length > 0 || !Directory.Exists(Layout.Etcd) || File.Exists(Layout.PodNetworkFile);
         string network = await _nodes.ChoosePodNetworkAsync(Options.ClusterCidr, stopping);
-        string range = File.Exists(Layout.PodRangeFile) ? (await File.ReadAllTextAsync(Layout.PodRangeFile, stopping)).Trim()
+        string saved = File.Exists(Layout.PodRangeFile) ? (await File.ReadAllTextAsync(Layout.PodRangeFile, stopping)).Trim() : "";
+        string range = saved.Split(',').All(static item => System.Net.IPNetwork.TryParse(item, out _)) ? saved
             : Cidr.FirstNodeRange(network);
         Plan = new ComponentPlan(Options, Layout, _nodes.Address(range), network, range);
         await Parts.StepAsync("certificates", () => Task.FromResult(EnsureKeys()));
@@ -388,6 +395,12 @@ internal sealed class ServerRole : MachineRole
                 ?? await ComponentRights.EnsureAsync(c, Grant.HistoryReaders, stopping), stopping);
             Parts.Start("story", Components.Story, () => Plan.Story(), startsAgain: true);
         }
+    }
+
+    private Task CheckSpareKeysAsync()
+    {
+        SpareKeys.Check(Layout, Options.Durable).ForEach(name => Parts.Say($"{name} was damaged (see dmesg), and is its spare copy now"));
+        return Task.CompletedTask;
     }
 
     private async Task StartNodesAsync(ClusterAddOns addOns, CancellationToken stopping)

@@ -8,6 +8,7 @@ namespace Kapell.Cluster.Backups;
 internal static class BackupPhrase
 {
     /// <summary>Returns the phrase, and generates it on first use. All servers share one phrase.</summary>
+    /// <exception cref="UpException">The file is damaged. A backup with its content would not open, or would open for anybody.</exception>
     public static string Ensure(ClusterLayout layout)
     {
         string file = layout.PkiFile(ClusterLayout.PhraseName);
@@ -16,7 +17,14 @@ internal static class BackupPhrase
             PrivateFile.Write(file, Encoding.ASCII.GetBytes(RecoveryPhrase.New() + "\n"));
         }
 
-        return RecoveryPhrase.Show(File.ReadAllText(file).Trim());
+        string text = File.ReadAllText(file).Trim();
+        if (RecoveryPhrase.Parse(text) is null)
+        {
+            throw new UpException($"{file} is damaged",
+                "write the recovery phrase into it, in capitals without dashes; or remove it for a new one, which opens no older backup");
+        }
+
+        return RecoveryPhrase.Show(text);
     }
 
     /// <summary>True for a server's folder, also after the loss of its store.</summary>

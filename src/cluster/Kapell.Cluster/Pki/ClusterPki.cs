@@ -83,6 +83,11 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
             made.Add($"{EncryptionFile} (the key that encrypts the secrets in the store: a snapshot's secrets are unreadable without it)");
         }
 
+        if (!IsHosted)
+        {
+            made.AddRange(SpareKeys.Check(layout, durable).Select(static name => $"{name} (it was damaged, and is its spare copy now)"));
+        }
+
         foreach (string file in Directory.GetFiles(layout.Pki, "*.crt"))
         {
             PrivateFile.Publish(file); // older releases wrote mode 0600, but kapell status must read them
@@ -129,6 +134,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         string earlier = File.Exists(publicFile) ? File.ReadAllText(publicFile) : "";
         if (!isNew && earlier.Length > 0)
         {
+            ReadTokenKey(keyFile).Dispose(); // the API server's own error names no file
             return;
         }
 

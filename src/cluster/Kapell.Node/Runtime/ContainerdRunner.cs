@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Net.Sockets;
+using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
@@ -22,6 +23,13 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     public TimeSpan StartTimeout { get; init; } = TimeSpan.FromSeconds(90);
 
     public static string ConfigFileOf(ClusterLayout layout) => Path.Combine(layout.Containerd, "config.toml");
+
+    /// <summary>The steps that give containerd an empty folder. Nothing in it is the only copy of a volume or an imported image.</summary>
+    public static string ResetAdvice(ClusterLayout layout)
+    {
+        string root = ShellText.Quote(Path.Combine(layout.Containerd, "root"));
+        return $"mv --backup=numbered -T {root} {root}.damaged, and start again. Images are then loaded or pulled anew; volumes stay";
+    }
 
     private string ConfigFile => ConfigFileOf(layout);
 
@@ -114,7 +122,8 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         {
             if (process.HasExited)
             {
-                throw new UpException("containerd ended while starting: " + LastLine(), "see " + LogFile);
+                throw new UpException("containerd ended while starting: " + LastLine(logged),
+                    $"see {LogFile}. If its database is damaged: {ResetAdvice(layout)}");
             }
 
             Check(time.GetElapsedTime(began) < StartTimeout,
@@ -172,11 +181,15 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         }
     }
 
-    private string LastLine()
+    /// <param name="from">The log's length before this start. Earlier errors are of other runs.</param>
+    private string LastLine(long from)
     {
-        string[] lines = File.Exists(LogFile) ? File.ReadAllLines(LogFile) : [];
+        byte[] log = File.Exists(LogFile) ? File.ReadAllBytes(LogFile) : [];
+        string[] lines = System.Text.Encoding.UTF8.GetString(log.AsSpan((int)Math.Min(from, log.Length)))
+            .Split('\n', StringSplitOptions.RemoveEmptyEntries);
         string? fault = lines.LastOrDefault(
-            l => l.Contains("level=fatal") || l.Contains("level=error") || l.StartsWith("containerd:", StringComparison.Ordinal));
+            l => l.Contains("level=fatal") || l.Contains("level=error") || l.StartsWith("containerd:", StringComparison.Ordinal)
+                || l.StartsWith("panic:", StringComparison.Ordinal));
         return fault ?? lines.LastOrDefault() ?? "(its log is empty)";
     }
 

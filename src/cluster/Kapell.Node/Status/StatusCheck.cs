@@ -195,6 +195,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         JsonObject[]? pods = await ListAsync(api, "/api/v1/pods");
         Report.Pods = CountPhases("pods", pods);
         await CheckWorkloadsAsync(api, nodes ?? [], pods ?? []);
+        await CheckSandboxesAsync(api, pods ?? []);
         if (IsOn("hosting"))
         {
             Report.HostedClusters = CountPhases("hosted", await ListAsync(api, "/apis/kapell.io/v1alpha1/clusters"));
@@ -207,6 +208,15 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         JsonObject[] volumes = areAllWell ? [] : await ListAsync(api, "/api/v1/persistentvolumes") ?? [];
         WaitingWorkloads waiting = new(nodes.Select(KubeObject.From), volumes.Select(KubeObject.From));
         Add("waits", waiting.Among(pods.Select(KubeObject.From)).Select(ProblemException.Show), healthy: false);
+    }
+
+    private async Task CheckSandboxesAsync(ClusterClient api, JsonObject[] pods)
+    {
+        DamagedSnapshots damage = new(pods.Select(KubeObject.From));
+        JsonObject[] events = damage.IsPossible ? await ListAsync(api, DamagedSnapshots.EventsPath) ?? [] : [];
+        Add("runtime", damage.NodesIn(events.Select(KubeObject.From)).Select(node =>
+            $"containerd on {VisibleText.Line(node)} cannot start a pod, and its snapshots may be damaged; see kubectl get events\n"
+                + $"  next: on that machine, kapell down; then {ContainerdRunner.ResetAdvice(layout)}"), healthy: false);
     }
 
     private async Task CheckWebhooksAsync(ReadyState ready)

@@ -98,6 +98,11 @@ internal sealed class HistoryFolder(string folder, HistoryLimits limits, TimePro
         }
 
         CollectionIndex? index = SideFiles.Read(Path.Combine(folder, CollectionIndex.Name), SideFiles.Default.CollectionIndex);
+        if (index?.Collections.Any(static u => u.Collection is not { Group: not null, Resource: not null, Namespace: not null }) == true)
+        {
+            index = null; // Damage has renamed a field.
+        }
+
         lock (_lock)
         {
             if (coverage is not null)

@@ -1,0 +1,69 @@
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Pki;
+using Kapell.TestKit;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+public sealed class DamagedKeyTests : IDisposable
+{
+    private readonly TestFolder _folder = new();
+    private readonly ClusterLayout _layout;
+
+    public DamagedKeyTests()
+    {
+        _layout = new ClusterLayout(_folder.Path);
+        Start();
+        BackupPhrase.Ensure(_layout);
+        Start();
+    }
+
+    [Theory]
+    [InlineData(ClusterPki.EncryptionFile)]
+    [InlineData(ClusterLayout.PhraseName)]
+    public void A_start_repairs_each_flipped_bit_and_an_emptied_file(string name)
+    {
+        string file = _layout.PkiFile(name);
+        byte[] intact = File.ReadAllBytes(file);
+        for (int at = 0; at < intact.Length; at++)
+        {
+            File.WriteAllBytes(file, [.. intact.Select((value, index) => (byte)(index == at ? value ^ 1 : value))]);
+            Assert.Equal([name], SpareKeys.Check(_layout, durable: false));
+        }
+
+        File.WriteAllBytes(file, []);
+        Assert.StartsWith(name, Assert.Single(Start()), StringComparison.Ordinal);
+        Assert.Equal(intact, File.ReadAllBytes(file));
+    }
+
+    [Fact]
+    public void Neither_a_new_phrase_nor_an_intact_one_beside_a_damaged_copy_is_replaced()
+    {
+        string file = _layout.PkiFile(ClusterLayout.PhraseName);
+        File.Delete(file);
+        string phrase = BackupPhrase.Ensure(_layout);
+        Assert.Empty(Start());
+
+        byte[] spare = File.ReadAllBytes(file + ".spare");
+        spare[^2] ^= 1;
+        File.WriteAllBytes(file + ".spare", spare);
+        Assert.Empty(Start());
+        Assert.Equal(phrase, BackupPhrase.Ensure(_layout));
+    }
+
+    [Fact]
+    public void An_empty_phrase_seals_no_backup_and_a_damaged_token_key_is_named()
+    {
+        File.WriteAllBytes(_layout.PkiFile(ClusterLayout.PhraseName), []);
+        Assert.Throws<UpException>(() => BackupPhrase.Ensure(_layout));
+
+        File.WriteAllText(_layout.PkiFile("sa.key"), "damaged");
+        Assert.Contains("sa.key", Assert.Throws<UpException>(Start).Why, StringComparison.Ordinal);
+    }
+
+    public void Dispose() => _folder.Dispose();
+
+    private IReadOnlyList<string> Start() =>
+        new ClusterPki(_layout, TimeProvider.System, durable: false).Ensure("one", "127.0.0.1", "10.96.0.1");
+}
