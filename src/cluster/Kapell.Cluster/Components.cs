@@ -39,7 +39,7 @@ internal static class Components
 
     public static ComponentMain Hosting { get; } = Kapell.Hosting.HostingCommand.RunAsync;
 
-    public static ComponentMain Consul { get; } = Kapell.Consul.Hosting.ConsulCommand.RunAsync;
+    public static ComponentMain Consul { get; } = Kapell.Consul.Hosting.ConsulCommand.RunInClusterAsync;
 
     /// <summary>Finds a component by its subcommand or its upstream program name; null for other names.</summary>
     public static ComponentMain? Find(string name) => name switch

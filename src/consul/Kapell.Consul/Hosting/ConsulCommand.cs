@@ -15,7 +15,7 @@ namespace Kapell.Consul.Hosting;
 /// <summary><c>kapell consul</c>: a server or client agent for Consul's clients, and the commands that operate it.</summary>
 public static class ConsulCommand
 {
-    /// <summary>The exit codes inside another program for faults of the data folder. The output says which file, and what to do.</summary>
+    /// <summary>The exit codes of <see cref="RunInClusterAsync"/> for faults of the data folder. The output names the file.</summary>
     internal const int StoreIsDamaged = 4, FileIsUnusable = 5;
 
     /// <summary>Runs the command inside another program, until <paramref name="stopping"/> is cancelled. Returns the exit code.</summary>
@@ -24,6 +24,14 @@ public static class ConsulCommand
     {
         Terminal terminal = new(output, output, Stream.Null, null, Environment.GetEnvironmentVariable, time, new Prng(seed), logs);
         return RunAsync(args, terminal, isProcess: false, stopping);
+    }
+
+    /// <summary>The same for <c>kapell up</c>, which must tell damage from other failures.</summary>
+    internal static Task<int> RunInClusterAsync(
+        IReadOnlyList<string> args, TimeProvider time, ulong seed, ILoggerFactory logs, TextWriter output, CancellationToken stopping)
+    {
+        Terminal terminal = new(output, output, Stream.Null, null, Environment.GetEnvironmentVariable, time, new Prng(seed), logs);
+        return RunAsync(args, terminal, isProcess: false, tellsDamage: true, stopping);
     }
 
     /// <summary>Runs the command as the whole process: signals make the agent stop, leave or reload. Returns the exit code.</summary>
@@ -40,7 +48,11 @@ public static class ConsulCommand
         return RunAsync(args, terminal, isProcess: true, CancellationToken.None);
     }
 
-    internal static async Task<int> RunAsync(IReadOnlyList<string> args, Terminal console, bool isProcess, CancellationToken stopping)
+    internal static Task<int> RunAsync(IReadOnlyList<string> args, Terminal console, bool isProcess, CancellationToken stopping) =>
+        RunAsync(args, console, isProcess, tellsDamage: false, stopping);
+
+    private static async Task<int> RunAsync(
+        IReadOnlyList<string> args, Terminal console, bool isProcess, bool tellsDamage, CancellationToken stopping)
     {
         try
         {
@@ -84,8 +96,8 @@ public static class ConsulCommand
                 VisibleText.Of($"consul: {e.Message}" + (e is FlagException ? "\n  next: kapell consul agent -help" : "")));
             return e switch
             {
-                DamagedStoreException when !isProcess => StoreIsDamaged,
-                InvalidDataException when !isProcess => FileIsUnusable,
+                DamagedStoreException when tellsDamage => StoreIsDamaged,
+                InvalidDataException when tellsDamage => FileIsUnusable,
                 _ => 1,
             };
         }
