@@ -84,6 +84,7 @@ public sealed class StorageTests
                 [VolumeBinder.Create, VolumeProtection.CreateForClaims, VolumeProtection.CreateForVolumes, c => new Folders(c, folder)],
                 story =>
             {
+                int kept = new DeletedVolumes(folder.FullName).List().Count; // by the same story without the trouble
                 story.Then("a claim wants a folder", static c =>
                 {
                     c.Create("{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: local}, provisioner: "
@@ -91,10 +92,10 @@ public sealed class StorageTests
                     c.Create("{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data}, spec: {storageClassName: local, "
                         + Claim + "}}");
                 });
-                Assert.Single(folder.GetDirectories());
+                Assert.Single(folder.GetDirectories("pvc-*"));
                 story.Then("it is deleted", static c => c.Delete("persistentvolumeclaims/data"));
                 Assert.Empty(folder.GetDirectories("pvc-*"));
-                Assert.Single(new DeletedVolumes(folder.FullName).List());
+                Assert.Equal(kept + 1, new DeletedVolumes(folder.FullName).List().Count);
                 Assert.Empty(story.Cluster.List("persistentvolumes"));
             }, chance: "ExternalProvisioning");
         }

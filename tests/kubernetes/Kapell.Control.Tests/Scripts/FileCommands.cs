@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
@@ -106,7 +107,8 @@ internal sealed partial class FileCommands(Stage stage)
                 bool isFolder = entry is DirectoryInfo { LinkTarget: null };
                 if (!isFolder || mode.Length > 0 || !Directory.EnumerateFileSystemEntries(entry.FullName).Any())
                 {
-                    lines.Add(Stamp().Replace($"{Path.GetRelativePath(path, entry.FullName)} {mode}{content}", "DATE"));
+                    string name = UnixTime().Replace(Path.GetRelativePath(path, entry.FullName), HoursUntil);
+                    lines.Add(Stamp().Replace($"{name} {mode}{content}", "DATE"));
                 }
 
                 if (isFolder)
@@ -116,6 +118,13 @@ internal sealed partial class FileCommands(Stage stage)
             }
         }
     }
+
+    /// <summary>The server's date depends on the tests that have used it before.</summary>
+    private string HoursUntil(Match time) =>
+        $"+{(long.Parse(time.Value, CultureInfo.InvariantCulture) - stage.Time.GetUtcNow().ToUnixTimeSeconds()) / 3600.0:0}h";
+
+    [GeneratedRegex(@"(?<=\.)\d{10}(?=\.)")]
+    private static partial Regex UnixTime();
 
     [GeneratedRegex(@"(\w)\{(\d+)\}")]
     private static partial Regex Repeated();
