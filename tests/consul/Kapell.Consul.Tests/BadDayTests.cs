@@ -148,6 +148,31 @@ public sealed class BadDayTests
     }
 
     [Fact]
+    public async Task A_lone_server_keeps_its_keys_when_its_identity_is_damaged_or_lost()
+    {
+        await using TestAgent server = new("one", "server = true\nbootstrap_expect = 1");
+        await server.StartAsync();
+        await server.UntilAsync("status/leader", static answer => answer.Text.Length > 3);
+        await server.PutAsync("kv/kept", "value");
+        string file = Path.Combine(server.Data, "agent.json");
+        Action[] damages =
+        [
+            () => File.WriteAllText(file, File.ReadAllText(file).Replace("\"Plan\"", "\"Plao\"", StringComparison.Ordinal)),
+            () => File.WriteAllText(file, File.ReadAllText(file)[..20]),
+            () => File.Delete(file),
+        ];
+        foreach (Action damage in damages)
+        {
+            await server.StopAsync();
+            damage();
+            await server.StartAsync();
+            await server.UntilAsync("kv/kept?raw", static answer => answer.Text == "value");
+        }
+
+        Assert.Contains("spare copy", server.Log, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_server_with_the_identity_of_a_live_one_is_told_so()
     {
         await using TestAgent server = await TestAgent.DevAsync(), copy = new("copy", "server = true\n" + server.Join);

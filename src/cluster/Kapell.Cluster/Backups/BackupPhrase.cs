@@ -1,5 +1,6 @@
 using System.Text;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Pki;
 using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
@@ -12,12 +13,12 @@ internal static class BackupPhrase
     public static string Ensure(ClusterLayout layout)
     {
         string file = layout.PkiFile(ClusterLayout.PhraseName);
-        if (!File.Exists(file))
+        if (SpareKeys.ReadText(file)?.Trim() is not { } text)
         {
-            PrivateFile.Write(file, Encoding.ASCII.GetBytes(RecoveryPhrase.New() + "\n"));
+            text = RecoveryPhrase.New();
+            PrivateFile.Write(file, Encoding.ASCII.GetBytes(text + "\n"));
         }
 
-        string text = File.ReadAllText(file).Trim();
         if (RecoveryPhrase.Parse(text) is null)
         {
             throw new UpException($"{file} is damaged",

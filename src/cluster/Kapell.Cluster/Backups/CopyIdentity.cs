@@ -31,6 +31,7 @@ internal sealed class CopyIdentity(ClusterLayout layout)
         // Only the key of the stored Secrets stays. It opens nothing but a disk.
         foreach (string restored in ClusterState.KeyFiles.Where(static name => name != ClusterPki.EncryptionFile))
         {
+            new SpareCopy(layout.PkiFile(restored)).Delete();
             File.Delete(layout.PkiFile(restored));
         }
 

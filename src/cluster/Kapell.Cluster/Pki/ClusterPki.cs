@@ -77,6 +77,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         EnsureLeaf(cluster, "admin", new("kubernetes-admin", [ClusterUsers.Administrators], CertificateUse.Client, []), made);
         EnsureLeaf(cluster, "super-admin", new("kapell-up", ["system:masters"], CertificateUse.Client, []), made);
         EnsureTokenKey(made);
+        made.AddRange(SpareKeys.Repair(layout, durable).Select(static name => $"{name} (damaged or lost; it is its spare copy now)"));
         if (!File.Exists(layout.PkiFile(EncryptionFile)))
         {
             PrivateFile.Write(layout.PkiFile(EncryptionFile), Encoding.UTF8.GetBytes(EncryptionConfig()), durable);
@@ -85,7 +86,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
 
         if (!IsHosted)
         {
-            made.AddRange(SpareKeys.Check(layout, durable).Select(static name => $"{name} (it was damaged, and is its spare copy now)"));
+            SpareKeys.Save(layout, isStart: true, durable);
         }
 
         foreach (string file in Directory.GetFiles(layout.Pki, "*.crt"))

@@ -1,60 +1,103 @@
-using System.Security.Cryptography;
+using System.Text;
+using Kapell.ApiServer.Storage.Encryption;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
+using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Pki;
 
-/// <summary>
-/// Keeps a second copy of the two keys whose damage nothing else notices: the recovery phrase, and the key of the store's Secrets. A copy,
-/// <c>NAME.spare</c>, is the content's SHA-256 followed by the content.
-/// </summary>
+/// <summary>Keeps a <see cref="SpareCopy"/> of the keys that cannot be issued again: the recovery phrase, and that of Secrets.</summary>
 internal static class SpareKeys
 {
-    /// <summary>A file that differs from its copy in so few bytes is damaged. A new key changes dozens.</summary>
-    private const int DamagedBytesMax = 4;
+    private static readonly string[] Names = [ClusterPki.EncryptionFile, ClusterLayout.PhraseName];
 
-    /// <summary>Repairs a damaged file from its copy, and otherwise brings the copy up to date.</summary>
-    /// <returns>The names of the repaired files. Each damaged one stays as <c>NAME.damaged</c>.</returns>
-    public static List<string> Check(ClusterLayout layout, bool durable = true)
+    /// <summary>Takes each missing or damaged file from its copy.</summary>
+    /// <returns>The names of those files.</returns>
+    public static List<string> Repair(ClusterLayout layout, bool durable = true)
     {
         List<string> repaired = [];
-        foreach (string file in new[] { ClusterPki.EncryptionFile, ClusterLayout.PhraseName }.Select(layout.PkiFile).Where(File.Exists))
+        foreach (string file in Names.Select(layout.PkiFile))
         {
-            byte[] present = File.ReadAllBytes(file);
-            byte[]? spare = ReadSpare(file + ".spare");
-            if (present.AsSpan().SequenceEqual(spare))
+            if (ReplacementOf(file) is { } intact)
             {
-                continue;
-            }
-
-            if (spare is not null && IsDamaged(present, spare))
-            {
-                PrivateFile.Write(file + ".damaged", present, durable);
-                PrivateFile.Write(file, spare, durable);
+                new SpareCopy(file, durable).Repair(intact);
                 repaired.Add(Path.GetFileName(file));
-            }
-            else if (!IsBlank(present))
-            {
-                PrivateFile.Write(file + ".spare", [.. SHA256.HashData(present), .. present], durable);
             }
         }
 
         return repaired;
     }
 
-    private static bool IsBlank(byte[] content) => !content.AsSpan().ContainsAnyExcept((byte)0);
-
-    private static bool IsDamaged(byte[] present, byte[] spare)
+    /// <summary>Brings the copies up to date. A file that is damaged, or has an owner's mistake, replaces no copy.</summary>
+    /// <param name="isStart">See <see cref="SpareCopy.UpdateIfRoom"/>.</param>
+    public static void Save(ClusterLayout layout, bool isStart, bool durable = true)
     {
-        bool hasOwnersSettings = spare.AsSpan().IndexOf("kms:"u8) >= 0; // An edit of a KMS provider may change one digit.
-        return IsBlank(present) || (!hasOwnersSettings && present.Length == spare.Length
-            && present.Zip(spare).Count(static pair => pair.First != pair.Second) <= DamagedBytesMax);
+        foreach (string file in Names.Select(layout.PkiFile).Where(File.Exists))
+        {
+            byte[] present = File.ReadAllBytes(file);
+            SpareCopy copy = new(file, durable);
+            bool keepsCopy = copy.Read() is { } spare && (present.SequenceEqual(spare) || IsDamaged(file, present, spare));
+            if (keepsCopy || !IsValid(file, present))
+            {
+                continue;
+            }
+
+            if (isStart)
+            {
+                copy.UpdateIfRoom(present);
+            }
+            else
+            {
+                copy.Update(present);
+            }
+        }
     }
 
-    /// <returns>Null if the copy is missing, or is itself damaged.</returns>
-    private static byte[]? ReadSpare(string path)
+    /// <summary>Reads any file of keys or settings, and its copy instead while the file awaits its repair.</summary>
+    /// <returns>Null if there is neither.</returns>
+    public static string? ReadText(string file)
     {
-        byte[] stored = File.Exists(path) ? File.ReadAllBytes(path) : [];
-        byte[] content = [.. stored.Skip(SHA256.HashSizeInBytes)];
-        return stored.AsSpan().StartsWith(SHA256.HashData(content)) ? content : null;
+        if (ReplacementOf(file) is { } intact)
+        {
+            return Encoding.UTF8.GetString(intact);
+        }
+
+        return File.Exists(file) ? File.ReadAllText(file) : null;
+    }
+
+    /// <returns>Null if the file needs none, or has no intact copy.</returns>
+    private static byte[]? ReplacementOf(string file) =>
+        new SpareCopy(file).Read() is { } spare && (!File.Exists(file) || IsDamaged(file, File.ReadAllBytes(file), spare)) ? spare : null;
+
+    private static bool IsDamaged(string file, byte[] present, byte[] spare)
+    {
+        if (SpareCopy.IsGarbage(present) || (IsPhrase(file) && !IsValid(file, present)))
+        {
+            return true;
+        }
+
+        // Any other edit of so few bytes would make the Secrets unreadable.
+        bool hasOwnersSettings = spare.AsSpan().IndexOf("kms:"u8) >= 0;
+        return !hasOwnersSettings && SpareCopy.IsNearMiss(present, spare);
+    }
+
+    private static bool IsPhrase(string file) => Path.GetFileName(file) == ClusterLayout.PhraseName;
+
+    private static bool IsValid(string file, byte[] content)
+    {
+        if (IsPhrase(file))
+        {
+            return RecoveryPhrase.Parse(Encoding.UTF8.GetString(content)) is not null;
+        }
+
+        try
+        {
+            EncryptionRules.Parse(file, content, static _ => new IdentityProvider());
+            return true;
+        }
+        catch (FormatException)
+        {
+            return false; // The API server reports the mistake.
+        }
     }
 }

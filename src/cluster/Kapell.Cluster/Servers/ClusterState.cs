@@ -48,9 +48,12 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
     {
         MachineRecord record = layout.Record.Read();
         Dictionary<string, string> files = new() { [EpochPath] = record.Epoch + "\n", [ServersPath] = KnownServer.Format(record.Servers) };
-        foreach (string path in KeyFiles.Select(layout.PkiFile).Concat(SettingFiles.Select(layout.ConfFile)).Where(File.Exists))
+        foreach (string path in KeyFiles.Select(layout.PkiFile).Concat(SettingFiles.Select(layout.ConfFile)))
         {
-            files[Path.GetRelativePath(layout.DataDir, path)] = File.ReadAllText(path);
+            if (SpareKeys.ReadText(path) is { } text)
+            {
+                files[Path.GetRelativePath(layout.DataDir, path)] = text;
+            }
         }
 
         // A flag such as etcd's listen-metrics-urls has this server's own address.

@@ -26,12 +26,21 @@ internal sealed class IdentityFile
     private readonly Lock _lock = new(); // guards writes
     private readonly AgentSettings _settings;
     private readonly string _path;
+    private readonly SpareCopy _spare;
     private volatile Identity _current;
 
     /// <exception cref="InvalidDataException">The folder belongs to Consul, to another data centre or to a newer program.</exception>
     public IdentityFile(string folder, AgentSettings settings)
     {
         (_path, _settings) = (Path.Combine(folder, "agent.json"), settings);
+        _spare = new SpareCopy(_path);
+        bool hasStore = Directory.Exists(Path.Combine(folder, "store")); // Without one, deleting the file gives a new identity.
+        if (_spare.Read() is { } intact && (File.Exists(_path) ? IsDamaged(File.ReadAllBytes(_path), intact) : hasStore))
+        {
+            _spare.Repair(intact);
+            WasRepaired = true;
+        }
+
         Identity? saved = Read(_path);
         if (FaultOf(folder, saved, settings) is { } fault)
         {
@@ -48,6 +57,7 @@ internal sealed class IdentityFile
             DurableFile.Write(_path, Encode(_current));
         }
 
+        _spare.UpdateIfRoom(File.ReadAllBytes(_path));
         if (former != Self.ID)
         {
             DurableFile.WriteText(idFile, Self.ID);
@@ -55,6 +65,9 @@ internal sealed class IdentityFile
     }
 
     public Identity Current => _current;
+
+    /// <summary>True if the file was damaged or lost, and comes from its spare copy.</summary>
+    public bool WasRepaired { get; }
 
     public Member Self => new(_settings.NodeId.Length > 0 ? _settings.NodeId : _current.NodeId, _settings.Node,
         _settings.Advertise.ToString(),
@@ -75,6 +88,7 @@ internal sealed class IdentityFile
             if (Encode(next) is var bytes && !bytes.AsSpan().SequenceEqual(Encode(_current)))
             {
                 DurableFile.Write(_path, bytes);
+                _spare.Update(bytes);
             }
 
             return _current = next;
@@ -93,6 +107,10 @@ internal sealed class IdentityFile
         { Plan: not null } when !settings.IsServer => "belongs to a server; start it with -server, or use another folder",
         _ => null,
     };
+
+    /// <summary>False for a file that an earlier release, which keeps no copy, has written since.</summary>
+    private static bool IsDamaged(byte[] present, byte[] spare) => SpareCopy.IsGarbage(present) || SpareCopy.IsNearMiss(present, spare)
+        || present.AsSpan().TrimEnd("\n"u8) is not [(byte)'{', .., (byte)'}'];
 
     private static byte[] Encode(Identity identity) => JsonSerializer.SerializeToUtf8Bytes(identity, MessageJson.Default.Identity);
 

@@ -43,6 +43,11 @@ internal sealed class Agent : IAsyncDisposable
     {
         (_settings, _load, _world, TimeProvider time) = (settings, load, world, world.Time);
         IdentityFile identity = new(world.Folder, settings);
+        if (identity.WasRepaired)
+        {
+            Log.Failed(world.Log, "reading agent.json", "it was damaged or lost, and is its spare copy now");
+        }
+
         Waiters waiters = new();
         AgentTokens tokens = new(world.Folder, settings.Security);
         _tls = new AgentTls(settings, new Keyring(world.Folder, settings.Security, time), time);

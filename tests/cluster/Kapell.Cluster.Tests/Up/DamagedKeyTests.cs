@@ -1,6 +1,9 @@
+using System.Text;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Pki;
+using Kapell.Cluster.Servers;
+using Kapell.Storage.Backups;
 using Kapell.TestKit;
 using Xunit;
 
@@ -22,26 +25,48 @@ public sealed class DamagedKeyTests : IDisposable
     [Theory]
     [InlineData(ClusterPki.EncryptionFile)]
     [InlineData(ClusterLayout.PhraseName)]
-    public void A_start_repairs_each_flipped_bit_and_an_emptied_file(string name)
+    public void A_start_repairs_each_flipped_bit_garbage_and_a_lost_file(string name)
     {
         string file = _layout.PkiFile(name);
         byte[] intact = File.ReadAllBytes(file);
         for (int at = 0; at < intact.Length; at++)
         {
             File.WriteAllBytes(file, [.. intact.Select((value, index) => (byte)(index == at ? value ^ 1 : value))]);
-            Assert.Equal([name], SpareKeys.Check(_layout, durable: false));
+            Assert.Equal([name], SpareKeys.Repair(_layout, durable: false));
         }
 
-        File.WriteAllBytes(file, []);
-        Assert.StartsWith(name, Assert.Single(Start()), StringComparison.Ordinal);
-        Assert.Equal(intact, File.ReadAllBytes(file));
+        Action[] damages =
+            [() => File.WriteAllBytes(file, []), () => File.WriteAllBytes(file, [.. intact[..9], 0xff]), () => File.Delete(file)];
+        foreach (Action damage in damages)
+        {
+            damage();
+            Assert.Equal(Encoding.UTF8.GetString(intact), ClusterState.Read(_layout).Files["pki/" + name]); // as a backup does
+            Assert.StartsWith(name, Assert.Single(Start()), StringComparison.Ordinal);
+            Assert.Equal(intact, File.ReadAllBytes(file));
+        }
+    }
+
+    [Fact]
+    public void An_owners_edit_stays_and_only_a_valid_one_replaces_the_copy()
+    {
+        string file = _layout.PkiFile(ClusterPki.EncryptionFile), edited = File.ReadAllText(file) + "# the owner's remark\n";
+        foreach (string text in (string[])[edited, "kind: Mistake\n"])
+        {
+            File.WriteAllText(file, text);
+            Assert.Empty(Start());
+            Assert.Equal(text, File.ReadAllText(file));
+        }
+
+        File.Delete(file);
+        Start();
+        Assert.Equal(edited, File.ReadAllText(file));
     }
 
     [Fact]
     public void Neither_a_new_phrase_nor_an_intact_one_beside_a_damaged_copy_is_replaced()
     {
         string file = _layout.PkiFile(ClusterLayout.PhraseName);
-        File.Delete(file);
+        File.WriteAllText(file, RecoveryPhrase.New() + "\n");
         string phrase = BackupPhrase.Ensure(_layout);
         Assert.Empty(Start());
 
@@ -56,6 +81,7 @@ public sealed class DamagedKeyTests : IDisposable
     public void An_empty_phrase_seals_no_backup_and_a_damaged_token_key_is_named()
     {
         File.WriteAllBytes(_layout.PkiFile(ClusterLayout.PhraseName), []);
+        File.Delete(_layout.PkiFile(ClusterLayout.PhraseName + ".spare"));
         Assert.Throws<UpException>(() => BackupPhrase.Ensure(_layout));
 
         File.WriteAllText(_layout.PkiFile("sa.key"), "damaged");
