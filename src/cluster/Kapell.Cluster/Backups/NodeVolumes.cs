@@ -48,18 +48,16 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
     public async Task<VolumeContent> LookAsync(LocalClaim claim, CancellationToken stopping) => (await AskAsync(claim, stopping)).Content;
 
     /// <summary>True if a volume without files has an earlier folder among its node's <see cref="DeletedVolumes"/>.</summary>
-    public async Task<bool> IsKeptAsync(LocalClaim claim, CancellationToken stopping) => (await AskAsync(claim, stopping)).IsKept;
+    public async Task<bool> IsKeptAsync(LocalClaim claim, WantedDeletion wanted, CancellationToken stopping) =>
+        (await AskAsync(claim, stopping, wanted)).IsKept;
 
     /// <summary>Lets a node take a volume back from its <see cref="DeletedVolumes"/>.</summary>
-    /// <param name="uid">See <see cref="DeletedVolume.Claim"/>.</param>
     /// <returns>False if the node has erased the files.</returns>
-    public async Task<bool> TryTakeBackAsync(LocalClaim claim, string uid, CancellationToken stopping)
+    public async Task<bool> TryTakeBackAsync(LocalClaim claim, WantedDeletion wanted, CancellationToken stopping)
     {
         using CancellationTokenSource deadline = new(SilenceMax, time);
         using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
-        using ByteArrayContent request = new([]);
-        request.Headers.Add(DeletedVolumes.Header, uid);
-        using HttpResponseMessage answer = await SendAsync(HttpMethod.Post, claim, request, deadline.Token);
+        using HttpResponseMessage answer = await SendAsync(HttpMethod.Post, claim, null, deadline.Token, wanted);
         return answer.IsSuccessStatusCode;
     }
 
@@ -106,11 +104,12 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
         _ => VolumeContent.Files,
     };
 
-    private async Task<(VolumeContent Content, bool IsTar, bool IsKept)> AskAsync(LocalClaim claim, CancellationToken stopping)
+    private async Task<(VolumeContent Content, bool IsTar, bool IsKept)> AskAsync(
+        LocalClaim claim, CancellationToken stopping, WantedDeletion? wanted = null)
     {
         using CancellationTokenSource deadline = new(SilenceMax, time);
         using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
-        using HttpResponseMessage answer = await SendAsync(HttpMethod.Get, claim, null, deadline.Token);
+        using HttpResponseMessage answer = await SendAsync(HttpMethod.Get, claim, null, deadline.Token, wanted);
         return (ContentOf(answer), IsTar(answer), answer.Headers.Contains(DeletedVolumes.Header));
     }
 
@@ -125,11 +124,17 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
     }
 
     /// <exception cref="IOException">The API server or the kubelet refuses the request.</exception>
-    private async Task<HttpResponseMessage> SendAsync(HttpMethod method, LocalClaim claim, HttpContent? body, CancellationToken deadline)
+    private async Task<HttpResponseMessage> SendAsync(
+        HttpMethod method, LocalClaim claim, HttpContent? body, CancellationToken deadline, WantedDeletion? wanted = null)
     {
         string path = $"/api/v1/nodes/{Uri.EscapeDataString(claim.Node)}/proxy/localVolumes/{Uri.EscapeDataString(claim.Volume)}";
         using HttpRequestMessage request = new(method, new Uri(path, UriKind.Relative)) { Content = body };
         request.Headers.Add(TreeArchive.Header, TreeArchive.Version);
+        if (wanted is not null)
+        {
+            request.Headers.Add(DeletedVolumes.Header, wanted.ToHeader());
+        }
+
         HttpResponseMessage answer = await client.SendAsync(request, deadline);
         if (answer.IsSuccessStatusCode || answer.StatusCode == HttpStatusCode.Gone)
         {

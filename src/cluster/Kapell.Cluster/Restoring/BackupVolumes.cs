@@ -37,10 +37,10 @@ internal sealed class BackupVolumes(
 
     public bool IsSaved(string volume) => isSaved(volume) || Earlier?.Find(volume) is not null;
 
-    public bool IsKept(string volume) => new DeletedVolumes(folder).Find(volume) is not null;
+    public bool IsKept(string volume, WantedDeletion wanted) => new DeletedVolumes(folder).Find(volume, wanted) is not null;
 
     /// <inheritdoc cref="DeletedVolumes.TryTakeBack"/>
-    public bool TryTakeBack(string volume, string claim) => new DeletedVolumes(folder).TryTakeBack(volume, claim);
+    public bool TryTakeBack(string volume, WantedDeletion wanted) => new DeletedVolumes(folder).TryTakeBack(volume, wanted);
 
     /// <summary>Restores a volume on another node.</summary>
     public async Task SendAsync(LocalClaim claim, NodeVolumes nodes, CancellationToken stopping)

@@ -5,6 +5,7 @@ using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Core.Volumes;
+using Kapell.Kubelet.LocalPath;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 using static Kapell.Hosting.Decisions.NodeClaims;
@@ -98,13 +99,13 @@ internal sealed class ClaimRestore(
             return !IsDeletedWithClaim(saved);
         }
 
-        if (files.IsSaved(key.Name) || files.IsOnDisk(key.Name) || files.IsKept(key.Name))
+        if (files.IsSaved(key.Name) || files.IsOnDisk(key.Name) || files.IsKept(key.Name, WantedDeletion.Last))
         {
             return true;
         }
 
         return LocalClaims.Of(saved) is { } local && await LookElsewhereAsync(local, stopping) is { } content
-            && (content == VolumeContent.Files || await nodes.IsKeptAsync(local, stopping));
+            && (content == VolumeContent.Files || await nodes.IsKeptAsync(local, WantedDeletion.Last, stopping));
     }
 
     /// <summary>Brings back the lost files of a claim that exists.</summary>
@@ -228,13 +229,14 @@ internal sealed class ClaimRestore(
 
         try
         {
-            string uid = volume.Spec.Get("claimRef").Text("uid");
+            WantedDeletion wanted = new(volume.Spec.Get("claimRef").Text("uid"), IsExact: files.IsSaved(volume.Name));
             if (elsewhere is null)
             {
-                return isDryRun ? files.IsKept(volume.Name) : files.TryTakeBack(volume.Name, uid);
+                return isDryRun ? files.IsKept(volume.Name, wanted) : files.TryTakeBack(volume.Name, wanted);
             }
 
-            return await nodes.IsKeptAsync(elsewhere, stopping) && (isDryRun || await nodes.TryTakeBackAsync(elsewhere, uid, stopping));
+            return await nodes.IsKeptAsync(elsewhere, wanted, stopping)
+                && (isDryRun || await nodes.TryTakeBackAsync(elsewhere, wanted, stopping));
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {

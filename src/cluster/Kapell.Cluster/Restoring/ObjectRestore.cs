@@ -56,11 +56,8 @@ internal sealed class ObjectRestore(
         List<BackupObject> made = [];
         _unserved = await UnservedAsync(stopping);
         await FindRolloutsAsync(stopping);
-
-        // A workload that waits for its pods follows the others, which those pods may need. Only quotas come after it.
-        IEnumerable<BackupObject> ordered = backup.Selected.OrderBy(o => PodsAwaitedBy(o).Length > 0 ? First.Length + 2 : Rank(o))
-            .ThenBy(o => !_workloads.ContainsKey(o)).ThenBy(static o => !o.Owners.Any());
-        foreach (BackupObject item in ordered)
+        foreach (BackupObject item in backup.Selected.OrderBy(Rank).ThenBy(o => !_workloads.ContainsKey(o))
+            .ThenBy(static o => !o.Owners.Any()))
         {
             await TryAsync(item, async () => made.AddRange(await RestoreAsync(item, stopping) ? [item] : []));
         }
@@ -112,8 +109,13 @@ internal sealed class ObjectRestore(
     }
 
     // A new quota refuses all that it counts until its controller has computed the usage, so it comes last.
-    private static int Rank(BackupObject item) => Array.IndexOf(First, item.Resource.BuiltIn) is >= 0 and var i ? i
-        : First.Length + (item.Resource.BuiltIn == "resourcequotas" ? 3 : item.Resource.IsBuiltIn ? 0 : 1);
+    private int Rank(BackupObject item) => item.Resource switch
+    {
+        { BuiltIn: "resourcequotas" } => First.Length + 3,
+        _ when PodsAwaitedBy(item).Length > 0 => First.Length + 2, // after all else that those pods may need
+        { IsBuiltIn: false } => First.Length + 1,
+        _ => Array.IndexOf(First, item.Resource.BuiltIn) is >= 0 and var place ? place : First.Length,
+    };
 
     private async Task TryAsync(BackupObject item, Func<Task> work)
     {
@@ -237,6 +239,12 @@ internal sealed class ObjectRestore(
         if (why is not null && !item.IsNamed)
         {
             report.LeftOut(item.Title, why);
+            if (item.Resource.BuiltIn == "persistentvolumeclaims" && !claims.AllowsEmpty
+                && await FindLiveAsync(item.Resource.Id, item.Value.Key, stopping) is not ({ IsDeleting: false }, _))
+            {
+                _failed.Add(item);
+            }
+
             return false;
         }
 
@@ -245,6 +253,7 @@ internal sealed class ObjectRestore(
         {
             if (existing.IsDeleting)
             {
+                _failed.Add(item);
                 report.Failed(item.Title, "it is still being deleted");
             }
             else if (item.Resource.BuiltIn == "persistentvolumeclaims"

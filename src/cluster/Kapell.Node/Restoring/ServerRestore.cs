@@ -264,9 +264,10 @@ internal sealed class ServerRestore(
                 files.ReadEarlier(claim.Volume, earlier);
             }
 
-            if (!options.IsCopy && deleted.Find(claim.Volume) is { } kept)
+            if (!options.IsCopy && deleted.Find(claim.Volume, WantedDeletion.Last) is { } kept)
             {
-                bool isTaken = !VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume)) && deleted.TryTakeBack(claim.Volume);
+                bool isTaken = !VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume))
+                    && deleted.TryTakeBack(claim.Volume, WantedDeletion.Last);
                 say(VisibleText.Line(isTaken ? $"{claim} has its files as they were when it was deleted"
                     : $"warning: {kept.Path} has the files of {claim} as of its deletion; move them away to keep them"));
             }

@@ -25,6 +25,9 @@ internal sealed class DeletedVolumeSweeper(
 
     public string Name => "local-path-deleted";
 
+    /// <summary>Is told of each volume that is erased before its time.</summary>
+    public Action<string>? OnErasedEarly { get; init; }
+
     public Task RunAsync(CancellationToken stopping)
     {
         Wake();
@@ -90,6 +93,10 @@ internal sealed class DeletedVolumeSweeper(
             deleted.Erase(volume);
             _failedAt.Remove(volume.Number);
             Log.VolumeErased(log, volume.Volume, reason);
+            if (!DeletedVolumes.IsBeingErased(volume) && !_expiredAt.ContainsKey(volume.Path))
+            {
+                OnErasedEarly?.Invoke(volume.Volume);
+            }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

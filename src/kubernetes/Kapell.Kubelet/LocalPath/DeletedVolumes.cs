@@ -8,6 +8,22 @@ namespace Kapell.Kubelet.LocalPath;
 /// <param name="Claim">The UID of the volume's last claim. A restored volume keeps its name, but its claim gets a new UID.</param>
 internal sealed record DeletedVolume(string Path, string Volume, long Number, long Until, string Claim);
 
+/// <summary>Says which deletion of a volume a restore takes.</summary>
+/// <param name="Claim">The UID of the claim that is restored.</param>
+/// <param name="IsExact">True if a backup has the volume too. That is better than an empty folder, or one of another claim.</param>
+internal sealed record WantedDeletion(string Claim, bool IsExact)
+{
+    private const string Exact = ";exact";
+
+    public static WantedDeletion Last { get; } = new("", IsExact: false);
+
+    /// <summary>Reads the value of <see cref="DeletedVolumes.Header"/>.</summary>
+    public static WantedDeletion Parse(string? header) =>
+        header is null ? Last : new(header.Split(';')[0], header.EndsWith(Exact, StringComparison.Ordinal));
+
+    public string ToHeader() => IsExact ? Claim + Exact : Claim;
+}
+
 /// <summary>
 /// The folders of deleted local-path volumes, from which <c>kapell restore</c> undoes a deletion. Each change is one rename, so several
 /// processes may use them at once.
@@ -20,7 +36,7 @@ internal sealed class DeletedVolumes(string volumes)
     /// <summary>The annotation of a StorageClass that says how long the files of its deleted volumes stay.</summary>
     public const string Annotation = "kapell.io/keep-deleted";
 
-    /// <summary>The header by which a kubelet says that it keeps a deleted volume, and a server names the claim's UID.</summary>
+    /// <summary>The header by which a kubelet says that it keeps a deleted volume, and a server what it wants.</summary>
     public const string Header = "Kapell-Volume-Deleted";
 
     /// <summary>The prefix that replaces <c>pvc-</c> when the erasure begins, so that no restore takes a part of the files.</summary>
@@ -45,11 +61,16 @@ internal sealed class DeletedVolumes(string volumes)
         }
     }
 
-    /// <summary>Returns the volume's deletion with this claim, or else its last one; null if its files are not kept.</summary>
-    public DeletedVolume? Find(string volume, string? claim = null)
+    /// <summary>Returns the volume's deletion with the wanted claim, or else its last one; null if none will do.</summary>
+    public DeletedVolume? Find(string volume, WantedDeletion wanted)
     {
         List<DeletedVolume> all = List().FindAll(deleted => deleted.Volume == volume);
-        return all.FindLast(deleted => deleted.Claim == claim) ?? all.LastOrDefault();
+        if (wanted.IsExact)
+        {
+            return all.FindLast(deleted => deleted.Claim == UidOf(wanted.Claim) && VolumeFolder.HasFiles(deleted.Path));
+        }
+
+        return all.FindLast(deleted => deleted.Claim == wanted.Claim) ?? all.LastOrDefault();
     }
 
     /// <summary>Moves a volume's folder here.</summary>
@@ -59,7 +80,7 @@ internal sealed class DeletedVolumes(string volumes)
         string folder = Path.Combine(volumes, volume);
 
         // The provisioner leaves an empty folder when it must repeat a deletion. That must not hide the files of the first attempt.
-        if (!Directory.Exists(folder) || (!VolumeFolder.HasFiles(folder) && Find(volume) is not null))
+        if (!Directory.Exists(folder) || (!VolumeFolder.HasFiles(folder) && Find(volume, WantedDeletion.Last) is not null))
         {
             return false;
         }
@@ -69,8 +90,7 @@ internal sealed class DeletedVolumes(string volumes)
             long number = (List().LastOrDefault()?.Number ?? 0) + 1;
             Directory.CreateDirectory(Folder);
             DurableFile.SyncName(Folder);
-            string uid = Guid.TryParseExact(claim, "D", out Guid parsed) ? $"{parsed}" : "none";
-            DurableFile.Rename(folder, PathOf(new DeletedVolume("", volume, number, Math.Max(0, until.ToUnixTimeSeconds()), uid)));
+            DurableFile.Rename(folder, PathOf(new("", volume, number, Math.Max(0, until.ToUnixTimeSeconds()), UidOf(claim))));
             return true;
         }
         catch (IOException e) when (DiskError.IsFull(e))
@@ -82,9 +102,9 @@ internal sealed class DeletedVolumes(string volumes)
     /// <summary>Makes the folder that <see cref="Find"/> returns the volume again.</summary>
     /// <returns>False if they are not kept.</returns>
     /// <exception cref="IOException">The volume has files, or the erasure has just begun.</exception>
-    public bool TryTakeBack(string volume, string? claim = null)
+    public bool TryTakeBack(string volume, WantedDeletion wanted)
     {
-        if (Find(volume, claim) is not { } deleted)
+        if (Find(volume, wanted) is not { } deleted)
         {
             return false;
         }
@@ -118,6 +138,8 @@ internal sealed class DeletedVolumes(string volumes)
             // The folder is gone already, or still in use.
         }
     }
+
+    private static string UidOf(string claim) => Guid.TryParseExact(claim, "D", out Guid uid) ? $"{uid}" : "none";
 
     private static DeletedVolume? Parse(string path)
     {

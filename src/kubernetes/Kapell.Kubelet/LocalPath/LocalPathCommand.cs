@@ -43,7 +43,11 @@ public static class LocalPathCommand
             string name = node.Value.Length > 0 ? node.Value : Environment.MachineName.ToLowerInvariant();
             EventRecorder events = new(client, LocalPathProvisioner.Provisioner, name, time, log);
             string volumes = Path.GetFullPath(folder.Value);
-            using DeletedVolumeSweeper sweeper = new(new DeletedVolumes(volumes), FileSystemUsage.Of, time, log);
+            using DeletedVolumeSweeper sweeper = new(new DeletedVolumes(volumes), FileSystemUsage.Of, time, log)
+            {
+                OnErasedEarly = volume => events.Record(new ObjectReference("v1", "Node", "", name, name), "Warning", "DeletedVolumeErased",
+                    $"the disk is short of room, so the files of the deleted volume {volume} are erased; only a backup brings them back"),
+            };
             LocalPathProvisioner provisioner = new(client, informers, events, name, volumes, time, log) { OnKept = sweeper.Wake };
             await ComponentCommand.RunPartsAsync(stopping, informers.RunAsync, events.RunAsync, provisioner.RunAsync, sweeper.RunAsync);
         });

@@ -39,6 +39,7 @@ internal sealed class VolumeEndpoint(string root)
             context.Response.Headers[TreeArchive.Header] = TreeArchive.Version;
         }
 
+        WantedDeletion wanted = WantedDeletion.Parse(context.Request.Headers[DeletedVolumes.Header].FirstOrDefault());
         context.Features.GetRequiredFeature<IHttpBodyControlFeature>().AllowSynchronousIO = true;
         switch (context.Request.Method, hasFiles)
         {
@@ -48,15 +49,14 @@ internal sealed class VolumeEndpoint(string root)
                 break;
             case ("GET", false):
                 context.Response.StatusCode = Directory.Exists(folder) ? 204 : 410;
-                if (new DeletedVolumes(root).Find(volume) is not null)
+                if (new DeletedVolumes(root).Find(volume, wanted) is not null)
                 {
                     context.Response.Headers[DeletedVolumes.Header] = "true";
                 }
 
                 break;
             case ("POST", false):
-                string? claim = context.Request.Headers[DeletedVolumes.Header].FirstOrDefault();
-                context.Response.StatusCode = new DeletedVolumes(root).TryTakeBack(volume, claim) ? 204 : 410;
+                context.Response.StatusCode = new DeletedVolumes(root).TryTakeBack(volume, wanted) ? 204 : 410;
                 break;
             case ("PUT" or "POST", true):
                 await KubeletServer.TextAsync(context, 409, "the volume has files, and none is overwritten");

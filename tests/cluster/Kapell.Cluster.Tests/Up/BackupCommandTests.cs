@@ -151,8 +151,9 @@ public sealed class BackupCommandTests : IAsyncLifetime
         await ClaimAsync("db", "Delete", "a row");
         await RunAsync(0, "backup", "save", file, content);
         await File.WriteAllTextAsync(row, "the last row", None);
+        string uid = (await FindAsync(Resources.PersistentVolumeClaims, "db"))!.Uid;
         await DeleteShopAsync();
-        Assert.True(new DeletedVolumes(_layout.Volumes).TryKeep("pvc-db", "", DateTimeOffset.MaxValue)); // as the provisioner does
+        Assert.True(new DeletedVolumes(_layout.Volumes).TryKeep("pvc-db", uid, DateTimeOffset.MaxValue)); // as the provisioner does
         Directory.CreateDirectory(Path.GetDirectoryName(row)!); // as it does when it must repeat the deletion
         await _client.DeleteAsync(Resources.PersistentVolumes, new ObjectKey("", "pvc-db"), DeleteOptions.None, None);
         await UntilAsync(Resources.PersistentVolumes, "pvc-db", static o => o is null);
@@ -165,6 +166,25 @@ public sealed class BackupCommandTests : IAsyncLifetime
 
         await UntilAsync(Resources.PersistentVolumeClaims, "db", static o => o?.Status.Text("phase") == "Bound");
         Assert.Equal(expected, await File.ReadAllTextAsync(row, None));
+    }
+
+    [Fact]
+    public async Task A_StatefulSet_gets_no_empty_claim_in_place_of_one_that_was_being_deleted()
+    {
+        await ClaimAsync("data-db-0", "Delete", "a row");
+        await PatchAsync(Resources.PersistentVolumeClaims, "data-db-0", """{"metadata":{"finalizers":["example.com/hold"]}}""");
+        await CreateAsync(Resources.StatefulSets, "StatefulSet", "db", $$"""
+            "spec":{"replicas":0,"selector":{"matchLabels":{"app":"db"} },
+              "template":{"metadata":{"labels":{"app":"db"} },"spec":{ {{Pod}} } },"volumeClaimTemplates":[{"metadata":{"name":"data"},
+                "spec":{"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Gi"} } } }] }
+            """);
+        await _client.DeleteAsync(Resources.PersistentVolumeClaims, new ObjectKey("shop", "data-db-0"), DeleteOptions.None, None);
+        await RunAsync(0, "backup", "save");
+        await _client.DeleteAsync(Resources.StatefulSets, new ObjectKey("shop", "db"), DeleteOptions.None, None);
+
+        Assert.Contains("it would get an empty claim", await RunAsync(1, "restore", Backup, "--only", "shop"));
+        Assert.Null(await FindAsync(Resources.StatefulSets, "db"));
+        await RunAsync(0, "restore", Backup, "--only", "shop", "--allow-empty-volumes");
     }
 
     [Fact]

@@ -12,6 +12,7 @@ public sealed class DeletedVolumeTests : IDisposable
     private const long GiB = 1 << 30;
     private readonly ScratchFolder _folder = new();
     private readonly FakeTimeProvider _time = new();
+    private readonly List<string> _early = [];
     private readonly DeletedVolumes _deleted;
     private readonly DeletedVolumeSweeper _sweeper;
     private Func<FileSystemUsage> _disk = static () => new(AvailableBytes: 50 * GiB, CapacityBytes: 100 * GiB, 0, 0, 0);
@@ -19,7 +20,7 @@ public sealed class DeletedVolumeTests : IDisposable
     public DeletedVolumeTests()
     {
         _deleted = new DeletedVolumes(_folder.Path);
-        _sweeper = new DeletedVolumeSweeper(_deleted, _ => _disk(), _time, new TestLog());
+        _sweeper = new DeletedVolumeSweeper(_deleted, _ => _disk(), _time, new TestLog()) { OnErasedEarly = _early.Add };
     }
 
     private string[] Kept => [.. _deleted.List().Select(static deleted => deleted.Volume)];
@@ -45,9 +46,9 @@ public sealed class DeletedVolumeTests : IDisposable
         Assert.False(_deleted.TryKeep("pvc-a", "", _time.GetUtcNow()));
         Directory.Delete(_folder["pvc-a"]);
 
-        Assert.True(_deleted.TryTakeBack("pvc-a"));
+        Assert.True(_deleted.TryTakeBack("pvc-a", WantedDeletion.Last));
         Assert.Equal("second", File.ReadAllText(_folder["pvc-a/file"]));
-        Assert.ThrowsAny<IOException>(() => _deleted.TryTakeBack("pvc-a"));
+        Assert.ThrowsAny<IOException>(() => _deleted.TryTakeBack("pvc-a", WantedDeletion.Last));
         Assert.Equal("second", File.ReadAllText(_folder["pvc-a/file"]));
     }
 
@@ -75,6 +76,7 @@ public sealed class DeletedVolumeTests : IDisposable
 
         Pass(TimeSpan.Zero);
         Assert.Equal(["pvc-a"], Kept);
+        Assert.Equal(["pvc-b"], _early);
     }
 
     [Fact]
@@ -84,7 +86,21 @@ public sealed class DeletedVolumeTests : IDisposable
         Delete("pvc-a", "all rows", original);
         Delete("pvc-a", "the backup's rows", $"{Guid.NewGuid()}");
 
-        Assert.True(_deleted.TryTakeBack("pvc-a", original));
+        Assert.True(_deleted.TryTakeBack("pvc-a", new(original, IsExact: false)));
+        Assert.Equal("all rows", File.ReadAllText(_folder["pvc-a/file"]));
+    }
+
+    [Fact]
+    public void Neither_an_empty_folder_nor_that_of_another_claim_stands_in_for_a_backup()
+    {
+        WantedDeletion wanted = WantedDeletion.Parse(new WantedDeletion($"{Guid.NewGuid()}", IsExact: true).ToHeader());
+        Directory.CreateDirectory(_folder["pvc-a"]);
+        Assert.True(_deleted.TryKeep("pvc-a", wanted.Claim, DateTimeOffset.MaxValue));
+        Delete("pvc-a", "stale rows", $"{Guid.NewGuid()}");
+        Assert.False(_deleted.TryTakeBack("pvc-a", wanted));
+
+        Delete("pvc-a", "all rows", wanted.Claim);
+        Assert.True(_deleted.TryTakeBack("pvc-a", wanted));
         Assert.Equal("all rows", File.ReadAllText(_folder["pvc-a/file"]));
     }
 
@@ -93,7 +109,7 @@ public sealed class DeletedVolumeTests : IDisposable
     {
         string part = _folder.Write($"{DeletedVolumes.FolderName}/old-a.1.99999999999.none/file", "a part");
         string foreign = _folder.Write($"{DeletedVolumes.FolderName}/photos.1.1.none/file", "not ours");
-        Assert.False(_deleted.TryTakeBack("pvc-a"));
+        Assert.False(_deleted.TryTakeBack("pvc-a", WantedDeletion.Last));
 
         Assert.Null(Pass(TimeSpan.Zero));
         Assert.Equal((false, true), (File.Exists(part), File.Exists(foreign)));
