@@ -34,6 +34,7 @@ internal sealed class WorkerRole(
     private readonly ServerTracker _servers = new(new ClusterLayout(options.DataDir), time);
     private IReadOnlyDictionary<string, string> _saved = new Dictionary<string, string>();
     private ClusterFacts? _cluster;
+    private bool _hasFormerAddress; // true while the Node and the serving certificate await this machine's new address
 
     public override IEnumerable<(string Flag, int Port)> Ports => Options.NodePorts;
 
@@ -71,7 +72,8 @@ internal sealed class WorkerRole(
         string address = Address(), podRange = "";
         await Parts.StepAsync("client certificate", () => EnsureClientAsync(stopping));
         await Parts.StepAsync("addresses for pods", async () => podRange = await RegisterAsync(address, stopping));
-        await Parts.StepAsync("server certificate", () => EnsureServingAsync([Options.NodeName, .. DualStack.Items(address)], stopping));
+        await Parts.StepAsync("server certificate", async () => _hasFormerAddress ? "kept until the cluster accepts the new address"
+            : await EnsureServingAsync([Options.NodeName, .. DualStack.Items(address)], stopping));
         await Parts.StepAsync("containerd and image registry", () => Nodes.StartAsync(podRange, stopping));
         await UseRangeAsync(node, address, podRange, stopping);
         await Parts.RestartOutdatedAsync(); // the balancer now also listens on the pods' gateway
@@ -225,12 +227,14 @@ internal sealed class WorkerRole(
         }
         catch (Exception e) when (e is TimeoutException or StatusException { Code: 500 })
         {
-            if (await _node.FindAsync(own, stopping) is not { } node || !OwnNode.HasAddresses(node, address)
+            if (await _node.FindAsync(own, stopping) is not { } node
                 || !NodeIdentity.Remembered(Layout).Contains(node.Annotations.GetValueOrDefault(OwnNode.Machine)))
             {
                 throw;
             }
 
+            _hasFormerAddress = !OwnNode.HasAddresses(node, address)
+                && _certificates.IsGood(NodeCertificates.Serving, _cluster!.AuthorityPem); // set by FindClusterAsync
             return NodeRange.RangeOf(node.ToNode());
         }
     }
@@ -391,6 +395,13 @@ internal sealed class WorkerRole(
         {
             await Options.Marks.EnsureAsync(own, stopping); // the Node was deleted or restored, or lost its annotation
             await _node.RegisterAsync(own, Plan.NodeAddress, stopping);
+        }
+
+        if (_hasFormerAddress)
+        {
+            await MoveAsync(Plan.NodeAddress, stopping);
+            await Parts.RestartAsync(static part => part == "kubelet"); // which caches its certificate
+            _hasFormerAddress = false;
         }
 
         if (Plan.Options.Runs("cni") && NodeRange.RangeOf(node?.ToNode()) is { } range && range != Plan.PodRange)
