@@ -47,7 +47,7 @@ internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods,
             PrivateFile.SetMode(_layout.DataDir, DurableFile.Private | UnixFileMode.UserExecute);
         }
 
-        bool isNew = !Directory.Exists(_layout.Machine);
+        bool isNew = !Directory.Exists(_layout.Machine), hadRange = File.Exists(_layout.PodNetworkFile);
         int code = 0;
         try
         {
@@ -62,6 +62,11 @@ internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods,
                 await _node.KillAsync(CancellationToken.None);
                 if (isNew && !Directory.Exists(_layout.Containerd))
                 {
+                    if (plan.Privilege == Privilege.Root && !hadRange && File.Exists(_layout.PodNetworkFile))
+                    {
+                        File.Delete(_layout.PodNetworkFile); // or the next start would take this machine itself for the folder's node
+                    }
+
                     FolderTree.Delete(_layout.Machine); // no container has run, so the node may still be simulated
                 }
             }
