@@ -57,6 +57,13 @@ internal static class Detached
                 return Interrupted;
             }
 
+            if (ready && ReadyState.Read(layout.ReadyFile)?.DownWorkers is { } down)
+            {
+                output.WriteLine($"the cluster runs without {string.Join(", ", down)}, and keeps trying\n"
+                    + $"  next: kapell status --data-dir {ShellText.Quote(layout.DataDir)}");
+                return 1;
+            }
+
             if (ready)
             {
                 return 0;

@@ -15,7 +15,7 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock)
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan JoinsWithin = TimeSpan.FromMinutes(1);
     private readonly long _began = clock.GetUtcNow().ToUnixTimeSeconds();
-    private volatile UpException? _damage;
+    private volatile UpException? _fault;
     private long _storeSeenAt = clock.GetTimestamp();
 
     private string SetAside => $"mv {ShellText.Quote(layout.Consul)} {ShellText.Quote($"{layout.Consul}.damaged-{_began}")}";
@@ -30,7 +30,7 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock)
             Task<int> agent = Components.Consul(args, time, seed, logs, TextWriter.Synchronized(said), stopping);
             if (await Task.WhenAny(agent, time.DelayAsync(Pause, stopping)) != agent)
             {
-                _damage = null;
+                _fault = null;
             }
 
             int code = await agent;
@@ -38,14 +38,19 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock)
             switch (code)
             {
                 case ConsulCommand.StoreIsDamaged:
-                    _damage = new UpException($"Consul does not run, and Kubernetes goes on without it. {reason}",
+                    _fault = new UpException($"Consul does not run, and Kubernetes goes on without it. {reason}",
                         $"{SetAside}; {Refill}");
                     break;
                 case ConsulCommand.FileIsUnusable:
-                    _damage = new UpException("Consul does not run, and Kubernetes goes on without it",
+                    _fault = new UpException("Consul does not run, and Kubernetes goes on without it",
                         $"{reason}. For an empty folder: {SetAside}; {Refill}");
                     break;
                 default:
+                    if (code != 0)
+                    {
+                        _fault = new UpException($"Consul has ended, and is started again: {reason}", "kapell logs consul");
+                    }
+
                     await output.WriteAsync(said.ToString());
                     return code;
             }
@@ -54,12 +59,12 @@ internal sealed class ConsulServer(ClusterLayout layout, TimeProvider clock)
         }
     }
 
-    /// <exception cref="UpException">Damage keeps the agent from running, or it has no store.</exception>
+    /// <exception cref="UpException">The agent does not stay up, or it has no store.</exception>
     public Task CheckAsync()
     {
-        if (_damage is { } damage)
+        if (_fault is { } fault)
         {
-            throw damage;
+            throw fault;
         }
 
         // An agent whose store is gone waits for other servers, and never founds a second data centre.

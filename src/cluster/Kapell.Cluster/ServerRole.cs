@@ -52,6 +52,9 @@ internal sealed class ServerRole : MachineRole
 
     public DamageCheck Damage { get; }
 
+    /// <inheritdoc cref="ReadyState.DownWorkers"/>
+    public string[]? DownWorkers { get; set; }
+
     public ClusterCertificates Certificates =>
         new(Options, Layout, Plan.NodeAddress, [.. _nodes.LocalNodes.Skip(1).Select(static s => s.Name)], Time);
 
@@ -278,6 +281,7 @@ internal sealed class ServerRole : MachineRole
         facts.Disabled = [.. Options.Disabled];
         facts.SeccompDefault = Options.SeccompDefault;
         facts.NoNode = Options.HasNoNode;
+        facts.DownWorkers = DownWorkers;
     }
 
     public override KubeClient Connect() => ClusterRequests.AsAdministrator(Layout, Options.SecurePort, Time);
@@ -399,7 +403,12 @@ internal sealed class ServerRole : MachineRole
 
     private Task CheckSpareKeysAsync()
     {
-        SpareKeys.Check(Layout, Options.Durable).ForEach(name => Parts.Say($"{name} was damaged (see dmesg), and is its spare copy now"));
+        foreach (string name in SpareKeys.Repair(Layout, Options.Durable))
+        {
+            Parts.Say($"{name} was damaged or lost (see dmesg), and is its spare copy now");
+        }
+
+        SpareKeys.Save(Layout, isStart: false, Options.Durable);
         return Task.CompletedTask;
     }
 

@@ -99,8 +99,10 @@ internal sealed class ServerLife(string? machineMark, TimeSpan startLimit) : Ope
 
         string store = ShellText.Quote(facts.PathOf(Facts.StoreFolder));
         string aside = ShellText.Quote(facts.PathOf(StoreSwap.AsideName(facts, $"{Facts.StoreFolder}.damaged")));
-        string setAside = facts.StorePlace == StorePlace.MountPoint ? $"umount {store} && rmdir {store}" : $"mv {store} {aside}";
-        return new Refuse($"{Damaged}. Its newest backup lacks only the last seconds",
+        bool isMounted = facts.StorePlace == StorePlace.MountPoint;
+        string setAside = isMounted ? $"umount {store} && rmdir {store}" : $"mv {store} {aside}";
+        return new Refuse($"{Damaged}. Its newest backup lacks only the last seconds"
+            + (isMounted ? ". First remove the store's mount from /etc/fstab, or a reboot brings the damaged store back" : ""),
             $"{setAside} && kapell restore --at now --data-dir {ShellText.Quote(facts.DataDir)}");
     }
 

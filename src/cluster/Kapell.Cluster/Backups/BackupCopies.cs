@@ -18,6 +18,19 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
     /// <summary>The bucket that gets a copy of each backup. Null: backups are not copied.</summary>
     public Uri? Place => File.Exists(SettingsFile) ? new Uri(Settings()[IBucket.Place]) : null;
 
+    /// <summary>True if the settings are intact, and name this bucket.</summary>
+    public bool GoTo(Uri place)
+    {
+        try
+        {
+            return Place == place;
+        }
+        catch (UpException)
+        {
+            return false;
+        }
+    }
+
     /// <summary>Saves the bucket's settings, after a small probe file was written to it, listed, read and deleted.</summary>
     /// <exception cref="UpException">The probe failed.</exception>
     public async Task SetAsync(IReadOnlyDictionary<string, string> settings, CancellationToken stopping)

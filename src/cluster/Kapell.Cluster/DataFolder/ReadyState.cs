@@ -42,6 +42,9 @@ internal sealed record ReadyState
 
     public bool NoNode { get; set; }
 
+    /// <summary>The workers of a named cluster whose start has failed; null if there is none.</summary>
+    public string[]? DownWorkers { get; set; }
+
     /// <returns>Null while the machine is not ready.</returns>
     /// <exception cref="UpException">The file is damaged.</exception>
     public static ReadyState? Read(string file)

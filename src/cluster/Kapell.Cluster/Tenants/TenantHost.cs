@@ -304,7 +304,7 @@ internal sealed class TenantHost : IDisposable
         await _copying.WaitAsync(stopping);
         try
         {
-            if (new BackupCopies(Layout, _time, _backups.OpenBucket) is var copies && copies.Place != new Uri(Bucket))
+            if (new BackupCopies(Layout, _time, _backups.OpenBucket) is var copies && !copies.GoTo(new Uri(Bucket)))
             {
                 await copies.SetAsync(new Dictionary<string, string> { [IBucket.Place] = Bucket }, stopping);
             }

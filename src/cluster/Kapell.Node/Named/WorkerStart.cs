@@ -90,6 +90,7 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
             await client.MergeAsync(Resources.Nodes, node, patch, stopping);
             return AddressesOf(worker);
         })));
+        server.DownWorkers = _failed.IsEmpty ? null : [.. _failed.Keys.Order().Select(cluster.NodeName)];
     }
 
     private Duty DutyOf(Worker worker)

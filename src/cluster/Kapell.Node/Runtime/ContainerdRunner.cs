@@ -25,9 +25,9 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     public static string ConfigFileOf(ClusterLayout layout) => Path.Combine(layout.Containerd, "config.toml");
 
     /// <summary>The steps that give containerd an empty folder. Nothing in it is the only copy of a volume or an imported image.</summary>
-    public static string ResetAdvice(ClusterLayout layout)
+    public static string ResetAdvice(string folder)
     {
-        string root = ShellText.Quote(Path.Combine(layout.Containerd, "root"));
+        string root = ShellText.Quote(Path.Combine(folder, "root"));
         return $"mv --backup=numbered -T {root} {root}.damaged, and start again. Images are then loaded or pulled anew; volumes stay";
     }
 
@@ -123,7 +123,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
             if (process.HasExited)
             {
                 throw new UpException("containerd ended while starting: " + LastLine(logged),
-                    $"see {LogFile}. If its database is damaged: {ResetAdvice(layout)}");
+                    $"see {LogFile}. If its database is damaged: {ResetAdvice(layout.Containerd)}");
             }
 
             Check(time.GetElapsedTime(began) < StartTimeout,

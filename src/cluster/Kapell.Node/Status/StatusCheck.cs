@@ -128,7 +128,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         }
         else if (ours)
         {
-            await CheckObjectsAsync(api, hasDns: !isSimulated && !ready.Disabled.Contains("dns"));
+            await CheckObjectsAsync(api, ready, hasDns: !isSimulated && !ready.Disabled.Contains("dns"));
             await CheckWebhooksAsync(ready);
         }
         else
@@ -178,7 +178,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         }
     }
 
-    private async Task CheckObjectsAsync(ClusterClient api, bool hasDns)
+    private async Task CheckObjectsAsync(ClusterClient api, ReadyState ready, bool hasDns)
     {
         JsonObject[]? nodes = await ListAsync(api, "/api/v1/nodes");
         if (nodes is not null)
@@ -195,7 +195,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         JsonObject[]? pods = await ListAsync(api, "/api/v1/pods");
         Report.Pods = CountPhases("pods", pods);
         await CheckWorkloadsAsync(api, nodes ?? [], pods ?? []);
-        await CheckSandboxesAsync(api, pods ?? []);
+        await CheckSandboxesAsync(api, ready, pods ?? []);
         if (IsOn("hosting"))
         {
             Report.HostedClusters = CountPhases("hosted", await ListAsync(api, "/apis/kapell.io/v1alpha1/clusters"));
@@ -210,13 +210,20 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         Add("waits", waiting.Among(pods.Select(KubeObject.From)).Select(ProblemException.Show), healthy: false);
     }
 
-    private async Task CheckSandboxesAsync(ClusterClient api, JsonObject[] pods)
+    private async Task CheckSandboxesAsync(ClusterClient api, ReadyState ready, JsonObject[] pods)
     {
         DamagedSnapshots damage = new(pods.Select(KubeObject.From));
         JsonObject[] events = damage.IsPossible ? await ListAsync(api, DamagedSnapshots.EventsPath) ?? [] : [];
         Add("runtime", damage.NodesIn(events.Select(KubeObject.From)).Select(node =>
             $"containerd on {VisibleText.Line(node)} cannot start a pod, and its snapshots may be damaged; see kubectl get events\n"
-                + $"  next: on that machine, kapell down; then {ContainerdRunner.ResetAdvice(layout)}"), healthy: false);
+                + $"  next: {ResetAdvice(node, ready)}"), healthy: false);
+    }
+
+    private string ResetAdvice(string node, ReadyState ready)
+    {
+        ClusterLayout? here = node == ready.NodeName ? layout : Array.Find(WorkersOf(layout), worker => worker.Name == node)?.Data;
+        return here is null ? $"on that machine, kapell down; then, in its data folder, {ContainerdRunner.ResetAdvice("containerd")}"
+            : $"kapell down {NamedCluster.FlagOf(layout)}; then {ContainerdRunner.ResetAdvice(here.Containerd)}";
     }
 
     private async Task CheckWebhooksAsync(ReadyState ready)
