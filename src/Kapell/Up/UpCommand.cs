@@ -46,6 +46,7 @@ internal static class UpCommand
         }
 
         probe.HandOn(plan);
+        DiskSpace.ReleaseReserveIfFull(layout);
         switch (plan.Role)
         {
             case ProcessRole.Launcher:

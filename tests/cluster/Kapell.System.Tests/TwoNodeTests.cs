@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using Kapell.SystemTests.Harness;
+using Kapell.SystemTests.Year.Faults;
 using Kapell.TestKit;
 
 namespace Kapell.SystemTests;
@@ -61,6 +62,7 @@ public sealed class TwoNodeTests
         await node.RunAsync("kapell down --now");
         await server.RunAsync("kubectl delete node node1");
         await server.UntilAsync("! ip route | grep 'dev vxk'");
+        await AServerStartsOnAFullDiskAsync(server);
         await DamageInConsulStopsOnlyConsulAsync(server);
     }
 
@@ -202,6 +204,17 @@ public sealed class TwoNodeTests
         await server.UntilAsync("kubectl get pods -l app=stuck | grep -E ErrImage\\|BackOff");
         Assert.Equal("0/1 1/1", (await server.RunAsync(Pods)).Trim());
         await server.RunAsync("kubectl delete daemonset/stuck");
+    }
+
+    private static async Task AServerStartsOnAFullDiskAsync(Shell server)
+    {
+        await server.RunAsync("kapell down --keep-containers");
+        await server.RunAsync(FullDisk.Fill);
+        await server.RunAsync("kapell up --detach && kubectl get pods");
+        await server.RefusesAsync("space exceeded", "kubectl create configmap more");
+        await server.RefusesAsync("disk .* MiB left", "kapell status");
+        await server.RunAsync("rm /run/lab/disk/ballast");
+        await server.UntilAsync("kubectl create configmap more");
     }
 
     private static async Task DamageInConsulStopsOnlyConsulAsync(Shell server)

@@ -1,3 +1,5 @@
+using Kapell.Storage;
+
 namespace Kapell.Cluster.DataFolder;
 
 /// <summary>The free space on etcd's disk. When the disk is full, etcd accepts no new objects.</summary>
@@ -7,6 +9,7 @@ internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
     private const long LowMax = 5L << 30;
     private const double LowShare = 0.05;
     private const long LogBytesMin = 64L << 20, LogBytesMax = 1L << 30;
+    private const long StartBytes = 16 << 20;
     private const int LogParts = 32;
 
     /// <summary>
@@ -24,6 +27,18 @@ internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
 
     /// <summary>The <see cref="LogBytes"/> of a data folder, which need not exist while flags are only checked.</summary>
     public static long LogBytesOf(ClusterLayout layout) => Directory.Exists(layout.DataDir) ? Of(layout).LogBytes : LogBytesMax;
+
+    /// <summary>
+    /// Releases the store's reserve on a full disk, as the store itself would. A start writes small files before the store runs.
+    /// </summary>
+    public static void ReleaseReserveIfFull(ClusterLayout layout)
+    {
+        if (new FileInfo(layout.StoreReserve) is { Exists: true, Length: > 0 }
+            && new DriveInfo(layout.Etcd).AvailableFreeSpace < StartBytes)
+        {
+            UnsyncedFile.Write(layout.StoreReserve, []);
+        }
+    }
 
     public static DiskSpace Of(ClusterLayout layout)
     {

@@ -37,6 +37,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
                 + (NodePath.HasPods(layout) ? ", but its containers do; kapell down stops them" : "")
                 + (MayRead(layout.StopReasonFile) ? $"\n  it has stopped because {StopReason()}" : "")
                 + $"\n  next: kapell {(File.Exists(layout.JoinedFile) ? "join" : "up")} {NamedCluster.FlagOf(layout)}", false, ""));
+            CheckDisk();
             return;
         }
 
@@ -50,6 +51,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
             string[] waiting = File.Exists(layout.WaitingFile) ? File.ReadAllText(layout.WaitingFile).Split('\n', 2) : [];
             Report.Items.Add(waiting is [_, { Length: > 0 } why] ? new("starting", why.TrimEnd(), false, "starting: ")
                 : new("starting", $"not ready yet\n  next: see {layout.Logs}", false, "starting, "));
+            CheckDisk();
             return;
         }
 
@@ -67,6 +69,14 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         foreach ((string duty, Exception fault) in Duties.FaultsOf(layout).Where(static f => f.Key != "disk")) // measured anew above
         {
             Add(duty, "fails: " + ProblemException.Show(fault), healthy: false);
+        }
+    }
+
+    private void CheckDisk()
+    {
+        if (Directory.Exists(layout.Etcd) && DiskSpace.Of(layout) is { IsLow: true } room)
+        {
+            Add("disk", room.Warning.Message, healthy: false);
         }
     }
 
@@ -95,11 +105,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
             await CheckStoreAsync(ready);
         }
 
-        if (DiskSpace.Of(layout) is { IsLow: true } room)
-        {
-            Add("disk", room.Warning.Message, healthy: false);
-        }
-
+        CheckDisk();
         bool answers = AddAnswer("API", $"https://127.0.0.1:{ready.SecurePort}", await apiHealth);
         bool isSimulated = !Platform.IsLinux || NodeChoice.HasSimulatedNode(layout);
         if (ready.NoNode || isSimulated)
@@ -130,6 +136,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         {
             await CheckObjectsAsync(api, ready, hasDns: !isSimulated && !ready.Disabled.Contains("dns"));
             await CheckWebhooksAsync(ready);
+            await CheckSecretsAsync(ready);
         }
         else
         {
@@ -236,6 +243,28 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         catch (Exception e) when (Polling.IsTransient(e, default))
         {
             Add("webhook", "not checked: " + VisibleText.Line(Polling.Reason(e)), healthy: false);
+        }
+    }
+
+    /// <summary>The API server warns of the objects that it cannot decrypt in every list, also in one that selects none.</summary>
+    private async Task CheckSecretsAsync(ReadyState ready)
+    {
+        using KubeClient admin = ClusterRequests.AsAdministrator(layout, ready.SecurePort, time);
+        using CancellationTokenSource deadline = new(AnswersWithin, time);
+        using HttpRequestMessage list = new(HttpMethod.Get, new Uri("/api/v1/secrets?labelSelector=kapell.io/none", UriKind.Relative));
+        try
+        {
+            using HttpResponseMessage answer = await admin.SendAsync(list, deadline.Token);
+            if (answer.Headers.TryGetValues("Warning", out IEnumerable<string>? warnings))
+            {
+                string warning = warnings.First().Split('"', 2)[^1][..^1].Replace("\\\"", "\"", StringComparison.Ordinal);
+                Add("secrets", $"{VisibleText.Line(warning)}\n  next: if its key is gone: kapell down, put it back into "
+                    + $"{layout.PkiFile(ClusterPki.EncryptionFile)}, remove the .spare file beside that, and kapell up", healthy: false);
+            }
+        }
+        catch (Exception e) when (e is OperationCanceledException || Polling.IsTransient(e, default))
+        {
+            Add("secrets", "not checked: " + VisibleText.Line(Polling.Reason(e)));
         }
     }
 

@@ -1,3 +1,4 @@
+using System.Text;
 using Google.Protobuf;
 using Grpc.Core;
 using Kapell.Etcd.Protocol;
@@ -56,7 +57,7 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
             RequireMemory(request, growth);
         }
 
-        if (growth > 0 && reserve is not null && ((reserve.IsFull && AddsKeys(request)) || !HasRoomForValues(reserve, growth)))
+        if (growth > 0 && reserve is not null && (!HasRoomForKeys(reserve, request, growth) || !HasRoomForValues(reserve, growth)))
         {
             // The trailer tells Kapell's client that nothing was proposed, and that another member may have room.
             throw new RpcException(EtcdError.NoSpace.ToException().Status, new Metadata { { "kapell-disk-full", "true" } });
@@ -122,20 +123,23 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
         return ranges.Select(range => TxnExecutor.CheckRange(shared.Store, range)).FirstOrDefault(static error => error is not null);
     });
 
-    /// <summary>
-    /// True if the request creates a key. Updates stay allowed on a full disk, because Kubernetes updates an object before deleting it.
-    /// </summary>
-    private bool AddsKeys(IMessage request) => request switch
+    private static IEnumerable<ByteString> KeysPutBy(IMessage? request) => request switch
     {
-        PutRequest put => !Has(put.Key.Span),
-        TxnRequest txn => txn.Success.Concat(txn.Failure).Any(o => o.RequestCase switch
-        {
-            RequestOp.RequestOneofCase.RequestPut => !Has(o.RequestPut.Key.Span),
-            RequestOp.RequestOneofCase.RequestTxn => AddsKeys(o.RequestTxn),
-            _ => false,
-        }),
-        _ => false,
+        PutRequest put => [put.Key],
+        TxnRequest txn => txn.Success.Concat(txn.Failure).SelectMany(static op => KeysPutBy((IMessage?)op.RequestPut ?? op.RequestTxn)),
+        _ => [],
     };
+
+    /// <summary>
+    /// A full disk takes updates, because Kubernetes updates an object before deleting it. It also takes small new keys with a reserved
+    /// prefix, without which no API server could start.
+    /// </summary>
+    private bool HasRoomForKeys(DiskReserve disk, IMessage request, int bytes)
+    {
+        bool IsReserved(ByteString key) =>
+            bytes <= QuotaPolicy.LargeBytes && limits.ReservedPrefixes.Any(prefix => key.Span.StartsWith(Encoding.UTF8.GetBytes(prefix)));
+        return !disk.IsFull || KeysPutBy(request).All(key => IsReserved(key) || Has(key.Span));
+    }
 
     /// <summary>
     /// With value files, updates fill the disk too. They must leave room for the log and the checkpoint that free it, and large ones also
@@ -152,7 +156,7 @@ public sealed class Proposer(ReplicaClient replica, SharedStore shared, EtcdLimi
             return;
         }
 
-        if (bytes > SmallWriteBytes || room < -2 * Memory.Margin || AddsKeys(request))
+        if (bytes > SmallWriteBytes || room < -2 * Memory.Margin || !KeysPutBy(request).All(key => Has(key.Span)))
         {
             throw Memory.Refuse();
         }

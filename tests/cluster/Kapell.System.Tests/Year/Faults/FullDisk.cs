@@ -7,7 +7,7 @@ namespace Kapell.SystemTests.Year.Faults;
 internal sealed class FullDisk(string machine) : Step($"fill {machine}", machine)
 {
     // The file's extent tree needs blocks too, so the sizes halve until nothing more fits.
-    private const string Fill = """
+    public const string Fill = """
         cd /run/lab/disk; touch ballast; size=$(df --output=avail -B1 . | tail -1)
         while [ $size -ge 4096 ]; do fallocate --offset $(stat -c %s ballast) --length $size ballast; size=$((size / 2)); done
         """;
