@@ -39,7 +39,7 @@ internal static class ServiceRange
         IReadOnlyList<(IPNetwork Range, string Device)> networks, string pods = "")
     {
         string file = layout.ConfFile("service-cidr");
-        string kept = File.Exists(file) ? File.ReadAllText(file).Trim() : Directory.Exists(layout.Etcd) ? First : "";
+        string kept = File.Exists(file) ? File.ReadAllText(file).Trim('\0').Trim() : Directory.Exists(layout.Etcd) ? First : "";
         string range = wanted.Length > 0 ? wanted : DualStack.Map(pods, like => DualStack.Find(kept, like)
             ?? Candidates.FirstOrDefault(c => DualStack.HasIpv6(c) == DualStack.HasIpv6(like) && Overlapping(c, networks).Device is null)
                 ?? throw new UpException("this machine has addresses in or routes to all ranges that services usually get",

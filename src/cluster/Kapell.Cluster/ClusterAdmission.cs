@@ -1,5 +1,6 @@
 using System.Text;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Cluster;
 
@@ -33,9 +34,10 @@ internal static class ClusterAdmission
 
     public static void Ensure(ClusterLayout layout)
     {
-        if (new FileInfo(SettingsFile(layout)) is { Exists: true, Length: 0 } empty)
+        if (File.Exists(SettingsFile(layout)) && SpareCopy.IsGarbage(File.ReadAllBytes(SettingsFile(layout))))
         {
-            throw new UpException($"{empty.FullName} is empty", "write your settings into it again, or remove it for the default ones");
+            throw new UpException($"{SettingsFile(layout)} is empty or damaged",
+                "write your settings into it again, or remove it for the default ones");
         }
 
         if (!File.Exists(SettingsFile(layout)))

@@ -1,5 +1,6 @@
 using System.Text;
 using Kapell.Cluster.DataFolder;
+using Kapell.Storage;
 
 namespace Kapell.Cluster;
 
@@ -37,9 +38,10 @@ internal static class ClusterAudit
 
     public static void Ensure(ClusterLayout layout)
     {
-        if (new FileInfo(PolicyFile(layout)) is { Exists: true, Length: 0 } empty)
+        if (File.Exists(PolicyFile(layout)) && SpareCopy.IsGarbage(File.ReadAllBytes(PolicyFile(layout))))
         {
-            throw new UpException($"{empty.FullName} is empty", "write your settings into it again, or remove it for the default ones");
+            throw new UpException($"{PolicyFile(layout)} is empty or damaged",
+                "write your settings into it again, or remove it for the default ones");
         }
 
         if (!File.Exists(PolicyFile(layout)))

@@ -335,6 +335,7 @@ internal sealed class ServerRole : MachineRole
     private string EnsureKeys()
     {
         IReadOnlyList<string> made = Certificates.Ensure();
+        SpareKeys.RequireValid(Layout);
         BackupPhrase.Ensure(Layout); // before other servers join, because all share one phrase
         string[] why = [.. made.Where(m => m.Contains('('))];
         return made.Count == 0 ? "kept" : $"{made.Count} made{(why.Length > 0 ? ": " + string.Join(", ", why) : "")}";
@@ -405,10 +406,11 @@ internal sealed class ServerRole : MachineRole
     {
         foreach (string name in SpareKeys.Repair(Layout, Options.Durable))
         {
-            Parts.Say($"{name} was damaged or lost (see dmesg), and is its spare copy now");
+            Parts.Say($"{name}: {SpareKeys.Repaired}");
         }
 
         SpareKeys.Save(Layout, isStart: false, Options.Durable);
+        SpareKeys.RequireValid(Layout);
         return Task.CompletedTask;
     }
 

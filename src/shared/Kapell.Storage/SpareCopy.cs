@@ -16,7 +16,11 @@ internal sealed class SpareCopy(string file, bool durable = true)
     private string Path => file + ".spare";
 
     /// <summary>True for content that no program or editor has written: none at all, or bytes that are no text.</summary>
-    public static bool IsGarbage(ReadOnlySpan<byte> content) => content.IsEmpty || content.Contains((byte)0) || !Utf8.IsValid(content);
+    public static bool IsGarbage(ReadOnlySpan<byte> content)
+    {
+        bool isUtf16 = content is [0xFF, 0xFE, ..] or [0xFE, 0xFF, ..];
+        return !isUtf16 && (content.IsEmpty || content.Contains((byte)0) || !Utf8.IsValid(content));
+    }
 
     /// <summary>True if the content is the copy's with a few changed bytes.</summary>
     public static bool IsNearMiss(byte[] content, byte[] spare) =>

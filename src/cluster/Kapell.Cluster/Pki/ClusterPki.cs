@@ -77,7 +77,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         EnsureLeaf(cluster, "admin", new("kubernetes-admin", [ClusterUsers.Administrators], CertificateUse.Client, []), made);
         EnsureLeaf(cluster, "super-admin", new("kapell-up", ["system:masters"], CertificateUse.Client, []), made);
         EnsureTokenKey(made);
-        made.AddRange(SpareKeys.Repair(layout, durable).Select(static name => $"{name} (damaged or lost; it is its spare copy now)"));
+        made.AddRange(SpareKeys.Repair(layout, durable).Select(static name => $"{name} ({SpareKeys.Repaired})"));
         if (!File.Exists(layout.PkiFile(EncryptionFile)))
         {
             PrivateFile.Write(layout.PkiFile(EncryptionFile), Encoding.UTF8.GetBytes(EncryptionConfig()), durable);
@@ -133,6 +133,7 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
         string keyFile = layout.PkiFile("sa.key"), publicFile = layout.PkiFile("sa.pub");
         bool isNew = !File.Exists(keyFile);
         string earlier = File.Exists(publicFile) ? File.ReadAllText(publicFile) : "";
+        earlier = PemEncoding.TryFind(earlier, out _) ? earlier : ""; // A damaged file is made again from the private key.
         if (!isNew && earlier.Length > 0)
         {
             ReadTokenKey(keyFile).Dispose(); // the API server's own error names no file
@@ -265,9 +266,17 @@ internal sealed class ClusterPki(ClusterLayout layout, TimeProvider time, bool d
             return "";
         }
 
-        using X509Certificate2 link = X509Certificate2.CreateFromPem(File.ReadAllText(file));
-        return link.PublicKey.ExportSubjectPublicKeyInfo().AsSpan().SequenceEqual(authority.PublicKey.ExportSubjectPublicKeyInfo())
-            ? link.ExportCertificatePem() + "\n" : "";
+        try
+        {
+            using X509Certificate2 link = X509Certificate2.CreateFromPem(File.ReadAllText(file));
+            return link.PublicKey.ExportSubjectPublicKeyInfo().AsSpan().SequenceEqual(authority.PublicKey.ExportSubjectPublicKeyInfo())
+                ? link.ExportCertificatePem() + "\n" : "";
+        }
+        catch (CryptographicException e)
+        {
+            throw new UpException($"{file} cannot be read: {e.Message}",
+                "put it back from another server, or remove it: only clients that lack the current CA need it");
+        }
     }
 
     private void EnsureLeaf(AuthorityFiles authority, string name, CertificateRequestFacts facts, List<string> made)

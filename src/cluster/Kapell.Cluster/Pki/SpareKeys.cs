@@ -1,5 +1,7 @@
 using System.Text;
+using System.Text.RegularExpressions;
 using Kapell.ApiServer.Storage.Encryption;
+using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Storage;
 using Kapell.Storage.Backups;
@@ -7,8 +9,10 @@ using Kapell.Storage.Backups;
 namespace Kapell.Cluster.Pki;
 
 /// <summary>Keeps a <see cref="SpareCopy"/> of the keys that cannot be issued again: the recovery phrase, and that of Secrets.</summary>
-internal static class SpareKeys
+internal static partial class SpareKeys
 {
+    public const string Repaired = "it was damaged or lost, and comes from its .spare file; to keep an edit, remove that file first";
+
     private static readonly string[] Names = [ClusterPki.EncryptionFile, ClusterLayout.PhraseName];
 
     /// <summary>Takes each missing or damaged file from its copy.</summary>
@@ -53,6 +57,16 @@ internal static class SpareKeys
         }
     }
 
+    /// <exception cref="UpException">The key of Secrets has an owner's mistake, or damage that looks like one.</exception>
+    public static void RequireValid(ClusterLayout layout)
+    {
+        string file = layout.PkiFile(ClusterPki.EncryptionFile);
+        if (new SpareCopy(file).Read() is not null && FaultOf(file, File.ReadAllBytes(file)) is { } fault)
+        {
+            throw new UpException(fault, $"correct it; or rm {ShellText.Quote(file)}, and its last valid version comes back");
+        }
+    }
+
     /// <summary>Reads any file of keys or settings, and its copy instead while the file awaits its repair.</summary>
     /// <returns>Null if there is neither.</returns>
     public static string? ReadText(string file)
@@ -76,28 +90,35 @@ internal static class SpareKeys
             return true;
         }
 
-        // Any other edit of so few bytes would make the Secrets unreadable.
-        bool hasOwnersSettings = spare.AsSpan().IndexOf("kms:"u8) >= 0;
-        return !hasOwnersSettings && SpareCopy.IsNearMiss(present, spare);
+        // A generated key's random name belongs to one secret, so no edit keeps just one of the two.
+        (string text, string intact) = (Encoding.UTF8.GetString(present), Encoding.UTF8.GetString(spare));
+        bool Has(Group part) => text.Contains(part.Value, StringComparison.Ordinal);
+        bool hasHalfAKey = GeneratedKeys().Matches(intact).Any(key => Has(key.Groups["name"]) != Has(key.Groups["secret"]));
+        bool isCutOff = spare.AsSpan().StartsWith(present) && present.Length < spare.Length && !IsValid(file, present);
+
+        // Only the settings of a KMS plugin can be edited by a few bytes. Any other such change makes the Secrets unreadable.
+        return hasHalfAKey || isCutOff || (!intact.Contains("kms:", StringComparison.Ordinal) && SpareCopy.IsNearMiss(present, spare));
     }
+
+    [GeneratedRegex(@"name: (?<name>key-[0-9a-f]{8}), secret: (?<secret>[^}]+)\}")]
+    private static partial Regex GeneratedKeys();
 
     private static bool IsPhrase(string file) => Path.GetFileName(file) == ClusterLayout.PhraseName;
 
-    private static bool IsValid(string file, byte[] content)
-    {
-        if (IsPhrase(file))
-        {
-            return RecoveryPhrase.Parse(Encoding.UTF8.GetString(content)) is not null;
-        }
+    private static bool IsValid(string file, byte[] content) =>
+        IsPhrase(file) ? RecoveryPhrase.Parse(Encoding.UTF8.GetString(content)) is not null : FaultOf(file, content) is null;
 
+    /// <returns>Null for a valid EncryptionConfiguration.</returns>
+    private static string? FaultOf(string file, byte[] content)
+    {
         try
         {
             EncryptionRules.Parse(file, content, static _ => new IdentityProvider());
-            return true;
+            return null;
         }
-        catch (FormatException)
+        catch (FormatException e)
         {
-            return false; // The API server reports the mistake.
+            return e.Message;
         }
     }
 }

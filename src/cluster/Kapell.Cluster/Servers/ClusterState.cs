@@ -5,6 +5,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Pki;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
+using Kapell.Storage;
 
 namespace Kapell.Cluster.Servers;
 
@@ -142,6 +143,7 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
             }
             else
             {
+                new SpareCopy(file).Delete(); // or the new content might be taken for damage
                 PrivateFile.Write(file, Encoding.UTF8.GetBytes(text));
             }
         }

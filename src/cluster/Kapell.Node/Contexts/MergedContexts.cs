@@ -23,7 +23,8 @@ internal sealed class MergedContexts(ClusterLayout layout, string name, TimeProv
 
     private string ListFile => layout.ConfFile("kubeconfigs.json");
 
-    private UserFile[] Files => !Exist ? []
+    /// <summary>None if a power cut has emptied the list. The contexts then stay as they are until the next merge.</summary>
+    private UserFile[] Files => !Exist || SpareCopy.IsGarbage(File.ReadAllBytes(ListFile)) ? []
         : [.. JsonElement.Parse(File.ReadAllBytes(ListFile)).Items("files")
             .Select(static f => new UserFile(f.Text("path"), f.Text("account") is { Length: > 0 } account ? account : null))];
 

@@ -204,6 +204,8 @@ internal sealed class WorkerStart(NamedCluster cluster, StartPlan plan, Topology
         (int code, string said) = await worker.RunAsync(["join", .. invited, .. FlagsOf(worker)], server.Time, invitation?.Token);
         if (code != 0)
         {
+            // On this machine, the worker's own name for its folder is that of another cluster.
+            said = said.Replace(ClusterLayout.ClusterDataDir + "/", worker.Data.DataDir + "/", StringComparison.Ordinal);
             throw new UpException($"{worker.Name} did not join: {said}", $"see {worker.Data.Logs}");
         }
     }

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Net.Sockets;
+using System.Text;
 using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster;
@@ -71,7 +72,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         }
 
         byte[]? before = File.Exists(ConfigFile) ? await File.ReadAllBytesAsync(ConfigFile, stopping) : null;
-        UnsyncedFile.Replace(ConfigFile, System.Text.Encoding.UTF8.GetBytes(config));
+        UnsyncedFile.Replace(ConfigFile, Encoding.UTF8.GetBytes(config));
         try
         {
             await LaunchAsync(programs.Containerd, wanted.Variables, stopping);
@@ -138,7 +139,8 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
             && l.Contains("io.containerd.grpc.v1.cri", StringComparison.Ordinal)) is { } refusal)
         {
             await StopAsync(stopping);
-            throw new UpException("containerd cannot run pods: " + refusal, $"check --containerd-setting and --runtime; see {LogFile}");
+            throw new UpException("containerd cannot run pods: " + refusal,
+                $"check --containerd-setting and --runtime; see {LogFile}. If its database is damaged: {ResetAdvice(layout.Containerd)}");
         }
     }
 
@@ -185,7 +187,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     private string LastLine(long from)
     {
         byte[] log = File.Exists(LogFile) ? File.ReadAllBytes(LogFile) : [];
-        string[] lines = System.Text.Encoding.UTF8.GetString(log.AsSpan((int)Math.Min(from, log.Length)))
+        string[] lines = Encoding.UTF8.GetString(log.AsSpan((int)Math.Min(from, log.Length)))
             .Split('\n', StringSplitOptions.RemoveEmptyEntries);
         string? fault = lines.LastOrDefault(
             l => l.Contains("level=fatal") || l.Contains("level=error") || l.StartsWith("containerd:", StringComparison.Ordinal)
@@ -197,7 +199,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     {
         string folder = Path.Combine(layout.Cni, "net.d");
         Directory.CreateDirectory(folder);
-        UnsyncedFile.WriteText(Path.Combine(folder, "10-kapell.conflist"), $$"""
+        string settings = $$"""
             {
               "cniVersion": "0.4.0",
               "name": "{{CniRecords.NetworkOf(layout)}}",
@@ -219,7 +221,8 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
                 { "type": "portmap", "capabilities": { "portMappings": true }, "snat": true }
               ]
             }
-            """);
+            """;
+        UnsyncedFile.Replace(Path.Combine(folder, "10-kapell.conflist"), Encoding.UTF8.GetBytes(settings), DurableFile.Public);
     }
 
     /// <summary>Another CNI's installer brings only its own plugin, and expects the basic ones beside it.</summary>

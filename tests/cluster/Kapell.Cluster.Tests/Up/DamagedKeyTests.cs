@@ -35,8 +35,13 @@ public sealed class DamagedKeyTests : IDisposable
             Assert.Equal([name], SpareKeys.Repair(_layout, durable: false));
         }
 
+        int key = Math.Max(0, intact.AsSpan().IndexOf("secret: "u8)) + 10;
         Action[] damages =
-            [() => File.WriteAllBytes(file, []), () => File.WriteAllBytes(file, [.. intact[..9], 0xff]), () => File.Delete(file)];
+        [
+            () => File.WriteAllBytes(file, []), () => File.WriteAllBytes(file, [.. intact[..9], 0xff]), () => File.Delete(file),
+            () => File.WriteAllBytes(file, intact[..20]),
+            () => File.WriteAllBytes(file, [.. intact[..key], .. "++++++++"u8, .. intact[(key + 8)..]]),
+        ];
         foreach (Action damage in damages)
         {
             damage();
@@ -57,6 +62,7 @@ public sealed class DamagedKeyTests : IDisposable
             Assert.Equal(text, File.ReadAllText(file));
         }
 
+        Assert.Contains($"rm {file}", Assert.Throws<UpException>(() => SpareKeys.RequireValid(_layout)).NextStep, StringComparison.Ordinal);
         File.Delete(file);
         Start();
         Assert.Equal(edited, File.ReadAllText(file));
@@ -86,6 +92,18 @@ public sealed class DamagedKeyTests : IDisposable
 
         File.WriteAllText(_layout.PkiFile("sa.key"), "damaged");
         Assert.Contains("sa.key", Assert.Throws<UpException>(Start).Why, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_zeroed_public_key_is_made_again_and_a_zeroed_link_is_named()
+    {
+        string key = File.ReadAllText(_layout.PkiFile("sa.pub"));
+        File.WriteAllBytes(_layout.PkiFile("sa.pub"), new byte[key.Length]);
+        Start();
+        Assert.Equal(key, File.ReadAllText(_layout.PkiFile("sa.pub")));
+
+        File.WriteAllBytes(_layout.PkiFile("ca-link.crt"), new byte[100]);
+        Assert.Contains("ca-link.crt", Assert.Throws<UpException>(Start).Why, StringComparison.Ordinal);
     }
 
     public void Dispose() => _folder.Dispose();
