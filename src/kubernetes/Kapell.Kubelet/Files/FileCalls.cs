@@ -119,7 +119,8 @@ internal static partial class FileCalls
         FileMetadata metadata = new(
             (FileType)(mode & 0xF000), mode & 0xFFF, User: Word(20), Group: Word(24), Accessed: Time(64), Modified: Time(112), Device(128));
         FileIdentity identity = new(Inode: (ulong)Long(32), Device(136), Birth: (known & BirthTime) == 0 ? 0 : Time(80).GetHashCode());
-        return new(metadata, identity, Length: Long(40), Links: (int)Word(16), Mount: (known & MountId) == 0 ? 0 : (ulong)Long(144));
+        return new(metadata, identity, Length: Long(40), Links: (int)Word(16), Mount: (known & MountId) == 0 ? 0 : (ulong)Long(144),
+            Changed: (Long(96) * FileTime.NanosecondsPerSecond) + Word(104));
     }
 
     /// <summary>The id of the user who owns the file.</summary>

@@ -13,7 +13,10 @@ internal enum FileType
 }
 
 /// <summary>A time since 1970. A file's time has a wider range and a finer resolution than <see cref="DateTimeOffset"/>.</summary>
-internal readonly record struct FileTime(long Seconds, int Nanoseconds);
+internal readonly record struct FileTime(long Seconds, int Nanoseconds)
+{
+    public const long NanosecondsPerSecond = 1_000_000_000;
+}
 
 /// <summary>The part of an inode that a copy keeps.</summary>
 /// <param name="Mode">The twelve permission bits.</param>
@@ -27,4 +30,5 @@ internal readonly record struct FileIdentity(ulong Inode, uint Device, int Birth
 
 /// <summary>The result of statx.</summary>
 /// <param name="Mount">The mount ID; 0 on kernels before 5.8.</param>
-internal readonly record struct FileStatus(FileMetadata Metadata, FileIdentity Identity, long Length, int Links, ulong Mount);
+/// <param name="Changed">The inode's last change (ctime), in nanoseconds since 1970. No program can set it.</param>
+internal readonly record struct FileStatus(FileMetadata Metadata, FileIdentity Identity, long Length, int Links, ulong Mount, long Changed);

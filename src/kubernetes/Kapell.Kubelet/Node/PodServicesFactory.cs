@@ -63,12 +63,14 @@ internal static class PodServicesFactory
         ICgroups cgroups = host.Cgroups(options, time);
         DevicePluginSet plugins = new(options.RootDir, host.ConnectPlugin, changed, time, log);
         PodAllocations allocations = new(options, new NodeInventory(options.Allocation, host.Topology(machine)), plugins, cri, log);
+        PodFreezer freezer = new(options, time);
         return new PodServices
         {
             Options = options, Client = client, Reader = reader, Objects = objects, Volumes = volumes, Overruns = overruns,
             Plugins = new PluginRegistry(options.RootDir, [drivers, deviceDrivers, plugins], host.ConnectPlugin, time,
                 (what, why) => Log.TaskFailed(log, what, Log.Text(why))), Devices = devices,
-            CsiDrivers = drivers, CsiVolumes = driven, Mounts = mounts, Probes = new ProbeManager(handlers, events, time, log),
+            CsiDrivers = drivers, CsiVolumes = driven, Mounts = mounts, Freezer = freezer,
+            Probes = new ProbeManager(handlers, events, time, log) { WasPaused = freezer.WasPaused },
             Statuses = new StatusManager(client, time, log),
             Runtime = new PodRuntime(
                 cri, reader, images, new EnvironmentBuilder(objects, options, Allocatable), mounts, devices, features, handlers,

@@ -21,6 +21,9 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
 
     private readonly ConcurrentDictionary<string, ContainerProbes> _containers = new(StringComparer.Ordinal);
 
+    /// <summary>See <see cref="PodFreezer.WasPaused"/>. A probe that fails during a pause does not count.</summary>
+    public Func<string, long, bool> WasPaused { get; init; } = static (_, _) => false;
+
     /// <summary>The probe metrics of all running containers.</summary>
     public IEnumerable<ProbeTally> Tallies => _containers.Values.SelectMany(static c => c.Tallies);
 
@@ -136,8 +139,14 @@ internal sealed class ProbeManager(IHandlers handlers, KubeletEvents events, Tim
     {
         try
         {
+            long begun = time.GetTimestamp();
             HandlerResult result = await handlers.RunAsync(
                 HandlerUse.Probe, probe, target.Spec, target.Info.Id, target.PodIp, Seconds(probe, "timeoutSeconds", 1), stop);
+            if (!result.Success && WasPaused(target.Pod.Uid, begun))
+            {
+                return null;
+            }
+
             if (result.IsUnknown)
             {
                 stop.ThrowIfCancellationRequested();

@@ -63,6 +63,7 @@ internal sealed class KubeletRun(KubeletFlags flags, NodeHost host, TimeProvider
         shared.RuntimeAbilities.Update(
             await cri.Runtime.StatusAsync(new StatusRequest { Verbose = true }, cancellationToken: stopping), version);
         shared.Volumes.Prepare();
+        shared.Freezer.ThawAll();
         shared.QosCgroups.LimitReserved();
         Directory.CreateDirectory(options.PodLogsDir);
         NodeAgent agent = new(shared, pods, client is null ? null : new MirrorPods(client, pods!, shared.Statuses, options, _log));

@@ -37,6 +37,7 @@ internal sealed class KubeletServer : IAsyncDisposable
     private readonly TokenAuthenticator _authenticator;
     private readonly KubeletAuthorizer _authorizer;
     private readonly ContainerLogs _logs;
+    private readonly CopyEndpoint _copies;
     private readonly StreamEndpoints _streams;
     private readonly StatsEndpoints _stats;
     private readonly ILogger _log;
@@ -53,6 +54,7 @@ internal sealed class KubeletServer : IAsyncDisposable
         _time = time;
         _log = logs.CreateLogger("Kapell.Kubelet.Server");
         _authorizer = new KubeletAuthorizer(services.Client, options, time);
+        _copies = new CopyEndpoint(options.LocalPathDir, services.Freezer, time);
         _logs = new ContainerLogs(services.Reader, options, time);
         _streams = new StreamEndpoints(cri, services.Reader, options, time);
         _stats = new StatsEndpoints(new UsageReader(cri, services, () => agent.Pods), new NodeReadings(services, () => agent.Running),
@@ -209,6 +211,8 @@ internal sealed class KubeletServer : IAsyncDisposable
         ["runningpods"] => PodsAsync(context),
         ["localVolumes", string volume] when _options.LocalPathDir.Length > 0 =>
             new VolumeEndpoint(_options.LocalPathDir).ServeAsync(context, volume),
+        ["localVolumes", string volume, "companions"] when _options.LocalPathDir.Length > 0 => _copies.CompanionsAsync(context, volume),
+        ["localVolumes", string volumes, "copy"] when _options.LocalPathDir.Length > 0 => _copies.CopyAsync(context, volumes.Split(',')),
         _ => RouteReadOnlyAsync(context, path),
     };
 

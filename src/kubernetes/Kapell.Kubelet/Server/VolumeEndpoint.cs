@@ -18,6 +18,9 @@ internal sealed class VolumeEndpoint(string root)
 {
     private static readonly ConcurrentDictionary<string, bool> Receiving = new(StringComparer.Ordinal); // the staging folders in use
 
+    public static bool IsName(string volume) =>
+        volume.StartsWith("pvc-", StringComparison.Ordinal) && volume.All(static c => char.IsAsciiLetterOrDigit(c) || c == '-');
+
     /// <summary>
     /// GET returns an archive; 204 if the volume is empty, and 410 if its folder is missing. PUT fills a volume that has no files. The
     /// archive is a <see cref="TreeArchive"/> if the request has that format's header, and tar otherwise. POST takes such a volume back
@@ -25,7 +28,7 @@ internal sealed class VolumeEndpoint(string root)
     /// </summary>
     public async Task ServeAsync(HttpContext context, string volume)
     {
-        if (!volume.StartsWith("pvc-", StringComparison.Ordinal) || !volume.All(static c => char.IsAsciiLetterOrDigit(c) || c == '-'))
+        if (!IsName(volume))
         {
             await KubeletServer.TextAsync(context, 400, "this is not the name of a local-path volume");
             return;

@@ -23,41 +23,78 @@ internal static class TreeArchive
         File = 4,
         HardLink = 5,
         Omission = 6,
+        StampedFile = 7,
+        FileContent = 8,
+        VolumePart = 9,
+        Unfrozen = 10,
+        Heartbeat = 11,
     }
 
     /// <exception cref="InvalidDataException">The entries are no tree.</exception>
     public static void Write(Stream target, IEnumerable<TreeEntry> entries, CancellationToken stopping)
     {
-        BinaryWriter writer = new(new BufferedStream(target, Extent.BytesMax));
+        BinaryWriter writer = Begin(target);
         foreach (TreeEntry entry in TreeEntry.Checked(entries))
         {
-            stopping.ThrowIfCancellationRequested();
-            switch (entry)
-            {
-                case FolderStart folder:
-                    writer.Write((byte)Tag.FolderStart);
-                    WriteName(writer, folder.Name);
-                    break;
-                case FolderEnd end:
-                    writer.Write((byte)Tag.FolderEnd);
-                    WriteMetadata(writer, end.Metadata, end.Attributes);
-                    break;
-                case FileEntry file:
-                    writer.Write((byte)Tag.File);
-                    WriteFile(writer, file, stopping);
-                    break;
-                case HardLink link:
-                    writer.Write((byte)Tag.HardLink);
-                    WriteName(writer, link.Name);
-                    writer.Write7BitEncodedInt(link.Number);
-                    break;
-                case Omission omission:
-                    writer.Write((byte)Tag.Omission);
-                    WriteBytes(writer, Encoding.UTF8.GetBytes(omission.Reason));
-                    break;
-            }
+            Write(writer, entry, stopping);
         }
 
+        End(writer);
+    }
+
+    /// <summary>Begins an archive whose entries are written one by one, and are not checked.</summary>
+    public static BinaryWriter Begin(Stream target) => new(new BufferedStream(target, Extent.BytesMax));
+
+    public static void Write(BinaryWriter writer, TreeEntry entry, CancellationToken stopping)
+    {
+        stopping.ThrowIfCancellationRequested();
+        switch (entry)
+        {
+            case FolderStart folder:
+                writer.Write((byte)Tag.FolderStart);
+                WriteName(writer, folder.Name);
+                break;
+            case FolderEnd end:
+                writer.Write((byte)Tag.FolderEnd);
+                WriteMetadata(writer, end.Metadata, end.Attributes);
+                break;
+            case FileEntry { Stamp: { } stamp } file:
+                writer.Write((byte)Tag.StampedFile);
+                stamp.Write(writer);
+                writer.Write(file.IsKnown);
+                WriteFile(writer, file, stopping);
+                break;
+            case FileEntry file:
+                writer.Write((byte)Tag.File);
+                WriteFile(writer, file, stopping);
+                break;
+            case FileContent content:
+                writer.Write((byte)Tag.FileContent);
+                content.Stamp.Write(writer);
+                WriteContent(writer, content.Content, stopping);
+                break;
+            case HardLink link:
+                writer.Write((byte)Tag.HardLink);
+                WriteName(writer, link.Name);
+                writer.Write7BitEncodedInt(link.Number);
+                break;
+            case Omission omission:
+                writer.Write((byte)(omission is Unfrozen ? Tag.Unfrozen : Tag.Omission));
+                WriteBytes(writer, Encoding.UTF8.GetBytes(omission.Reason));
+                break;
+            case VolumePart part:
+                writer.Write((byte)Tag.VolumePart);
+                WriteBytes(writer, Encoding.UTF8.GetBytes(part.Volume));
+                break;
+            case Heartbeat:
+                writer.Write((byte)Tag.Heartbeat);
+                writer.Flush();
+                break;
+        }
+    }
+
+    public static void End(BinaryWriter writer)
+    {
         writer.Write((byte)Tag.End);
         writer.Flush();
     }
@@ -76,6 +113,11 @@ internal static class TreeArchive
                 Tag.File => ReadFile(reader, buffer),
                 Tag.HardLink => new HardLink(ReadName(reader), reader.Read7BitEncodedInt()),
                 Tag.Omission => new Omission(Encoding.ASCII.GetString(ReadBytes(reader, NameBytesMax))),
+                Tag.StampedFile => ReadStampedFile(reader, buffer),
+                Tag.FileContent => new FileContent(FileStamp.Read(reader), ReadContent(reader, buffer)),
+                Tag.VolumePart => new VolumePart(Encoding.UTF8.GetString(ReadBytes(reader, NameBytesMax))),
+                Tag.Unfrozen => new Unfrozen(Encoding.ASCII.GetString(ReadBytes(reader, NameBytesMax))),
+                Tag.Heartbeat => new Heartbeat(),
                 _ => throw new InvalidDataException("the archive has an entry of an unknown type"),
             };
         }
@@ -100,7 +142,12 @@ internal static class TreeArchive
             return;
         }
 
-        foreach (Extent extent in file.Content)
+        WriteContent(writer, file.Content, stopping);
+    }
+
+    private static void WriteContent(BinaryWriter writer, IEnumerable<Extent> content, CancellationToken stopping)
+    {
+        foreach (Extent extent in content)
         {
             stopping.ThrowIfCancellationRequested();
             writer.Write(true);
@@ -109,6 +156,18 @@ internal static class TreeArchive
         }
 
         writer.Write(false);
+    }
+
+    private static FileEntry ReadStampedFile(BinaryReader reader, byte[] buffer)
+    {
+        (FileStamp stamp, bool isKnown) = (FileStamp.Read(reader), reader.ReadBoolean());
+        FileEntry file = ReadFile(reader, buffer) with { Stamp = stamp, IsKnown = isKnown };
+        if (isKnown && file.Content.Any())
+        {
+            throw new InvalidDataException("the archive has data for a file that needs none");
+        }
+
+        return isKnown ? file with { Content = [] } : file;
     }
 
     private static FileEntry ReadFile(BinaryReader reader, byte[] buffer)

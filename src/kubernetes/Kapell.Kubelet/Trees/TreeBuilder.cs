@@ -19,7 +19,7 @@ internal sealed class TreeBuilder : IDisposable
     private const int SetIdBits = 0xC00, OwnerReadWrite = 0x180;
     private const UnixFileMode OnlyOwner = DurableFile.Private | UnixFileMode.UserExecute;
     private readonly string _path;
-    private readonly OpenFolder _staging; // holds the tree, and a link to each file with a FileEntry.Number
+    private readonly OpenFolder _staging; // holds the tree, each FileContent, and a link to each file with a FileEntry.Number
     private SafeFileHandle _current;
     private long _depth;
     private long _replaced;
@@ -55,8 +55,14 @@ internal sealed class TreeBuilder : IDisposable
                 case FileEntry file:
                     Add(NameOf(file.Name), file);
                     break;
+                case FileContent ahead:
+                    Keep(ahead);
+                    break;
                 case HardLink link:
                     Link(NameOf(link.Name), link.Number);
+                    break;
+                case Unfrozen unfrozen:
+                    Shortfall.Add("its files are not of one moment: " + unfrozen.Reason);
                     break;
                 case Omission omission:
                     Shortfall.Add(omission.Reason);
@@ -84,6 +90,14 @@ internal sealed class TreeBuilder : IDisposable
 
     private byte[] NameOf(byte[] name) => _depth == 0 ? FileCalls.Name(Root) : name;
 
+    private static byte[] NameOf(FileStamp stamp) => FileCalls.Name($"content-{stamp.Inode}-{stamp.Changed}-{stamp.Length}");
+
+    private void Keep(FileContent ahead)
+    {
+        byte[] name = NameOf(ahead.Stamp);
+        Demand(Create(name, () => TryWrite(name, ahead.Content)), "creating", name); // Before the tree, the current folder is the staging.
+    }
+
     private void Enter(byte[] name)
     {
         using SafeFileHandle outer = _current;
@@ -106,7 +120,14 @@ internal sealed class TreeBuilder : IDisposable
     private void Add(byte[] name, FileEntry file)
     {
         FileMetadata metadata = file.Metadata;
-        if (metadata.Type == FileType.Regular)
+        if (file is { IsKnown: true, Stamp: { } stamp, Metadata.Type: FileType.Regular })
+        {
+            // A walk may see a file twice, so its content stays. A file with further names may have no link to spare.
+            bool Take() => file.Number == 0 ? TreeCalls.MakeHardLink(_staging.Handle, NameOf(stamp), _current, name, 0) == 0
+                : FileCalls.Rename(_staging.Handle, NameOf(stamp), _current, name);
+            Demand(Create(name, Take), "creating", name);
+        }
+        else if (metadata.Type == FileType.Regular)
         {
             Demand(Create(name, () => TryWrite(name, file.Content)), "creating", name);
         }

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
+using Kapell.Kubelet.Files;
 using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Kubelet.Trees;
@@ -54,6 +55,17 @@ internal static partial class TreeCalls
 
     [LibraryImport("libc", EntryPoint = "syncfs", SetLastError = true)]
     public static partial int SyncFileSystem(SafeFileHandle file);
+
+    /// <summary>The clock that dates files, in nanoseconds since 1970. A <see cref="TimeProvider"/> may differ from it.</summary>
+    public static long Now()
+    {
+        Span<long> time = stackalloc long[2];
+        _ = ReadClock(clock: 0, time); // CLOCK_REALTIME cannot fail.
+        return (time[0] * FileTime.NanosecondsPerSecond) + time[1];
+    }
+
+    [LibraryImport("libc", EntryPoint = "clock_gettime")]
+    private static partial int ReadClock(int clock, Span<long> time);
 
     [LibraryImport("libc", EntryPoint = "syscall", SetLastError = true)]
     private static partial long Call(long number, SafeFileHandle folder, byte[] name, long mode, long device);

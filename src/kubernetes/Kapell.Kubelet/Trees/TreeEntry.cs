@@ -8,18 +8,21 @@ namespace Kapell.Kubelet.Trees;
 /// </summary>
 internal abstract record TreeEntry
 {
-    /// <summary>Passes on the entries of exactly one tree, none of which leads out of it.</summary>
+    /// <summary>Passes on the entries of exactly one tree for each volume, none of which leads out of it.</summary>
     /// <exception cref="InvalidDataException">The entries are anything else.</exception>
     public static IEnumerable<TreeEntry> Checked(IEnumerable<TreeEntry> entries)
     {
         long depth = 0;
-        bool isComplete = false;
+        string volume = "";
+        HashSet<string> begun = [], complete = [];
         foreach (TreeEntry entry in entries)
         {
             bool isValid = entry switch
             {
-                Omission => true,
-                _ when isComplete => false,
+                Omission or Heartbeat => true,
+                VolumePart => depth == 0,
+                _ when depth == 0 && complete.Contains(volume) => false,
+                FileContent => depth == 0,
                 FolderStart folder => IsName(folder.Name),
                 FolderEnd end => depth > 0 && end.Metadata.Type == FileType.Folder,
                 FileEntry file => IsName(file.Name) && Enum.IsDefined(file.Metadata.Type) && file.Metadata.Type != FileType.Folder,
@@ -32,15 +35,31 @@ internal abstract record TreeEntry
             }
 
             depth += entry switch { FolderStart => 1, FolderEnd => -1, _ => 0 };
-            isComplete |= depth == 0 && entry is not Omission;
+            if (entry is VolumePart part)
+            {
+                begun.Add(volume = part.Volume);
+            }
+            else if (depth == 0 && entry is FolderEnd or FileEntry or HardLink)
+            {
+                complete.Add(volume);
+            }
+
             yield return entry;
         }
 
-        if (!isComplete)
+        if (depth > 0 || complete.Count == 0 || !complete.IsSupersetOf(begun))
         {
             throw new InvalidDataException("the archive is incomplete");
         }
     }
+
+    /// <summary>Returns the entry with its data replaced, if it has any.</summary>
+    public TreeEntry WithContent(Func<IEnumerable<Extent>, IEnumerable<Extent>> change) => this switch
+    {
+        FileEntry file => file with { Content = change(file.Content) },
+        FileContent ahead => ahead with { Content = change(ahead.Content) },
+        _ => this,
+    };
 
     public static bool IsName(ReadOnlySpan<byte> name) => name is [_, .., 0] && !name[..^1].ContainsAny("/\0"u8)
         && !name.SequenceEqual(".\0"u8) && !name.SequenceEqual("..\0"u8);
@@ -63,13 +82,47 @@ internal sealed record FileEntry(byte[] Name, FileMetadata Metadata, IReadOnlyLi
 
     /// <summary>The data of a regular file. A reader enumerates them once and to their end, before it asks for the next entry.</summary>
     public IEnumerable<Extent> Content { get; init; } = [];
+
+    /// <summary>The version of a regular file with data; null if it may change unnoticed, or nobody has asked.</summary>
+    public FileStamp? Stamp { get; init; }
+
+    /// <summary>True if the receiver has the data of <see cref="Stamp"/> already, so that <see cref="Content"/> is empty.</summary>
+    public bool IsKnown { get; init; }
 }
+
+/// <summary>Identifies one version of a file. Each write gives the file another stamp.</summary>
+/// <param name="Changed">See <see cref="FileStatus.Changed"/>.</param>
+internal readonly record struct FileStamp(ulong Inode, long Changed, long Length)
+{
+    public const int Bytes = 24;
+
+    public static FileStamp Read(BinaryReader reader) => new(reader.ReadUInt64(), reader.ReadInt64(), reader.ReadInt64());
+
+    public void Write(BinaryWriter writer)
+    {
+        writer.Write(Inode);
+        writer.Write(Changed);
+        writer.Write(Length);
+    }
+}
+
+/// <summary>The data of a file, ahead of the tree. The tree does not use them if the file has changed again.</summary>
+internal sealed record FileContent(FileStamp Stamp, IEnumerable<Extent> Content) : TreeEntry;
+
+/// <summary>Names the volume of the following entries, in a copy of several.</summary>
+internal sealed record VolumePart(string Volume) : TreeEntry;
+
+/// <summary>Tells a receiver that a long walk goes on.</summary>
+internal sealed record Heartbeat : TreeEntry;
 
 /// <summary>A further name of an earlier <see cref="FileEntry"/>.</summary>
 internal sealed record HardLink(byte[] Name, int Number) : TreeEntry;
 
 /// <summary>Says what could not be read, and why.</summary>
-internal sealed record Omission(string Reason) : TreeEntry;
+internal record Omission(string Reason) : TreeEntry;
+
+/// <summary>Says why the tree's files are not of one moment.</summary>
+internal sealed record Unfrozen(string Reason) : Omission(Reason);
 
 /// <summary>A piece of a file. The gaps between extents are holes, and an extent without data marks the end of a final hole.</summary>
 /// <param name="Data">Valid until the next extent is read.</param>

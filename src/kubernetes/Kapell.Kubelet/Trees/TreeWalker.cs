@@ -14,6 +14,7 @@ internal sealed class TreeWalker
 {
     private const int LinkedFilesMax = 1 << 20; // 50 MB
     private readonly FolderCursor _cursor;
+    private readonly ChangeScan? _scan;
     private readonly Dictionary<FileIdentity, (int Number, int NamesLeft)> _linked = [];
     private readonly byte[] _buffer = new byte[Extent.BytesMax]; // also the kernel's limit for an attribute, and for their list
     private FileStatus _root;
@@ -21,15 +22,16 @@ internal sealed class TreeWalker
     private SafeFileHandle? _content; // the current entry's open file
     private string? _fault; // what the current entry lacks
 
-    private TreeWalker(FolderCursor cursor) => _cursor = cursor;
+    private TreeWalker(FolderCursor cursor, ChangeScan? scan) => (_cursor, _scan) = (cursor, scan);
 
     /// <param name="folder">The folder that holds the tree: a path that no pod can change.</param>
+    /// <param name="scan">Is told of each inode, and spares the reading of the files that it knows.</param>
     /// <exception cref="IOException">The tree is missing or nested too deeply, or the disk fails to list a folder.</exception>
-    public static IEnumerable<TreeEntry> Read(string folder, string tree)
+    public static IEnumerable<TreeEntry> Read(string folder, string tree, ChangeScan? scan = null)
     {
         using OpenFolder parent = OpenFolder.Open(folder);
         using FolderCursor cursor = new(parent.Handle);
-        TreeWalker walker = new(cursor);
+        TreeWalker walker = new(cursor, scan);
         byte[]? name = FileCalls.Name(tree);
         while (true)
         {
@@ -72,6 +74,11 @@ internal sealed class TreeWalker
             {
                 yield return entry;
             }
+
+            if (_content is not null)
+            {
+                _scan?.Note(FileCalls.StatusOf(_content)); // It may have changed while it was read.
+            }
         }
 
         _content = null;
@@ -84,6 +91,7 @@ internal sealed class TreeWalker
     private IEnumerable<TreeEntry> Leave()
     {
         _fault = null;
+        _scan?.Note(FileCalls.StatusOf(_cursor.Current)); // Its names may have changed since it was entered.
         yield return new FolderEnd(_cursor.Metadata, _cursor.IsLost ? [] : AttributesOf(_cursor.Current));
         if (_fault is not null)
         {
@@ -104,6 +112,7 @@ internal sealed class TreeWalker
             throw new IOException("another file system is mounted there");
         }
 
+        _scan?.Note(status);
         if (type == FileType.Folder)
         {
             _cursor.Enter(Opened(FileCalls.OpenFolder(found, FileCalls.Name("."))), name, status);
@@ -125,8 +134,13 @@ internal sealed class TreeWalker
         FileEntry file = new(name, status.Metadata, AttributesOf(found));
         if (type == FileType.Regular && status.Length > 0)
         {
-            _content = Opened(FileCalls.OpenAgain(found));
-            file = file with { Content = ContentOf(_content, status.Length) };
+            FileStamp? stamp = _scan?.StampOf(status);
+            file = file with { Stamp = stamp, IsKnown = stamp is not null && _scan!.Known.Contains(stamp.Value) };
+            if (!file.IsKnown)
+            {
+                _content = Opened(FileCalls.OpenAgain(found));
+                file = file with { Content = ContentOf(_content, status.Length) };
+            }
         }
         else if (type == FileType.Link)
         {

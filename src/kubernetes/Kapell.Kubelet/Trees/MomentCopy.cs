@@ -1,0 +1,231 @@
+using System.Runtime.Versioning;
+using Kapell.Kubelet.Files;
+using Microsoft.Win32.SafeHandles;
+
+namespace Kapell.Kubelet.Trees;
+
+/// <summary>Pauses the writers of some volumes while it runs an action, and cancels that action when the pause must end.</summary>
+/// <exception cref="IOException">The writers cannot be paused, or not for long enough.</exception>
+internal delegate void WriterPause(Action<CancellationToken> meanwhile);
+
+/// <summary>
+/// Reads volumes as a power cut would have left them. The files at rest are sent while the pods run. Then the pods are paused for one walk,
+/// which takes the tree and the remaining files into a <see cref="Spool"/>, so that a slow receiver does not prolong the pause.
+/// </summary>
+/// <param name="folder">The folder that holds the volumes.</param>
+internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, TimeProvider time) : IDisposable
+{
+    private const int RoundsMax = 3;
+
+    /// <summary>After a longer round, another one takes what has changed meanwhile.</summary>
+    private static readonly TimeSpan ShortRound = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan HeartbeatEvery = TimeSpan.FromSeconds(5), SyncMax = TimeSpan.FromMinutes(10);
+    private readonly SpoolTable<FileStamp, bool> _known = new(folder);
+    private long _heartbeatAt = time.GetTimestamp();
+
+    /// <summary>Null if no pod uses the volumes, or none can be paused.</summary>
+    public WriterPause? Pause { get; init; }
+
+    /// <summary>The explanation if files change during a copy without <see cref="Pause"/>.</summary>
+    public string WhyUnpaused { get; init; } = "they were written during the copy, by no pod that this node could pause";
+
+    /// <summary>The bytes that the disk can spare for the spool.</summary>
+    public long Room { get; init; } = long.MaxValue;
+
+    /// <summary>Notes a version whose data the receiver has from an earlier copy.</summary>
+    public void Skip(FileStamp stamp) => _known.Set(stamp, true);
+
+    /// <summary>Reads the volumes. If their files are not of one moment, each gets an <see cref="Unfrozen"/>.</summary>
+    [SupportedOSPlatform("linux")]
+    public IEnumerable<TreeEntry> Read(CancellationToken stopping)
+    {
+        string why = WhyUnpaused;
+        using Spool moment = new(folder) { Room = Room };
+        for (int round = 1; Pause is not null; round++)
+        {
+            long began = time.GetTimestamp();
+            ChangeScan scan = new(_known);
+            Listing listing = new(moment);
+            foreach (TreeEntry entry in Sync(stopping).Concat(SendAhead(scan, listing, stopping)))
+            {
+                yield return entry;
+            }
+
+            bool isTaken = scan.IsQuiet && listing.TryEnd();
+            if (!isTaken && round < RoundsMax && time.GetElapsedTime(began) > ShortRound)
+            {
+                continue;
+            }
+
+            if (!isTaken && TakePaused(Pause, scan, moment) is { } fault)
+            {
+                why = fault;
+                break;
+            }
+
+            moment.Position = 0;
+            foreach (TreeEntry entry in TreeArchive.Read(moment).Concat(Verdict(scan, why)))
+            {
+                yield return entry;
+            }
+
+            yield break;
+        }
+
+        moment.SetLength(0);
+        ChangeScan last = new(_known);
+        foreach (TreeEntry entry in Sync(stopping).Concat(Walk(last)).Concat(Verdict(last, why)))
+        {
+            yield return entry;
+        }
+    }
+
+    public void Dispose() => _known.Dispose();
+
+    [SupportedOSPlatform("linux")]
+    private IEnumerable<TreeEntry> Sync(CancellationToken stopping)
+    {
+        Task syncing = Task.Run(() =>
+        {
+            foreach (string volume in volumes)
+            {
+                // A volume that is no folder has no files to sync, and a failed write-back is for the volume's pods to report.
+                using OpenFolder parent = OpenFolder.Open(folder);
+                using SafeFileHandle own = FileCalls.OpenFolder(parent.Handle, FileCalls.Name(volume));
+                _ = TreeCalls.SyncFileSystem(own.IsInvalid ? parent.Handle : own);
+            }
+        }, stopping);
+        for (long began = time.GetTimestamp(); Task.WaitAny([syncing], (int)HeartbeatEvery.TotalMilliseconds, stopping) < 0;)
+        {
+            if (time.GetElapsedTime(began) > SyncMax)
+            {
+                throw new IOException($"its disk has not finished a sync in {SyncMax.TotalMinutes} minutes");
+            }
+
+            yield return new Heartbeat();
+        }
+
+        syncing.GetAwaiter().GetResult();
+    }
+
+    [SupportedOSPlatform("linux")]
+    private IEnumerable<TreeEntry> Walk(ChangeScan scan)
+    {
+        foreach (TreeEntry entry in volumes.SelectMany(volume => TreeWalker.Read(folder, volume, scan).Prepend(new VolumePart(volume))))
+        {
+            yield return entry;
+            if (time.GetElapsedTime(_heartbeatAt) > HeartbeatEvery)
+            {
+                _heartbeatAt = time.GetTimestamp();
+                yield return new Heartbeat();
+            }
+        }
+    }
+
+    /// <summary>Sends the files at rest that the receiver lacks. If there are none, the listing is a moment's tree.</summary>
+    [SupportedOSPlatform("linux")]
+    private IEnumerable<TreeEntry> SendAhead(ChangeScan scan, Listing listing, CancellationToken stopping)
+    {
+        foreach (TreeEntry entry in Walk(scan))
+        {
+            if (entry is FileEntry { IsKnown: false, Stamp: { } stamp } file)
+            {
+                listing.GiveUp();
+                yield return new FileContent(stamp, KnownOnceRead(stamp, file.Content));
+                continue;
+            }
+
+            if (entry is VolumePart or Heartbeat)
+            {
+                yield return entry;
+            }
+
+            if (!scan.IsQuiet)
+            {
+                listing.GiveUp();
+            }
+
+            listing.Add(entry, stopping);
+        }
+    }
+
+    private IEnumerable<Extent> KnownOnceRead(FileStamp stamp, IEnumerable<Extent> content)
+    {
+        long end = 0;
+        foreach (Extent extent in content)
+        {
+            end = extent.Offset + extent.Data.Length;
+            yield return extent;
+        }
+
+        if (end == stamp.Length)
+        {
+            Skip(stamp);
+        }
+    }
+
+    /// <returns>Why the spool has no moment; null if it has.</returns>
+    [SupportedOSPlatform("linux")]
+    private string? TakePaused(WriterPause pause, ChangeScan scan, Spool moment)
+    {
+        try
+        {
+            moment.SetLength(0);
+            pause(late =>
+            {
+                scan.Restart();
+                TreeArchive.Write(moment, Walk(scan), late);
+            });
+            return null;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return e.Message;
+        }
+    }
+
+    [SupportedOSPlatform("linux")]
+    private IEnumerable<TreeEntry> Verdict(ChangeScan scan, string why)
+    {
+        foreach (string volume in scan.SawWrite ? volumes : [])
+        {
+            yield return new VolumePart(volume);
+            yield return new Unfrozen(why);
+        }
+    }
+
+    /// <summary>The tree of a walk in which nothing has changed so far.</summary>
+    private sealed class Listing
+    {
+        private BinaryWriter? _writer;
+
+        public Listing(Spool spool)
+        {
+            spool.SetLength(0);
+            _writer = TreeArchive.Begin(spool);
+        }
+
+        public void GiveUp() => _writer = null;
+
+        public void Add(TreeEntry entry, CancellationToken stopping) => Try(writer => TreeArchive.Write(writer, entry, stopping));
+
+        public bool TryEnd() => Try(TreeArchive.End);
+
+        private bool Try(Action<BinaryWriter> write)
+        {
+            try
+            {
+                if (_writer is not null)
+                {
+                    write(_writer);
+                }
+            }
+            catch (IOException)
+            {
+                GiveUp(); // The pause then finds the same lack of room, and reports it.
+            }
+
+            return _writer is not null;
+        }
+    }
+}
