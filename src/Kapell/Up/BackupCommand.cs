@@ -92,7 +92,14 @@ internal static class BackupCommand
                     (settings[S3Settings.LockDays], settings[S3Settings.LockMode]) = ($"{lockDays.Value}", lockMode.Value);
                 }
 
+                bool isFirstBucket = !copies.IsOn;
                 await copies.SetAsync(settings, stopping);
+                if (isFirstBucket && VolumeRepository.Exists(layout))
+                {
+                    // The bucket gets no repository, so it needs a whole backup.
+                    await SaveAsync(layout, named: null, askedForVolumes: true, copies, time, output, stopping);
+                }
+
                 await copies.CopyNewestAsync(server.NodeName, stopping);
                 output.WriteLine($"every backup of this server is copied to {url}"
                     + (settings.ContainsKey(S3Settings.SessionToken) ? ", until the session token expires" : "")
@@ -129,10 +136,16 @@ internal static class BackupCommand
             StaleTime = named is null ? null : () => BackupKeeper.LastConfirmed(layout, time),
             Cluster = (client, server.NodeName),
             Progress = Console.Error.WriteLine,
+            SharesVolumes = named is null,
         };
         BackupFacts saved = await backup.SaveAsync(file, server.EtcdPort, withVolumes, stopping);
         output.WriteLine($"{file}: revision {saved.Revision}, {new FileInfo(file).Length >> 10} KiB"
             + (withVolumes ? ", with volumes" : ""));
+        if (saved.Repository is { } repository)
+        {
+            output.WriteLine($"its volumes are in {repository}; kapell backup save FILE makes one whole file");
+        }
+
         output.Write(saved.LeftOut.Length > 0 ? saved.LeftOut + "\n" : "");
         BackupSource.WarnOfLostKeys(saved, output);
         output.Write(File.Exists(layout.PhraseShownFile) ? ""

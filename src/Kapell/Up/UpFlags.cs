@@ -88,7 +88,7 @@ internal sealed class UpFlags
             "With several servers: an unused IPv4 or IPv6 address in their network. One healthy server holds it, for "
                 + "kubectl on other machines. Each server needs the flag.");
         _backupVolumes = flags.Bool("backup-volumes", false,
-            "Include all nodes' local-path volumes in the backups made every six hours. Each of the week's 28 is a full copy.");
+            "Include all nodes' local-path volumes in the backups made every six hours. They share a restic repository.");
         _simulated = flags.String("simulated-nodes", "0",
             "The number of simulated nodes to add. The pods of namespace \"simulated\" are scheduled to them, and run no containers. " +
                 "MIN:MAX starts an autoscaler that scales the nodes with the pods.");

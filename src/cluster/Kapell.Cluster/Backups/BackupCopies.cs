@@ -15,8 +15,10 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
 
     private string SettingsFile => layout.ConfFile(SettingsName);
 
+    public bool IsOn => File.Exists(SettingsFile);
+
     /// <summary>The bucket that gets a copy of each backup. Null: backups are not copied.</summary>
-    public Uri? Place => File.Exists(SettingsFile) ? new Uri(Settings()[IBucket.Place]) : null;
+    public Uri? Place => IsOn ? new Uri(Settings()[IBucket.Place]) : null;
 
     /// <summary>True if the settings are intact, and name this bucket.</summary>
     public bool GoTo(Uri place)

@@ -211,7 +211,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         Directory.CreateDirectory(layout.Backups);
         PrivateFile.SetMode(layout.Backups, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
         using KubeClient? client = WithVolumes ? Connect?.Invoke() : null;
-        ClusterBackup writer = new(layout, time) { Cluster = client is null ? null : (client, server) };
+        ClusterBackup writer = new(layout, time) { Cluster = client is null ? null : (client, server), SharesVolumes = true };
         string file = Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow()));
         BackupFacts saved = await writer.SaveAsync(file, etcdPort, WithVolumes, stopping);
         if (saved.LeftOut.Length > 0)
@@ -225,6 +225,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         }
 
         await ExpireAsync(stopping);
+        await Task.Run(() => VolumeRepository.Expire(layout, time, stopping), stopping);
         return saved;
     }
 

@@ -23,6 +23,9 @@ internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string Cl
     /// <summary>A warning about volume files that a newly made backup lacks; empty if it is complete.</summary>
     public string LeftOut { get; init; } = "";
 
+    /// <summary>The folder with the volumes of a newly made backup; null if the backup has them itself.</summary>
+    public string? Repository { get; init; }
+
     /// <summary>True if a newly made backup lacks files of local-path claims.</summary>
     public bool LacksClaims { get; init; }
 
@@ -75,6 +78,9 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 
     /// <summary>An administrator's client and this server's name, with which the volumes of other nodes are saved too.</summary>
     public (KubeClient Client, string Server)? Cluster { get; init; }
+
+    /// <summary>True puts the volumes into the <see cref="VolumeRepository"/>, unless backups are copied to a bucket.</summary>
+    public bool SharesVolumes { get; init; }
 
     /// <summary>Gives the date for a backup that no quorum confirms as current. Null: such a backup is refused.</summary>
     public Func<DateTimeOffset>? StaleTime { get; init; }
@@ -141,7 +147,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     }
 
     /// <param name="etcdPort">The store's client port on this machine.</param>
-    /// <param name="withVolumes">True to include the local-path volumes. Pods may write to them during the backup.</param>
+    /// <param name="withVolumes">True to include the local-path volumes.</param>
     /// <exception cref="UpException">The store does not answer or may be stale, or an incomplete backup would replace one.</exception>
     public async Task<BackupFacts> SaveAsync(string file, int etcdPort, bool withVolumes, CancellationToken stopping)
     {
@@ -159,7 +165,12 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         EtcdClientOptions store = members.Options([$"https://127.0.0.1:{etcdPort}"]);
         await using SnapshotStream snapshot = await SnapshotStream.OpenAsync(store, stopping);
         facts = facts with { LostKeys = snapshot.LostKeys };
-        facts = await Task.Run(() => WriteAsync(draft.Stream, snapshot, facts, stopping), stopping);
+
+        // The repository stays locked until the backup has its name, or an expiry would delete its snapshots.
+        string phrase = BackupPhrase.Ensure(layout);
+        bool isShared = SharesVolumes && !new BackupCopies(layout, time, open: null).IsOn;
+        using VolumeRepository? repository = isShared ? new(layout, phrase, time, stopping) : null;
+        facts = await Task.Run(() => WriteAsync(draft.Stream, phrase, snapshot, facts, repository, file, stopping), stopping);
         if (facts.LacksClaims && TimeOf(file) is null && new FileInfo(file) is { Exists: true, Length: > 0 })
         {
             // The earlier backup may hold the only copy of what this one lacks.
@@ -242,7 +253,8 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         plain.CopyTo(Stream.Null); // The archive can end before the last chunk, which must be authenticated too.
         if (format == SectionsFormat)
         {
-            volumes?.Read(new VolumeSections(source, phrase));
+            using VolumeSections sections = new(source, phrase) { Folder = DurableFile.ParentOf(file) };
+            volumes?.Read(sections);
         }
     }
 
@@ -264,9 +276,8 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         (BackupFacts facts, long format) = ReadFacts(Expect(new PaxReader(unpacked), About).ReadAll());
         if (format == SectionsFormat)
         {
-            source.Position = 0;
-            SealedFile.Skip(source);
-            return (facts, new VolumeSections(source, phrase).ReadTable());
+            using VolumeSections sections = SectionsOf(source, phrase);
+            return (facts, sections.ReadTable());
         }
 
         VolumeRestore listed = new("", new VolumeProgress(time, null)) { IsWanted = static _ => false };
@@ -276,6 +287,35 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         }
 
         return (facts, [.. listed.Found.Select(static volume => new VolumeSection(volume, null) { HasFiles = true })]);
+    }
+
+    /// <summary>Reads which of a backup's volumes are in a repository.</summary>
+    /// <exception cref="InvalidDataException">The file is damaged, or the phrase is wrong.</exception>
+    public static Dictionary<string, SnapshotLink> ReadLinks(string file, string phrase)
+    {
+        using FileStream source = File.OpenRead(file);
+        using GZipStream unpacked = new(SealedFile.Read(source, phrase), CompressionMode.Decompress);
+        Dictionary<string, SnapshotLink> links = [];
+        if (ReadFacts(Expect(new PaxReader(unpacked), About).ReadAll()).Format == SectionsFormat)
+        {
+            using VolumeSections sections = SectionsOf(source, phrase);
+            foreach (VolumeSection row in sections.ReadTable().Where(static row => row.Offset > 0))
+            {
+                if (sections.LinkOf(row) is { } link)
+                {
+                    links[row.Volume] = link;
+                }
+            }
+        }
+
+        return links;
+    }
+
+    private static VolumeSections SectionsOf(Stream source, string phrase)
+    {
+        source.Position = 0;
+        SealedFile.Skip(source);
+        return new VolumeSections(source, phrase);
     }
 
     private static void RefuseOtherFile(string file)
@@ -372,9 +412,9 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     }
 
     /// <returns>The facts, with the files of volumes that are left out.</returns>
-    private async Task<BackupFacts> WriteAsync(Stream target, Stream snapshot, BackupFacts facts, CancellationToken stopping)
+    private async Task<BackupFacts> WriteAsync(Stream target, string phrase, Stream snapshot, BackupFacts facts,
+        VolumeRepository? repository, string file, CancellationToken stopping)
     {
-        string phrase = BackupPhrase.Ensure(layout);
         if (!facts.HasVolumes || !Platform.IsLinux)
         {
             WriteStore(target, phrase, snapshot, facts, PlainFormat);
@@ -382,9 +422,19 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         }
 
         WriteStore(target, phrase, snapshot, facts, SectionsFormat);
-        VolumeBackup volumes = new(new VolumeSections(target, phrase), layout, new VolumeProgress(time, Progress), time);
+        using VolumeSections sections = new(target, phrase);
+        VolumeBackup volumes = new(sections, layout, new VolumeProgress(time, Progress), time)
+        {
+            Repository = repository,
+            Name = Path.GetFileName(file),
+        };
         await volumes.WriteAsync(Cluster, stopping);
-        return facts with { LeftOut = string.Join('\n', volumes.LeftOut), LacksClaims = volumes.LacksClaims };
+        return facts with
+        {
+            LeftOut = string.Join('\n', volumes.LeftOut),
+            LacksClaims = volumes.LacksClaims,
+            Repository = Directory.Exists(repository?.Folder) ? repository.Folder : null,
+        };
     }
 
     private void WriteStore(Stream target, string phrase, Stream snapshot, BackupFacts facts, int format)

@@ -45,6 +45,51 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
         return ContentOf(answer);
     }
 
+    /// <summary>Asks which volumes a node copies together with one that has files.</summary>
+    /// <returns>No companions if no pod uses the volume, and null if the node makes no copies of one moment.</returns>
+    public async Task<(VolumeContent Content, string[] Companions)?> FindCompanionsAsync(LocalClaim claim, CancellationToken stopping)
+    {
+        using CancellationTokenSource deadline = new(SilenceMax, time);
+        using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
+        using HttpRequestMessage request = new(HttpMethod.Get, RouteOf(claim, "/companions"));
+        using HttpResponseMessage answer = await client.SendAsync(request, deadline.Token);
+        if (answer.StatusCode == HttpStatusCode.NotFound)
+        {
+            return null;
+        }
+
+        await Accepted(answer, claim).Content.LoadIntoBufferAsync(AnswerBytesMax, deadline.Token);
+        string names = await answer.Content.ReadAsStringAsync(deadline.Token);
+        return (ContentOf(answer), names.Split(',', StringSplitOptions.RemoveEmptyEntries));
+    }
+
+    /// <summary>Streams a <see cref="MomentCopy"/> of some claims of one node.</summary>
+    /// <param name="known">See <see cref="MomentCopy.Skip"/>.</param>
+    /// <param name="mayFillDisk">True if the reader watches the free space itself, or if the node is this machine.</param>
+    /// <param name="read">Gets the entries. Their enumeration blocks the thread.</param>
+    /// <exception cref="OperationCanceledException">The node is silent for too long.</exception>
+    public async Task CopyAsync(IReadOnlyList<LocalClaim> claims, IEnumerable<FileStamp> known, bool mayFillDisk,
+        Action<IEnumerable<TreeEntry>> read, CancellationToken stopping)
+    {
+        await using Spool stamps = new(layout.DataDir);
+        BinaryWriter writer = new(new BufferedStream(stamps));
+        foreach (FileStamp stamp in known)
+        {
+            stamp.Write(writer);
+        }
+
+        writer.Flush();
+        stamps.Position = 0;
+        using CancellationTokenSource deadline = new(SilenceMax + TimeSpan.FromSeconds(stamps.Length / SlowLineBytesPerSecond), time);
+        using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
+        LocalClaim all = claims[0] with { Volume = string.Join(',', claims.Select(static claim => claim.Volume)) };
+        using HttpRequestMessage request = new(HttpMethod.Post, RouteOf(all, "/copy")) { Content = new StreamContent(stamps) };
+        using HttpResponseMessage answer = await client.SendAsync(request, deadline.Token);
+        Stream content = await Accepted(answer, all).Content.ReadAsStreamAsync(deadline.Token);
+        using Download body = new(content, deadline, mayFillDisk ? null : layout.DataDir);
+        await Task.Run(() => read(TreeArchive.Read(body)), stopping);
+    }
+
     public async Task<VolumeContent> LookAsync(LocalClaim claim, CancellationToken stopping) => (await AskAsync(claim, stopping)).Content;
 
     /// <summary>True if a volume without files has an earlier folder among its node's <see cref="DeletedVolumes"/>.</summary>
@@ -127,15 +172,22 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
     private async Task<HttpResponseMessage> SendAsync(
         HttpMethod method, LocalClaim claim, HttpContent? body, CancellationToken deadline, WantedDeletion? wanted = null)
     {
-        string path = $"/api/v1/nodes/{Uri.EscapeDataString(claim.Node)}/proxy/localVolumes/{Uri.EscapeDataString(claim.Volume)}";
-        using HttpRequestMessage request = new(method, new Uri(path, UriKind.Relative)) { Content = body };
+        using HttpRequestMessage request = new(method, RouteOf(claim, "")) { Content = body };
         request.Headers.Add(TreeArchive.Header, TreeArchive.Version);
         if (wanted is not null)
         {
             request.Headers.Add(DeletedVolumes.Header, wanted.ToHeader());
         }
 
-        HttpResponseMessage answer = await client.SendAsync(request, deadline);
+        return Accepted(await client.SendAsync(request, deadline), claim);
+    }
+
+    private static Uri RouteOf(LocalClaim claim, string ending) => new(
+        $"/api/v1/nodes/{Uri.EscapeDataString(claim.Node)}/proxy/localVolumes/{Uri.EscapeDataString(claim.Volume)}{ending}",
+        UriKind.Relative);
+
+    private static HttpResponseMessage Accepted(HttpResponseMessage answer, LocalClaim claim)
+    {
         if (answer.IsSuccessStatusCode || answer.StatusCode == HttpStatusCode.Gone)
         {
             return answer;
@@ -149,11 +201,12 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
         }
     }
 
-    /// <summary>The body of a node's answer, with a deadline for each read. It must leave room for the store.</summary>
-    private sealed class Download(Stream body, CancellationTokenSource deadline, string dataDir) : OneWayStream(FileAccess.Read)
+    /// <summary>The body of a node's answer, with a deadline for each read.</summary>
+    /// <param name="dataDir">The folder in which the answer must leave room for the store; null for no limit.</param>
+    private sealed class Download(Stream body, CancellationTokenSource deadline, string? dataDir) : OneWayStream(FileAccess.Read)
     {
         private readonly byte[] _buffer = new byte[Extent.BytesMax];
-        private long _room = new DriveInfo(dataDir).AvailableFreeSpace / 3 * 2;
+        private long _room = dataDir is null ? long.MaxValue : new DriveInfo(dataDir).AvailableFreeSpace / 3 * 2;
 
         public override int Read(Span<byte> buffer)
         {

@@ -3,18 +3,34 @@ using Kapell.Base;
 using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Cluster.Restic;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
 
 namespace Kapell.Cluster.Backups;
 
-/// <summary>Adds the local-path volumes of this server and of other nodes to a backup. A volume that fails costs only itself.</summary>
+/// <summary>
+/// Adds the local-path volumes of this server and of other nodes to a backup. A kubelet copies the volumes of its pods, because it can
+/// pause those. A copy that fails costs only its own volumes.
+/// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout, VolumeProgress progress, TimeProvider time)
 {
     private readonly HashSet<string> _silentNodes = [];
+    private readonly HashSet<string> _apart = []; // the volumes whose group has failed
 
-    /// <summary>A line for each volume whose files are missing or incomplete.</summary>
+    /// <summary>The rows of the volumes that are dealt with, by name. Their nodes are not filled in.</summary>
+    private readonly Dictionary<string, VolumeSection> _saved = [];
+    private LocalClaim[] _claims = [];
+    private string? _server;
+
+    /// <summary>Null puts the files into the backup itself.</summary>
+    public VolumeRepository? Repository { get; init; }
+
+    /// <summary>The backup's file name.</summary>
+    public string Name { get; init; } = "";
+
+    /// <summary>A line for each volume whose files are missing, incomplete or not of one moment.</summary>
     public List<string> LeftOut { get; } = [];
 
     /// <summary>See <see cref="BackupFacts.LacksClaims"/>.</summary>
@@ -23,11 +39,12 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
     /// <param name="cluster">See <see cref="ClusterBackup.Cluster"/>.</param>
     public async Task WriteAsync((KubeClient Client, string Server)? cluster, CancellationToken stopping)
     {
-        LocalClaim[] claims = cluster is null ? [] : await ListAsync(cluster.Value.Client, stopping);
-        LocalClaim[] remote = [.. claims.Where(claim => claim.Node != cluster?.Server)];
+        (_claims, _server) = (cluster is null ? [] : await ListAsync(cluster.Value.Client, stopping), cluster?.Server);
+        NodeVolumes? nodes = cluster is null ? null : new(cluster.Value.Client, layout, time);
+        LocalClaim[] remote = [.. _claims.Where(claim => claim.Node != _server)];
         string[] own = !Directory.Exists(layout.Volumes) ? [] : [.. Directory.GetFileSystemEntries(layout.Volumes)
             .Select(static path => Path.GetFileName(path)).Where(static name => !VolumeRestore.IsWorkFolder(name))];
-        LocalClaim[] missing = [.. claims.Except(remote).ExceptBy(own, static claim => claim.Volume)];
+        LocalClaim[] missing = [.. _claims.Except(remote).ExceptBy(own, static claim => claim.Volume)];
         foreach (LocalClaim claim in missing)
         {
             Lack($"{claim}", "its folder is missing");
@@ -37,27 +54,35 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
             .. own.Order(StringComparer.Ordinal).Select(static volume => new VolumeSection(volume, null)),
             .. missing.Select(static claim => new VolumeSection(claim.Volume, null))];
         sections.WriteTable(table);
-
-        // A restore may have left a stale folder of another node's volume here, which must not stand in for the current one.
-        HashSet<string> fetched = [];
         for (int i = 0; i < remote.Length; i++)
         {
-            if (await FetchAsync(table[i], remote[i], new NodeVolumes(cluster!.Value.Client, layout, time), stopping) is { } row)
+            if (!_saved.ContainsKey(remote[i].Volume) && await FetchAsync(remote[i], nodes!, stopping) is { } fault)
             {
-                table[i] = row;
-                fetched.Add(row.Volume);
+                Lack($"{remote[i]}", fault);
             }
+
+            table[i] = (_saved.GetValueOrDefault(remote[i].Volume) ?? table[i]) with { Node = remote[i].Node };
         }
 
+        // A restore may have left a stale folder of another node's volume here, which must not stand in for the current one.
+        HashSet<string> fetched = [.. _saved.Keys];
         for (int i = remote.Length; i < remote.Length + own.Length; i++)
         {
-            string volume = table[i].Volume;
-            string title = claims.FirstOrDefault(claim => claim.Volume == volume)?.ToString() ?? $"the volume {volume}";
-            table[i] = fetched.Contains(volume) ? table[i] : AddOwn(table[i], title, stopping);
+            table[i] = fetched.Contains(table[i].Volume) ? table[i] : await AddOwnAsync(table[i], nodes, stopping);
         }
 
         sections.WriteTable(table);
+        if (Repository?.DamagedPacks is > 0 and int damaged)
+        {
+            LeftOut.Add($"warning: {Repository.Folder} had {CountedNoun.Of(damaged, "damaged file")} (see dmesg). This backup has all data "
+                + "again, and earlier ones may lack files that have changed since");
+        }
     }
+
+    /// <summary>Leaves out what a backup's own archive does not need, so that earlier releases read it where they can.</summary>
+    private static IEnumerable<TreeEntry> Plain(IEnumerable<TreeEntry> entries, bool isOneVolume) => entries
+        .Where(entry => entry is not Heartbeat && !(isOneVolume && entry is VolumePart))
+        .Select(static entry => entry is FileEntry { IsKnown: false } file ? file with { Stamp = null } : entry);
 
     private async Task<LocalClaim[]> ListAsync(KubeClient client, CancellationToken stopping)
     {
@@ -73,41 +98,116 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
         }
     }
 
-    /// <returns>Null if the node has not delivered the volume.</returns>
-    private async Task<VolumeSection?> FetchAsync(VolumeSection row, LocalClaim claim, NodeVolumes nodes, CancellationToken stopping)
+    /// <summary>Takes a claim and its companions from their kubelet. One of this server that no pod uses is left to the caller.</summary>
+    /// <returns>Why the kubelet has not delivered; null if it has, or need not.</returns>
+    private async Task<string?> FetchAsync(LocalClaim claim, NodeVolumes nodes, CancellationToken stopping)
     {
-        string fault = "the node does not answer";
+        const string Silent = "the node does not answer", Missing = "its folder is missing";
+        if (_silentNodes.Contains(claim.Node))
+        {
+            return Silent;
+        }
+
         try
         {
-            if (!_silentNodes.Contains(claim.Node))
+            (VolumeContent content, string[] companions) =
+                await nodes.FindCompanionsAsync(claim, stopping) ?? (await FetchFromOlderAsync(claim, nodes, stopping), []);
+            if (content == VolumeContent.Missing)
             {
-                VolumeContent content = await nodes.ReadAsync(claim, tree => row = Add(row, $"{claim}", tree, stopping), stopping);
-                if (content != VolumeContent.Missing)
-                {
-                    return row;
-                }
-
-                fault = "its folder is missing";
+                return Missing;
             }
+
+            if (_saved.ContainsKey(claim.Volume) || (claim.Node == _server && companions.Length == 0))
+            {
+                return null;
+            }
+
+            if (content == VolumeContent.Empty)
+            {
+                _saved[claim.Volume] = new VolumeSection(claim.Volume, null);
+                return null;
+            }
+
+            LocalClaim[] group = [.. _claims.Where(c => c.Node == claim.Node && companions.Contains(c.Volume)).Prepend(claim)
+                .DistinctBy(static c => c.Volume).ExceptBy(_saved.Keys, static c => c.Volume)];
+            if (_apart.Contains(claim.Volume) || !await TryCopyTogetherAsync(group, nodes, stopping))
+            {
+                await CopyAsync([claim], nodes, stopping);
+            }
+
+            return null;
         }
         catch (OperationCanceledException) when (!stopping.IsCancellationRequested)
         {
             _silentNodes.Add(claim.Node);
+            return Silent;
         }
         catch (Exception e) when (TreeArchive.IsFault(e) || Polling.IsTransient(e, stopping))
         {
-            fault = Polling.Reason(e);
+            return Polling.Reason(e);
         }
-
-        Lack($"{claim}", fault);
-        return null;
     }
 
-    private VolumeSection AddOwn(VolumeSection row, string title, CancellationToken stopping)
+    /// <returns>False if each claim must be copied alone, so that one that fails does not cost the others.</returns>
+    private async Task<bool> TryCopyTogetherAsync(LocalClaim[] group, NodeVolumes nodes, CancellationToken stopping)
     {
         try
         {
-            return Add(row, title, TreeWalker.Read(layout.Volumes, row.Volume), stopping);
+            await CopyAsync(group, nodes, stopping);
+            return true;
+        }
+        catch (Exception e) when (group.Length > 1 && (TreeArchive.IsFault(e) || e is HttpRequestException))
+        {
+            _apart.UnionWith(group.Select(static claim => claim.Volume));
+            return _saved.ContainsKey(group[0].Volume);
+        }
+    }
+
+    private async Task CopyAsync(LocalClaim[] group, NodeVolumes nodes, CancellationToken stopping)
+    {
+        string[] volumes = [.. group.Select(static claim => claim.Volume)];
+        TreeEntry[] ending = _apart.Contains(volumes[0]) ? [new Unfrozen("the copy together with its pod's other claims has failed")] : [];
+        using SnapshotWriter? copy = Repository?.BeginCopy(volumes);
+        await nodes.CopyAsync(group, copy?.Known ?? [], mayFillDisk: copy is not null || group[0].Node == _server,
+            entries => Store(volumes, group[0].Node, copy, entries.Concat(ending), stopping), stopping);
+    }
+
+    private async Task<VolumeContent> FetchFromOlderAsync(LocalClaim claim, NodeVolumes nodes, CancellationToken stopping)
+    {
+        if (claim.Node == _server)
+        {
+            return VolumeContent.Files;
+        }
+
+        using SnapshotWriter? copy = Repository?.BeginCopy([]);
+        VolumePart part = new(claim.Volume);
+        Unfrozen unfrozen = new("its node runs an older program, which pauses no pods");
+        return await nodes.ReadAsync(claim,
+            tree => Store([claim.Volume], claim.Node, copy, tree.Prepend(part).Append(unfrozen), stopping), stopping);
+    }
+
+    private async Task<VolumeSection> AddOwnAsync(VolumeSection row, NodeVolumes? nodes, CancellationToken stopping)
+    {
+        LocalClaim? claim = Array.Find(_claims, claim => claim.Volume == row.Volume && claim.Node == _server);
+        string? fault = claim is null || _saved.ContainsKey(row.Volume) ? null : await FetchAsync(claim, nodes!, stopping);
+        try
+        {
+            if (!_saved.ContainsKey(row.Volume))
+            {
+                using SnapshotWriter? copy = Repository?.BeginCopy([row.Volume]);
+                using MomentCopy files = new(layout.Volumes, [row.Volume], time)
+                {
+                    WhyUnpaused = "they were written during the copy" + (fault is null ? "" : $", and no pod was paused: {fault}"),
+                };
+                foreach (FileStamp stamp in copy?.Known ?? [])
+                {
+                    files.Skip(stamp);
+                }
+
+                Store([row.Volume], _server, copy, files.Read(stopping), stopping);
+            }
+
+            return _saved[row.Volume];
         }
         catch (Exception e) when (TreeArchive.IsFault(e))
         {
@@ -116,39 +216,56 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
                 return row; // The provisioner has deleted the volume since it was listed.
             }
 
-            Lack(title, e.Message);
+            Lack(TitleOf(row.Volume), e.Message);
             return row with { HasFailed = true };
         }
     }
 
-    private VolumeSection Add(VolumeSection row, string title, IEnumerable<TreeEntry> entries, CancellationToken stopping)
+    /// <param name="node">The node whose files these are.</param>
+    /// <param name="copy">Null without a <see cref="Repository"/>.</param>
+    private void Store(string[] volumes, string? node, SnapshotWriter? copy, IEnumerable<TreeEntry> entries, CancellationToken stopping)
     {
-        Shortfall shortfall = new();
-        long names = 0;
-        IEnumerable<TreeEntry> Counted()
+        Dictionary<string, VolumeTally> tallies = volumes.ToDictionary(static volume => volume, static _ => new VolumeTally());
+        entries = VolumeTally.Count(progress.Follow("saving " + string.Join(" and ", volumes.Select(TitleOf)), entries, stopping), tallies);
+        Dictionary<string, BlobId>? trees = copy?.Write(entries);
+        long shared = trees is null ? sections.Append(Plain(entries, isOneVolume: volumes.Length == 1), stopping) : 0;
+        foreach ((string volume, VolumeTally tally) in tallies)
         {
-            foreach (TreeEntry entry in progress.Follow($"saving {title}", entries, stopping))
+            _saved[volume] = new VolumeSection(volume, null)
             {
-                names += entry is FolderEnd or Omission ? 0 : 1;
-                if (entry is Omission omission)
-                {
-                    shortfall.Add(omission.Reason);
-                }
-
-                yield return entry;
-            }
+                Offset = trees is null ? shared : sections.Append(Link(volume, node, trees[volume], tally)),
+                HasFiles = tally.HasFiles,
+                HasFailed = tally.Shortfall.Summary is not null || tally.WhyUnfrozen is not null,
+            };
+            Report(volume, isOwn: node == _server, tally);
         }
+    }
 
-        long offset = sections.Append(Counted(), stopping);
-        if (shortfall.Summary is { } reason)
+    private SnapshotLink Link(string volume, string? node, BlobId tree, VolumeTally tally)
+    {
+        LocalClaim? claim = Array.Find(_claims, claim => claim.Volume == volume && claim.Node == node); // A stale folder has none.
+        (string lacks, string whyUnfrozen) = (tally.Shortfall.Summary ?? "", tally.WhyUnfrozen ?? "");
+        string?[] tags = [claim is null ? null : "claim:" + claim.Name, lacks.Length > 0 ? "incomplete" : null,
+            whyUnfrozen.Length > 0 ? "not-one-moment" : null];
+        BlobId snapshot = Repository!.AddSnapshot(tree, volume, node ?? "", tags.OfType<string>(), Name);
+        return new SnapshotLink(Repository.Folder, snapshot, tree, lacks, whyUnfrozen);
+    }
+
+    private void Report(string volume, bool isOwn, VolumeTally tally)
+    {
+        if (tally.Shortfall.Summary is { } reason)
         {
             // An administrator who has replaced a volume by a link is warned, but the backup does not fail for it.
-            bool isOwnLink = row.Node is null && new FileInfo(Path.Combine(layout.Volumes, row.Volume)).LinkTarget is not null;
-            Lack(title, reason, fails: !isOwnLink);
+            Lack(TitleOf(volume), reason, fails: !isOwn || new FileInfo(Path.Combine(layout.Volumes, volume)).LinkTarget is null);
         }
 
-        return row with { Offset = offset, HasFiles = names > 1, HasFailed = shortfall.Summary is not null };
+        if (tally.WhyUnfrozen is { } why)
+        {
+            LeftOut.Add(VisibleText.Line($"warning: the files of {TitleOf(volume)} are not of one moment: {why}"));
+        }
     }
+
+    private string TitleOf(string volume) => Array.Find(_claims, claim => claim.Volume == volume)?.ToString() ?? $"the volume {volume}";
 
     private void Lack(string title, string reason, bool fails = true)
     {

@@ -18,7 +18,7 @@ internal sealed class VolumeProgress(TimeProvider time, Action<string>? say)
         {
             files += entry is FileEntry or HardLink ? 1 : 0;
             Report();
-            yield return entry is FileEntry file ? file with { Content = Count(file.Content) } : entry;
+            yield return entry.WithContent(Count);
         }
 
         IEnumerable<Extent> Count(IEnumerable<Extent> content)

@@ -88,7 +88,7 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
 
                 if (row.Offset > 0)
                 {
-                    Unpack(row.Volume, row.Node is not null, sections.Read(row));
+                    Unpack(row.Volume, row.Node is not null, sections.Read(row, scratch: folder));
                 }
                 else if (row.HasFailed && IsWanted(row.Volume))
                 {
@@ -199,9 +199,8 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
         }
     }
 
-    private static TreeEntry WithoutData(TreeEntry entry) => entry is FileEntry file
-        ? file with { Content = file.Content.Select(static extent => new Extent(extent.Offset + extent.Data.Length, default)).TakeLast(1) }
-        : entry;
+    private static TreeEntry WithoutData(TreeEntry entry) =>
+        entry.WithContent(static content => content.Select(static part => new Extent(part.Offset + part.Data.Length, default)).TakeLast(1));
 
     private void Fail(string volume, string reason)
     {

@@ -1,4 +1,5 @@
 using System.IO.Compression;
+using Kapell.Cluster.Restic;
 using Kapell.Kubelet.Trees;
 using Kapell.Storage.Backups;
 
@@ -13,30 +14,34 @@ internal sealed record VolumeSection(string Volume, string? Node)
 
     public bool HasFiles { get; init; }
 
-    /// <summary>True if the server had the volume but could not save it, or if the section lacks some of its files.</summary>
+    /// <summary>True if the server had the volume but could not save it, or if its copy lacks files or is of no one moment.</summary>
     public bool HasFailed { get; init; }
 }
 
 /// <summary>
-/// The volumes of a backup in format 2: a table, then a gzip'd <see cref="TreeArchive"/> for each volume. Each is a
-/// <see cref="SealedFile"/> of its own, so damage ends with its section. A section's key depends on the backup and the offset, so sections
-/// cannot be swapped.
+/// The volumes of a backup in format 2: a table, then a gzip'd <see cref="TreeArchive"/> or <see cref="SnapshotLink"/> for each volume. The
+/// volumes of one moment share an archive. Each is a <see cref="SealedFile"/> of its own, so damage ends with its section. A section's key
+/// depends on the backup and the offset, so sections cannot be swapped.
 /// </summary>
-internal sealed class VolumeSections
+internal sealed class VolumeSections : IDisposable
 {
     private readonly Stream _file;
-    private readonly string _secret;
+    private readonly string _phrase, _secret;
     private readonly long _tableOffset;
+    private SnapshotReader? _repository;
 
     /// <param name="file">A backup, positioned after its first section.</param>
     public VolumeSections(Stream file, string phrase)
     {
-        (_file, _tableOffset) = (file, file.Position);
+        (_file, _phrase, _tableOffset) = (file, phrase, file.Position);
         byte[] header = new byte[SealedFile.HeaderBytes];
         file.Position = 0;
         file.ReadExactly(header);
         _secret = $"{phrase} {SealedFile.IdOf(header)}";
     }
+
+    /// <summary>The folder of the backup, and of its repository.</summary>
+    public string Folder { get; init; } = "";
 
     /// <summary>Writes the table, before the volumes and again after them. Its length depends only on the names.</summary>
     public void WriteTable(IReadOnlyList<VolumeSection> table)
@@ -72,29 +77,67 @@ internal sealed class VolumeSections
         return table;
     }
 
-    /// <summary>Appends a volume and returns its offset. A failure leaves the file as it was.</summary>
-    public long Append(IEnumerable<TreeEntry> entries, CancellationToken stopping)
+    /// <summary>Appends an archive and returns its offset. A failure leaves the file as it was.</summary>
+    public long Append(IEnumerable<TreeEntry> entries, CancellationToken stopping) =>
+        Append(section => TreeArchive.Write(section, entries, stopping));
+
+    public long Append(SnapshotLink link) => Append(link.Write);
+
+    /// <returns>Null if the section has the files themselves.</returns>
+    public SnapshotLink? LinkOf(VolumeSection section)
+    {
+        using GZipStream unpacked = new(Open(section.Offset), CompressionMode.Decompress);
+        return SnapshotLink.Read(unpacked);
+    }
+
+    /// <param name="scratch">See <see cref="Spool"/>.</param>
+    public IEnumerable<TreeEntry> Read(VolumeSection section, string scratch)
+    {
+        if (LinkOf(section) is { } link)
+        {
+            _repository ??= new SnapshotReader(link.FindRepository(Folder), _phrase, scratch);
+            foreach (TreeEntry entry in _repository.Read(link.Tree).Concat(link.Omissions))
+            {
+                yield return entry;
+            }
+
+            yield break;
+        }
+
+        using GZipStream unpacked = new(Open(section.Offset), CompressionMode.Decompress);
+        bool isWanted = true;
+        foreach (TreeEntry entry in TreeArchive.Read(unpacked))
+        {
+            if (entry is VolumePart part)
+            {
+                isWanted = part.Volume == section.Volume;
+            }
+            else if (isWanted)
+            {
+                yield return entry;
+            }
+            else
+            {
+                _ = ((entry as FileEntry)?.Content ?? (entry as FileContent)?.Content)?.Count(); // The next entry follows these data.
+            }
+        }
+    }
+
+    public void Dispose() => _repository?.Dispose();
+
+    private long Append(Action<Stream> write)
     {
         long offset = _file.Length;
         try
         {
             using GZipStream packed = new(SealedFile.Write(_file, SeekTo(offset)), CompressionLevel.Fastest);
-            TreeArchive.Write(packed, entries, stopping);
+            write(packed);
             return offset;
         }
         catch
         {
             _file.SetLength(offset);
             throw;
-        }
-    }
-
-    public IEnumerable<TreeEntry> Read(VolumeSection section)
-    {
-        using GZipStream unpacked = new(Open(section.Offset), CompressionMode.Decompress);
-        foreach (TreeEntry entry in TreeArchive.Read(unpacked))
-        {
-            yield return entry;
         }
     }
 

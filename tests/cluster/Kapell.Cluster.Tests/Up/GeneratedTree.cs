@@ -88,7 +88,9 @@ internal sealed class GeneratedTree(int seed)
             using SafeFileHandle file = FileCalls.CreateFile(folder, name);
             for (int extents = _random.Next(4); extents > 0; extents--)
             {
-                RandomAccess.Write(file, Bytes(Pick(1, 512, 4096, 65_536, 70_001)), Pick(0, 0, 1L << 20));
+                byte[] data = Bytes(Pick(1, 512, 4096, 65_536, 70_001));
+                data[0] |= 1; // A page of zeros comes back from a repository as a hole.
+                RandomAccess.Write(file, data, Pick(0, 0, 1L << 20));
             }
 
             RandomAccess.SetLength(file, RandomAccess.GetLength(file) + Pick(0, 0, 0, 1 << 20));

@@ -33,7 +33,7 @@ public sealed class VolumeRoundTripTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task Generated_trees_come_back_from_a_backup_a_saved_state_and_a_fork()
+    public async Task Generated_trees_come_back_from_a_backup_a_repository_a_saved_state_and_a_fork()
     {
         static int Setting(string name, int usual) => int.TryParse(Environment.GetEnvironmentVariable(name), out int set) ? set : usual;
         await _server.StartAsync();
@@ -46,6 +46,11 @@ public sealed class VolumeRoundTripTests : IAsyncDisposable
         Assert.Empty(Restore(backup, isTrial: true));
         Assert.Empty(Directory.GetFileSystemEntries(Restored));
         Assert.Empty(Restore(backup));
+        string shared = Path.Combine(Directory.CreateDirectory(_server.Layout.Backups).FullName, "shared.backup");
+        await new ClusterBackup(_server.Layout, TimeProvider.System) { SharesVolumes = true }
+            .SaveAsync(shared, _server.Options.EtcdPort, withVolumes: true, None);
+        Assert.Empty(Restore(shared, folder: _folder.PathOf("shared")));
+        await StockRestic.CheckAsync(_server.Layout);
         await states.StageAsync("one", "one", "https://127.0.0.1:1", acceptsDamage: false, TextWriter.Null);
         await _server.StopAsync();
         string original = _folder.PathOf("original");
@@ -60,6 +65,7 @@ public sealed class VolumeRoundTripTests : IAsyncDisposable
         {
             await GeneratedTree.AssertSameAsync(Path.Combine(original, volume), Path.Combine(Restored, volume));
             await GeneratedTree.AssertSameAsync(Path.Combine(original, volume), Path.Combine(Volumes, volume));
+            await GeneratedTree.AssertSameAsync(Path.Combine(original, volume), _folder.PathOf("shared/" + volume));
             await GeneratedTree.AssertSameAsync(Path.Combine(original, volume), Path.Combine(fork, volume));
         }
     }
@@ -102,7 +108,7 @@ public sealed class VolumeRoundTripTests : IAsyncDisposable
         _folder.Write("a/file", "text");
         using MemoryStream file = new();
         SealedFile.Write(file, "phrase").Dispose();
-        VolumeSections sections = new(file, "phrase");
+        using VolumeSections sections = new(file, "phrase");
         VolumeSection row = new("a", null);
         sections.WriteTable([row]);
         sections.WriteTable([row with { Offset = sections.Append(Kubelet.Trees.TreeWalker.Read(_folder.Path, "a"), None) }]);
@@ -121,7 +127,7 @@ public sealed class VolumeRoundTripTests : IAsyncDisposable
         using MemoryStream file = new();
         SealedFile.Write(file, "phrase").Dispose();
         long length = file.Length;
-        VolumeSections sections = new(file, "phrase");
+        using VolumeSections sections = new(file, "phrase");
         Assert.Throws<InvalidDataException>(() => sections.Append(Kubelet.Trees.TreeWalker.Read(_folder.Path, "a").Take(2), None));
         Assert.Equal(length, file.Length);
     }
@@ -167,9 +173,9 @@ public sealed class VolumeRoundTripTests : IAsyncDisposable
     }
 
     /// <returns>The warnings and faults.</returns>
-    private string Restore(string backup, bool isTrial = false)
+    private string Restore(string backup, bool isTrial = false, string? folder = null)
     {
-        VolumeRestore restore = new(Restored, new VolumeProgress(TimeProvider.System, null)) { IsTrial = isTrial };
+        VolumeRestore restore = new(folder ?? Restored, new VolumeProgress(TimeProvider.System, null)) { IsTrial = isTrial };
         ClusterBackup.Extract(backup, BackupPhrase.Ensure(_server.Layout), null, restore);
         using StringWriter said = new();
         restore.Report(said);

@@ -1,0 +1,242 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.Kubelet.Trees;
+using Kapell.Machinery;
+using Kapell.Storage;
+
+namespace Kapell.Cluster.Restic;
+
+/// <summary>A snapshot of a repository.</summary>
+internal sealed record Snapshot(BlobId Id, BlobId Tree, string[] Tags);
+
+/// <summary>
+/// The only writer of a repository. Packs are written before their index, and that before a snapshot; deletions go the other way. So restic
+/// can read the repository after a kill at any step.
+/// </summary>
+internal sealed class RepositoryWriter : IDisposable
+{
+    private const int SmallPackBytes = 1 << 20, SmallPacksMax = 32;
+    private const long RepackReserve = 128 << 20; // small, because rewriting packs makes room
+    private const double UsedMin = 0.75;
+    private readonly Repository _repository;
+    private readonly BlobIndex _index;
+    private readonly IndexFiles _indexFiles;
+
+    /// <summary>Creates the repository if it is missing. The caller must keep other writers out.</summary>
+    public RepositoryWriter(string folder, string password, DateTimeOffset now)
+    {
+        _repository = new Repository(folder, password);
+        (_index, _indexFiles) = (new BlobIndex(_repository, _repository.Scratch), new IndexFiles(_repository));
+        _repository.Prepare(now);
+        Directory.CreateDirectory(_repository.Scratch);
+    }
+
+    /// <summary>The number of packs in which this writer has found damage.</summary>
+    public int DamagedPacks { get; private set; }
+
+    /// <summary>True while restic uses the repository. It renews its locks, and ignores those of over 30 minutes.</summary>
+    public bool IsInUse(DateTimeOffset now) => _repository.List(Repository.Locks)
+        .Exists(id => (now - File.GetLastWriteTimeUtc(_repository.PathOf(Repository.Locks, id))).Duration() < TimeSpan.FromMinutes(30));
+
+    /// <param name="earlier">The trees whose files need not be read again.</param>
+    public SnapshotWriter BeginCopy(IReadOnlyList<BlobId> earlier, CancellationToken stopping)
+    {
+        for (HashSet<BlobId> scrubbed = []; ;)
+        {
+            _index.Refresh(stopping);
+            SnapshotWriter copy = new(_repository, _index);
+            HashSet<BlobId> damaged;
+            try
+            {
+                damaged = [.. earlier.SelectMany(tree => copy.BuildOn(tree, stopping)).Where(scrubbed.Add)];
+            }
+            catch
+            {
+                copy.Dispose();
+                throw;
+            }
+
+            if (damaged.Count == 0)
+            {
+                return copy;
+            }
+
+            // An unchanged folder gives the same tree, which is stored only if the repository lacks it.
+            copy.Dispose();
+            Scrub(damaged.Contains, stopping);
+        }
+    }
+
+    /// <param name="path">The absolute path that restic shows for the tree's only entry.</param>
+    public BlobId AddSnapshot(BlobId tree, string path, string host, IEnumerable<string> tags, DateTimeOffset at)
+    {
+        _indexFiles.Update(_index.Packs);
+        return _repository.WriteJson(Repository.Snapshots, JsonBytes.Of(new JsonObject
+        {
+            ["time"] = KubeTime.Format(at),
+            ["tree"] = $"{tree}",
+            ["paths"] = new JsonArray(path),
+            ["hostname"] = host,
+            ["tags"] = new JsonArray([.. tags.Select(static tag => JsonValue.Create(tag))]),
+        }));
+    }
+
+    /// <summary>Reads the snapshots, and deletes the damaged ones, at which restic would stop.</summary>
+    public List<Snapshot> ReadSnapshots()
+    {
+        List<Snapshot> snapshots = [];
+        foreach (BlobId id in _repository.List(Repository.Snapshots))
+        {
+            using JsonDocument? json = _repository.ReadJson(Repository.Snapshots, id);
+            if (json?.RootElement is { } root && BlobId.Parse(root.Text("tree")) is { } tree)
+            {
+                snapshots.Add(new Snapshot(id, tree, [.. root.Items("tags").Select(static tag => tag.ToString())]));
+            }
+            else if (!_repository.IsIntact(Repository.Snapshots, id))
+            {
+                _repository.Delete(Repository.Snapshots, id);
+            }
+        }
+
+        return snapshots;
+    }
+
+    public void Forget(Snapshot snapshot) => _repository.Delete(Repository.Snapshots, snapshot.Id);
+
+    /// <summary>
+    /// Verifies some packs, and replaces the damaged ones by their intact blobs. The next copy then reads the files of the lost blobs
+    /// again, which also mends the earlier snapshots of those files.
+    /// </summary>
+    public void Scrub(Func<BlobId, bool> isDue, CancellationToken stopping)
+    {
+        bool IsDamaged(BlobId pack)
+        {
+            stopping.ThrowIfCancellationRequested();
+            return !_repository.IsIntact(Repository.Packs, pack);
+        }
+
+        _index.Refresh(stopping);
+        HashSet<BlobId> damaged = [.. _index.Packs.Where(isDue).Where(IsDamaged)];
+        Repack(damaged, static _ => true, stopping);
+        damaged.UnionWith(_index.Unreadable.Where(IsDamaged));
+        _index.Unreadable.Clear();
+        Remove(damaged);
+        DamagedPacks += damaged.Count;
+    }
+
+    /// <summary>Deletes the blobs that none of these trees needs. A pack is rewritten once a quarter of it is unused.</summary>
+    public void Prune(IEnumerable<BlobId> trees, CancellationToken stopping)
+    {
+        _index.Refresh(stopping);
+        using SpoolTable<BlobKey, bool> used = FindUsed(trees, stopping);
+        (HashSet<BlobId> unused, HashSet<BlobId> wasteful, HashSet<BlobId> small) = ([], [], []);
+        foreach (BlobId pack in _index.Packs)
+        {
+            List<PackedBlob> blobs = PackHeader.Read(_repository, pack);
+            long all = blobs.Sum(static blob => (long)blob.Length);
+            long needed = blobs.Where(blob => used.Contains(blob.Key) && IsIndexedCopy(pack, blob)).Sum(static blob => (long)blob.Length);
+            HashSet<BlobId>? fate = needed switch
+            {
+                0 => unused,
+                _ when needed < all * UsedMin => wasteful,
+                _ => all < SmallPackBytes ? small : null,
+            };
+            fate?.Add(pack);
+        }
+
+        Remove(unused); // first, because it needs no room
+        wasteful.UnionWith(small.Count > SmallPacksMax ? small : []);
+
+        // In batches, so that the old and the new packs together need little room.
+        foreach (HashSet<BlobId> batch in wasteful.Chunk(2 * SmallPacksMax).Select(static batch => batch.ToHashSet()))
+        {
+            Repack(batch, used.Contains, stopping);
+            Remove(batch);
+        }
+    }
+
+    public void Dispose()
+    {
+        _index.Dispose();
+        _repository.Dispose();
+    }
+
+    /// <summary>False for a duplicate, as an interrupted prune leaves it.</summary>
+    private bool IsIndexedCopy(BlobId pack, PackedBlob blob) => _index.Find(blob.Key) == (pack, blob);
+
+    private SpoolTable<BlobKey, bool> FindUsed(IEnumerable<BlobId> trees, CancellationToken stopping)
+    {
+        SpoolTable<BlobKey, bool> used = new(_repository.Scratch);
+        using BlobReader reader = new(_repository, _index, _repository.Scratch);
+        using TreeCursor cursor = new(reader, _repository.Scratch);
+        try
+        {
+            bool IsNew(BlobId tree) => used.Set(new BlobKey(tree, IsTree: true), true);
+            foreach (BlobId id in trees.SelectMany(root => cursor.Survey(root, IsNew, stopping)).SelectMany(_ => cursor.Content))
+            {
+                used.Set(new BlobKey(id, IsTree: false), true);
+            }
+
+            return used;
+        }
+        catch
+        {
+            used.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>Copies the wanted blobs of some packs into new ones, without those that are damaged.</summary>
+    private void Repack(HashSet<BlobId> packs, Func<BlobKey, bool> isWanted, CancellationToken stopping)
+    {
+        using BlobReader reader = new(_repository, _index, _repository.Scratch);
+        using BlobWriter writer = new(_repository, _index, RepackReserve);
+        using Spool stored = new(_repository.Scratch, memoryBytes: 2 * BlobWriter.BlockBytes);
+        bool TryRead(BlobId pack, PackedBlob blob)
+        {
+            try
+            {
+                reader.ReadStored(pack, blob, stored);
+                return true;
+            }
+            catch (Exception e) when (Repository.IsDamage(e))
+            {
+                return false;
+            }
+        }
+
+        foreach (BlobId pack in packs)
+        {
+            foreach (PackedBlob blob in PackHeader.Read(_repository, pack).Where(blob => isWanted(blob.Key) && IsIndexedCopy(pack, blob)))
+            {
+                stopping.ThrowIfCancellationRequested();
+                if (TryRead(pack, blob))
+                {
+                    writer.Store(blob.Key, stored, blob.Unpacked);
+                }
+            }
+        }
+
+        writer.Flush();
+    }
+
+    private void Remove(HashSet<BlobId> packs)
+    {
+        _index.Forget(packs);
+        try
+        {
+            _indexFiles.Update(_index.Packs);
+        }
+        catch (IOException e) when (DiskError.IsFull(e))
+        {
+            // The deletions make room for the index.
+        }
+
+        foreach (BlobId pack in packs)
+        {
+            _repository.Delete(Repository.Packs, pack);
+        }
+
+        _indexFiles.Update(_index.Packs);
+    }
+}

@@ -1,0 +1,122 @@
+using System.IO.MemoryMappedFiles;
+using Kapell.Cluster.Backups;
+using Kapell.Kubelet.Trees;
+using Kapell.Storage.Backups;
+using Kapell.TestKit;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+/// <summary>Copies two volumes while a writer changes them after each entry that is sent.</summary>
+public sealed class MomentCopyTests : IDisposable
+{
+    private static readonly string[] Volumes = ["data", "log"];
+    private readonly TestFolder _folder = new();
+    private int _writes, _pauses;
+
+    private static CancellationToken None => TestContext.Current.CancellationToken;
+
+    public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public async Task The_volumes_are_as_they_were_in_the_pause_although_their_files_were_sent_before()
+    {
+        await FillAsync();
+        using MemoryMappedFile mapping = MemoryMappedFile.CreateFromFile(
+            new FileStream(_folder.PathOf("now/data/mapped"), FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite), null, 0,
+            MemoryMappedFileAccess.ReadWrite, HandleInheritability.None, leaveOpen: false);
+        using MemoryMappedViewAccessor mapped = mapping.CreateViewAccessor();
+        mapped.Write(0, 1); // A write to this dirty page would not change the file's time.
+        await SettleAsync();
+
+        VolumeRestore restore = Copy(() => mapped.Write(0, Write()), meanwhile =>
+        {
+            _pauses++;
+            TestProcess.RunAsync("cp", "-a", _folder.PathOf("now"), _folder.PathOf("then")).GetAwaiter().GetResult();
+            meanwhile(None);
+        });
+
+        Assert.Equal(1, _pauses);
+        Assert.Empty(restore.Faults.Concat(restore.Warnings));
+        foreach (string volume in Volumes)
+        {
+            await GeneratedTree.AssertSameAsync(_folder.PathOf("then/" + volume), _folder.PathOf("restored/" + volume));
+        }
+    }
+
+    [Fact]
+    public async Task A_copy_whose_pause_fails_has_all_files_and_says_that_they_are_of_no_one_moment()
+    {
+        await FillAsync();
+
+        VolumeRestore restore = Copy(() => Write(), static _ => throw new IOException("the pause is too long"));
+
+        Assert.Empty(restore.Faults);
+        Assert.Equal(2, restore.Warnings.Count(static w => w.EndsWith("one moment: the pause is too long", StringComparison.Ordinal)));
+        Assert.True(File.Exists(_folder.PathOf("restored/data/at-rest")));
+    }
+
+    [Fact]
+    public async Task Volumes_that_the_receiver_knows_are_neither_read_nor_paused()
+    {
+        await FillAsync();
+        await SettleAsync();
+        using MomentCopy first = new(_folder.PathOf("now"), Volumes, TimeProvider.System);
+        using MomentCopy second = new(_folder.PathOf("now"), Volumes, TimeProvider.System) { Pause = _ => _pauses++ };
+        foreach (FileEntry file in first.Read(None).OfType<FileEntry>())
+        {
+            second.Skip(file.Stamp!.Value);
+        }
+
+        TreeEntry[] entries = [.. second.Read(None)];
+
+        Assert.Equal(0, _pauses);
+        Assert.Empty(entries.OfType<FileContent>());
+        Assert.Equal(Enumerable.Repeat(true, 6), entries.OfType<FileEntry>().Select(static file => file.IsKnown));
+    }
+
+    private Task<string> FillAsync() => TestProcess.RunAsync("bash", "-ec", """
+        mkdir -p "$0"/{data/a,log}; cd "$0"; seq 50000 | tee data/{at-rest,mapped,a/moved,gone} >data/rows; echo >log/rows
+        ln data/at-rest data/a/again
+        """, _folder.PathOf("now"));
+
+    /// <summary>Waits until the files are old enough to get a stamp.</summary>
+    private static Task SettleAsync()
+    {
+        DateTime began = DateTime.UtcNow;
+        return Wait.UntilAsync(() => DateTime.UtcNow - began > TimeSpan.FromSeconds(2.5));
+    }
+
+    private int Write()
+    {
+        _writes++;
+        Array.ForEach(Volumes, volume => File.AppendAllText(_folder.PathOf($"now/{volume}/rows"), $"{_writes}\n"));
+        if (_writes == 4)
+        {
+            File.Delete(_folder.PathOf("now/data/gone"));
+            Directory.Move(_folder.PathOf("now/data/a"), _folder.PathOf("now/data/b"));
+        }
+
+        return _writes;
+    }
+
+    /// <summary>Sends a copy through a backup's section into the folder <c>restored</c>.</summary>
+    private VolumeRestore Copy(Action write, WriterPause pause)
+    {
+        using MomentCopy copy = new(_folder.PathOf("now"), Volumes, TimeProvider.System) { Pause = pause };
+        using MemoryStream file = new();
+        SealedFile.Write(file, "phrase").Dispose();
+        using VolumeSections sections = new(file, "phrase");
+        VolumeSection[] rows = [.. Volumes.Select(static volume => new VolumeSection(volume, null))];
+        sections.WriteTable(rows);
+        long offset = sections.Append(copy.Read(None).Select(entry =>
+        {
+            write();
+            return entry;
+        }), None);
+        sections.WriteTable([.. rows.Select(row => row with { Offset = offset })]);
+        VolumeRestore restore = new(_folder.PathOf("restored"), new VolumeProgress(TimeProvider.System, null));
+        restore.Read(sections);
+        return restore;
+    }
+}

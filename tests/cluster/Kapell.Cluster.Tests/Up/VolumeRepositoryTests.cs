@@ -1,0 +1,231 @@
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Restic;
+using Kapell.Kubelet.Files;
+using Kapell.Kubelet.Trees;
+using Kapell.Storage;
+using Kapell.Testing;
+using Kapell.TestKit;
+using Xunit;
+
+namespace Kapell.Cluster.Tests.Up;
+
+/// <summary>Tests the repository of a server's own backups, with restic as the judge.</summary>
+public sealed class VolumeRepositoryTests : IAsyncDisposable
+{
+    private const int MiB = 1 << 20;
+    private readonly LoopbackServer _server = new();
+    private readonly TestFolder _folder = new();
+    private readonly TestClock _clock = new();
+    private readonly Random _random = new(1);
+
+    private static CancellationToken None => TestContext.Current.CancellationToken;
+
+    private ClusterLayout Layout => _server.Layout;
+
+    private string Volume => Path.Combine(Layout.Volumes, "pvc-a");
+
+    private string Folder => VolumeRepository.FolderOf(Layout, BackupPhrase.Ensure(Layout));
+
+    private FileInfo[] Packs => new DirectoryInfo(Path.Combine(Folder, "data")).GetFiles("*", SearchOption.AllDirectories);
+
+    private long StoredMiB => Packs.Sum(static pack => pack.Length) / MiB;
+
+    public async ValueTask DisposeAsync()
+    {
+        _folder.Dispose();
+        await _server.DisposeAsync();
+    }
+
+    [Fact]
+    public async Task Only_changes_are_stored_and_an_expired_backup_frees_its_own()
+    {
+        await _server.StartAsync();
+        Write("photo", 8 * MiB);
+        Write("table", 8 * MiB);
+        string first = await SaveAsync(), second = await SaveAsync();
+        Assert.Equal(16, StoredMiB);
+
+        using (FileStream table = File.OpenWrite(Path.Combine(Volume, "table")))
+        {
+            table.Position = 3 * MiB;
+            table.Write("a changed row"u8);
+        }
+
+        byte[] photo = File.ReadAllBytes(Path.Combine(Volume, "photo"));
+        File.Delete(Path.Combine(Volume, "photo"));
+        string last = await SaveAsync();
+        Assert.Equal(17, StoredMiB);
+
+        // A backup that its owner has renamed keeps its files.
+        File.Delete(second);
+        File.Move(first, first = Path.Combine(Layout.Backups, "kept.backup"));
+        VolumeRepository.Expire(Layout, _clock, None);
+        Assert.True(photo.SequenceEqual(File.ReadAllBytes(Path.Combine(Restore(first), "photo"))));
+
+        File.Delete(first);
+        VolumeRepository.Expire(Layout, _clock, None);
+        Assert.Equal(8, StoredMiB);
+        await StockRestic.CheckAsync(Layout);
+        await GeneratedTree.AssertSameAsync(Volume, Restore(last));
+
+        File.Delete(last);
+        VolumeRepository.Expire(Layout, _clock, None);
+        Assert.False(Directory.Exists(Folder));
+    }
+
+    [Fact]
+    public async Task Restic_restores_a_volume_without_Kapell()
+    {
+        await _server.StartAsync();
+        await TestProcess.RunAsync("bash", "-ec", """
+            mkdir -p "$0"/{a/b,empty}; cd "$0"; seq 500000 >a/b/rows; ln a/b/rows again; ln -s a/b link; : >nothing; mkfifo pipe
+            for name in $'two\nlines' 'a"b\\x41' 한글 $'\xff'; do echo "$name" >"$name"; done
+            printf '{"nodes":[]}\n' >like-a-tree; chmod 4751 nothing; chmod 1777 empty; touch -d '1969-12-31 12:00:00.5' a/b/rows
+            """, Volume);
+        await SaveAsync();
+
+        await StockRestic.RunAsync(Layout, "restore", "latest", "--path", "/pvc-a", "--target", _folder.Path);
+
+        Assert.Empty((await TestProcess.RunAsync("rsync", "-naHOJci", "--delete", Volume + "/", _folder.PathOf("pvc-a") + "/")).Trim());
+        await StockRestic.CheckAsync(Layout);
+        Array.ForEach([Volume, _folder.PathOf("pvc-a")], FolderTree.Delete); // .NET cannot delete a name that is not UTF-8.
+    }
+
+    [Theory]
+    [InlineData("data", 100)] // a blob
+    [InlineData("data", -10)] // a pack's header
+    [InlineData("index", 20)]
+    [InlineData("keys", 20)]
+    [InlineData("snapshots", 20)]
+    public async Task A_week_of_backups_mends_a_flipped_bit(string kind, int offset)
+    {
+        await _server.StartAsync();
+        Write("photo", 2 * MiB);
+        await SettleAsync();
+        string first = await SaveAsync();
+        FileInfo victim = new DirectoryInfo(Path.Combine(Folder, kind)).GetFiles("*", SearchOption.AllDirectories).MaxBy(f => f.Length)!;
+        byte[] bytes = File.ReadAllBytes(victim.FullName);
+        bytes[offset < 0 ? bytes.Length + offset : offset] ^= 1;
+        File.WriteAllBytes(victim.FullName, bytes);
+        if (offset == 100)
+        {
+            Assert.Contains("cannot give \"photo\"", Assert.Single(TryRestore(first, _folder.PathOf("damaged")).Faults));
+        }
+        else
+        {
+            await GeneratedTree.AssertSameAsync(Volume, Restore(first));
+        }
+
+        for (int round = 0; round < 28 && File.Exists(victim.FullName); round++)
+        {
+            await SaveAsync();
+            VolumeRepository.Expire(Layout, _clock, None);
+        }
+
+        await StockRestic.CheckAsync(Layout);
+        await GeneratedTree.AssertSameAsync(Volume, Restore(first));
+    }
+
+    [Fact]
+    public async Task The_next_backup_stores_a_damaged_folder_again()
+    {
+        await _server.StartAsync();
+        Write("photo", 2 * MiB);
+        await SettleAsync();
+        await SaveAsync();
+        string trees = Packs.MinBy(static pack => pack.Length)!.FullName;
+        File.WriteAllBytes(trees, [.. File.ReadAllBytes(trees).Select(static (value, at) => (byte)(at == 20 ? value ^ 1 : value))]);
+
+        await GeneratedTree.AssertSameAsync(Volume, Restore(await SaveAsync()));
+        await StockRestic.CheckAsync(Layout);
+    }
+
+    [Fact]
+    public async Task The_packs_of_a_killed_backup_serve_the_next_and_a_lost_folder_is_named()
+    {
+        await _server.StartAsync();
+        Write("photo", 2 * MiB);
+        File.Delete(await SaveAsync());
+        Array.ForEach(["index", "snapshots"], kind => FolderTree.Delete(Path.Combine(Folder, kind)));
+
+        string backup = await SaveAsync();
+        Assert.Equal(2, StoredMiB);
+        await StockRestic.CheckAsync(Layout);
+
+        string elsewhere = _folder.PathOf("usb");
+        Directory.Move(Layout.Backups, elsewhere);
+        backup = Path.Combine(elsewhere, Path.GetFileName(backup));
+        await GeneratedTree.AssertSameAsync(Volume, Restore(backup));
+        FolderTree.Delete(Path.Combine(elsewhere, Path.GetFileName(Folder)));
+        Assert.Contains("put that folder beside the backup", Assert.Single(TryRestore(backup, _folder.PathOf("none")).Faults));
+    }
+
+    [Fact]
+    public void A_wide_folder_and_a_vast_hole_come_back_and_files_at_rest_are_known()
+    {
+        const int Files = 30_000;
+        const long Vast = 4L << 40;
+        FileMetadata plain = new(FileType.Regular, 0x1A4, 0, 0, default, default);
+        static byte[] Text(int number) => BitConverter.GetBytes(number + 1);
+        FileEntry FileOf(int n) =>
+            new(FileCalls.Name($"{n}"), plain, []) { Content = [new Extent(0, Text(n))], Stamp = new FileStamp((ulong)n, 1, sizeof(int)) };
+        IEnumerable<TreeEntry> entries =
+        [
+            new VolumePart("a"), new FolderStart(FileCalls.Name("a")), FileOf(7) with { Content = [] },
+            .. Enumerable.Range(0, Files).Reverse().Select(FileOf),
+            new FileEntry(FileCalls.Name("hole"), plain, []) { Content = [new Extent(Vast, Text(0))] },
+            new FolderEnd(plain with { Type = FileType.Folder }, []),
+        ];
+        string folder = _folder.PathOf("repository");
+        using RepositoryWriter repository = new(folder, "password", _clock.GetUtcNow());
+        using SnapshotWriter first = repository.BeginCopy([], None);
+        BlobId tree = first.Write(entries)["a"];
+
+        using SnapshotReader reader = new(folder, "password", _folder.Path);
+        static string Show(Extent part) => part.Data.IsEmpty ? "" : $" {part.Offset}:{BitConverter.ToInt32(part.Data.Span)}";
+        IEnumerable<string> found = reader.Read(tree).OfType<FileEntry>()
+            .Select(static file => TreeNode.Quote(file.Name.AsSpan(..^1)) + string.Concat(file.Content.Select(Show)));
+        IEnumerable<string> expected = Enumerable.Range(0, Files).Select(static n => $"{n} 0:{n + 1}").Order(StringComparer.Ordinal);
+        Assert.Equal([.. expected, $"hole {Vast}:1"], found.ToArray());
+
+        using SnapshotWriter second = repository.BeginCopy([tree], None);
+        Assert.Equal(Files, second.Known.Count());
+    }
+
+    /// <summary>Waits until the files are old enough to get a stamp.</summary>
+    private Task SettleAsync() => Wait.UntilAsync(() => DateTime.UtcNow - Directory.GetLastWriteTimeUtc(Volume) > TimeSpan.FromSeconds(3));
+
+    private void Write(string name, int length)
+    {
+        byte[] content = new byte[length];
+        _random.NextBytes(content);
+        File.WriteAllBytes(Path.Combine(Directory.CreateDirectory(Volume).FullName, name), content);
+    }
+
+    private async Task<string> SaveAsync()
+    {
+        _clock.Jump(TimeSpan.FromHours(6));
+        string file = Path.Combine(Directory.CreateDirectory(Layout.Backups).FullName, ClusterBackup.NameAt(_clock.GetUtcNow()));
+        BackupFacts saved =
+            await new ClusterBackup(Layout, _clock) { SharesVolumes = true }.SaveAsync(file, _server.Options.EtcdPort, true, None);
+        Assert.False(saved.LacksClaims, saved.LeftOut);
+        return file;
+    }
+
+    private VolumeRestore TryRestore(string backup, string folder)
+    {
+        VolumeRestore restore = new(folder, new VolumeProgress(TimeProvider.System, null));
+        ClusterBackup.Extract(backup, BackupPhrase.Ensure(Layout), null, restore);
+        return restore;
+    }
+
+    /// <returns>The restored volume.</returns>
+    private string Restore(string backup)
+    {
+        string folder = _folder.PathOf($"{Guid.NewGuid()}");
+        VolumeRestore restore = TryRestore(backup, folder);
+        Assert.Empty(restore.Faults.Concat(restore.Warnings));
+        return Path.Combine(folder, "pvc-a");
+    }
+}
