@@ -62,7 +62,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
             using BackupVolumes files = new(layout.Volumes, file, phrase, listed.MayHold, progress, output)
             {
                 IsShared = File.Exists(layout.NameFile),
-                Earlier = new EarlierCopies(source, file, phrase, layout, time),
+                Earlier = new EarlierCopies(source, file, at, phrase, layout, time),
             };
             ClaimRestore ClaimsOf(BackupObjects backup) =>
                 new(backup, live, files, new NodeVolumes(live, layout, time), server.NodeName, time, isDryRun)

@@ -9,6 +9,11 @@ internal sealed record BackupContents(string File, string Phrase, DateTimeOffset
     /// <inheritdoc cref="BackupFacts.LostKeys"/>
     public IReadOnlyList<string> LostKeys { get; init; } = [];
 
+    public long Revision { get; init; }
+
+    /// <inheritdoc cref="BackupFacts.Store"/>
+    public ulong? Store { get; init; }
+
     /// <summary>The volumes that the backup should hold, and of which it lacks some or all files.</summary>
     public IEnumerable<string> Lacking => Volumes.Keys.Where(volume => !Covers(volume) || Volumes[volume].HasFailed);
 
@@ -39,7 +44,12 @@ internal sealed record BackupContents(string File, string Phrase, DateTimeOffset
 
             (BackupFacts facts, IReadOnlyList<VolumeSection> table) = ClusterBackup.ReadTable(file, opening, time);
             Dictionary<string, VolumeSection> volumes = table.DistinctBy(static row => row.Volume).ToDictionary(static row => row.Volume);
-            return new BackupContents(file, opening, facts.Time, volumes) { LostKeys = facts.LostKeys };
+            return new BackupContents(file, opening, facts.Time, volumes)
+            {
+                LostKeys = facts.LostKeys,
+                Revision = facts.Revision,
+                Store = facts.Store,
+            };
         }
         catch (Exception e) when (e is InvalidDataException or EndOfStreamException or FileNotFoundException)
         {

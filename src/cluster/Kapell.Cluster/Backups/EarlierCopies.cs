@@ -2,15 +2,36 @@ using Kapell.Cluster.DataFolder;
 
 namespace Kapell.Cluster.Backups;
 
-/// <summary>Finds the files of a volume that the chosen backup of a folder lacks in the backups before it.</summary>
+/// <summary>Finds the newest files of a volume in a folder of backups, which need not be those of the backup with the objects.</summary>
 /// <param name="source">The folder of backups. For a file that the user has named, no other is searched.</param>
-internal sealed class EarlierCopies(string source, string chosen, string phrase, ClusterLayout layout, TimeProvider time)
+/// <param name="at">The moment that is restored.</param>
+internal sealed class EarlierCopies(
+    string source, string chosen, DateTimeOffset? at, string phrase, ClusterLayout layout, TimeProvider time)
 {
-    private List<BackupContents> Backups => field ??=
-        [.. BackupContents.Of(ClusterBackup.List(source), [phrase, .. BackupPhrase.Former(layout)], time)
-            .SkipWhile(backup => backup.File != chosen)];
+    /// <summary>
+    /// The backup whose volumes count. While a backup is being saved, the log of its predecessor goes on. So for a while that one has the
+    /// newest objects, but not the newest files.
+    /// </summary>
+    public string Newest => Backups.FirstOrDefault()?.File ?? chosen;
 
-    /// <returns>Null if the chosen backup has the volume, or no earlier one has files of it.</returns>
-    public BackupContents? Find(string volume) =>
-        Backups.Find(backup => backup.Covers(volume)) is { } found && found.File != chosen && found.HasFilesOf(volume) ? found : null;
+    private List<BackupContents> Backups => field ??= UpToNewest(
+        BackupContents.Of(ClusterBackup.List(source), [phrase, .. BackupPhrase.Former(layout)], time));
+
+    /// <param name="beside">The backup that the caller reads itself; null for the chosen one.</param>
+    /// <returns>Null if that backup has the newest copy, or none has files of the volume.</returns>
+    public BackupContents? Find(string volume, string? beside = null) =>
+        Backups.Find(backup => backup.Covers(volume)) is { } found && found.File != (beside ?? chosen) && found.HasFilesOf(volume)
+            ? found : null;
+
+    private List<BackupContents> UpToNewest(List<BackupContents> all)
+    {
+        if (all.Find(backup => backup.File == chosen) is not { } own)
+        {
+            return [];
+        }
+
+        bool IsSuccessor(BackupContents backup) => backup.Volumes.Count > 0 && backup.Time <= at && backup.Phrase == own.Phrase
+            && backup.Store == own.Store && backup.Revision > own.Revision;
+        return [.. all.TakeWhile(backup => backup != own).Where(IsSuccessor), .. all.SkipWhile(backup => backup != own)];
+    }
 }

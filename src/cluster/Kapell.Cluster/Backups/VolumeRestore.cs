@@ -58,7 +58,7 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
         Faults.ForEach(output.WriteLine);
     }
 
-    /// <summary>Takes one volume from an earlier backup; see <see cref="EarlierCopies"/>.</summary>
+    /// <summary>Takes one volume from another backup; see <see cref="EarlierCopies"/>.</summary>
     public void ReadEarlier(string volume, BackupContents earlier)
     {
         VolumeRestore one = new(folder, progress, stopping) { IsWanted = name => name == volume, WithOtherNodes = WithOtherNodes };
@@ -68,7 +68,7 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
         Faults.AddRange(one.Faults);
         Warnings.AddRange(one.Warnings);
         Warnings.Add(VisibleText.Line($"warning: the newest copy of the volume {volume} is in {Path.GetFileName(earlier.File)}, "
-            + $"of {earlier.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z; the later backups lack it"));
+            + $"of {earlier.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z"));
     }
 
     public void Read(VolumeSections sections)

@@ -183,10 +183,11 @@ internal sealed class ServerRestore(
         }
 
         FolderTree.Delete(layout.NextEtcd); // left by an interrupted restore
+        EarlierCopies copies = new(options.Source, file, options.At, phrase, layout, time);
         ClusterBackup reader = new(layout, time)
         {
             AcceptDamage = options.AcceptDamage,
-            Volumes = files,
+            Volumes = copies.Newest == file ? files : null,
             KeepsState = options.IsInPlace,
             ReplacesKeys = options.ReplacesKeys,
         };
@@ -199,7 +200,12 @@ internal sealed class ServerRestore(
 
             _named?.SaveSettings();
             BackupReplay.Run(snapshot, changes);
-            PlaceVolumes(snapshot, new EarlierCopies(options.Source, file, phrase, layout, time), files);
+            if (copies.Newest != file)
+            {
+                ClusterBackup.Extract(copies.Newest, phrase, snapshot: null, files);
+            }
+
+            PlaceVolumes(snapshot, copies, files);
             if (options.IsCopy)
             {
                 Detach(snapshot);
@@ -259,7 +265,8 @@ internal sealed class ServerRestore(
         foreach (LocalClaim claim in BackupReplay.Claims(snapshot))
         {
             // Files that are still on this disk are newer than any earlier copy, and stay.
-            if (!VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume)) && copies.Find(claim.Volume) is { } earlier)
+            if (!VolumeFolder.HasFiles(Path.Combine(layout.Volumes, claim.Volume))
+                && copies.Find(claim.Volume, beside: copies.Newest) is { } earlier)
             {
                 files.ReadEarlier(claim.Volume, earlier);
             }

@@ -458,6 +458,27 @@ public sealed class BackupCommandTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_restore_takes_the_newest_files_while_the_log_of_the_backup_before_has_the_newest_objects()
+    {
+        await ClaimAsync("saved", "Delete", "an old row");
+        string row = Path.Combine(_layout.Volumes, "pvc-saved", "row"), held = Path.Combine(_folder.FullName, "held");
+        await RunAsync(0, "backup", "save", "--backup-volumes");
+        await File.WriteAllTextAsync(row, "a new row", None);
+        await CreateAsync(Resources.ConfigMaps, "ConfigMap", "between", "");
+        await RunAsync(0, "backup", "save", held, "--backup-volumes");
+        await CreateAsync(Resources.ConfigMaps, "ConfigMap", "during", "");
+        await new BackupKeeper(_layout, "one", _options.EtcdPort, static _ => { }, TimeProvider.System).ExtendLogAsync(None);
+        File.Move(held, Path.Combine(_layout.Backups, "next.backup"));
+
+        using TestKit.TestFolder copy = new();
+        await RestoreCopyAsync(copy.Path, _layout.Backups, "--at=now");
+        Assert.Equal("a new row", await File.ReadAllTextAsync(copy.PathOf(Path.GetRelativePath(_layout.DataDir, row)), None));
+        File.Delete(row);
+        await RunAsync(0, "restore", "--at", "now", "--only", "shop/pvc");
+        Assert.Equal("a new row", await File.ReadAllTextAsync(row, None));
+    }
+
+    [Fact]
     public async Task A_copy_with_held_pods_gives_none_a_node_until_its_namespace_is_released()
     {
         await UntilAsync(Resources.ServiceAccounts, "default", static o => o is not null);
