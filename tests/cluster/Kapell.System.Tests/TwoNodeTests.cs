@@ -58,6 +58,7 @@ public sealed class TwoNodeTests
 
         await TheNodeReturnsBeforeItsServerAsync(lab, node);
         await ThePodsFollowANewRangeAsync(server, node);
+        await ALostContainerEndsBeforeItsSuccessorStartsAsync(server, node);
         await server.RunAsync("kubectl drain node1 --ignore-daemonsets --delete-emptydir-data --force");
         await node.RunAsync("kapell down --now");
         await server.RunAsync("kubectl delete node node1");
@@ -176,6 +177,23 @@ public sealed class TwoNodeTests
             """);
         await server.RunAsync("kubectl wait --for=condition=Ready pod/writer --timeout=3m");
         await node.UntilAsync("^kept$", "cat /var/lib/kapell/volumes/*/file");
+    }
+
+    private static async Task ALostContainerEndsBeforeItsSuccessorStartsAsync(Shell server, Shell node)
+    {
+        const string Writers = "pgrep -f '^sleep 2d'";
+        await server.ApplyAsync("""
+            {apiVersion: v1, kind: Pod, metadata: {name: lost}, spec: {nodeName: node1, terminationGracePeriodSeconds: 0,
+              containers: [{name: a, image: busybox, command: [sleep, 2d]}]}}
+            """);
+        await server.RunAsync("kubectl wait --for=condition=Ready pod/lost --timeout=3m");
+        string lost = await node.RunAsync(Writers);
+        await node.RunAsync("""
+            cd /var/lib/kapell/containerd; containerd=$(head -1 containerd.pid); kill -STOP $containerd
+            rm root/io.containerd.metadata.v1.bolt/meta.db; kill -KILL $containerd
+            """);
+        string writers = await Wait.ForAsync(() => node.RunAsync(Writers + " || :"), found => found.Length > 0 && found != lost);
+        Assert.Single(writers.Split('\n', StringSplitOptions.RemoveEmptyEntries));
     }
 
     private static async Task ADeletedClaimReturnsWithItsFilesAsync(Shell server, Shell node)

@@ -248,6 +248,7 @@ internal sealed class NodeAgent(PodServices services, Informer? pods, MirrorPods
     {
         try
         {
+            services.Strays.Kill(uid, RuntimePod.Nothing);
             await services.CsiVolumes.TearDownAsync(uid, stopping);
             await services.Devices.TakeBackAsync(uid, stopping);
             if (!_workers.ContainsKey(uid)) // a static pod comes back with the same UID

@@ -75,7 +75,7 @@ internal static class PodServicesFactory
             Runtime = new PodRuntime(
                 cri, reader, images, new EnvironmentBuilder(objects, options, Allocatable), mounts, devices, features, handlers,
                 runtimeHandlers, allocations, new UserNamespaces(options), events, options, machine, time, log),
-            Allocatable = Allocatable, Cgroups = cgroups, RuntimeAbilities = features,
+            Allocatable = Allocatable, Cgroups = cgroups, Strays = new StrayContainers(options, cgroups), RuntimeAbilities = features,
             Features = new FeatureAdmission(features, host.HasAppArmor),
             QosCgroups = new QosCgroups(cgroups, options, machine), Events = events, Machine = machine,
             DevicePlugins = plugins, Allocations = allocations, NodeChanged = changed, Pressure = new NodePressure(options.Eviction, time),

@@ -19,6 +19,9 @@ internal interface ICgroups
     bool Remove(string path);
 
     bool Exists(string path) => true;
+
+    /// <summary>The folders of a cgroup's children.</summary>
+    IEnumerable<string> Children(string path) => [];
 }
 
 /// <summary>
@@ -113,6 +116,9 @@ internal sealed class CgroupsV1(string mount) : ICgroups
 
     public bool Exists(string path) => Trees().Any(tree => Directory.Exists(tree + path));
 
+    public IEnumerable<string> Children(string path) =>
+        Hierarchies().Select(tree => tree + path).Where(Directory.Exists).Take(1).SelectMany(static pod => CgroupFolder.Children(pod, "*"));
+
     private IEnumerable<string> Hierarchies() => Trees().Where(t => !File.Exists(Path.Combine(t, "cgroup.controllers")));
 
     private IEnumerable<string> Trees() => Directory.Exists(mount)
@@ -174,6 +180,8 @@ internal sealed class CgroupsV2(string mount) : ICgroups
     public bool Remove(string path) => CgroupFolder.Remove(mount + path);
 
     public bool Exists(string path) => Directory.Exists(mount + path);
+
+    public IEnumerable<string> Children(string path) => Exists(path) ? CgroupFolder.Children(mount + path, "*") : [];
 
     private static void EnableControllers(string folder)
     {

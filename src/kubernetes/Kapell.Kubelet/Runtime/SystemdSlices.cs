@@ -60,6 +60,8 @@ internal sealed class SystemdSlices(ICgroups files, bool unified, HostPrograms p
         return files.Remove(slice);
     }
 
+    public IEnumerable<string> Children(string path) => files.Children(PathOf(path));
+
     private string[] Properties(PodLimits limits)
     {
         static string Most(long value) => value > 0 ? value.ToString(CultureInfo.InvariantCulture) : Infinity;
