@@ -22,7 +22,16 @@ internal sealed class InstanceLock : IDisposable
         {
             Directory.CreateDirectory(layout.DataDir);
             FileStream file = new(layout.LockFile, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
-            UnsyncedFile.WriteText(layout.PidFile, Environment.ProcessId + "\n");
+            try
+            {
+                UnsyncedFile.WriteText(layout.PidFile, Environment.ProcessId + "\n");
+            }
+            catch
+            {
+                file.Dispose(); // or a full disk would look like another holder of the lock
+                throw;
+            }
+
             File.Delete(layout.ReadyFile);
             File.Delete(layout.WaitingFile);
             File.Delete(layout.FaultsFile);

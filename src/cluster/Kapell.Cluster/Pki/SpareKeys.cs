@@ -93,8 +93,10 @@ internal static partial class SpareKeys
         // A generated key's random name belongs to one secret, so no edit keeps just one of the two.
         (string text, string intact) = (Encoding.UTF8.GetString(present), Encoding.UTF8.GetString(spare));
         bool Has(Group part) => text.Contains(part.Value, StringComparison.Ordinal);
-        bool hasHalfAKey = GeneratedKeys().Matches(intact).Any(key => Has(key.Groups["name"]) != Has(key.Groups["secret"]));
-        bool isCutOff = spare.AsSpan().StartsWith(present) && present.Length < spare.Length && !IsValid(file, present);
+        MatchCollection keys = GeneratedKeys().Matches(intact);
+        bool hasHalfAKey = keys.Any(key => Has(key.Groups["name"]) != Has(key.Groups["secret"]));
+        bool isCutOff = spare.AsSpan().StartsWith(present) && present.Length < spare.Length
+            && (!keys.All(Has) || !IsValid(file, present));
 
         // Only the settings of a KMS plugin can be edited by a few bytes. Any other such change makes the Secrets unreadable.
         return hasHalfAKey || isCutOff || (!intact.Contains("kms:", StringComparison.Ordinal) && SpareCopy.IsNearMiss(present, spare));

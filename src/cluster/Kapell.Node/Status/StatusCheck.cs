@@ -259,7 +259,8 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
             {
                 string warning = warnings.First().Split('"', 2)[^1][..^1].Replace("\\\"", "\"", StringComparison.Ordinal);
                 Add("secrets", $"{VisibleText.Line(warning)}\n  next: if its key is gone: kapell down, put it back into "
-                    + $"{layout.PkiFile(ClusterPki.EncryptionFile)}, remove the .spare file beside that, and kapell up", healthy: false);
+                    + $"{layout.PkiFile(ClusterPki.EncryptionFile)}, remove the .spare file beside that, and kapell up. "
+                    + "kapell restore FILE --copy --data-dir NEW puts a backup's keys into NEW/pki", healthy: false);
             }
         }
         catch (Exception e) when (e is OperationCanceledException || Polling.IsTransient(e, default))
