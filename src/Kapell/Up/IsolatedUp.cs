@@ -47,7 +47,7 @@ internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods,
             PrivateFile.SetMode(_layout.DataDir, DurableFile.Private | UnixFileMode.UserExecute);
         }
 
-        bool isNew = !Directory.Exists(_layout.Machine), hadRange = File.Exists(_layout.PodNetworkFile);
+        bool isNew = !Directory.Exists(_layout.Machine);
         int code = 0;
         try
         {
@@ -60,13 +60,11 @@ internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods,
             if (!_keepsNode)
             {
                 await _node.KillAsync(CancellationToken.None);
-                if (isNew && !Directory.Exists(_layout.Containerd))
-                {
-                    if (plan.Privilege == Privilege.Root && !hadRange && File.Exists(_layout.PodNetworkFile))
-                    {
-                        File.Delete(_layout.PodNetworkFile); // or the next start would take this machine itself for the folder's node
-                    }
 
+                // Root's pod range without the node's folder would make the next start take this machine itself for the node.
+                bool isPlaced = plan.Privilege == Privilege.Root && File.Exists(_layout.PodNetworkFile);
+                if (isNew && !isPlaced && !Directory.Exists(_layout.Containerd))
+                {
                     FolderTree.Delete(_layout.Machine); // no container has run, so the node may still be simulated
                 }
             }
