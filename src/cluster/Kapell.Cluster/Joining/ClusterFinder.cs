@@ -18,7 +18,8 @@ namespace Kapell.Cluster.Joining;
 internal static class ClusterFinder
 {
     private const string InviteAgain = "run kapell invite on a machine of the cluster, and use the command that it prints";
-    private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(10), BusyMax = TimeSpan.FromSeconds(45);
+    private static readonly TimeSpan AskEvery = TimeSpan.FromMilliseconds(500);
 
     /// <param name="server">The API server, <c>https://HOST:PORT</c>.</param>
     /// <param name="token">The bootstrap token, <c>ID.SECRET</c>.</param>
@@ -95,8 +96,7 @@ internal static class ClusterFinder
         string server = config.Server.GetLeftPart(UriPartial.Authority);
         try
         {
-            using KubeClient client = new(config, time);
-            return await client.GetAsync(Resources.ConfigMaps, ClusterInfo.Key, stopping);
+            return await ReadPatientlyAsync(config, time, stopping);
         }
         catch (StatusException e) when (e.Code == 401 && config.BearerToken.Length > 0)
         {
@@ -118,6 +118,25 @@ internal static class ClusterFinder
         {
             throw new UpException($"no API server answers at {server}: {e.GetBaseException().Message}",
                 "is the address right, does kapell up run there, and is the port open in the firewall?");
+        }
+    }
+
+    /// <summary>A server that is busy, or whose store is between two leaders, answers a later request.</summary>
+    private static async Task<KubeObject> ReadPatientlyAsync(RestConfig config, TimeProvider time, CancellationToken stopping)
+    {
+        long began = time.GetTimestamp();
+        while (true)
+        {
+            try
+            {
+                using KubeClient client = new(config, time);
+                return await client.GetAsync(Resources.ConfigMaps, ClusterInfo.Key, stopping);
+            }
+            catch (Exception e) when (e is TimeoutException or StatusException { Code: 429 or >= 500 }
+                && time.GetElapsedTime(began) < BusyMax)
+            {
+                await time.DelayAsync(AskEvery, stopping);
+            }
         }
     }
 }

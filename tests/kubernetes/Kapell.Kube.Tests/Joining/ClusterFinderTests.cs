@@ -10,6 +10,7 @@ using Kapell.Core.Tokens;
 using Kapell.Kube.Tests.Server;
 using Kapell.Machinery;
 using Kapell.TestKit;
+using Microsoft.Extensions.Time.Testing;
 using Xunit;
 
 namespace Kapell.Kube.Tests.Joining;
@@ -113,6 +114,24 @@ public sealed class ClusterFinderTests : IAsyncLifetime
         e = await Assert.ThrowsAsync<UpException>(
             () => ClusterFinder.FindAsync(new Uri("http://127.0.0.1:1"), Token, "", TimeProvider.System, None));
         Assert.Contains("not the https URL of an API server", e.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_server_that_is_silent_is_asked_again_for_a_while()
+    {
+        using TcpListener silent = new(IPAddress.Loopback, 0);
+        silent.Start();
+        FakeTimeProvider time = new();
+        DateTimeOffset began = time.GetUtcNow();
+        Task<ClusterFacts> finding = ClusterFinder.FindAsync(new Uri($"https://{silent.LocalEndpoint}"), Token, "", time, None);
+        while (!finding.IsCompleted)
+        {
+            time.Advance(TimeSpan.FromSeconds(1));
+            await Task.WhenAny(finding, Task.Delay(TimeSpan.FromMilliseconds(10), None));
+        }
+
+        Assert.Contains("did not answer within", (await Assert.ThrowsAsync<UpException>(() => finding)).Message, StringComparison.Ordinal);
+        Assert.True(time.GetUtcNow() - began >= TimeSpan.FromSeconds(45));
     }
 
     private Task<ClusterFacts> FindAsync(string token, string hash) =>
