@@ -81,7 +81,7 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
     /// <remarks>Only one loop may call this, because it compares the free space with that of its last call.</remarks>
     public TimeSpan NextPause()
     {
-        long available = _claims.IsEmpty ? 0 : fileSystem(options.RootDir)?.AvailableBytes ?? 0;
+        long available = _claims.IsEmpty ? 0 : Room.Of(fileSystem(options.RootDir))?.AvailableBytes ?? 0;
         (long lost, TimeSpan within) = (_lastLook.Available - available, time.GetElapsedTime(_lastLook.At));
         _lastLook = (available, time.GetTimestamp());
         if (lost <= 0)
@@ -126,15 +126,15 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
     }
 
     private static string MessageOf(Claim claim, Sample size) =>
-        $"The claim {claim.Name} of {claim.Bytes >> 20} MiB holds {size.Bytes >> 20} MiB, and has nearly filled the node's disk. "
-        + "Its files stay. Its pods start again once the disk has room. ";
+        $"The claim {claim.Name} of {claim.Bytes >> 20} MiB holds "
+        + (size.Files is { } files ? $"{files} files" : $"{size.Bytes >> 20} MiB")
+        + ", and has nearly filled the node's disk. Its files stay. Its pods start again once the disk has room. ";
 
-    private FileSystemUsage? ShortDisk() =>
-        fileSystem(options.RootDir) is { CapacityBytes: > 0 } disk
+    private Room? ShortDisk() => Room.Of(fileSystem(options.RootDir)) is { } disk
         && disk.AvailableBytes < Math.Clamp(disk.CapacityBytes / 5, ShortMin, ShortMax) ? disk : null;
 
     /// <summary>Measures the volumes, and returns those whose excess over their claim is more than the disk's free space.</summary>
-    private List<(Claim Claim, Growth Growth)> FarBeyondTheirClaims(IEnumerable<Claim> claims, FileSystemUsage disk)
+    private List<(Claim Claim, Growth Growth)> FarBeyondTheirClaims(IEnumerable<Claim> claims, Room disk)
     {
         List<(Claim, Growth)> found = [];
 
@@ -158,16 +158,26 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
         return found;
     }
 
-    private Growth Measure(string folder, FileSystemUsage disk)
+    private Growth Measure(string folder, Room disk)
     {
-        if (_growths.TryGetValue(folder, out Growth? known) && time.GetElapsedTime(known.Last.At) < known.Last.Took * WalkPauses)
+        Growth? known = _growths.GetValueOrDefault(folder);
+        if ((known?.Last.Files is null) != (disk.BytesPerInode is null))
+        {
+            known = null; // Bytes and inodes cannot be compared.
+        }
+
+        if (known is not null && time.GetElapsedTime(known.Last.At) < known.Last.Took * WalkPauses)
         {
             return known;
         }
 
         long began = time.GetTimestamp();
         using OpenFolder open = OpenFolder.Open(folder);
-        Sample now = new(open.BytesUsed(), disk.AvailableBytes, time.GetTimestamp(), time.GetElapsedTime(began));
+        (long bytes, long inodes) = open.Used();
+        Sample now = new(inodes * disk.BytesPerInode ?? bytes, disk.AvailableBytes, time.GetTimestamp(), time.GetElapsedTime(began))
+        {
+            Files = disk.BytesPerInode is null ? null : inodes,
+        };
         Growth growth = new(known?.First ?? now, known?.Last ?? now, now);
 
         // The comparison starts anew once other files have taken more room, or they would hide this volume's later growth.
@@ -180,8 +190,30 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
     /// <param name="Name">The claim's namespace and name.</param>
     private sealed record Claim(string Name, string Folder, long Bytes);
 
+    /// <summary>The disk's free bytes or free inodes, whichever are scarcer. An inode counts as its share of the bytes.</summary>
+    /// <param name="BytesPerInode">Null if the bytes are scarcer.</param>
+    private sealed record Room(long AvailableBytes, long CapacityBytes, long? BytesPerInode)
+    {
+        public static Room? Of(FileSystemUsage? disk)
+        {
+            if (disk is not { CapacityBytes: > 0 })
+            {
+                return null;
+            }
+
+            long share = disk.Inodes > 0 ? disk.CapacityBytes / disk.Inodes : 0; // btrfs reports no inodes
+            bool areInodesScarcer = share > 0 && disk.InodesFree * share < disk.AvailableBytes;
+            return areInodesScarcer ? new(disk.InodesFree * share, disk.CapacityBytes, share)
+                : new(disk.AvailableBytes, disk.CapacityBytes, null);
+        }
+    }
+
     /// <param name="Available">The disk's free bytes at that time.</param>
-    private sealed record Sample(long Bytes, long Available, long At, TimeSpan Took);
+    private sealed record Sample(long Bytes, long Available, long At, TimeSpan Took)
+    {
+        /// <summary>Null unless the inodes are scarcer than the bytes; see <see cref="Room"/>.</summary>
+        public long? Files { get; init; }
+    }
 
     private sealed record Growth(Sample First, Sample Previous, Sample Last)
     {

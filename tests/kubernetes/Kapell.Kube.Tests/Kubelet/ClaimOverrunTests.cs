@@ -61,6 +61,22 @@ public sealed class ClaimOverrunTests : IDisposable
     }
 
     [Fact]
+    public void A_volume_that_uses_up_the_inodes_with_empty_files_is_stopped()
+    {
+        _disk = _disk with { Inodes = 1500, InodesFree = 100 };
+        Assert.Null(Find());
+        for (int file = 0; file < 60; file++)
+        {
+            _folder.Write($"pvc-small/{file}", "");
+        }
+
+        _disk = _disk with { InodesFree = 40 };
+        ClaimOverrun overrun = Find()!;
+        Assert.Equal(["beyond"], overrun.PodUids);
+        Assert.Contains("holds 61 files", overrun.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_volume_that_grows_slowly_keeps_running()
     {
         _disk = _disk with { AvailableBytes = 14 * MiB };
