@@ -57,7 +57,17 @@ internal sealed class SpareCopy(string file, bool durable = true)
     }
 
     /// <summary>Deletes the copy, before the file is deleted on purpose.</summary>
-    public void Delete() => File.Delete(Path);
+    public void Delete()
+    {
+        if (File.Exists(Path))
+        {
+            File.Delete(Path);
+            if (durable)
+            {
+                DurableFile.SyncName(Path);
+            }
+        }
+    }
 
     /// <summary>Gives the file its intact content. The damaged one stays as <c>NAME.damaged</c>.</summary>
     public void Repair(byte[] intact)
