@@ -175,7 +175,7 @@ internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods,
         stopping.ThrowIfCancellationRequested();
 
         // nsenter stops itself with its child, and would miss the end of a server that was paused and resumed.
-        if (!server.HasExited && Signals.IsSuspended(server.Id) && !NodeCleaner.Children(server.Id).Any(Signals.IsSuspended))
+        if (!server.HasExited && Signals.IsSuspended(server.Id) && !Shims.Children(server.Id).Any(Signals.IsSuspended))
         {
             Signals.Send(server.Id, Signals.Continue);
         }
@@ -189,7 +189,7 @@ internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods,
         HashSet<int> told = []; // a second signal would end the server at once
         while (!server.HasExited)
         {
-            foreach (int child in NodeCleaner.Children(server.Id).Where(told.Add))
+            foreach (int child in Shims.Children(server.Id).Where(told.Add))
             {
                 Signals.Send(child, Signals.Terminate);
             }

@@ -36,6 +36,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
     private RegistryProbe? _registries;
     private Task<string?> _building = Task.FromResult<string?>(null);
     private ContainerdRunner? _containerd;
+    private LostSandboxes? _lost;
     private HostPorts? _hostPorts;
     private CancellationTokenSource? _ending;
     private Task<string> _starting = Task.FromResult("");
@@ -128,9 +129,11 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         }
 
         OomScore.Protect([Environment.ProcessId]);
-        _containerd = new ContainerdRunner(_layout, time) { StartTimeout = options.ReadyTimeout };
+        _lost = new LostSandboxes(_layout, _programs!.CniFolder, time, output);
+        _lost.Remember();
+        _containerd = new ContainerdRunner(_layout, time) { StartTimeout = options.ReadyTimeout, BeforeLaunch = _lost.Remember };
         await StartContainerdAsync(podRange, stopping);
-        OomScore.Protect(NodeCleaner.Shims(_layout).Append(_containerd.FindRunning() ?? Environment.ProcessId)); // of an older release
+        OomScore.Protect(new Shims(_layout).List().Append(_containerd.FindRunning() ?? Environment.ProcessId)); // of an older release
         if (await new ShutdownUnit(_layout).EnsureAsync(runtime.ShutdownGrace, stopping) is { } unit)
         {
             output.WriteLine("  " + unit);
@@ -275,6 +278,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         {
             await time.DelayAsync(DaemonWatch.Period, stopping);
             await InTurnAsync(() => _containerdWatch!.StepAsync(stopping), stopping); // set before this loop starts
+            await InTurnAsync(() => _lost!.StepAsync(stopping), stopping);
             await (_standbyWatch?.StepAsync(stopping) ?? Task.CompletedTask);
             Array.ForEach(all, static daemon => daemon.TrimLog());
         }

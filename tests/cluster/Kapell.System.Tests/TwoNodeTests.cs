@@ -60,7 +60,7 @@ public sealed class TwoNodeTests
         await ThePodsFollowANewRangeAsync(server, node);
         await ALostContainerEndsBeforeItsSuccessorStartsAsync(server, node);
         await server.RunAsync("kubectl drain node1 --ignore-daemonsets --delete-emptydir-data --force");
-        await node.RunAsync("kapell down --now");
+        await DownEndsEveryProcessWithoutContainerdAsync(server, node);
         await server.RunAsync("kubectl delete node node1");
         await server.UntilAsync("! ip route | grep 'dev vxk'");
         await AServerStartsOnAFullDiskAsync(server);
@@ -184,9 +184,11 @@ public sealed class TwoNodeTests
         const string Writers = "pgrep -f '^sleep 2d'";
         await server.ApplyAsync("""
             {apiVersion: v1, kind: Pod, metadata: {name: lost}, spec: {nodeName: node1, terminationGracePeriodSeconds: 0,
-              containers: [{name: a, image: busybox, command: [sleep, 2d]}]}}
+              containers: [{name: a, image: busybox, command: [sleep, 2d]},
+                {name: b, image: nginx, ports: [{containerPort: 80, hostPort: 8088}]}]}}
             """);
         await server.RunAsync("kubectl wait --for=condition=Ready pod/lost --timeout=3m");
+        await ALostRunKeepsItsNumberAsync(server, node);
         string lost = await node.RunAsync(Writers);
         await node.RunAsync("""
             cd /var/lib/kapell/containerd; containerd=$(head -1 containerd.pid); kill -STOP $containerd
@@ -194,6 +196,38 @@ public sealed class TwoNodeTests
             """);
         string writers = await Wait.ForAsync(() => node.RunAsync(Writers + " || :"), found => found.Length > 0 && found != lost);
         Assert.Single(writers.Split('\n', StringSplitOptions.RemoveEmptyEntries));
+        await server.UntilAsync("curl --noproxy '*' -fsS -m 3 $(kubectl get pod lost -o 'jsonpath={.status.hostIP}'):8088");
+        await node.UntilAsync("^1$", "iptables -w -t nat -S | grep -c -e '--dport 8088 -j DNAT'");
+    }
+
+    /// <summary>containerd would never start again with two runs of one number in its database.</summary>
+    private static async Task ALostRunKeepsItsNumberAsync(Shell server, Shell node)
+    {
+        const string Run =
+            "kubectl get pod lost -o 'jsonpath={range .status.containerStatuses[0]}{.restartCount} {.ready} {.containerID}{end}'";
+        await node.RunAsync("kill -KILL $(pgrep -f '^sleep 2d')");
+        await server.UntilAsync("^1 true ", Run);
+        string id = (await server.RunAsync(Run)).Trim().Split('/')[^1];
+        await node.RunAsync($"""
+            cd /var/lib/kapell/containerd; rm -r root/io.containerd.grpc.v1.cri/containers/{id}; kill -KILL $(head -1 containerd.pid)
+            """);
+        await server.UntilAsync("^2 true ", Run);
+    }
+
+    /// <summary>A process that shares the host's process IDs does not take its children along.</summary>
+    private static async Task DownEndsEveryProcessWithoutContainerdAsync(Shell server, Shell node)
+    {
+        await server.ApplyAsync("""
+            {apiVersion: v1, kind: Pod, metadata: {name: parent}, spec: {nodeName: node1, hostPID: true,
+              containers: [{name: a, image: busybox, command: [sh, -c, 'sleep 3d & wait']}]}}
+            """);
+        await node.UntilAsync("pgrep -f '^sleep 3d'");
+        await node.RunAsync("""
+            cd /var/lib/kapell/containerd; containerd=$(head -1 containerd.pid); kill -STOP $containerd
+            yes | head -c 65536 >root/io.containerd.metadata.v1.bolt/meta.db; kill -KILL $containerd
+            """);
+        await node.UntilAsync("containerd is not running: .*\n.*mv --backup", "kapell status || :");
+        await node.RunAsync("kapell down --now; ! pgrep -f '^sleep 3d'");
     }
 
     private static async Task ADeletedClaimReturnsWithItsFilesAsync(Shell server, Shell node)

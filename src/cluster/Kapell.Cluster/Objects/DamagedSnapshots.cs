@@ -1,25 +1,43 @@
+using System.Text.Json;
 using Kapell.Core.Pods;
 using Kapell.Machinery;
 
 namespace Kapell.Cluster.Objects;
 
-/// <summary>Finds the nodes whose containerd cannot create a sandbox because of its own database. CRI reports that only as text.</summary>
+/// <summary>Finds the nodes whose containerd cannot start a pod because of its own database. CRI reports that only as text.</summary>
 internal sealed class DamagedSnapshots(IEnumerable<KubeObject> pods)
 {
     public const string EventsPath = "/api/v1/events?fieldSelector=reason%3DFailedCreatePodSandBox";
 
-    private static readonly string[] Signs = ["missing parent", "failed to rename", "invalid database", "bucket: not found"];
+    private static readonly string[] Signs =
+    [
+        "missing parent", "failed to rename", "invalid database", "bucket: not found", "snapshot does not exist", "failed to mount rootfs",
+    ];
 
-    /// <summary>The node of each pod that waits for a sandbox, by the pod's UID.</summary>
-    private readonly Dictionary<string, string> _waiting = pods
-        .Where(static pod => pod.Status.Text("phase") is "Pending" or "Running" && pod.Spec.Has("nodeName"))
-        .Where(static pod => !pod.IsReady() && pod.Condition("PodReadyToStartContainers").Text("status") != "True")
-        .ToDictionary(static pod => pod.Uid, static pod => pod.Spec.Text("nodeName"));
+    private readonly KubeObject[] _unready = [.. pods
+        .Where(static pod => pod.Status.Text("phase") is "Pending" or "Running" && pod.Spec.Has("nodeName") && !pod.IsReady())];
 
-    public bool IsPossible => _waiting.Count > 0;
+    public bool NeedsEvents => Array.Exists(_unready, LacksSandbox);
 
     /// <param name="events">The items of <see cref="EventsPath"/>.</param>
-    public IEnumerable<string> NodesIn(IEnumerable<KubeObject> events) => events
-        .Where(static e => Array.Exists(Signs, sign => e.Root.Text("message").Contains(sign, StringComparison.Ordinal)))
-        .Select(e => _waiting.GetValueOrDefault(e.Root.Get("involvedObject").Text("uid"))).OfType<string>().Distinct();
+    public IEnumerable<string> NodesIn(IEnumerable<KubeObject> events)
+    {
+        HashSet<string> refused =
+            [.. events.Where(static e => IsSign(e.Root.Text("message"))).Select(static e => e.Root.Get("involvedObject").Text("uid"))];
+        return _unready.Where(pod => (LacksSandbox(pod) && refused.Contains(pod.Uid)) || StartErrors(pod).Any(IsSign))
+            .Select(static pod => pod.Spec.Text("nodeName")).Distinct();
+    }
+
+    private static bool LacksSandbox(KubeObject pod) => pod.Condition("PodReadyToStartContainers").Text("status") != "True";
+
+    private static bool IsSign(string message) => Array.Exists(Signs, sign => message.Contains(sign, StringComparison.Ordinal))
+        && !message.Contains("no space left", StringComparison.Ordinal);
+
+    /// <summary>The runtime's reasons for not starting the pod's containers. What a container says about its own end is left out.</summary>
+    private static IEnumerable<string> StartErrors(KubeObject pod) =>
+        from container in pod.Status.Items("initContainerStatuses").Concat(pod.Status.Items("containerStatuses"))
+        where container.Get("state").Has("waiting")
+        from state in (JsonElement[])[container.Get("state", "waiting"), container.Get("lastState", "terminated")]
+        where state.Text("reason") is "CreateContainerError" or "RunContainerError" or "StartError"
+        select state.Text("message");
 }

@@ -9,6 +9,8 @@ internal static class CniRecords
     /// <summary>libcni's cache, shared by all runtimes of the machine. A file's name starts with its network's.</summary>
     public const string Results = "/var/lib/cni/results";
 
+    private const int SandboxIdLength = 64;
+
     public static string NetworkOf(ClusterLayout layout) => "kapell-" + layout.Id;
 
     /// <summary>
@@ -17,10 +19,7 @@ internal static class CniRecords
     /// </summary>
     public static void DeleteEmpty(ClusterLayout layout, string results = Results)
     {
-        string network = NetworkOf(layout);
-        IEnumerable<FileInfo> addresses = Files(Path.Combine(layout.Cni, "ipam", network), "*")
-            .Where(static f => IPAddress.TryParse(f.Name, out _));
-        foreach (FileInfo empty in Files(results, network + "-*").Concat(addresses).Where(static f => f.Length == 0))
+        foreach (FileInfo empty in Files(results, NetworkOf(layout) + "-*").Concat(AddressFiles(layout)).Where(static f => f.Length == 0))
         {
             empty.Delete();
         }
@@ -29,6 +28,29 @@ internal static class CniRecords
     /// <summary>Deletes the cached results that are left of a deleted cluster's pods.</summary>
     public static void DeleteResults(ClusterLayout layout) =>
         Array.ForEach(Files(Results, NetworkOf(layout) + "-*"), static file => file.Delete());
+
+    /// <summary>The file of each reserved address, with the ID of the sandbox that holds it.</summary>
+    public static IEnumerable<(string File, string Sandbox)> Addresses(ClusterLayout layout) => AddressFiles(layout)
+        .Select(static file => (File: file.FullName, Sandbox: FirstLine(file.FullName)))
+        .Where(static address => address.Sandbox.Length == SandboxIdLength && address.Sandbox.All(char.IsAsciiHexDigit));
+
+    /// <summary>The cached results of a sandbox's interfaces, in any network.</summary>
+    public static FileInfo[] ResultsOf(string sandbox) => Files(Results, $"*-{sandbox}-*");
+
+    private static IEnumerable<FileInfo> AddressFiles(ClusterLayout layout) =>
+        Files(Path.Combine(layout.Cni, "ipam", NetworkOf(layout)), "*").Where(static f => IPAddress.TryParse(f.Name, out _));
+
+    private static string FirstLine(string file)
+    {
+        try
+        {
+            return File.ReadLines(file).FirstOrDefault("");
+        }
+        catch (FileNotFoundException)
+        {
+            return ""; // the address has just been released
+        }
+    }
 
     private static FileInfo[] Files(string folder, string pattern) =>
         Directory.Exists(folder) ? new DirectoryInfo(folder).GetFiles(pattern) : [];

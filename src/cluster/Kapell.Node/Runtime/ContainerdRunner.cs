@@ -23,6 +23,9 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     /// <summary>Generous, because containerd reads all its containers first, and a failure ends it at once.</summary>
     public TimeSpan StartTimeout { get; init; } = TimeSpan.FromSeconds(90);
 
+    /// <summary>Is called while no containerd runs.</summary>
+    public Action? BeforeLaunch { get; init; }
+
     public static string ConfigFileOf(ClusterLayout layout) => Path.Combine(layout.Containerd, "config.toml");
 
     /// <summary>The steps that give containerd an empty folder. Nothing in it is the only copy of a volume or an imported image.</summary>
@@ -108,6 +111,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     {
         File.Delete(layout.ContainerdSocket);
         CniRecords.DeleteEmpty(layout);
+        BeforeLaunch?.Invoke();
         Directory.CreateDirectory(layout.Logs);
         _daemon.TrimLog();
         long logged = File.Exists(LogFile) ? new FileInfo(LogFile).Length : 0;
@@ -119,20 +123,33 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
             }
         });
         long began = time.GetTimestamp();
-        while (!await AnswersAsync(stopping))
+        await UntilAsync(AnswersAsync);
+        await RefuseWithoutCriAsync(logged, stopping);
+        await UntilAsync(ListsPodsAsync); // it reads its containers only now, and ends if they contradict each other
+
+        async Task UntilAsync(Func<CancellationToken, Task<bool>> isReady)
         {
-            if (process.HasExited)
+            while (!await isReady(stopping))
             {
-                throw new UpException("containerd ended while starting: " + LastLine(logged),
-                    $"see {LogFile}. If its database is damaged: {ResetAdvice(layout.Containerd)}");
+                if (process.HasExited)
+                {
+                    throw new UpException("containerd ended while starting: " + LastLine(logged),
+                        $"see {LogFile}. If its database is damaged: {ResetAdvice(layout.Containerd)}");
+                }
+
+                Check(time.GetElapsedTime(began) < StartTimeout,
+                    $"containerd did not answer on {layout.ContainerdSocket} in {StartTimeout.TotalSeconds:0} s", "see " + LogFile);
+                await time.DelayAsync(TimeSpan.FromMilliseconds(20), stopping);
             }
-
-            Check(time.GetElapsedTime(began) < StartTimeout,
-                $"containerd did not answer on {layout.ContainerdSocket} in {StartTimeout.TotalSeconds:0} s", "see " + LogFile);
-            await time.DelayAsync(TimeSpan.FromMilliseconds(20), stopping);
         }
+    }
 
-        // containerd goes on without a plugin whose settings are wrong, and a kubelet would wait for it in vain.
+    private async Task<bool> ListsPodsAsync(CancellationToken stopping) =>
+        !OperatingSystem.IsLinux() || await new NodeRuntime("", layout.ContainerdSocket, time).SandboxesAsync(stopping) is not null;
+
+    /// <summary>containerd goes on without a plugin whose settings are wrong, and a kubelet would wait for it in vain.</summary>
+    private async Task RefuseWithoutCriAsync(long logged, CancellationToken stopping)
+    {
         using StreamReader log = new(new FileStream(LogFile, FileMode.Open, FileAccess.Read, FileShare.ReadWrite) { Position = logged });
         if (Array.Find((await log.ReadToEndAsync(stopping)).Split('\n'),
             static l => l.Contains("failed to load plugin", StringComparison.Ordinal)
@@ -183,15 +200,24 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
         }
     }
 
+    /// <summary>The error that has ended containerd's last run; null if it has ended otherwise, as by a kill.</summary>
+    public string? FatalError()
+    {
+        IEnumerable<string> log = File.Exists(LogFile) ? File.ReadLines(LogFile) : [];
+        string last = log.LastOrDefault(static l => IsFatal(l) || l.Contains("starting containerd", StringComparison.Ordinal), "");
+        return IsFatal(last) ? last : null;
+    }
+
+    private static bool IsFatal(string line) => line.Contains("level=fatal", StringComparison.Ordinal)
+        || line.StartsWith("containerd:", StringComparison.Ordinal) || line.StartsWith("panic:", StringComparison.Ordinal);
+
     /// <param name="from">The log's length before this start. Earlier errors are of other runs.</param>
     private string LastLine(long from)
     {
         byte[] log = File.Exists(LogFile) ? File.ReadAllBytes(LogFile) : [];
         string[] lines = Encoding.UTF8.GetString(log.AsSpan((int)Math.Min(from, log.Length)))
             .Split('\n', StringSplitOptions.RemoveEmptyEntries);
-        string? fault = lines.LastOrDefault(
-            l => l.Contains("level=fatal") || l.Contains("level=error") || l.StartsWith("containerd:", StringComparison.Ordinal)
-                || l.StartsWith("panic:", StringComparison.Ordinal));
+        string? fault = lines.LastOrDefault(IsFatal) ?? lines.LastOrDefault(static l => l.Contains("level=error"));
         return fault ?? lines.LastOrDefault() ?? "(its log is empty)";
     }
 

@@ -130,11 +130,18 @@ internal sealed class HostPorts(ClusterLayout layout, string plugins, IEnumerabl
     {
         string settings = Path.Combine(layout.RunDir, "state/io.containerd.runtime.v2.task/k8s.io", pod.ContainerId, "config.json");
         using JsonDocument container = JsonDocument.Parse(await File.ReadAllBytesAsync(settings, stopping));
+        string space = container.RootElement.Get("linux").Items("namespaces").Where(static n => n.Text("type") == "network")
+            .Select(static n => n.Text("path")).FirstOrDefault() ?? "";
+        await CallAsync(plugins, command, pod, space, stopping);
+    }
+
+    /// <summary>Runs portmap. <c>DEL</c> needs no network namespace.</summary>
+    public static async Task CallAsync(string plugins, string command, Attachment pod, string networkNamespace, CancellationToken stopping)
+    {
         Dictionary<string, string> environment = new()
         {
             ["CNI_COMMAND"] = command, ["CNI_CONTAINERID"] = pod.ContainerId, ["CNI_IFNAME"] = pod.Interface, ["CNI_PATH"] = plugins,
-            ["CNI_NETNS"] = container.RootElement.Get("linux").Items("namespaces").Where(static n => n.Text("type") == "network")
-                .Select(static n => n.Text("path")).FirstOrDefault() ?? "",
+            ["CNI_NETNS"] = networkNamespace,
         };
         await HostProcess.MustRunAsync(
             Path.Combine(plugins, "portmap"), [], "its host ports come back when the pod is started again", stopping,

@@ -1,13 +1,11 @@
 using System.Runtime.Versioning;
 using System.Text.Json;
 using Grpc.Core;
-using Kapell.Client;
 using Kapell.Cluster;
 using Kapell.Cluster.DataFolder;
 using Kapell.Kubelet;
 using Kapell.Kubelet.Pods;
 using Kapell.Machinery;
-using Kapell.Machines;
 using Kapell.Network.Firewalls;
 using Kapell.Network.Proxy;
 using Kapell.Network.VirtualIp;
@@ -57,7 +55,7 @@ internal static class NodeCleaner
         int pods = await StopPodsAsync(layout, time, output, stopping);
         string[] namespaces = NetworkNamespaces(layout);
         await new ContainerdRunner(layout, time).StopAsync(stopping);
-        int shims = await KillShimsAsync(layout, time, stopping);
+        int shims = await new Shims(layout).KillAsync(sandbox: "", time, stopping);
         await RemoveNetworkAsync(layout, output, stopping);
         MachinePaths.LinkOf(layout)?.Remove();
         await new ShutdownUnit(layout).RemoveAsync(stopping);
@@ -69,7 +67,7 @@ internal static class NodeCleaner
     }
 
     /// <summary>True if any containerd shim of the cluster is still running.</summary>
-    public static bool HasPods(ClusterLayout layout) => Shims(layout).Any();
+    public static bool HasPods(ClusterLayout layout) => new Shims(layout).List().Any();
 
     /// <summary>Removes the network devices and nftables rules of a cluster without pods.</summary>
     public static async Task RemoveNetworkAsync(ClusterLayout layout, TextWriter output, CancellationToken stopping)
@@ -132,33 +130,6 @@ internal static class NodeCleaner
         }
     }
 
-    // Each pod has one shim, which is recognized by its containerd's socket on its command line.
-    private static async Task<int> KillShimsAsync(ClusterLayout layout, TimeProvider time, CancellationToken stopping)
-    {
-        int[] shims = [.. Shims(layout)];
-        foreach (int shim in shims)
-        {
-            foreach (int child in Children(shim))
-            {
-                Signals.Send(child, Signals.Kill);
-            }
-
-            Signals.Send(shim, Signals.Terminate);
-        }
-
-        for (int i = 0; i < 15 && Shims(layout).Any(); i++)
-        {
-            await time.DelayAsync(TimeSpan.FromMilliseconds(20), stopping);
-        }
-
-        foreach (int shim in Shims(layout))
-        {
-            Signals.Send(shim, Signals.Kill);
-        }
-
-        return shims.Length;
-    }
-
     /// <summary>The paths of the pods' network namespaces, from their containers' OCI configs.</summary>
     private static string[] NetworkNamespaces(ClusterLayout layout)
     {
@@ -214,45 +185,6 @@ internal static class NodeCleaner
         {
             throw new UpException($"the pods are stopped, but not all mounts are gone: {e.Message}",
                 "run it again as root, and do not delete the data folder before it succeeds");
-        }
-    }
-
-    /// <summary>The process ids of the cluster's containerd shims.</summary>
-    public static IEnumerable<int> Shims(ClusterLayout layout)
-    {
-        foreach (string folder in Directory.GetDirectories("/proc"))
-        {
-            if (int.TryParse(Path.GetFileName(folder), out int pid) && IsShim(folder, layout.ContainerdSocket)
-                && ClusterMark.IsOf(layout, pid))
-            {
-                yield return pid;
-            }
-        }
-    }
-
-    private static bool IsShim(string process, string socket)
-    {
-        try
-        {
-            string line = File.ReadAllText(process + "/cmdline");
-            return line.Contains("containerd-shim", StringComparison.Ordinal) && line.Contains(socket, StringComparison.Ordinal);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            return false;
-        }
-    }
-
-    public static IEnumerable<int> Children(int pid)
-    {
-        string file = $"/proc/{pid}/task/{pid}/children";
-        try
-        {
-            return File.ReadAllText(file).Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(int.Parse);
-        }
-        catch (IOException)
-        {
-            return [];
         }
     }
 }

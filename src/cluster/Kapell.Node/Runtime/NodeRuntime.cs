@@ -17,6 +17,7 @@ internal sealed record RuntimeImage(string Id, IReadOnlyList<string> Tags, IRead
 internal sealed class NodeRuntime(string name, string socket, TimeProvider time)
 {
     private static readonly TimeSpan CallMax = TimeSpan.FromMinutes(10); // a pull unpacks every layer
+    private static readonly TimeSpan ListMax = TimeSpan.FromSeconds(5);
 
     public string Name => name;
 
@@ -61,6 +62,22 @@ internal sealed class NodeRuntime(string name, string socket, TimeProvider time)
     public Task RemoveAsync(RuntimeImage image, CancellationToken stopping) => CallAsync("remove " + image.Id, (cri, deadline) =>
         cri.Images.RemoveImageAsync(new RemoveImageRequest { Image = new() { Image = image.Id } }, cancellationToken: deadline)
             .ResponseAsync, stopping);
+
+    /// <summary>The IDs of all sandboxes; null while containerd does not answer, or has not read them all.</summary>
+    public async Task<string[]?> SandboxesAsync(CancellationToken stopping)
+    {
+        using CriClient cri = CriClient.Open(socket, time, timeout: ListMax);
+        try
+        {
+            ListPodSandboxResponse all = await cri.Runtime.ListPodSandboxAsync(new ListPodSandboxRequest(), cancellationToken: stopping);
+            return [.. all.Items.Select(static sandbox => sandbox.Id)];
+        }
+        catch (RpcException)
+        {
+            stopping.ThrowIfCancellationRequested();
+            return null;
+        }
+    }
 
     /// <summary>Removes all sandboxes with their containers. No kubelet may run meanwhile.</summary>
     public Task RemovePodsAsync(CancellationToken stopping) => CallAsync("remove its pods", async (cri, deadline) =>

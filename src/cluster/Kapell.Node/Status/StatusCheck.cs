@@ -220,7 +220,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
     private async Task CheckSandboxesAsync(ClusterClient api, ReadyState ready, JsonObject[] pods)
     {
         DamagedSnapshots damage = new(pods.Select(KubeObject.From));
-        JsonObject[] events = damage.IsPossible ? await ListAsync(api, DamagedSnapshots.EventsPath) ?? [] : [];
+        JsonObject[] events = damage.NeedsEvents ? await ListAsync(api, DamagedSnapshots.EventsPath) ?? [] : [];
         Add("runtime", damage.NodesIn(events.Select(KubeObject.From)).Select(node =>
             $"containerd on {VisibleText.Line(node)} cannot start a pod, and its snapshots may be damaged; see kubectl get events\n"
                 + $"  next: {ResetAdvice(node, ready)}"), healthy: false);
@@ -334,7 +334,10 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         ContainerdRunner containerd = new(layout, TimeProvider.System);
         if (containerd.FindRunning() is not { } id)
         {
-            Add("runtime", "containerd is not running\n  next: kapell logs containerd", healthy: false);
+            string? fatal = MayRead(new NodeDaemons(layout).Containerd.LogFile) ? containerd.FatalError() : null;
+            Add("runtime", fatal is null ? "containerd is not running\n  next: kapell logs containerd"
+                : $"containerd is not running: {VisibleText.Line(fatal)}\n"
+                    + $"  next: kapell logs containerd. If its database is damaged: {ResetAdvice(ready.NodeName, ready)}", healthy: false);
         }
         else if (Environment.IsPrivilegedProcess && !await containerd.AnswersAsync(default))
         {
