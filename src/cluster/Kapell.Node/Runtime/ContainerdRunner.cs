@@ -151,9 +151,7 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     private async Task RefuseWithoutCriAsync(long logged, CancellationToken stopping)
     {
         using StreamReader log = new(new FileStream(LogFile, FileMode.Open, FileAccess.Read, FileShare.ReadWrite) { Position = logged });
-        if (Array.Find((await log.ReadToEndAsync(stopping)).Split('\n'),
-            static l => l.Contains("failed to load plugin", StringComparison.Ordinal)
-            && l.Contains("io.containerd.grpc.v1.cri", StringComparison.Ordinal)) is { } refusal)
+        if (Array.Find((await log.ReadToEndAsync(stopping)).Split('\n'), IsCriRefusal) is { } refusal)
         {
             await StopAsync(stopping);
             throw new UpException("containerd cannot run pods: " + refusal,
@@ -209,7 +207,11 @@ internal sealed class ContainerdRunner(ClusterLayout layout, TimeProvider time)
     }
 
     private static bool IsFatal(string line) => line.Contains("level=fatal", StringComparison.Ordinal)
-        || line.StartsWith("containerd:", StringComparison.Ordinal) || line.StartsWith("panic:", StringComparison.Ordinal);
+        || line.StartsWith("containerd:", StringComparison.Ordinal) || line.StartsWith("panic:", StringComparison.Ordinal)
+        || IsCriRefusal(line);
+
+    private static bool IsCriRefusal(string line) => line.Contains("failed to load plugin", StringComparison.Ordinal)
+        && line.Contains("io.containerd.grpc.v1.cri", StringComparison.Ordinal);
 
     /// <param name="from">The log's length before this start. Earlier errors are of other runs.</param>
     private string LastLine(long from)
