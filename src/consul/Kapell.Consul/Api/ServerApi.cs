@@ -68,8 +68,8 @@ internal sealed class ServerApi(string datacenter, TokenResolver tokens, Waiters
             throw ConsulException.BadRequest("Cannot specify ?stale with ?consistent, conflicting semantics.");
         }
 
-        // A mirror that has never been written would answer that nothing exists.
-        if (Replica is not { Holder.Current.Revision: > 0 } replica)
+        // A mirror that has never been written, or that a restore has yet to fill, would answer that nothing exists.
+        if (Replica is not { Holder.Current.State.Rows.Count: > 0 } replica)
         {
             return new(false);
         }

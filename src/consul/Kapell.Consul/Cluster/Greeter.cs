@@ -27,15 +27,9 @@ internal sealed class Greeter(
     /// <summary>The pause between two rounds of greetings. It is short, because no gossip brings news in between.</summary>
     public TimeSpan Pause => settings.RetryInterval < Timeout ? settings.RetryInterval : Timeout;
 
-    private string AclPolicy => settings.Security switch
-    {
-        { HasAcls: false } => "off",
-        { AllowsByDefault: true } => "allow",
-        _ => "deny",
-    };
-
     private Hello Own =>
-        new(identity.Self, settings.Datacenter, settings.Expect, identity.Current.Plan?.Id ?? "", AclPolicy, identity.Current.Servers)
+        new(identity.Self, settings.Datacenter, settings.Expect, identity.Current.Plan?.Id ?? "", settings.Security.AclPolicy,
+            identity.Current.Servers)
         {
             Recovering = Recovering,
         };

@@ -42,6 +42,14 @@ internal sealed class Agent : IAsyncDisposable
     public Agent(AgentSettings settings, Func<AgentSettings> load, Surroundings world)
     {
         (_settings, _load, _world, TimeProvider time) = (settings, load, world, world.Time);
+        if (new SavedState(world.Folder) is { Exists: true } saved)
+        {
+            saved.RefuseWeakerAcls(settings.Security);
+
+            // Of several founders, one without the saved state could lead first. The other servers join this one instead.
+            settings.Expect = Math.Min(settings.Expect, 1);
+        }
+
         IdentityFile identity = new(world.Folder, settings);
         if (identity.WasRepaired)
         {

@@ -23,7 +23,7 @@ namespace Kapell.Consul.Hosting;
 internal sealed class Server : IDisposable
 {
     private const int RecallsMax = 32;
-    private static readonly TimeSpan RecallInterval = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan RecallInterval = TimeSpan.FromSeconds(5), StatePoll = TimeSpan.FromMilliseconds(50);
     private readonly AgentSettings _settings;
     private readonly IdentityFile _identity;
     private readonly Greeter _greeter;
@@ -91,7 +91,7 @@ internal sealed class Server : IDisposable
         call["dc"] is { Length: > 0 } other && !other.Equals(_settings.Datacenter, StringComparison.OrdinalIgnoreCase)
             ? Federation.ForwardAsync(call, other.ToLowerInvariant(), cancellation) : Api.Routes.HandleAsync(call, cancellation);
 
-    public Task RunAsync(CancellationToken stopping) => Supervisor.RunAsync([KeepStoreAsync, Federation.RunAsync,
+    public Task RunAsync(CancellationToken stopping) => Supervisor.RunAsync([KeepStoreAsync, Federation.RunAsync, ServeBackupsAsync,
         _informers is null ? cancellation => Task.Delay(Timeout.InfiniteTimeSpan, _world.Time, cancellation) : _informers.RunAsync],
         stopping);
 
@@ -116,6 +116,10 @@ internal sealed class Server : IDisposable
             CertificateAuthority.CreateIfMissing(draft, _settings.LeafTtl, _settings.ClusterId);
         }
     }
+
+    private Task ServeBackupsAsync(CancellationToken stopping) => _world.IsInCluster && Platform.IsLinux
+        ? ServerExport.ServeAsync(Api, _settings.Security, _world, stopping)
+        : Task.Delay(Timeout.InfiniteTimeSpan, _world.Time, stopping);
 
     private async Task KeepStoreAsync(CancellationToken stopping)
     {
@@ -192,13 +196,15 @@ internal sealed class Server : IDisposable
         using Replica replica =
             new(store.Client, await store.Started.WaitAsync(stopping), _waiters, _settings.Datacenter, Prepare, _world.Time, _world.Log);
         replica.ReconnectTimeout = _settings.ReconnectTimeout;
+        SavedState saved = new(_world.Folder);
+        replica.FirstState = () => saved.Exists ? saved.Restore(_settings, _world.Time.GetUtcNow()) : null;
         Api.Replica = replica;
         try
         {
             await Supervisor.RunAsync(
             [
                 replica.RunAsync,
-                cancellation => RecordStoreAsync(replica, cancellation),
+                cancellation => RecordStoreAsync(replica, saved, cancellation),
                 cancellation => Pilot.RunAsync(replica, cancellation),
                 cancellation => _peers.RunAsync(replica, cancellation),
                 cancellation => RecallAgentsAsync(replica, cancellation),
@@ -244,10 +250,22 @@ internal sealed class Server : IDisposable
         }
     }
 
-    private async Task RecordStoreAsync(Replica replica, CancellationToken cancellation)
+    private async Task RecordStoreAsync(Replica replica, SavedState saved, CancellationToken cancellation)
     {
         await replica.Answered.WaitAsync(cancellation);
         _identity.Update(static now => now with { HasStore = true });
+        while (saved.Exists)
+        {
+            if (replica.Holder.Current is { State.Rows.Count: > 0 })
+            {
+                saved.Delete();
+                Log.Notice(_world.Log, _identity.Current.Plan is { IsFounder: true } ? "the backup's state is restored"
+                    : "the backup's state is dropped, because this server has joined a running data centre");
+            }
+
+            await Task.Delay(StatePoll, _world.Time, cancellation);
+        }
+
         await Task.Delay(Timeout.InfiniteTimeSpan, _world.Time, cancellation);
     }
 }

@@ -11,5 +11,8 @@ internal sealed record Surroundings(string Folder, TimeProvider Time, Prng Rando
     /// <summary>The value of DOCKER_HOST.</summary>
     public string? DockerHost { get; init; }
 
+    /// <summary>True if a cluster's backups may ask for a <see cref="ServerExport"/>.</summary>
+    public bool IsInCluster { get; init; }
+
     public ILogger Log { get; } = Logs.CreateLogger("consul");
 }

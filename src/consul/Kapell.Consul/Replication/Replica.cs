@@ -38,6 +38,9 @@ internal sealed class Replica : IDisposable
     /// <summary>How long a failed agent's node stays in the catalog; null for the default.</summary>
     public TimeSpan? ReconnectTimeout { get; set; }
 
+    /// <summary>Gives the state with which this server, as the leader, fills an empty store; null for none.</summary>
+    public Func<State?> FirstState { get; set; } = static () => null;
+
     public MirrorHolder Holder { get; }
 
     public EmbeddedMember Local { get; }
@@ -150,7 +153,9 @@ internal sealed class Replica : IDisposable
     {
         using CancellationTokenSource leading = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         Term term = new(_store, Local, Holder, member, _datacenter, ReconnectTimeout, _time);
-        Task prepared = term.WriteAsync(_prepare), writing = term.RunAsync(leading.Token);
+        State? first = Holder.Current is { State.Rows.Count: 0 } ? FirstState() : null;
+        Task filled = first is null ? Task.CompletedTask : term.ReplaceAsync(_ => first);
+        Task prepared = Task.WhenAll(filled, term.WriteAsync(_prepare)), writing = term.RunAsync(leading.Token);
         _term = term;
         Log.Notice(_log, "this server is the leader");
         try

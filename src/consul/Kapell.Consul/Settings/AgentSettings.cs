@@ -59,7 +59,10 @@ internal sealed class AgentSettings
     public bool IsServer { get; private set; }
 
     /// <summary>The number of servers that found the data centre together; 0 for a server that only joins.</summary>
-    public int Expect { get; private set; }
+    public int Expect { get; set; }
+
+    /// <summary>True for the server of a cluster's copy. It founds a data centre alone, and joins no agent of the original.</summary>
+    public bool IsDetached { get; private set; }
     public string DataDirectory { get; private set; } = "";
     public string PidFile { get; private set; } = "";
     public string Kubeconfig { get; private set; } = "";
@@ -283,6 +286,12 @@ internal sealed class AgentSettings
             bool hasOtherWay = list.EndsWith("_wan", StringComparison.Ordinal) ? JoinWan.Length > 0 : canJoin;
             fields.RefuseIf(!hasOtherWay, problem);
             _warnings.Add(problem);
+        }
+
+        IsDetached = fields.Switch("detached");
+        if (IsDetached)
+        {
+            (Expect, StartJoin, RetryJoin, AutoJoins, JoinWan) = (1, [], [], [], []);
         }
     }
 

@@ -22,6 +22,14 @@ internal sealed class SecuritySettings
     public bool HasAcls { get; private set; }
     public bool AllowsByDefault { get; private set; }
 
+    /// <summary>The default policy, or "off" without ACLs.</summary>
+    public string AclPolicy => this switch
+    {
+        { HasAcls: false } => "off",
+        { AllowsByDefault: true } => "allow",
+        _ => "deny",
+    };
+
     /// <summary>True if a recursive read of keys needs the level <c>list</c>.</summary>
     public bool GuardsKeyLists { get; private set; }
     public string ManagementToken { get; private set; } = "";

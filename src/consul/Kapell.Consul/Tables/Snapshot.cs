@@ -20,20 +20,7 @@ internal static class Snapshot
     {
         using MemoryStream content = new(), file = new();
         using BinaryWriter writer = new(content);
-        writer.Write(Encoding.ASCII.GetBytes(Format));
-        writer.Write(state.Index);
-        foreach (Row row in state.Rows)
-        {
-            byte[] encoded = row.Encoded;
-            writer.Write(row.Key);
-            writer.Write(encoded.Length);
-            writer.Write(encoded);
-            if (content.Length > BytesMax)
-            {
-                throw new ConsulException($"a snapshot holds at most {BytesMax >> 20} MiB; use consul kv export");
-            }
-        }
-
+        WriteRows(writer, state, BytesMax);
         byte[] meta = Json.Bytes(new JsonObject
         {
             ["Version"] = 1,
@@ -56,6 +43,47 @@ internal static class Snapshot
         return file.ToArray();
     }
 
+    /// <summary>Writes state.bin.</summary>
+    public static void WriteRows(BinaryWriter writer, State state, long bytesMax)
+    {
+        writer.Write(Encoding.ASCII.GetBytes(Format));
+        writer.Write(state.Index);
+        Stream target = writer.BaseStream; // The property flushes.
+        foreach (Row row in state.Rows)
+        {
+            byte[] encoded = row.Encoded;
+            writer.Write(row.Key);
+            writer.Write(encoded.Length);
+            writer.Write(encoded);
+            if (target.Position > bytesMax)
+            {
+                throw new ConsulException($"a snapshot holds at most {bytesMax >> 20} MiB; use consul kv export");
+            }
+        }
+    }
+
+    /// <summary>Reads state.bin, which fills the rest of a stream.</summary>
+    /// <exception cref="InvalidDataException">The rows are damaged, or are not ours.</exception>
+    public static State ReadRows(BinaryReader reader)
+    {
+        if (Encoding.ASCII.GetString(reader.ReadBytes(Format.Length)) != Format)
+        {
+            throw new InvalidDataException("Consul or a newer Kapell wrote it; copy a running Consul's data with consul migrate");
+        }
+
+        ulong index = reader.ReadUInt64();
+        long end = reader.BaseStream.Length;
+        List<Row> all = [];
+        while (reader.BaseStream.Position < end)
+        {
+            (string key, int length) = (reader.ReadString(), reader.ReadInt32());
+            all.Add(length >= 16 && length <= end - reader.BaseStream.Position ? new Row(key, reader.ReadBytes(length))
+                : throw new InvalidDataException("a row is cut short"));
+        }
+
+        return new State(State.Empty.Rows.Union(all), index);
+    }
+
     /// <summary>Verifies the checksums of a snapshot, Kapell's or Consul's, and returns its meta.json.</summary>
     /// <exception cref="InvalidDataException">The file is damaged.</exception>
     public static JsonNode? Inspect(byte[] file)
@@ -70,23 +98,8 @@ internal static class Snapshot
     {
         try
         {
-            byte[] rows = Verified(Unpack(file), "state.bin");
-            using BinaryReader reader = new(new MemoryStream(rows));
-            if (Encoding.ASCII.GetString(reader.ReadBytes(Format.Length)) != Format)
-            {
-                throw new InvalidDataException("Consul or a newer Kapell wrote it; copy a running Consul's data with consul migrate");
-            }
-
-            ulong index = reader.ReadUInt64();
-            List<Row> all = [];
-            while (reader.BaseStream.Position < rows.Length)
-            {
-                (string key, int length) = (reader.ReadString(), reader.ReadInt32());
-                all.Add(length >= 16 && length <= rows.Length - reader.BaseStream.Position ? new Row(key, reader.ReadBytes(length))
-                    : throw new InvalidDataException("a row is cut short"));
-            }
-
-            return new State(State.Empty.Rows.Union(all), index);
+            using BinaryReader reader = new(new MemoryStream(Verified(Unpack(file), "state.bin")));
+            return ReadRows(reader);
         }
         catch (Exception e) when (e is InvalidDataException or IOException or FormatException)
         {
