@@ -94,7 +94,7 @@ internal static class BackupCommand
 
                 bool isFirstBucket = !copies.IsOn;
                 await copies.SetAsync(settings, stopping);
-                if (isFirstBucket && VolumeRepository.Exists(layout))
+                if (isFirstBucket && VolumeRepository.HasVolumes(layout, time))
                 {
                     // The bucket gets no repository, so it needs a whole backup.
                     await SaveAsync(layout, named: null, askedForVolumes: true, copies, time, output, stopping);
@@ -137,6 +137,7 @@ internal static class BackupCommand
             Cluster = (client, server.NodeName),
             Progress = Console.Error.WriteLine,
             SharesVolumes = named is null,
+            Parts = DataPart.InBackups,
         };
         BackupFacts saved = await backup.SaveAsync(file, server.EtcdPort, withVolumes, stopping);
         output.WriteLine($"{file}: revision {saved.Revision}, {new FileInfo(file).Length >> 10} KiB"
@@ -144,6 +145,13 @@ internal static class BackupCommand
         if (saved.Repository is { } repository)
         {
             output.WriteLine($"its volumes are in {repository}; kapell backup save FILE makes one whole file");
+        }
+
+        foreach (DataPart part in saved.Parts.Except(saved.LackedParts))
+        {
+            bool isBeside = named is null && part.Saving == Saving.Shared;
+            output.WriteLine($"with {part.Content}"
+                + (isBeside ? $", in {VolumeRepository.FolderOf(layout, BackupPhrase.Ensure(layout))}, which no bucket gets" : ""));
         }
 
         output.Write(saved.LeftOut.Length > 0 ? saved.LeftOut + "\n" : "");
@@ -158,10 +166,9 @@ internal static class BackupCommand
         }
 
         await NameUncoveredClaimsAsync(client, withVolumes, output, stopping);
-        if (Directory.Exists(Path.Combine(layout.DataDir, "consul")))
+        foreach (string folder in DataPart.UnknownIn(layout))
         {
-            output.WriteLine(
-                $"left out: Consul's data and settings (kapell consul snapshot save FILE; copy {layout.ConfFile("consul.d")})");
+            output.WriteLine(VisibleText.Line($"left out: the unknown folder {Path.Combine(layout.DataDir, folder)}"));
         }
 
         if (named is null)

@@ -65,6 +65,8 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
             }
 
             volumes.Report(output);
+            PartRestore parts = new(layout, file, phrase, time, output.WriteLine);
+            parts.Verify(scratch, stopping);
             output.WriteLine(await CompareAsync(ClusterBackup.ReadHead(file, phrase).State, facts.Revision, digests, stopping));
             if (volumes.HasLocalFault)
             {
@@ -75,6 +77,11 @@ internal sealed class BackupVerification(ClusterLayout layout, TimeProvider time
             {
                 throw new UpException($"{source} restores without the volumes above",
                     "kapell backup save --backup-volumes makes a new one");
+            }
+
+            if (parts.HasFault)
+            {
+                throw new UpException($"{source} restores without the parts above", "kapell backup save makes a new one");
             }
         });
     }

@@ -71,7 +71,7 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
     public async Task<int> SaveAsync(IReadOnlyList<string> args)
     {
         FlagSet flags = new("kapell save NAME [STATE]",
-            "Saves the objects and local volumes of a cluster of kapell up --name, for kapell reset. Pods go on meanwhile.");
+            "Saves the objects, local volumes and Consul of a cluster of kapell up --name, for kapell reset. Pods go on meanwhile.");
         flags.Bool("yes", false, "Replace or delete a state without asking.");
         FlagValue<bool> list = flags.Bool("list", false, "List the cluster's states instead.");
         FlagValue<bool> delete = flags.Bool("delete", false, "Delete the state instead.");
@@ -138,7 +138,8 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
     public async Task<int> ResetAsync(IReadOnlyList<string> args)
     {
         FlagSet flags = new("kapell reset NAME [STATE]",
-            "Puts a cluster's objects and local volumes back to a state of kapell save, and starts all its pods anew. Images stay.");
+            "Puts a cluster's objects, local volumes and Consul back to a state of kapell save, and starts all its pods anew. "
+                + "Images stay.");
         flags.Bool("yes", false, "Do not ask.");
         FlagValue<bool> acceptsDamage = flags.Bool(ClusterBackup.AcceptDamageFlag, false, "Do without the state's damaged volumes.");
         flags.Examples.Add("kapell reset dev seeded --yes");
@@ -156,8 +157,10 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
         SavedStates states = new(cluster, time) { Progress = Console.Error.WriteLine };
         Teardown teardown = new(cluster, time, output);
         teardown.Check();
-        string loss = $"resetting {name} loses all changes to its objects and {teardown.DescribeVolumes()} since \"{state}\" was saved at "
-            + $"{states.Check(state).Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z";
+        BackupFacts saved = states.Check(state);
+        string ofParts = string.Concat(saved.Parts.Where(static part => part.IsReset).Select(static part => ", " + part.Content));
+        string loss = $"resetting {name} loses all changes to its objects{ofParts} and {teardown.DescribeVolumes()} since \"{state}\" "
+            + $"was saved at {saved.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z";
         if (!GoesOn(loss, flags))
         {
             return 0;
@@ -167,17 +170,26 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
         string address = NodeChoice.HasRealNode(cluster.Layout) ? cluster.NodeAddresses(PodCidrFiles.Kept(cluster.Layout), 0)
             : MachineNode.AddressOf(options, podRange: "");
         string peerUrl = "https://" + DualStack.WithPort(address, options.EtcdPeerPort);
+        PartRestore parts = new(cluster.Layout, states.Get(state).FullName, BackupPhrase.Ensure(cluster.Layout), time, output.WriteLine);
+        parts.Verify(cluster.Layout.DataDir, CancellationToken.None);
+        if (parts.HasFault && !acceptsDamage.Value)
+        {
+            throw new UpException($"nothing was changed, because the state \"{state}\" cannot bring back the parts above",
+                $"choose another state; or add --{ClusterBackup.AcceptDamageFlag}, which leaves those parts as they are");
+        }
+
         await states.StageAsync(state, options.NodeName, peerUrl, acceptsDamage.Value, output);
         using (await teardown.KillAsync(CancellationToken.None))
         {
             states.Commit();
+            parts.Reset();
         }
 
         using StringWriter said = new();
         int code = await Detached.RunAsync("up", options, start, time, said);
         output.WriteLine(code == 0 ? $"reset {name} to \"{state}\" in {time.GetElapsedTime(began).TotalSeconds:0.0} s"
             : $"{said}{name} is reset, but did not start\n  next: kapell up --name {name}");
-        return code;
+        return code == 0 && parts.HasFault && !acceptsDamage.Value ? 1 : code;
     }
 
     private async Task<IDisposable> TakeTurnAsync(string name)

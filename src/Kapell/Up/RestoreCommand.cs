@@ -169,7 +169,6 @@ internal static class RestoreCommand
         string phrase = knowsPhrase ? BackupSource.PhraseOn(layout) : Phrase(output, input);
         FormatStamp.Check(layout, BuildFacts.Version);
         options = options.For(layout, phrase, isNodeNamed);
-        ServerRestore restore = new(layout, options, () => MemberOf(layout, named), time, ClusterHints.Printer(output));
         using InstanceLock locked = InstanceLock.Take(layout);
         MachineCheck.Prepare(layout);
         if (UserNamespace.IsEntered)
@@ -181,7 +180,28 @@ internal static class RestoreCommand
         try
         {
             file = BackupSource.Choose(file, phrase, options.At, options.AcceptDamage);
+            PartRestore parts = new(layout, file, phrase, time, output.WriteLine)
+            {
+                IsInPlace = options.IsInPlace,
+                KeepsPresent = options.IsInPlace && options.ResumesIn(layout),
+                IsCopy = options.IsCopy,
+                Earlier = new EarlierCopies(options.Source, file, options.At, phrase, layout, time),
+            };
+
+            // The restore calls this after its refusals and before the store exists, so no start finds the store without Consul's ACLs.
+            (string Name, string Url) CompleteFolder()
+            {
+                parts.Restore();
+                return MemberOf(layout, named);
+            }
+
+            ServerRestore restore = new(layout, options, CompleteFolder, time, ClusterHints.Printer(output));
             Report(await restore.RunAsync(file, phrase, new VolumeProgress(time, Console.Error.WriteLine)), options, file, layout, output);
+            if (parts.HasFault && options.AcceptDamage is null)
+            {
+                throw new UpException("the cluster is restored, but without the parts above",
+                    $"kapell up; or move {layout.Etcd} away, and restore another backup");
+            }
         }
         catch (InvalidDataException e)
         {
@@ -218,9 +238,9 @@ internal static class RestoreCommand
         string ofVolumes = result.LeftOut.Length == 0 ? ", with volumes" : ", without the volumes above";
         output.WriteLine($"restored revision {facts.Revision} of {facts.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z into "
             + $"{layout.DataDir}{(facts.HasVolumes ? ofVolumes : "")}, epoch {result.Epoch}\n"
-            + $"  next: kapell up {NamedCluster.FlagOf(layout)}"
+            + $"  next: kapell up {NamedCluster.FlagOf(layout)}{(facts.Parts.Contains(DataPart.Consul) ? " --consul" : "")}"
             + (options.IsInPlace || NamedCluster.In(layout) is null ? ""
-                : "\n  give the images again, and kind's file or --port, --mount, --registry and --tls-san"));
+                : "\n  import the images again, and kind's file or --port, --mount, --registry and --tls-san"));
         if (at is not null && !File.Exists(file + BackupLog.Ending))
         {
             output.WriteLine($"  no later change is restored: {Path.GetFileName(file)}{BackupLog.Ending} is not beside the backup");

@@ -61,7 +61,7 @@ public sealed class DevelopmentTests
         await station.RunAsync("""
             mkdir site; echo mounted >site/index.html
             umask 077
-            kapell up --registry --config - <<END
+            kapell up --registry --consul --config - <<END
             kind: Cluster
             apiVersion: kind.x-k8s.io/v1alpha4
             nodes:
@@ -110,14 +110,17 @@ public sealed class DevelopmentTests
             Assert.Equal("0", await station.RunAsync("kubectl get pod web -o jsonpath={..restartCount}"));
         }
 
+        await station.UntilAsync("curl -sm 5 -X PUT -d saved localhost:8500/v1/kv/key", "true");
         await station.RunAsync("""
             kubectl exec web -- sh -c 'echo saved >/www/data/index.html'
             kapell save kind
+            curl -fs -X PUT -d later localhost:8500/v1/kv/key
             kubectl exec web -- sh -c 'echo later >/www/data/index.html'
             kubectl create configmap later
             kapell reset kind --yes
             """);
         await station.UntilAsync("curl -sm 5 localhost:8080/data/", "saved");
+        await station.UntilAsync("curl -sm 5 localhost:8500/v1/kv/key?raw", "saved");
         Assert.Contains("NotFound", await station.RunAsync("kubectl get configmap later", exitCode: 1));
 
         // The worker has both tags with busybox, before they get nginx.
@@ -141,6 +144,7 @@ public sealed class DevelopmentTests
         Assert.Equal("localhost:16002/app:dev", await station.RunAsync("kapell images list --name kind | grep 'app\\|unused'"));
         Assert.Equal("2", await station.RunAsync("kapell images list --name kind | grep -c idle"));
         Assert.Contains("localhost:16002", await station.RunAsync("kubectl -n kube-public get cm local-registry-hosting -o yaml"));
+        Assert.DoesNotContain("unknown folder", await station.RunAsync("kapell backup save --name kind")); // DataPart.All must list each
 
         if (user == Workstation.Developer)
         {
@@ -448,7 +452,7 @@ public sealed class DevelopmentTests
 
     private static async Task RestoreCopyAsync(Workstation station)
     {
-        Assert.Matches(", with volumes, epoch 2\n  next: kapell up --name second\n.*\n700\n", await station.RunAsync("""
+        Assert.Matches(", with volumes, epoch 2\n  next: kapell up --name second --consul\n.*\n700\n", await station.RunAsync("""
             kapell backup save $PWD/kind.backup --backup-volumes --name kind
             cp $KAPELL_CLUSTERS/kind/pki/recovery-phrase phrase
             kapell restore kind.backup --name second <phrase 2>&1 | grep 'still runs'
@@ -456,6 +460,7 @@ public sealed class DevelopmentTests
             kapell restore kind.backup --name second --copy <phrase
             stat -c %a $KAPELL_CLUSTERS/second
             grep saved $KAPELL_CLUSTERS/second/volumes/*/index.html
+            test -e $KAPELL_CLUSTERS/second/own-images/registry/repositories/app/tags/dev
             mkdir tmp; TMPDIR=$PWD/tmp kapell delete second --yes; rmdir tmp
             """));
     }

@@ -1,3 +1,4 @@
+using Kapell.Cluster.DataFolder;
 using Kapell.Storage.Backups;
 
 namespace Kapell.Cluster.Backups;
@@ -13,6 +14,9 @@ internal sealed record BackupContents(string File, string Phrase, DateTimeOffset
 
     /// <inheritdoc cref="BackupFacts.Store"/>
     public ulong? Store { get; init; }
+
+    /// <summary>False if the table has only rows of <see cref="DataPart"/>s, or none.</summary>
+    public bool HasVolumes => Volumes.Keys.Any(static name => !DataPart.IsRow(name));
 
     /// <summary>The volumes that the backup should hold, and of which it lacks some or all files.</summary>
     public IEnumerable<string> Lacking => Volumes.Keys.Where(volume => !Covers(volume) || Volumes[volume].HasFailed);

@@ -211,7 +211,12 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         Directory.CreateDirectory(layout.Backups);
         PrivateFile.SetMode(layout.Backups, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
         using KubeClient? client = WithVolumes ? Connect?.Invoke() : null;
-        ClusterBackup writer = new(layout, time) { Cluster = client is null ? null : (client, server), SharesVolumes = true };
+        ClusterBackup writer = new(layout, time)
+        {
+            Cluster = client is null ? null : (client, server),
+            SharesVolumes = true,
+            Parts = DataPart.InBackups,
+        };
         string file = Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow()));
         BackupFacts saved = await writer.SaveAsync(file, etcdPort, WithVolumes, stopping);
         if (saved.LeftOut.Length > 0)

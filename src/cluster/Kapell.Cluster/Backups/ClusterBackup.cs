@@ -20,7 +20,7 @@ namespace Kapell.Cluster.Backups;
 /// <summary>The metadata of a backup, as stored in its <c>about.json</c>.</summary>
 internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string ClusterCidr, bool HasVolumes)
 {
-    /// <summary>A warning about volume files that a newly made backup lacks; empty if it is complete.</summary>
+    /// <summary>A warning about volume files and parts that a newly made backup lacks; empty if it is complete.</summary>
     public string LeftOut { get; init; } = "";
 
     /// <summary>The folder with the volumes of a newly made backup; null if the backup has them itself.</summary>
@@ -28,6 +28,12 @@ internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string Cl
 
     /// <summary>True if a newly made backup lacks files of local-path claims.</summary>
     public bool LacksClaims { get; init; }
+
+    /// <summary>The parts that the data folder had beside its store, keys and volumes. Each has a row in the table of volumes.</summary>
+    public IReadOnlyList<DataPart> Parts { get; init; } = [];
+
+    /// <summary>The <see cref="Parts"/> that a newly made backup lacks.</summary>
+    public IReadOnlyList<DataPart> LackedParts { get; init; } = [];
 
     /// <summary>The keys whose values were damaged in the store. The backup lacks them, or has an earlier version.</summary>
     public IReadOnlyList<string> LostKeys { get; init; } = [];
@@ -47,7 +53,8 @@ internal sealed record BackupFacts(DateTimeOffset Time, long Revision, string Cl
 /// Writes a cluster's data, keys and settings into one encrypted file, and restores a server's data folder from it. Format 1: a
 /// <see cref="SealedFile"/> with a gzip'd tar archive of <c>about.json</c>, <c>state.json</c> (a <see cref="ClusterState"/>) and
 /// <c>store.db</c> (a snapshot as <c>etcdctl snapshot save</c> writes it). Earlier releases added the folders <c>volumes</c> and
-/// <c>nodes/NODE/volumes</c>. Format 2, only for backups with volumes: the three files, followed by <see cref="VolumeSections"/>.
+/// <c>nodes/NODE/volumes</c>. Format 2, only for backups with volumes or <see cref="Parts"/>: the three files, followed by
+/// <see cref="VolumeSections"/>.
 /// </summary>
 internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 {
@@ -79,8 +86,11 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <summary>An administrator's client and this server's name, with which the volumes of other nodes are saved too.</summary>
     public (KubeClient Client, string Server)? Cluster { get; init; }
 
-    /// <summary>True puts the volumes into the <see cref="VolumeRepository"/>, unless backups are copied to a bucket.</summary>
+    /// <summary>True puts pushed images into the <see cref="VolumeRepository"/>, and volumes unless backups go to a bucket.</summary>
     public bool SharesVolumes { get; init; }
+
+    /// <summary>The parts to save, if the data folder has them. <see cref="PartRestore"/> restores them.</summary>
+    public IReadOnlyList<DataPart> Parts { get; init; } = DataPart.InSavedStates;
 
     /// <summary>Gives the date for a backup that no quorum confirms as current. Null: such a backup is refused.</summary>
     public Func<DateTimeOffset>? StaleTime { get; init; }
@@ -161,6 +171,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         {
             IsStale = own.ConfirmedAt is null,
             Store = layout.Record.Read().Store,
+            Parts = [.. Parts.Where(part => Platform.IsLinux && part.HasContentIn(layout))],
         };
         EtcdClientOptions store = members.Options([$"https://127.0.0.1:{etcdPort}"]);
         await using SnapshotStream snapshot = await SnapshotStream.OpenAsync(store, stopping);
@@ -168,10 +179,10 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 
         // The repository stays locked until the backup has its name, or an expiry would delete its snapshots.
         string phrase = BackupPhrase.Ensure(layout);
-        bool isShared = SharesVolumes && !new BackupCopies(layout, time, open: null).IsOn;
-        using VolumeRepository? repository = isShared ? new(layout, phrase, time, stopping) : null;
+        using VolumeRepository? repository = SharesVolumes ? new(layout, phrase, time, stopping) : null;
         facts = await Task.Run(() => WriteAsync(draft.Stream, phrase, snapshot, facts, repository, file, stopping), stopping);
-        if (facts.LacksClaims && TimeOf(file) is null && new FileInfo(file) is { Exists: true, Length: > 0 })
+        bool replacesEarlier = TimeOf(file) is null && new FileInfo(file) is { Exists: true, Length: > 0 };
+        if (replacesEarlier && (facts.LacksClaims || facts.LackedParts.Any(part => Holds(file, phrase, part))))
         {
             // The earlier backup may hold the only copy of what this one lacks.
             RefuseOtherFile(file + Incomplete);
@@ -311,11 +322,12 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         return links;
     }
 
-    private static VolumeSections SectionsOf(Stream source, string phrase)
+    /// <param name="source">A backup in format 2.</param>
+    public static VolumeSections SectionsOf(FileStream source, string phrase)
     {
         source.Position = 0;
         SealedFile.Skip(source);
-        return new VolumeSections(source, phrase);
+        return new VolumeSections(source, phrase) { Folder = DurableFile.ParentOf(source.Name) };
     }
 
     private static void RefuseOtherFile(string file)
@@ -411,11 +423,14 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         return tar;
     }
 
-    /// <returns>The facts, with the files of volumes that are left out.</returns>
+    private bool Holds(string file, string phrase, DataPart part) =>
+        BackupContents.Of([new FileInfo(file)], [phrase], time).Exists(earlier => earlier.HasFilesOf(part.Row));
+
+    /// <returns>The facts, with the parts and the files of volumes that are left out.</returns>
     private async Task<BackupFacts> WriteAsync(Stream target, string phrase, Stream snapshot, BackupFacts facts,
         VolumeRepository? repository, string file, CancellationToken stopping)
     {
-        if (!facts.HasVolumes || !Platform.IsLinux)
+        if ((!facts.HasVolumes && facts.Parts.Count == 0) || !Platform.IsLinux)
         {
             WriteStore(target, phrase, snapshot, facts, PlainFormat);
             return facts;
@@ -423,17 +438,34 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
 
         WriteStore(target, phrase, snapshot, facts, SectionsFormat);
         using VolumeSections sections = new(target, phrase);
-        VolumeBackup volumes = new(sections, layout, new VolumeProgress(time, Progress), time)
+        VolumeProgress progress = new(time, Progress);
+        PartBackup parts = new(facts.Parts, sections, layout, progress, time) { Repository = repository, Name = Path.GetFileName(file) };
+        bool sharesVolumes = facts.HasVolumes && repository is not null && !new BackupCopies(layout, time, open: null).IsOn;
+        VolumeBackup volumes = new(sections, layout, progress, time) { Repository = sharesVolumes ? repository : null, Name = parts.Name };
+        if (facts.HasVolumes)
         {
-            Repository = repository,
-            Name = Path.GetFileName(file),
-        };
-        await volumes.WriteAsync(Cluster, stopping);
+            await volumes.WriteAsync(Cluster, parts, stopping);
+        }
+        else
+        {
+            parts.WriteTable([]);
+            await parts.WriteAsync(stopping);
+            parts.WriteTable([]);
+        }
+
+        List<string> leftOut = [.. parts.LeftOut, .. volumes.LeftOut];
+        if (repository?.DamagedPacks is > 0 and int damaged)
+        {
+            leftOut.Add($"warning: {repository.Folder} had {CountedNoun.Of(damaged, "damaged file")} (see dmesg). This backup has all data "
+                + "again, and earlier ones may lack files that have changed since");
+        }
+
         return facts with
         {
-            LeftOut = string.Join('\n', volumes.LeftOut),
+            LeftOut = string.Join('\n', leftOut),
             LacksClaims = volumes.LacksClaims,
-            Repository = Directory.Exists(repository?.Folder) ? repository.Folder : null,
+            LackedParts = parts.Lacked,
+            Repository = Directory.Exists(volumes.Repository?.Folder) ? volumes.Repository.Folder : null,
         };
     }
 
@@ -447,6 +479,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
             ["format"] = format, ["time"] = KubeTime.Format(facts.Time), ["revision"] = facts.Revision,
             ["clusterCidr"] = facts.ClusterCidr, ["volumes"] = facts.HasVolumes, ["store"] = facts.Store,
             ["lostKeys"] = new JsonArray([.. facts.LostKeys.Select(static key => JsonValue.Create(key))]),
+            ["parts"] = new JsonArray([.. facts.Parts.Select(static part => JsonValue.Create(part.Name))]),
         }.ToJsonString()));
         Add(tar, State, ClusterState.Read(layout).ToJson());
         tar.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, Store) { DataStream = snapshot, Mode = DurableFile.Private });
@@ -469,6 +502,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         {
             Store = root.Has("store") ? root.Get("store").GetUInt64() : null,
             LostKeys = [.. root.Items("lostKeys").Select(static key => key.ToString())],
+            Parts = [.. DataPart.InBackups.Where(part => root.Items("parts").Any(name => name.ValueEquals(part.Name)))],
         };
         return (facts, root.Long("format"));
     }

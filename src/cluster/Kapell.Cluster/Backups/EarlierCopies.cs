@@ -30,7 +30,7 @@ internal sealed class EarlierCopies(
             return [];
         }
 
-        bool IsSuccessor(BackupContents backup) => backup.Volumes.Count > 0 && backup.Time <= at && backup.Phrase == own.Phrase
+        bool IsSuccessor(BackupContents backup) => backup.HasVolumes && backup.Time <= at && backup.Phrase == own.Phrase
             && backup.Store == own.Store && backup.Revision > own.Revision;
         return [.. all.TakeWhile(backup => backup != own).Where(IsSuccessor), .. all.SkipWhile(backup => backup != own)];
     }

@@ -35,11 +35,13 @@ internal sealed record SnapshotLink(string Repository, BlobId Snapshot, BlobId T
         writer.Write(WhyUnfrozen);
     }
 
+    public string PathBeside(string backups) => Path.Combine(backups, Path.GetFileName(Repository));
+
     /// <summary>Finds the repository beside a backup. The server's own does not count, or a lone copy of a file would verify.</summary>
     /// <exception cref="InvalidDataException">It is not there.</exception>
     public string FindRepository(string backups)
     {
-        string beside = Path.Combine(backups, Path.GetFileName(Repository));
+        string beside = PathBeside(backups);
         if (!Directory.Exists(beside))
         {
             throw new InvalidDataException($"its files are in the server's folder {Repository}; put that folder beside the backup");

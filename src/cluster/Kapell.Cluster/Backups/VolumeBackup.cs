@@ -37,7 +37,8 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
     public bool LacksClaims { get; private set; }
 
     /// <param name="cluster">See <see cref="ClusterBackup.Cluster"/>.</param>
-    public async Task WriteAsync((KubeClient Client, string Server)? cluster, CancellationToken stopping)
+    /// <param name="parts">Shares the table, and is written before the volumes.</param>
+    public async Task WriteAsync((KubeClient Client, string Server)? cluster, PartBackup parts, CancellationToken stopping)
     {
         (_claims, _server) = (cluster is null ? [] : await ListAsync(cluster.Value.Client, stopping), cluster?.Server);
         NodeVolumes? nodes = cluster is null ? null : new(cluster.Value.Client, layout, time);
@@ -53,7 +54,8 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
         VolumeSection[] table = [.. remote.Select(static claim => new VolumeSection(claim.Volume, claim.Node)),
             .. own.Order(StringComparer.Ordinal).Select(static volume => new VolumeSection(volume, null)),
             .. missing.Select(static claim => new VolumeSection(claim.Volume, null))];
-        sections.WriteTable(table);
+        parts.WriteTable(table);
+        await parts.WriteAsync(stopping);
         for (int i = 0; i < remote.Length; i++)
         {
             if (!_saved.ContainsKey(remote[i].Volume) && await FetchAsync(remote[i], nodes!, stopping) is { } fault)
@@ -71,16 +73,11 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
             table[i] = fetched.Contains(table[i].Volume) ? table[i] : await AddOwnAsync(table[i], nodes, stopping);
         }
 
-        sections.WriteTable(table);
-        if (Repository?.DamagedPacks is > 0 and int damaged)
-        {
-            LeftOut.Add($"warning: {Repository.Folder} had {CountedNoun.Of(damaged, "damaged file")} (see dmesg). This backup has all data "
-                + "again, and earlier ones may lack files that have changed since");
-        }
+        parts.WriteTable(table);
     }
 
     /// <summary>Leaves out what a backup's own archive does not need, so that earlier releases read it where they can.</summary>
-    private static IEnumerable<TreeEntry> Plain(IEnumerable<TreeEntry> entries, bool isOneVolume) => entries
+    public static IEnumerable<TreeEntry> Plain(IEnumerable<TreeEntry> entries, bool isOneVolume) => entries
         .Where(entry => entry is not Heartbeat && !(isOneVolume && entry is VolumePart))
         .Select(static entry => entry is FileEntry { IsKnown: false } file ? file with { Stamp = null } : entry);
 

@@ -34,9 +34,11 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
     public static string FolderOf(ClusterLayout layout, string phrase) =>
         Path.Combine(layout.Backups, Prefix + Convert.ToHexStringLower(SHA256.HashData(Encoding.ASCII.GetBytes(Prefix + phrase))[..4]));
 
-    /// <summary>True if any of the server's backups may have its volumes in a repository.</summary>
-    public static bool Exists(ClusterLayout layout) =>
-        Directory.Exists(layout.Backups) && Directory.EnumerateDirectories(layout.Backups, Prefix + "*").Any();
+    /// <summary>True if any of the server's backups may have its volumes in a repository, which may also hold only pushed images.</summary>
+    public static bool HasVolumes(ClusterLayout layout, TimeProvider time) =>
+        Directory.Exists(layout.Backups) && Directory.EnumerateDirectories(layout.Backups, Prefix + "*").Any()
+        && BackupContents.Of(ClusterBackup.List(layout.Backups), [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)], time)
+            .Exists(static backup => backup.HasVolumes);
 
     /// <summary>Deletes what no backup needs any more, also in the repositories of former phrases.</summary>
     public static void Expire(ClusterLayout layout, TimeProvider time, CancellationToken stopping)

@@ -1,6 +1,7 @@
 using System.Runtime.Versioning;
 using System.Text;
 using Kapell.Base;
+using Kapell.Cluster.DataFolder;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Storage;
@@ -75,7 +76,7 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     {
         try
         {
-            List<VolumeSection> table = sections.ReadTable();
+            List<VolumeSection> table = sections.ReadTable().FindAll(static row => !DataPart.IsRow(row.Volume));
 
             // A volume's second row is the server's stale copy.
             Unsaved.UnionWith(table.DistinctBy(static r => r.Volume).Where(static r => r.Offset == 0).Select(static r => r.Volume));
