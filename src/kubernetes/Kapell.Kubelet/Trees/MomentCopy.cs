@@ -9,8 +9,9 @@ namespace Kapell.Kubelet.Trees;
 internal delegate void WriterPause(Action<CancellationToken> meanwhile);
 
 /// <summary>
-/// Reads volumes as a power cut would have left them. The files at rest are sent while the pods run. Then the pods are paused for one walk,
-/// which takes the tree and the remaining files into a <see cref="Spool"/>, so that a slow receiver does not prolong the pause.
+/// Reads volumes as a power cut would have left them. The unchanging files are sent while the pods run. Then the pods are paused for one
+/// walk, which takes the tree and the other files into a <see cref="Spool"/> or <see cref="FileClones"/>, so that a slow receiver does not
+/// prolong the pause.
 /// </summary>
 /// <param name="folder">The folder that holds the volumes.</param>
 internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, TimeProvider time) : IDisposable
@@ -41,6 +42,7 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
     {
         string why = WhyUnpaused;
         using Spool moment = new(folder) { Room = Room };
+        using FileClones clones = new(folder);
         for (int round = 1; Pause is not null; round++)
         {
             long began = time.GetTimestamp();
@@ -57,14 +59,14 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
                 continue;
             }
 
-            if (!isTaken && TakePaused(Pause, scan, moment) is { } fault)
+            if (!isTaken && TakePaused(Pause, scan, moment, clones) is { } fault)
             {
                 why = fault;
                 break;
             }
 
             moment.Position = 0;
-            foreach (TreeEntry entry in TreeArchive.Read(moment).Concat(Verdict(scan, why)))
+            foreach (TreeEntry entry in clones.PutBack(TreeArchive.Read(moment)).Concat(Verdict(scan, why)))
             {
                 yield return entry;
             }
@@ -122,7 +124,7 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
         }
     }
 
-    /// <summary>Sends the files at rest that the receiver lacks. If there are none, the listing is a moment's tree.</summary>
+    /// <summary>Sends the unchanging files that the receiver lacks. If it lacks none and none changes, the listing is the copy.</summary>
     [SupportedOSPlatform("linux")]
     private IEnumerable<TreeEntry> SendAhead(ChangeScan scan, Listing listing, CancellationToken stopping)
     {
@@ -166,7 +168,7 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
 
     /// <returns>Why the spool has no moment; null if it has.</returns>
     [SupportedOSPlatform("linux")]
-    private string? TakePaused(WriterPause pause, ChangeScan scan, Spool moment)
+    private string? TakePaused(WriterPause pause, ChangeScan scan, Spool moment, FileClones clones)
     {
         try
         {
@@ -174,7 +176,7 @@ internal sealed class MomentCopy(string folder, IReadOnlyList<string> volumes, T
             pause(late =>
             {
                 scan.Restart();
-                TreeArchive.Write(moment, Walk(scan), late);
+                TreeArchive.Write(moment, clones.Take(Walk(scan)), late);
             });
             return null;
         }

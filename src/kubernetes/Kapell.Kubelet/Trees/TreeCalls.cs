@@ -56,6 +56,15 @@ internal static partial class TreeCalls
     [LibraryImport("libc", EntryPoint = "syncfs", SetLastError = true)]
     public static partial int SyncFileSystem(SafeFileHandle file);
 
+    /// <summary>Makes a whole file's blocks also those of another file, from an offset on.</summary>
+    public static int Clone(SafeFileHandle source, SafeFileHandle target, long offset)
+    {
+        const nuint CloneRange = 0x4020940D; // FICLONERANGE
+        int result = Control(target, CloneRange, [source.DangerousGetHandle(), 0, 0, offset]);
+        GC.KeepAlive(source);
+        return result;
+    }
+
     /// <summary>The clock that dates files, in nanoseconds since 1970. A <see cref="TimeProvider"/> may differ from it.</summary>
     public static long Now()
     {
@@ -63,6 +72,9 @@ internal static partial class TreeCalls
         _ = ReadClock(clock: 0, time); // CLOCK_REALTIME cannot fail.
         return (time[0] * FileTime.NanosecondsPerSecond) + time[1];
     }
+
+    [LibraryImport("libc", EntryPoint = "ioctl", SetLastError = true)]
+    private static partial int Control(SafeFileHandle file, nuint request, ReadOnlySpan<long> argument);
 
     [LibraryImport("libc", EntryPoint = "clock_gettime")]
     private static partial int ReadClock(int clock, Span<long> time);

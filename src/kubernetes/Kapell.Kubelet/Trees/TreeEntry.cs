@@ -1,4 +1,5 @@
 using Kapell.Kubelet.Files;
+using Microsoft.Win32.SafeHandles;
 
 namespace Kapell.Kubelet.Trees;
 
@@ -83,11 +84,14 @@ internal sealed record FileEntry(byte[] Name, FileMetadata Metadata, IReadOnlyLi
     /// <summary>The data of a regular file. A reader enumerates them once and to their end, before it asks for the next entry.</summary>
     public IEnumerable<Extent> Content { get; init; } = [];
 
-    /// <summary>The version of a regular file with data; null if it may change unnoticed, or nobody has asked.</summary>
+    /// <summary>The version of a regular file with data; null if it may change unnoticed, or the walk has no ChangeScan.</summary>
     public FileStamp? Stamp { get; init; }
 
     /// <summary>True if the receiver has the data of <see cref="Stamp"/> already, so that <see cref="Content"/> is empty.</summary>
     public bool IsKnown { get; init; }
+
+    /// <summary>In a walk, the open file behind <see cref="Content"/>. It is closed at the next entry.</summary>
+    public SafeFileHandle? Source { get; init; }
 }
 
 /// <summary>Identifies one version of a file. Each write gives the file another stamp.</summary>

@@ -139,7 +139,7 @@ internal sealed class TreeWalker
             if (!file.IsKnown)
             {
                 _content = Opened(FileCalls.OpenAgain(found));
-                file = file with { Content = ContentOf(_content, status.Length) };
+                file = file with { Content = ContentOf(_content, status.Length), Source = _content };
             }
         }
         else if (type == FileType.Link)

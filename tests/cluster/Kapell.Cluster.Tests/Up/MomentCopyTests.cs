@@ -45,6 +45,36 @@ public sealed class MomentCopyTests : IDisposable
     }
 
     [Fact]
+    public async Task With_reflinks_the_pause_copies_no_data()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess && File.ReadAllText("/proc/filesystems").Contains("xfs"), "needs root and XFS");
+        Programs.Require("mkfs.xfs");
+        await TestProcess.RunAsync("bash", "-ec",
+            "cd $0; truncate -s 320m xfs; mkfs.xfs -q xfs; mkdir now; mount -o loop xfs now", _folder.Path);
+        try
+        {
+            await FillAsync();
+            await TestProcess.RunAsync("bash", "-ec", """
+                cd $0; head -c 5000001 /dev/urandom >data/rows; truncate -s 9m data/holes; echo end >>data/holes; truncate -s 20m data/holes
+                head -c 70001 /dev/urandom >log/rows
+                """, _folder.PathOf("now"));
+
+            VolumeRestore restore = Copy(() => Write(), meanwhile =>
+            {
+                TestProcess.RunAsync("cp", "-a", _folder.PathOf("now"), _folder.PathOf("then")).GetAwaiter().GetResult();
+                meanwhile(None);
+            }, room: 1 << 20);
+
+            Assert.Empty(restore.Faults.Concat(restore.Warnings));
+            await TestProcess.RunAsync("diff", "-r", _folder.PathOf("then"), _folder.PathOf("restored"));
+        }
+        finally
+        {
+            await TestProcess.RunAsync("umount", "--lazy", _folder.PathOf("now"));
+        }
+    }
+
+    [Fact]
     public async Task A_copy_whose_pause_fails_has_all_files_and_says_that_they_are_of_no_one_moment()
     {
         await FillAsync();
@@ -101,9 +131,9 @@ public sealed class MomentCopyTests : IDisposable
     }
 
     /// <summary>Sends a copy through a backup's section into the folder <c>restored</c>.</summary>
-    private VolumeRestore Copy(Action write, WriterPause pause)
+    private VolumeRestore Copy(Action write, WriterPause pause, long room = long.MaxValue)
     {
-        using MomentCopy copy = new(_folder.PathOf("now"), Volumes, TimeProvider.System) { Pause = pause };
+        using MomentCopy copy = new(_folder.PathOf("now"), Volumes, TimeProvider.System) { Pause = pause, Room = room };
         using MemoryStream file = new();
         SealedFile.Write(file, "phrase").Dispose();
         using VolumeSections sections = new(file, "phrase");

@@ -1,0 +1,101 @@
+using System.Runtime.InteropServices;
+using System.Runtime.Versioning;
+using Kapell.Kubelet.Files;
+using Kapell.Storage;
+using Microsoft.Win32.SafeHandles;
+
+namespace Kapell.Kubelet.Trees;
+
+/// <summary>
+/// Keeps the data of large files without copying them, on a file system with reflinks such as XFS or btrfs. The clones lie one after the
+/// other in a file without a name. <see cref="Take"/> and <see cref="PutBack"/> must see the same entries.
+/// </summary>
+/// <param name="folder">A folder on the files' file system.</param>
+[SupportedOSPlatform("linux")]
+internal sealed class FileClones(string folder) : IDisposable
+{
+    private const int CloneMin = 64 << 10, ClonesMax = 100_000;
+    private const int Alignment = 64 << 10; // the largest block of a file system
+    private readonly Queue<Clone> _clones = [];
+    private FileDraft? _file;
+    private long _end;
+    private bool _hasFailed;
+
+    private SafeFileHandle Handle => ((FileStream)(_file ??= new FileDraft(Path.Combine(folder, ".clones"))).Stream).SafeFileHandle;
+
+    /// <summary>Passes on a walk's entries, without the data of the files that it has cloned.</summary>
+    public IEnumerable<TreeEntry> Take(IEnumerable<TreeEntry> entries)
+    {
+        long number = 0;
+        foreach (TreeEntry entry in entries)
+        {
+            number++;
+            yield return entry is FileEntry { Source: { } source } file && TryClone(source, number) ? file with { Content = [] } : entry;
+        }
+    }
+
+    /// <summary>Gives the cloned files their data again.</summary>
+    public IEnumerable<TreeEntry> PutBack(IEnumerable<TreeEntry> entries)
+    {
+        long number = 0;
+        foreach (TreeEntry entry in entries)
+        {
+            number++;
+            bool isCloned = _clones.TryPeek(out Clone next) && next.Number == number;
+            yield return isCloned ? entry.WithContent(none => none.Concat(Read(next))) : entry;
+            if (isCloned)
+            {
+                _clones.Dequeue();
+            }
+        }
+    }
+
+    public void Dispose() => _file?.Dispose();
+
+    /// <summary>After one refusal, all files are copied: the file system has no reflinks, or the volume is on another one.</summary>
+    private bool TryClone(SafeFileHandle source, long number)
+    {
+        if (_hasFailed || _clones.Count == ClonesMax || FileCalls.StatusOf(source).Length < CloneMin)
+        {
+            return false;
+        }
+
+        _hasFailed = TreeCalls.Clone(source, Handle, _end) != 0;
+        if (!_hasFailed)
+        {
+            long length = FileCalls.StatusOf(Handle).Length - _end;
+            _clones.Enqueue(new Clone(number, _end, length));
+            _end += (length + Alignment - 1) / Alignment * Alignment;
+        }
+
+        return !_hasFailed;
+    }
+
+    private IEnumerable<Extent> Read(Clone clone)
+    {
+        byte[] buffer = new byte[Extent.BytesMax];
+        long end = clone.Start + clone.Length;
+        for (long offset = clone.Start; offset < end;)
+        {
+            long data = TreeCalls.Seek(Handle, offset, TreeCalls.SeekData);
+            if (data >= end || (data < 0 && Marshal.GetLastPInvokeError() == TreeCalls.NoMoreData))
+            {
+                yield return new Extent(clone.Length, default);
+                yield break;
+            }
+
+            offset = Math.Max(offset, data);
+            int count = (int)TreeCalls.Read(Handle, buffer, (nint)Math.Min(end - offset, buffer.Length), offset);
+            if (count <= 0)
+            {
+                throw FileCalls.Error("reading the clone of a file");
+            }
+
+            yield return new Extent(offset - clone.Start, buffer.AsMemory(0, count));
+            offset += count;
+        }
+    }
+
+    /// <param name="Number">The file's place among the entries, from 1.</param>
+    private readonly record struct Clone(long Number, long Start, long Length);
+}
