@@ -51,7 +51,7 @@ internal sealed class NodeVolumeRestriction(IObjectLookup objects, NodeGraph pod
 
     private static string? WhyNotChange(string node, AdmissionRequest request)
     {
-        if (!IsOwn(node, request.OldObject))
+        if (!IsOwn(node, WithoutHold(request.OldObject!)))
         {
             return "can only change its own local-path volumes";
         }
@@ -62,6 +62,18 @@ internal sealed class NodeVolumeRestriction(IObjectLookup objects, NodeGraph pod
         }
 
         return WithoutCapacity(request.Object!).SameAs(WithoutCapacity(request.OldObject!)) ? null : "can only change a volume's capacity";
+    }
+
+    /// <summary>A volume that <c>kapell volumes</c> holds is still its node's, which deletes it after its claim.</summary>
+    private static JsonObject WithoutHold(JsonObject volume)
+    {
+        JsonObject copy = volume.DeepClone().AsObject();
+        foreach (JsonObject term in copy.Object("spec", "nodeAffinity", "required").Items("nodeSelectorTerms"))
+        {
+            term.Array("matchExpressions")?.RemoveAll(static demand => demand.Text("key") == "kapell.io/held-by");
+        }
+
+        return copy;
     }
 
     private static JsonObject WithoutCapacity(JsonObject volume)

@@ -5,6 +5,7 @@ using Kapell.Client;
 using Kapell.Client.Events;
 using Kapell.Client.Informers;
 using Kapell.Client.Queues;
+using Kapell.Component;
 using Kapell.Core.Volumes;
 using Kapell.Machinery;
 using Kapell.Storage;
@@ -21,7 +22,6 @@ namespace Kapell.Kubelet.LocalPath;
 internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
 {
     public const string Provisioner = LocalPathName.Provisioner;
-    private const string Hostname = "kubernetes.io/hostname";
     private const UnixFileMode Everybody = (UnixFileMode)0x1FF; // 0777 as in k3s, because pods may run as any user
     private readonly KubeClient _client;
     private readonly EventRecorder _events;
@@ -60,6 +60,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
     {
         if (key.Namespace.Length == 0)
         {
+            await RetireOldCopyAsync(_volumes.Get(key), cancellation);
             await DeleteAsync(_volumes.Get(key), cancellation);
         }
         else if (_claims.Get(key) is { IsDeleting: false } claim
@@ -124,17 +125,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
             ["local"] = new JsonObject { ["path"] = path },
             ["claimRef"] = new JsonObject { ["apiVersion"] = "v1", ["kind"] = "PersistentVolumeClaim", ["namespace"] = claim.Namespace,
                 ["name"] = claim.Name, ["uid"] = claim.Uid },
-            ["nodeAffinity"] = new JsonObject
-            {
-                ["required"] = new JsonObject
-                {
-                    ["nodeSelectorTerms"] = new JsonArray(new JsonObject
-                    {
-                        ["matchExpressions"] = new JsonArray(
-                            new JsonObject { ["key"] = Hostname, ["operator"] = "In", ["values"] = new JsonArray(_node) }),
-                    }),
-                },
-            },
+            ["nodeAffinity"] = VolumeHold.Affinity(_node, hold: null),
         },
     };
 
@@ -158,6 +149,23 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
             ["status"] = new JsonObject { ["capacity"] = new JsonObject { ["storage"] = size } },
         }, RequestOptions.For("status"), cancellation);
         _events.Normal(claim, "FileSystemResizeSuccessful", $"the volume's capacity is now {size}");
+    }
+
+    /// <summary>Puts the folder of a volume that has moved to another node among the <see cref="DeletedVolumes"/>.</summary>
+    private async Task RetireOldCopyAsync(KubeObject? volume, CancellationToken cancellation)
+    {
+        bool IsOld(KubeObject v) => VolumeHold.HasOldCopyOn(v, _node) && VolumeHold.Of(v) is null && IsHere(v);
+        if (volume is null || !IsOld(volume) || !Directory.Exists(Path.Combine(_folder, volume.Name)))
+        {
+            return;
+        }
+
+        // The cache may miss that the volume is moving back.
+        if (await _client.FindAsync(Resources.PersistentVolumes, volume.Key, cancellation) is { } current && IsOld(current)
+            && new DeletedVolumes(_folder).TryKeep(volume.Name, claim: "", _queue.Time.GetUtcNow() + DeletedVolumes.UsualKeep))
+        {
+            OnKept?.Invoke();
+        }
     }
 
     private async Task DeleteAsync(KubeObject? volume, CancellationToken cancellation)
@@ -232,13 +240,10 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
 
     // All nodes use the same path. Only the node with the data may delete the volume, or its directory would stay for ever. A renamed node
     // has the data under another name.
-    private bool HasData(KubeObject volume) => IsHere(volume)
-        && (NodesOf(volume).DefaultIfEmpty(_node).Contains(_node) || HasFiles(Path.Combine(_folder, volume.Name)));
+    private bool HasData(KubeObject volume) => IsHere(volume) && !VolumeHold.HasOldCopyOn(volume, _node)
+        && (VolumeHold.NodesOf(volume).DefaultIfEmpty(_node).Contains(_node) || HasFiles(Path.Combine(_folder, volume.Name)));
 
     private static bool HasFiles(string folder) => Directory.Exists(folder) && Directory.EnumerateFileSystemEntries(folder).Any();
-
-    private static IEnumerable<string?> NodesOf(KubeObject volume) => volume.Spec.Get("nodeAffinity", "required").Items("nodeSelectorTerms")
-        .SelectMany(static t => t.Items("matchExpressions")).SelectMany(static e => e.Items("values")).Select(static v => v.GetString());
 
     /// <summary>
     /// True if this provisioner created the volume directly inside the volumes folder. No other path is ever deleted,

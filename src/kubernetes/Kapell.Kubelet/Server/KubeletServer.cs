@@ -37,6 +37,7 @@ internal sealed class KubeletServer : IAsyncDisposable
     private readonly TokenAuthenticator _authenticator;
     private readonly KubeletAuthorizer _authorizer;
     private readonly ContainerLogs _logs;
+    private readonly VolumeEndpoint _volumes;
     private readonly CopyEndpoint _copies;
     private readonly StreamEndpoints _streams;
     private readonly StatsEndpoints _stats;
@@ -54,6 +55,7 @@ internal sealed class KubeletServer : IAsyncDisposable
         _time = time;
         _log = logs.CreateLogger("Kapell.Kubelet.Server");
         _authorizer = new KubeletAuthorizer(services.Client, options, time);
+        _volumes = new VolumeEndpoint(options.LocalPathDir, services.Client, services.Freezer, time);
         _copies = new CopyEndpoint(options.LocalPathDir, services.Freezer, time);
         _logs = new ContainerLogs(services.Reader, options, time);
         _streams = new StreamEndpoints(cri, services.Reader, options, time);
@@ -209,8 +211,8 @@ internal sealed class KubeletServer : IAsyncDisposable
         ["portForward", string ns, string pod] => StreamAsync(context, path[0], ns, pod, ""),
         ["portForward", string ns, string pod, _] => StreamAsync(context, path[0], ns, pod, ""),
         ["runningpods"] => PodsAsync(context),
-        ["localVolumes", string volume] when _options.LocalPathDir.Length > 0 =>
-            new VolumeEndpoint(_options.LocalPathDir).ServeAsync(context, volume),
+        ["localVolumes", string volume] when _options.LocalPathDir.Length > 0 => _volumes.ServeAsync(context, volume),
+        ["localVolumes", string volume, "usage"] when _options.LocalPathDir.Length > 0 => _volumes.UsageAsync(context, volume),
         ["localVolumes", string volume, "companions"] when _options.LocalPathDir.Length > 0 => _copies.CompanionsAsync(context, volume),
         ["localVolumes", string volumes, "copy"] when _options.LocalPathDir.Length > 0 => _copies.CopyAsync(context, volumes.Split(',')),
         _ => RouteReadOnlyAsync(context, path),

@@ -1,8 +1,15 @@
 using System.Collections.Concurrent;
 using System.Formats.Tar;
 using System.Runtime.Versioning;
+using Kapell.Client;
+using Kapell.Component;
+using Kapell.Kubelet.Files;
 using Kapell.Kubelet.LocalPath;
+using Kapell.Kubelet.Runtime;
 using Kapell.Kubelet.Trees;
+using Kapell.Kubelet.Usage;
+using Kapell.Machinery;
+using Kapell.Storage;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 
@@ -13,8 +20,9 @@ namespace Kapell.Kubelet.Server;
 /// exec in every pod of the node.
 /// </summary>
 /// <param name="root">The folder of all volumes.</param>
+/// <param name="client">Null on a node without an API server.</param>
 [SupportedOSPlatform("linux")]
-internal sealed class VolumeEndpoint(string root)
+internal sealed class VolumeEndpoint(string root, KubeClient? client, PodFreezer freezer, TimeProvider time)
 {
     private static readonly ConcurrentDictionary<string, bool> Receiving = new(StringComparer.Ordinal); // the staging folders in use
 
@@ -24,7 +32,7 @@ internal sealed class VolumeEndpoint(string root)
     /// <summary>
     /// GET returns an archive; 204 if the volume is empty, and 410 if its folder is missing. PUT fills a volume that has no files. The
     /// archive is a <see cref="TreeArchive"/> if the request has that format's header, and tar otherwise. POST takes such a volume back
-    /// from the <see cref="DeletedVolumes"/>.
+    /// from the <see cref="DeletedVolumes"/>. A PUT with the volume's <see cref="VolumeHold"/> replaces its files, which join those.
     /// </summary>
     public async Task ServeAsync(HttpContext context, string volume)
     {
@@ -61,11 +69,12 @@ internal sealed class VolumeEndpoint(string root)
             case ("POST", false):
                 context.Response.StatusCode = new DeletedVolumes(root).TryTakeBack(volume, wanted) ? 204 : 410;
                 break;
-            case ("PUT" or "POST", true):
-                await KubeletServer.TextAsync(context, 409, "the volume has files, and none is overwritten");
-                break;
+            case ("PUT", true) when context.Request.Headers.ContainsKey(VolumeHold.Header):
             case ("PUT", false):
                 await ReceiveAsync(context, volume, isTar);
+                break;
+            case ("PUT" or "POST", true):
+                await KubeletServer.TextAsync(context, 409, "the volume has files, and none is overwritten");
                 break;
             default:
                 await KubeletServer.TextAsync(context, 405, "use GET, PUT or POST");
@@ -108,7 +117,7 @@ internal sealed class VolumeEndpoint(string root)
         string? shortfall;
         try
         {
-            shortfall = await Task.Run(Build, context.RequestAborted);
+            shortfall = await Task.Run(BuildAsync, context.RequestAborted);
         }
         finally
         {
@@ -117,14 +126,58 @@ internal sealed class VolumeEndpoint(string root)
 
         await context.Response.WriteAsync(shortfall ?? "", context.RequestAborted);
 
-        string? Build()
+        async Task<string?> BuildAsync()
         {
             Stream body = context.Request.Body;
             using TreeBuilder builder = new(staging);
             builder.Build(isTar ? VolumeArchive.Read(body, volume, isFromKubelet: false) : TreeArchive.Read(body));
+            if (context.Request.Headers[VolumeHold.Header].FirstOrDefault() is { } hold)
+            {
+                builder.Sync(); // so that the volume is without a folder only for a moment
+                await SetAsideAsync(volume, hold, context.RequestAborted);
+            }
+
             VolumeFolder.Vacate(Path.Combine(root, volume));
             builder.Commit(Path.Combine(root, volume));
             return builder.Shortfall.Summary;
         }
+    }
+
+    /// <exception cref="IOException">The caller has lost its hold, or a pod still uses the files.</exception>
+    private async Task SetAsideAsync(string volume, string hold, CancellationToken cancellation)
+    {
+        KubeObject? current = client is null ? null : await client.FindAsync(Resources.PersistentVolumes, new("", volume), cancellation);
+        if (current is null || VolumeHold.Of(current) != hold)
+        {
+            throw new IOException("another command has taken the volume over");
+        }
+
+        if (freezer.CompanionsOf(volume) is not [])
+        {
+            throw new IOException("a pod uses the volume");
+        }
+
+        if (VolumeFolder.HasFiles(Path.Combine(root, volume))
+            && !new DeletedVolumes(root).TryKeep(volume, claim: "", time.GetUtcNow() + DeletedVolumes.UsualKeep))
+        {
+            throw new IOException("the disk is too full to set the volume's files aside");
+        }
+    }
+
+    /// <summary><c>/localVolumes/NAME/usage</c> gives the bytes of the volume, and the free and all bytes of its disk.</summary>
+    public async Task UsageAsync(HttpContext context, string volume)
+    {
+        if (!IsName(volume))
+        {
+            await KubeletServer.TextAsync(context, 400, "this is not the name of a local-path volume");
+            return;
+        }
+
+        string folder = Path.Combine(root, volume);
+        using OpenFolder? open = Directory.Exists(folder) ? OpenFolder.Open(folder) : null;
+        long used = open is null ? 0 : await Task.Run(open.BytesUsed, context.RequestAborted);
+        FileSystemUsage disk = FileSystemUsage.Of(root) ?? FileSystemUsage.Of(DurableFile.ParentOf(root))
+            ?? throw new IOException($"the disk of {root} cannot be measured");
+        await KubeletServer.TextAsync(context, 200, $"{used} {disk.AvailableBytes} {disk.CapacityBytes}");
     }
 }

@@ -71,12 +71,14 @@ internal sealed class TreeBuilder : IDisposable
         }
     }
 
+    public void Sync() => Demand(TreeCalls.SyncFileSystem(_staging.Handle) == 0, "syncing", FileCalls.Name("."));
+
     /// <summary>Makes the tree durable, and moves it to a path that is missing or an empty folder.</summary>
     public void Commit(string target)
     {
         using OpenFolder parent = OpenFolder.Open(DurableFile.ParentOf(target));
         byte[] name = FileCalls.Name(Path.GetFileName(target));
-        Demand(TreeCalls.SyncFileSystem(_staging.Handle) == 0, "syncing", name);
+        Sync();
         Demand(FileCalls.Rename(_staging.Handle, FileCalls.Name(Root), parent.Handle, name), "creating", name);
         DurableFile.SyncName(target);
     }

@@ -19,6 +19,21 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
     /// <returns>The path on the host of a hostPath volume.</returns>
     public string SetUpHostPath(JsonElement source) => HostPaths.Check(source, options.HostPathMap);
 
+    /// <summary>The scheduler keeps pods away from a volume that moves, but a pod may name its node itself.</summary>
+    /// <exception cref="VolumeException">What the pod would write here would be lost.</exception>
+    public void RefuseIfMoving(KubeObject volume, bool hasStarted)
+    {
+        if (VolumeHold.HasOldCopyOn(volume, options.NodeName))
+        {
+            throw new VolumeException($"persistentvolume \"{volume.Name}\" has moved to {string.Join(", ", VolumeHold.NodesOf(volume))}");
+        }
+
+        if (!hasStarted && VolumeHold.Of(volume) is not null)
+        {
+            throw new VolumeException($"persistentvolume \"{volume.Name}\" is being moved or restored");
+        }
+    }
+
     /// <returns>The path of the folder or device on the host.</returns>
     public async Task<string> SetUpAsync(Pod pod, KubeObject volume, bool isReadOnly, CancellationToken cancellation)
     {

@@ -244,7 +244,8 @@ internal static class StorageValidation
 
         Validating.Immutable(errors, FieldPath.New("volumeMode"), updated.Object("spec")?["volumeMode"], old.Object("spec")?["volumeMode"]);
         JsonObject? affinity = updated.Object("spec", "nodeAffinity");
-        if (old.Object("spec", "nodeAffinity") is { } stored && !WithStableLabels(stored, affinity).SameAs(affinity))
+        if (old.Object("spec", "nodeAffinity") is { } stored && !WithStableLabels(stored, affinity).SameAs(affinity)
+            && !IsHeld(stored) && !IsHeld(affinity))
         {
             errors.Add(FieldError.Invalid(FieldPath.New("nodeAffinity"), affinity,
                 "field is immutable, except for updating from beta label to GA"));
@@ -257,6 +258,10 @@ internal static class StorageValidation
 
         return errors;
     }
+
+    /// <summary>True for the node affinity of a volume that <c>kapell volumes</c> moves. No pod is scheduled by it.</summary>
+    private static bool IsHeld(JsonObject? affinity) => affinity.Object("required").Items("nodeSelectorTerms")
+        .SelectMany(static term => term.Items("matchExpressions")).Any(static demand => demand.Text("key") == "kapell.io/held-by");
 
     public static List<FieldError> Class(JsonObject o)
     {

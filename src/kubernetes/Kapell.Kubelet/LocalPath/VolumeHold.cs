@@ -1,0 +1,47 @@
+using System.Text.Json.Nodes;
+using Kapell.Machinery;
+
+namespace Kapell.Kubelet.LocalPath;
+
+/// <summary>
+/// The mark of a local-path volume whose files a command moves or replaces. It is a requirement in the volume's node affinity that no node
+/// meets, so new pods wait unscheduled. Its value is the command's random ID: one that takes the volume over shuts out the former.
+/// </summary>
+internal static class VolumeHold
+{
+    public const string Key = "kapell.io/held-by";
+
+    /// <summary>The header with which a command proves to a kubelet that it holds the volume.</summary>
+    public const string Header = "Kapell-Volume-Hold";
+
+    /// <summary>The annotation of a volume that names a node whose folder of it is outdated.</summary>
+    public const string OldCopy = "kapell.io/old-copy-on";
+
+    public const string Hostname = "kubernetes.io/hostname";
+
+    /// <returns>Null if no command holds the volume.</returns>
+    public static string? Of(KubeObject volume) => ValuesOf(volume, Key).FirstOrDefault();
+
+    public static IEnumerable<string> NodesOf(KubeObject volume) => ValuesOf(volume, Hostname);
+
+    public static bool HasOldCopyOn(KubeObject volume, string node) =>
+        volume.Annotations.GetValueOrDefault(OldCopy) == node && !NodesOf(volume).Contains(node);
+
+    /// <summary>The node affinity of a volume on a node.</summary>
+    /// <param name="hold">Null lets pods use the volume.</param>
+    public static JsonObject Affinity(string node, string? hold)
+    {
+        static JsonObject Demand(string key, string value) =>
+            new() { ["key"] = key, ["operator"] = "In", ["values"] = new JsonArray(value) };
+        JsonArray demands = hold is null ? new(Demand(Hostname, node)) : new(Demand(Hostname, node), Demand(Key, hold));
+        JsonArray terms = new(new JsonObject { ["matchExpressions"] = demands });
+        return new JsonObject { ["required"] = new JsonObject { ["nodeSelectorTerms"] = terms } };
+    }
+
+    private static IEnumerable<string> ValuesOf(KubeObject volume, string key) =>
+        from term in volume.Spec.Get("nodeAffinity", "required").Items("nodeSelectorTerms")
+        from demand in term.Items("matchExpressions")
+        where demand.Text("key") == key
+        from value in demand.Items("values")
+        select value.ToString();
+}
