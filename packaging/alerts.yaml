@@ -48,12 +48,19 @@ groups:
           summary: The disk of the store on {{ $labels.node }} is nearly full.
           runbook_url: docs/cluster/alerts.md#kapelldisknearlyfull
       - alert: KapellBackupFailing
-        expr: max by (node, duty) (kapell_duty_failing{duty=~"backup|changes|bucket"}) == 1
+        expr: max by (node, duty) (kapell_duty_failing{duty=~"backup|changes|bucket|copies"}) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: Backups of {{ $labels.node }} fail ({{ $labels.duty }}).
           runbook_url: docs/cluster/alerts.md#kapellbackupfailing
+      - alert: KapellClaimWithoutCopy
+        expr: max by (claim) (kapell_claim_exposed) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The claim {{ $labels.claim }} has no recent copy on another machine or in a bucket.
+          runbook_url: docs/cluster/alerts.md#kapellclaimwithoutcopy
       - alert: KapellCertificatesNotRenewed
         expr: max by (node, duty) (kapell_duty_failing{duty=~"certs|clock|user"}) == 1
         for: 15m
@@ -62,7 +69,7 @@ groups:
           summary: The certificates of {{ $labels.node }} cannot be renewed.
           runbook_url: docs/cluster/alerts.md#kapellcertificatesnotrenewed
       - alert: KapellDutyFailing
-        expr: max by (node, duty) (kapell_duty_failing{duty!~"quota|disk|backup|changes|bucket|certs|clock|user|traffic"}) == 1
+        expr: max by (node, duty) (kapell_duty_failing{duty!~"quota|disk|backup|changes|bucket|copies|certs|clock|user|traffic"}) == 1
         for: 10m
         labels: {severity: warning}
         annotations:

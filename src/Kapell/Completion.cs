@@ -61,7 +61,7 @@ internal static partial class Completion
             ["consul", .. var rest] => ClientCommands.WordsAfter(rest),
             ["lab"] => LabHelp.Verbs,
             ["lab", var verb, ..] when typed is ['-', ..] => LabHelp.Verbs.Contains(verb) ? await FlagsAsync("lab", verb) : [],
-            [("cluster" or "backup" or "images") and var command, [not '-', ..] verb, ..] when typed is ['-', ..] =>
+            [("cluster" or "backup" or "volumes" or "images") and var command, [not '-', ..] verb, ..] when typed is ['-', ..] =>
                 await FlagsAsync(command, verb),
             [var command, ..] when typed is ['-', ..] => await FlagsAsync(command),
             ["tour", .. var rest] => rest.Contains("--exercises") ? Exercise.All(new Wording(false)).Select(static e => e.Name)
@@ -69,6 +69,7 @@ internal static partial class Completion
             ["completion"] => Scripts.Keys,
             ["cluster"] => Hosted.ClusterCommand.Verbs,
             ["backup"] => Up.BackupCommand.Verbs,
+            ["volumes"] when Platform.IsLinux => Up.VolumesCommand.Verbs,
             ["images"] when Platform.IsLinux => Images.ImagesCommand.Verbs,
             _ => [],
         };

@@ -46,6 +46,7 @@ internal static class HelpText
           recover             continue with one server after quorum loss
           backup              save the cluster; list and verify the backups; show the recovery phrase
           restore FILE        restore a server from a backup
+          volumes             list the claims with their newest copies; move one, or restore its files
           at TIME get ...     kubectl get, from the past: at "10 minutes ago" get pods
 
         Clusters for development, each from up --name NAME:

@@ -142,6 +142,9 @@ internal static class Program
                     : throw new UpException("saved states are restored on Linux", "kapell delete, and kapell up --name");
             case "backup":
                 return await BackupCommand.RunAsync(args, MachineClock.Current, output, CancellationToken.None);
+            case "volumes":
+                return Platform.IsLinux ? await VolumesCommand.RunAsync(args, MachineClock.Current, Console.In, output)
+                    : throw new UpException("local volumes need Linux", "kubectl get pvc lists the claims");
             case "restore":
                 static BackupCopier Hosted(bool isDryRun) => HostedRestore.Copier(isDryRun, BackupSource.OpenBucket, MachineClock.Current);
                 return Platform.IsLinux ? await RestoreCommand.RunAsync(args, Hosted, MachineClock.Current, output, Console.In)
@@ -224,7 +227,7 @@ internal static class Program
             case Completion.AskVerb:
                 return await Completion.AskAsync(args, output);
             case "help" when args is [not ("help" or ['-', ..]), ..]:
-                bool hasVerbs = args[0] is "lab" or "etcdutl" or "cluster" or "backup" or "images" or "certificates";
+                bool hasVerbs = args[0] is "lab" or "etcdutl" or "cluster" or "backup" or "volumes" or "images" or "certificates";
                 return await DispatchAsync(args[0], [.. args.Skip(1).Take(hasVerbs ? 2 : 0), "--help"], output, errors);
             case "help" or "--help" or "-h":
                 await output.WriteAsync(output is WrappedHelp && args is not ["--all"] ? HelpText.FirstScreen : HelpText.All);

@@ -6,6 +6,7 @@ using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Cluster.Volumes;
 using Kapell.Lifecycle;
 using Kapell.Node.Status;
 using Kapell.S3;
@@ -26,7 +27,7 @@ internal static class BackupCommand
     public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextWriter output, CancellationToken stopping)
     {
         FlagSet flags = new("kapell backup save|list|verify|copy-to|phrase",
-            "Every server saves the cluster every six hours into DIR/backups, and keeps a week: store, CAs, encryption keys and "
+            "By default, every server saves the cluster every six hours into DIR/backups, and keeps a week: store, CAs, keys and "
                 + "settings, and a log of the changes in between, all encrypted.\n"
                 + "  save [FILE]     save it now, into a file of your choice\n"
                 + "  list            the backups of this server, and the copies\n"
@@ -92,11 +93,11 @@ internal static class BackupCommand
                     (settings[S3Settings.LockDays], settings[S3Settings.LockMode]) = ($"{lockDays.Value}", lockMode.Value);
                 }
 
-                bool isFirstBucket = !copies.IsOn;
+                bool tookRepository = copies.TakesRepository;
                 await copies.SetAsync(settings, stopping);
-                if (isFirstBucket && VolumeRepository.HasVolumes(layout, time))
+                if (tookRepository && !copies.TakesRepository && VolumeRepository.HasVolumes(layout, time))
                 {
-                    // The bucket gets no repository, so it needs a whole backup.
+                    // A bucket with Object Lock gets no repository, so it needs a whole backup.
                     await SaveAsync(layout, named: null, askedForVolumes: true, copies, time, output, stopping);
                 }
 
@@ -124,7 +125,7 @@ internal static class BackupCommand
         if (named is null || Path.GetDirectoryName(Path.GetFullPath(named)) == layout.Backups)
         {
             MachineCheck.RefuseRootInUsersFolder(layout);
-            Directory.CreateDirectory(layout.Backups);
+            BackupSettings.EnsureFolder(layout);
         }
 
         using KubeClient client = ClusterRequests.AsAdministrator(layout, server.SecurePort, time);
@@ -151,7 +152,7 @@ internal static class BackupCommand
         {
             bool isBeside = named is null && part.Saving == Saving.Shared;
             output.WriteLine($"with {part.Content}"
-                + (isBeside ? $", in {VolumeRepository.FolderOf(layout, BackupPhrase.Ensure(layout))}, which no bucket gets" : ""));
+                + (isBeside ? $", in {VolumeRepository.FolderOf(layout, BackupPhrase.Ensure(layout))}" : ""));
         }
 
         output.Write(saved.LeftOut.Length > 0 ? saved.LeftOut + "\n" : "");
@@ -187,10 +188,16 @@ internal static class BackupCommand
     {
         try
         {
-            foreach (LocalClaim claim in (await LocalClaims.ListAsync(client, stopping)).Where(c => !withVolumes || !c.IsProvisioned))
+            Dictionary<string, CopyPeriod> periods = await CopyPeriod.ListAsync(client, stopping);
+            foreach (LocalClaim claim in await LocalClaims.ListAsync(client, stopping))
             {
-                string why = claim.IsProvisioned ? "see --backup-volumes" : "not of the storage class local-path";
-                output.WriteLine(VisibleText.Line($"left out: the files of {claim} ({why})"));
+                string? why = claim switch
+                {
+                    { IsProvisioned: false } => "not of the storage class local-path",
+                    _ when periods.GetValueOrDefault(claim.Name)?.IsNever == true => $"{CopyPeriod.Annotation} is {CopyPeriod.Never}",
+                    _ => withVolumes ? null : "see --backup-volumes",
+                };
+                output.Write(why is null ? "" : VisibleText.Line($"left out: the files of {claim} ({why})") + "\n");
             }
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
@@ -198,6 +205,10 @@ internal static class BackupCommand
             output.WriteLine(VisibleText.Line($"not checked which local volumes are left out: {Polling.Reason(e)}"));
         }
     }
+
+    /// <summary>All files of a repository in a bucket are one row.</summary>
+    private static string RowOf(string name) => name.Split('/') is [var folder, _, ..]
+        && folder.Contains("-" + VolumeRepository.Prefix, StringComparison.Ordinal) ? folder + "/" : name;
 
     private static async Task ListAsync(ClusterLayout layout, BackupCopies copies, ReportFormat format, TextWriter output,
         CancellationToken stopping)
@@ -218,7 +229,8 @@ internal static class BackupCommand
 
         try
         {
-            foreach ((string name, long bytes) in copies.Place is null ? [] : await copies.ListAsync(stopping))
+            IEnumerable<(string Name, long Bytes)> objects = copies.Place is null ? [] : await copies.ListAsync(stopping);
+            foreach ((string name, long bytes) in objects.AggregateBy(static o => RowOf(o.Name), 0L, static (sum, o) => sum + o.Bytes))
             {
                 string place = $"{$"{copies.Place}".TrimEnd('/')}/{name}";
                 rows.Add(($"{"copy",-17}  {bytes >> 10,8} KiB  {place}", Row("copy", place, bytes, null)));

@@ -1,6 +1,7 @@
 using Kapell.Base;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Restic;
 using Kapell.S3;
 using Kapell.Storage;
 using Kapell.Storage.Backups;
@@ -62,6 +63,34 @@ internal static class BackupSource
         }
 
         return file;
+    }
+
+    /// <summary>Downloads the repository to which a downloaded copy links, beside it.</summary>
+    /// <param name="file">The result of <see cref="FetchAsync"/>.</param>
+    /// <returns>The repository's folder; null if none was downloaded.</returns>
+    public static async Task<string?> FetchRepositoryAsync(string source, string file, string phrase, CancellationToken stopping)
+    {
+        if (UrlOf(source) is not { } copy || ClusterBackup.ReadLinks(file, phrase).Values.FirstOrDefault() is not { } link)
+        {
+            return null;
+        }
+
+        string name = Uri.UnescapeDataString(copy.Segments[^1]), server = name[..Math.Max(0, name.LastIndexOf('-'))];
+        string folder = Path.Combine(DurableFile.ParentOf(file), Path.GetFileName(link.Repository));
+        using IBucket bucket = OpenBucket(SettingsOf(new Uri(copy, ".")));
+        using Repository repository = new(folder, phrase);
+        try
+        {
+            IEnumerable<string> objects = (await bucket.ListAsync(stopping)).Select(static found => found.Name);
+            await new RepositoryMirror(repository, bucket, BackupCopies.PrefixOf(server, folder), objects).DownloadAsync(stopping);
+            return folder;
+        }
+        catch (IOException e)
+        {
+            FolderTree.Delete(folder);
+            throw new UpException($"the volumes of {copy} cannot be downloaded: {e.Message}",
+                $"check that the credentials may list the bucket, and that {DurableFile.ParentOf(file)} has room for them");
+        }
     }
 
     /// <summary>The backup itself, or the one in a folder that is right for a time.</summary>

@@ -262,11 +262,15 @@ internal sealed class ClusterCommands(TimeProvider time, TextReader input, TextW
     internal void Confirm(string loss, bool isConfirmed)
     {
         output.WriteLine(VisibleText.Line(loss));
-        if (isConfirmed)
+        if (!isConfirmed)
         {
-            return;
+            Ask();
         }
+    }
 
+    /// <exception cref="UpException">The answer is not yes.</exception>
+    internal void Ask()
+    {
         output.Write("go on? [y/N] ");
         output.Flush();
         if (input.ReadLine()?.Trim().ToLowerInvariant() is not ("y" or "yes"))

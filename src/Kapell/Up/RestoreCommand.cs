@@ -177,27 +177,14 @@ internal static class RestoreCommand
         }
 
         string file = await BackupSource.FetchAsync(options.Source, layout.DataDir, withLog: options.At is not null, default);
+        string? downloaded = null;
         try
         {
             file = BackupSource.Choose(file, phrase, options.At, options.AcceptDamage);
-            PartRestore parts = new(layout, file, phrase, time, output.WriteLine)
-            {
-                IsInPlace = options.IsInPlace,
-                KeepsPresent = options.IsInPlace && options.ResumesIn(layout),
-                IsCopy = options.IsCopy,
-                Earlier = new EarlierCopies(options.Source, file, options.At, phrase, layout, time),
-            };
-
-            // The restore calls this after its refusals and before the store exists, so no start finds the store without Consul's ACLs.
-            (string Name, string Url) CompleteFolder()
-            {
-                parts.Restore();
-                return MemberOf(layout, named);
-            }
-
-            ServerRestore restore = new(layout, options, CompleteFolder, time, ClusterHints.Printer(output));
+            downloaded = await BackupSource.FetchRepositoryAsync(options.Source, file, phrase, default);
+            ServerRestore restore = new(layout, options, () => MemberOf(layout, named), time, ClusterHints.Printer(output));
             Report(await restore.RunAsync(file, phrase, new VolumeProgress(time, Console.Error.WriteLine)), options, file, layout, output);
-            if (parts.HasFault && options.AcceptDamage is null)
+            if (restore.LacksParts && options.AcceptDamage is null)
             {
                 throw new UpException("the cluster is restored, but without the parts above",
                     $"kapell up; or move {layout.Etcd} away, and restore another backup");
@@ -206,6 +193,13 @@ internal static class RestoreCommand
         catch (InvalidDataException e)
         {
             throw new UpException($"{options.Source} cannot be restored: {e.Message}", "kapell backup list, on a server, shows others");
+        }
+        finally
+        {
+            if (downloaded is not null)
+            {
+                FolderTree.Delete(downloaded);
+            }
         }
     }
 

@@ -51,6 +51,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
             string phrase = typedPhrase ?? BackupSource.PhraseOn(layout);
             string file = BackupSource.Choose(await BackupSource.FetchAsync(source, scratch, at is not null, stopping), phrase, at,
                 acceptDamage);
+            await BackupSource.FetchRepositoryAsync(source, file, phrase, stopping);
             VolumeProgress progress = new(time, Console.Error.WriteLine);
             VolumeRestore listed = new(scratch, progress) { IsWanted = static _ => false };
             await using AsideCluster aside = await AsideCluster.OpenAsync(

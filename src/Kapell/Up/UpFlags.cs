@@ -42,6 +42,7 @@ internal sealed class UpFlags
     private readonly FlagValue<int> _voters, _etcd, _peer, _secure, _hostingPort;
     private readonly FlagValue<bool> _backupVolumes, _seccomp, _accessLog;
     private readonly FlagValue<TimeSpan> _failover;
+    private readonly BackupFlags _backups;
     private readonly IngressFlags _ingress;
     private readonly FlagValue<IReadOnlyList<string>> _plugins, _runtime, _names, _classes, _proxies;
 
@@ -87,11 +88,13 @@ internal sealed class UpFlags
         _virtualIp = flags.String("virtual-ip", "",
             "With several servers: an unused IPv4 or IPv6 address in their network. One healthy server holds it, for "
                 + "kubectl on other machines. Each server needs the flag.");
-        _backupVolumes = flags.Bool("backup-volumes", false,
-            "Include all nodes' local-path volumes in the backups made every six hours. They share a restic repository.");
         _simulated = flags.String("simulated-nodes", "0",
             "The number of simulated nodes to add. The pods of namespace \"simulated\" are scheduled to them, and run no containers. " +
                 "MIN:MAX starts an autoscaler that scales the nodes with the pods.");
+        flags.Group("Backups");
+        _backupVolumes = flags.Bool("backup-volumes", false,
+            "Include all nodes' local-path volumes in the periodic backups. They share a restic repository.");
+        _backups = new BackupFlags(flags);
         flags.Group("Ingress");
         _classes = flags.List("ingress-class", [], IngressClasses.Help, IngressClasses.FaultOf);
         _proxies = flags.List("ingress-trusted-proxies", [], TrustedProxies.Help, TrustedProxies.FaultOf);
@@ -191,6 +194,7 @@ internal sealed class UpFlags
             HostingPort = _hostingPort.Value,
             VirtualIp = ip?.ToString() ?? "",
             BackupVolumes = _backupVolumes.Value,
+            Backup = _backups.Read(node.NodeName),
             OpenBucket = BackupSource.OpenBucket,
             RegistryPort = Development.RegistryPort,
             Voters = _voters.Value,

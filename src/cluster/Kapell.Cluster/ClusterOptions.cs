@@ -188,6 +188,8 @@ internal sealed record ClusterOptions
     /// <summary>True if the periodic backups also hold this machine's local-path volumes.</summary>
     public bool BackupVolumes { get; init; }
 
+    internal BackupSettings Backup { get; init; } = BackupSettings.Usual;
+
     /// <summary>The S3 client for copies of backups. The program supplies it, so that no library depends on the AWS SDK.</summary>
     public Storage.Backups.BucketOpener? OpenBucket { get; init; }
 

@@ -9,6 +9,7 @@ using Kapell.Cluster.Manifests;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
+using Kapell.Cluster.Volumes;
 using Kapell.Component;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
@@ -142,6 +143,8 @@ internal sealed class ServerRole : MachineRole
                 {
                     LogBytesMax = DiskSpace.LogBytesOf(Layout),
                     Store = Store,
+                    Every = Options.Backup.Every,
+                    BytesMax = Options.Backup.BytesMax,
                     WithVolumes = Options.BackupVolumes,
                     Connect = Connect,
                     OpenBucket = Options.OpenBucket,
@@ -155,6 +158,14 @@ internal sealed class ServerRole : MachineRole
                 {
                     StallsAfter = Duty.TransferMax,
                 };
+                if (Platform.IsLinux)
+                {
+                    ClaimCopier claims = new(Layout, Options.NodeName, Connect, backups, Time);
+                    yield return new("copies", "VolumeNotCopied", ClaimCopier.RoundEvery, claims.RunRoundAsync)
+                    {
+                        StallsAfter = Duty.TransferMax,
+                    };
+                }
             }
         }
     }
@@ -167,6 +178,11 @@ internal sealed class ServerRole : MachineRole
     public override void CheckFolder()
     {
         new CopyIdentity(Layout).RefuseOriginalAddress(Options.VirtualIp);
+        if (Options.Backup.Folder.Length > 0 && Layout.IsInNode)
+        {
+            throw new UpException("an isolated node cannot reach the folder of --backup-dir", "use kapell backup copy-to, or save FILE");
+        }
+
         if (File.Exists(Layout.JoinedFile))
         {
             throw new UpException($"{Layout.DataDir} holds a node of another machine's cluster",
@@ -178,6 +194,7 @@ internal sealed class ServerRole : MachineRole
     {
         ClusterAudit.Ensure(Layout);
         ClusterAdmission.Ensure(Layout);
+        Options.Backup.Save(Layout);
         bool isNetworkKnown = Options.ClusterCidr.Length > 0 || !Directory.Exists(Layout.Etcd) || File.Exists(Layout.PodNetworkFile);
         string network = await _nodes.ChoosePodNetworkAsync(Options.ClusterCidr, stopping);
         string saved = File.Exists(Layout.PodRangeFile) ? (await File.ReadAllTextAsync(Layout.PodRangeFile, stopping)).Trim() : "";

@@ -99,7 +99,7 @@ internal sealed class Removal(string name, bool keepsKeys, TimeSpan drainLimit) 
         }
 
         return new Refuse($"{name} is not removed: only its disk has the volumes of these claims: {claims}",
-            $"kapell backup save --backup-volumes copies them while it runs; then kapell remove {name} --abandon-volumes");
+            $"kapell remove {name} --move-volumes moves them to other nodes; kapell remove {name} --abandon-volumes gives them up");
     }
 
     private Step? RemoveServer(Facts facts, MemberAnswer store, StoreMember? member)

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Restic;
 using Kapell.Machinery;
 using Kapell.Storage;
 using Kapell.Storage.Backups;
@@ -13,12 +14,20 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
 {
     public const string SettingsName = "backup-copies";
 
+    private const string LockSetting = "lockDays";
+
     private string SettingsFile => layout.ConfFile(SettingsName);
 
     public bool IsOn => File.Exists(SettingsFile);
 
     /// <summary>The bucket that gets a copy of each backup. Null: backups are not copied.</summary>
     public Uri? Place => IsOn ? new Uri(Settings()[IBucket.Place]) : null;
+
+    /// <summary>False with Object Lock, which would free a pack while newer backups need it. Each backup then has all its files.</summary>
+    public bool TakesRepository => !IsOn || !File.ReadAllText(SettingsFile).Contains($"\"{LockSetting}\"", StringComparison.Ordinal);
+
+    /// <summary>The folder in a bucket of a server's repository, with the last slash.</summary>
+    public static string PrefixOf(string server, string repository) => $"{server}-{Path.GetFileName(repository)}/";
 
     /// <summary>True if the settings are intact, and name this bucket.</summary>
     public bool GoTo(Uri place)
@@ -66,6 +75,10 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
         {
             File.Delete(SettingsFile);
             DurableFile.SyncName(SettingsFile);
+            foreach ((string folder, _) in VolumeRepository.List(layout))
+            {
+                FolderTree.Delete(Path.Combine(folder, Repository.Discarded));
+            }
         }
     }
 
@@ -108,6 +121,20 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
         }
     }
 
+    /// <summary>Uploads only the new files of the repositories.</summary>
+    /// <exception cref="UpException">The upload failed.</exception>
+    public async Task CopyRepositoriesAsync(string server, CancellationToken stopping)
+    {
+        try
+        {
+            await CopyAsync([], server, stopping);
+        }
+        catch (IOException e)
+        {
+            throw new UpException($"the newest copies of volumes were not copied to {Place}: {e.Message}", "check the bucket");
+        }
+    }
+
     /// <summary>
     /// Uploads the backups that the bucket lacks, and their logs if those have grown. After a new backup it deletes this server's expired
     /// copies (<see cref="BackupExpiry"/>), except one that may be the last of its kind.
@@ -131,6 +158,7 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
             await bucket.PutAsync(prefix + file.Name, source, there[file.Name], stopping);
         }
 
+        await MirrorRepositoriesAsync(bucket, server, there.Keys, stopping);
         bool hasNew = false;
         foreach (FileInfo backup in backups)
         {
@@ -179,6 +207,21 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
     {
         using IBucket bucket = Open(Settings());
         return await bucket.ListAsync(stopping);
+    }
+
+    /// <param name="there">The names of this server's objects, without its own.</param>
+    private async Task MirrorRepositoriesAsync(IBucket bucket, string server, IEnumerable<string> there, CancellationToken stopping)
+    {
+        // A backup that has left this server early stays in the bucket for the whole retention, and so must its volumes.
+        DateTimeOffset oldest = time.GetUtcNow() - BackupSettings.Of(layout).Keep;
+        DateTimeOffset keptSince = there.Where(name => !File.Exists(Path.Combine(layout.Backups, name)))
+            .Select(ClusterBackup.TimeOf).Where(at => at > oldest).Min() ?? DateTimeOffset.MaxValue;
+        foreach ((string folder, string phrase) in TakesRepository ? VolumeRepository.List(layout) : [])
+        {
+            using Repository repository = new(folder, phrase);
+            await new RepositoryMirror(repository, bucket, PrefixOf(server, folder), there.Select(name => $"{server}-{name}"))
+                .UploadAsync(keptSince, stopping);
+        }
     }
 
     private IBucket Open(IReadOnlyDictionary<string, string> settings) =>

@@ -13,9 +13,8 @@ internal sealed class BackupExpiry(ClusterLayout layout, TimeProvider time)
 {
     public const string IdsName = "backup-ids";
 
-    private const int DeletedMax = 1000; // eight months, for a bucket that does not answer
+    private const int DeletedMax = 1000; // usually eight months, for a bucket that does not answer
     private const int KeptMin = 4; // backups kept whatever their age, as the server may have been off for weeks
-    private static readonly TimeSpan Kept = TimeSpan.FromDays(7);
 
     private string IdsFile => layout.ConfFile(IdsName);
 
@@ -42,7 +41,7 @@ internal sealed class BackupExpiry(ClusterLayout layout, TimeProvider time)
     /// <param name="headOf">Reads the head of a backup.</param>
     public async Task<IReadOnlyList<string>> ExpiredAsync(IEnumerable<string> names, Func<string, Task<byte[]>> headOf)
     {
-        DateTimeOffset now = time.GetUtcNow();
+        (DateTimeOffset now, TimeSpan kept) = (time.GetUtcNow(), BackupSettings.Of(layout).Keep);
         List<(string, DateTimeOffset)> ours = [];
         foreach (string name in names.OrderDescending(StringComparer.Ordinal))
         {
@@ -52,14 +51,14 @@ internal sealed class BackupExpiry(ClusterLayout layout, TimeProvider time)
             }
 
             // Backups between the newest few and the boundary cannot expire, so their heads are not fetched.
-            bool onlyMeasuresTime = ours.Count >= KeptMin && at > now - Kept;
+            bool onlyMeasuresTime = ours.Count >= KeptMin && at > now - kept;
             if (onlyMeasuresTime || IsOurs(await headOf(name)))
             {
                 ours.Add((name, at));
             }
         }
 
-        return [.. BackupRetention.Expired(ours, now, Kept, KeptMin)];
+        return [.. BackupRetention.Expired(ours, now, kept, KeptMin)];
     }
 
     /// <summary>Deletes a local backup and records its name, which allows its copy in the bucket to expire.</summary>

@@ -4,6 +4,7 @@ using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
+using Kapell.Cluster.Volumes;
 using Kapell.Etcd.Client;
 using Kapell.Storage.Backups;
 using Kapell.Storage.Memory;
@@ -11,10 +12,9 @@ using Kapell.Storage.Memory;
 namespace Kapell.Cluster.Backups;
 
 /// <summary>
-/// Saves the cluster every six hours into the folder <c>backups</c> of each server, appends the store's changes to the log of the newest
-/// backup every ten seconds, and keeps a week of both, and the <see cref="LastCopies"/>.
-/// Each of the three duties has a method for one round, to be called every
-/// <see cref="RoundEvery"/>; different duties may run concurrently. After a failure each round throws, until the fault is mended.
+/// Saves the cluster into the backup folder of each server, appends the store's changes to the log of the newest backup every ten seconds,
+/// and copies both to a bucket. Each of the three duties has a method for one round, to be called every <see cref="RoundEvery"/>; different
+/// duties may run concurrently. After a failure each round throws, until the fault is mended.
 /// </summary>
 /// <param name="say">Is told of volume files and damaged objects that a backup lacks.</param>
 internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcdPort, Action<string> say, TimeProvider time)
@@ -27,21 +27,24 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     /// <summary>The usual minimum from a start or a backup to the next backup, and the delay after a failed upload.</summary>
     private static readonly TimeSpan ShortPause = TimeSpan.FromMinutes(1);
 
-    private Attempt _save = new("", time.GetTimestamp(), List(layout).Count == 0 ? LongPause : ShortPause, null);
+    private readonly long _started = time.GetTimestamp();
+    private Attempt? _save;
     private Attempt _copy = new("", time.GetTimestamp(), TimeSpan.Zero, null);
     private volatile Attempt? _ended; // of the backup whose log cannot be extended
+    private volatile bool _hasNewCopies;
+    private volatile IReadOnlyList<VolumeCopy> _uploaded = [];
     private BackupLogWriter? _log;
 
     /// <summary>See <see cref="StoreMembers.Own"/>.</summary>
     public KeptClient<EtcdClient>? Store { get; init; }
 
     /// <summary>The period of the backups.</summary>
-    public TimeSpan Every { get; init; } = TimeSpan.FromHours(6);
+    public TimeSpan Every { get; init; } = BackupSettings.Usual.Every;
 
     /// <summary>See <see cref="BackupCopies"/>.</summary>
     public BucketOpener? OpenBucket { get; init; }
 
-    /// <summary>True if each backup also holds the local-path volumes.</summary>
+    /// <summary>True if each backup also holds the local-path volumes. Otherwise it has those with a <see cref="CopyPeriod"/>.</summary>
     public bool WithVolumes { get; init; }
 
     /// <summary>Connects to the API server as administrator, for the volumes of other nodes. Null: only this server's are saved.</summary>
@@ -54,6 +57,12 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
 
     /// <summary>Size limit of all backups together; the oldest are deleted first, but never the newest two.</summary>
     public long BytesMax { get; init; } = long.MaxValue;
+
+    /// <summary>The copies of volumes on this server.</summary>
+    public VolumeCopies Copies { get; } = new(layout, time);
+
+    /// <summary>Those of <see cref="Copies"/> that the bucket had after the last upload.</summary>
+    public IReadOnlyList<VolumeCopy> Uploaded => _uploaded;
 
     /// <summary>The size of a log that triggers a new backup. A restore holds the log's changes in memory, beside the store.</summary>
     private long LogBytesPerBackup => MemoryBudget.OfProcess.Share(8, LogBytesMax / 4);
@@ -125,7 +134,9 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     /// <exception cref="UpException">A backup is due, and the last attempt failed.</exception>
     public async Task SaveIfDueAsync(CancellationToken stopping)
     {
+        BackupSettings.RefuseMissingFolder(layout);
         FileInfo? newest = Newest();
+        _save ??= new Attempt("", _started, newest is null && Every > LongPause ? LongPause : ShortPause, null);
         bool isDue = newest is null || _ended?.Backup == newest.FullName || time.GetUtcNow() - ClusterBackup.TimeOf(newest.Name) >= Every
             || (LogOf(newest) is { Exists: true } log && log.Length > LogBytesPerBackup);
 
@@ -135,11 +146,8 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         {
             try
             {
-                BackupFacts saved = await SaveAsync(stopping);
-                UpException? incomplete = saved.LacksClaims
-                    ? new(saved.LeftOut, "mend that, or delete the claims and volumes; then kapell backup save --backup-volumes")
-                    : null;
-                _save = Now(Newest(), ShortPause, incomplete);
+                UpException? shortcoming = await SaveAsync(stopping);
+                _save = Now(Newest(), ShortPause, shortcoming);
             }
             catch (UpException e)
             {
@@ -171,12 +179,15 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             return;
         }
 
-        if (_copy.Backup != newest.FullName || time.GetElapsedTime(_copy.Ended) >= _copy.Pause)
+        bool isDue = _copy.Backup != newest.FullName || time.GetElapsedTime(_copy.Ended) >= _copy.Pause;
+        if (isDue || (_hasNewCopies && _copy.Fault is null))
         {
             try
             {
-                await copies.CopyNewestAsync(server, stopping);
-                _copy = Now(newest, LongPause, null);
+                _hasNewCopies = false;
+                VolumeCopy[] present = [.. Copies.List().Where(copy => copies.TakesRepository || copy.Backup == newest.FullName)];
+                await (isDue ? copies.CopyNewestAsync(server, stopping) : copies.CopyRepositoriesAsync(server, stopping));
+                (_copy, _uploaded) = (isDue ? Now(newest, LongPause, null) : _copy, present);
             }
             catch (UpException e)
             {
@@ -189,6 +200,9 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
 
     /// <summary>Makes the next <see cref="CopyIfDueAsync"/> upload.</summary>
     public void HastenCopy() => _copy = _copy with { Pause = TimeSpan.Zero };
+
+    /// <summary>Makes the next <see cref="CopyIfDueAsync"/> upload the repository's new snapshots.</summary>
+    public void NoteNewCopies() => _hasNewCopies = true;
 
     private static FileInfo LogOf(FileInfo backup) => new(backup.FullName + BackupLog.Ending);
 
@@ -206,19 +220,22 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         return hasFormerPhrase ? null : new BackupLogWriter(layout, backup, new(layout, etcdPort, time) { Own = Store }, time);
     }
 
-    private async Task<BackupFacts> SaveAsync(CancellationToken stopping)
+    /// <returns>What a person must mend although the backup is saved; null if nothing.</returns>
+    private async Task<UpException?> SaveAsync(CancellationToken stopping)
     {
-        Directory.CreateDirectory(layout.Backups);
+        BackupSettings.EnsureFolder(layout);
         PrivateFile.SetMode(layout.Backups, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
-        using KubeClient? client = WithVolumes ? Connect?.Invoke() : null;
+        using KubeClient? client = Connect?.Invoke();
+        bool withVolumes = WithVolumes || (client is not null && await HasPeriodsAsync(client, stopping));
         ClusterBackup writer = new(layout, time)
         {
             Cluster = client is null ? null : (client, server),
             SharesVolumes = true,
+            NeedsPeriod = !WithVolumes,
             Parts = DataPart.InBackups,
         };
         string file = Path.Combine(layout.Backups, ClusterBackup.NameAt(time.GetUtcNow()));
-        BackupFacts saved = await writer.SaveAsync(file, etcdPort, WithVolumes, stopping);
+        BackupFacts saved = await writer.SaveAsync(file, etcdPort, withVolumes, stopping);
         if (saved.LeftOut.Length > 0)
         {
             say(saved.LeftOut);
@@ -229,55 +246,43 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             say(warning);
         }
 
-        await ExpireAsync(stopping);
-        await Task.Run(() => VolumeRepository.Expire(layout, time, stopping), stopping);
-        return saved;
+        BackupSweep sweep = new(layout, time) { BytesMax = BytesMax, LogBytesMax = LogBytesMax };
+        long bytes = await sweep.RunAsync(client is null ? [] : await ListVolumesAsync(client, stopping), stopping);
+        if (saved.LacksClaims)
+        {
+            return new(saved.LeftOut, "mend that, or delete the claims and volumes; then kapell backup save --backup-volumes");
+        }
+
+        return bytes <= BackupSettings.Of(layout).BytesMax ? null
+            : new($"the backups that must stay take {bytes >> 20} MiB, which is more than --backup-size",
+                $"raise that setting, or leave claims out with the annotation {CopyPeriod.Annotation}={CopyPeriod.Never}");
     }
 
-    /// <returns>Null if the API server does not tell.</returns>
-    private async Task<string[]?> ListVolumesAsync(CancellationToken stopping)
+    /// <returns>False also if the API server does not tell. The store's backup must not wait for that.</returns>
+    private static async Task<bool> HasPeriodsAsync(KubeClient client, CancellationToken stopping)
     {
-        using KubeClient? client = Connect?.Invoke();
         try
         {
-            return client is null ? [] : [.. (await LocalClaims.ListAsync(client, stopping)).Select(static claim => claim.Volume)];
+            return (await CopyPeriod.ListAsync(client, stopping)).Values.Any(static period => !period.IsNever);
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            return false;
+        }
+    }
+
+    /// <returns>The volumes whose last copies must stay; null if the API server does not tell.</returns>
+    private static async Task<string[]?> ListVolumesAsync(KubeClient client, CancellationToken stopping)
+    {
+        try
+        {
+            Dictionary<string, CopyPeriod> periods = await CopyPeriod.ListAsync(client, stopping);
+            return [.. (await LocalClaims.ListAsync(client, stopping))
+                .Where(claim => periods.GetValueOrDefault(claim.Name)?.IsNever != true).Select(static claim => claim.Volume)];
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
             return null;
-        }
-    }
-
-    private async Task ExpireAsync(CancellationToken stopping)
-    {
-        BackupExpiry expiry = new(layout, time);
-        string PathOf(string name) => Path.Combine(layout.Backups, name);
-        string[] names = [.. List(layout).Where(static f => ClusterBackup.TimeOf(f.Name) is not null).Select(static f => f.Name)];
-        IReadOnlyList<string> expired = await expiry.ExpiredAsync(names, name => Task.FromResult(SealedFile.HeadOf(PathOf(name))));
-        LastCopies last = new(layout, time);
-        last.Note(await ListVolumesAsync(stopping), expired);
-        HashSet<string> kept = last.Find();
-        foreach (string old in expired.Where(name => !kept.Contains(PathOf(name))))
-        {
-            expiry.Delete(PathOf(old));
-        }
-
-        last.Save();
-        (long bytes, long whole, int own) = (0, 0, 0);
-        foreach (string backup in names.Select(PathOf).Where(File.Exists))
-        {
-            byte[] head = SealedFile.HeadOf(backup);
-            expiry.Remember(head);
-            bool counts = expiry.IsOurs(head) && ClusterBackup.TimeOf(Path.GetFileName(backup)) <= time.GetUtcNow();
-            (whole, own) = counts ? (whole + new FileInfo(backup).Length, own + 1) : (whole, own);
-            if (counts && whole > BytesMax && own > 2 && !kept.Contains(backup))
-            {
-                expiry.Delete(backup);
-            }
-            else if (LogOf(new FileInfo(backup)) is { Exists: true } log && expiry.IsOurs(head) && (bytes += log.Length) > LogBytesMax)
-            {
-                log.Delete();
-            }
         }
     }
 

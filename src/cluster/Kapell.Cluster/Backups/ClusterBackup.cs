@@ -86,8 +86,11 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
     /// <summary>An administrator's client and this server's name, with which the volumes of other nodes are saved too.</summary>
     public (KubeClient Client, string Server)? Cluster { get; init; }
 
-    /// <summary>True puts pushed images into the <see cref="VolumeRepository"/>, and volumes unless backups go to a bucket.</summary>
+    /// <summary>True puts pushed images into the <see cref="VolumeRepository"/>, and volumes unless a bucket has Object Lock.</summary>
     public bool SharesVolumes { get; init; }
+
+    /// <summary>True leaves out each volume whose claim has no period of its own.</summary>
+    public bool NeedsPeriod { get; init; }
 
     /// <summary>The parts to save, if the data folder has them. <see cref="PartRestore"/> restores them.</summary>
     public IReadOnlyList<DataPart> Parts { get; init; } = DataPart.InSavedStates;
@@ -440,8 +443,13 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         using VolumeSections sections = new(target, phrase);
         VolumeProgress progress = new(time, Progress);
         PartBackup parts = new(facts.Parts, sections, layout, progress, time) { Repository = repository, Name = Path.GetFileName(file) };
-        bool sharesVolumes = facts.HasVolumes && repository is not null && !new BackupCopies(layout, time, open: null).IsOn;
-        VolumeBackup volumes = new(sections, layout, progress, time) { Repository = sharesVolumes ? repository : null, Name = parts.Name };
+        bool sharesVolumes = facts.HasVolumes && repository is not null && new BackupCopies(layout, time, open: null).TakesRepository;
+        VolumeBackup volumes = new(sections, layout, progress, time)
+        {
+            Repository = sharesVolumes ? repository : null,
+            Name = parts.Name,
+            NeedsPeriod = NeedsPeriod,
+        };
         if (facts.HasVolumes)
         {
             await volumes.WriteAsync(Cluster, parts, stopping);

@@ -1,4 +1,6 @@
+using System.Buffers;
 using System.Formats.Tar;
+using System.IO.Pipelines;
 using System.Net;
 using System.Runtime.Versioning;
 using Kapell.Client;
@@ -16,6 +18,9 @@ internal enum VolumeContent
     Empty,
     Files,
 }
+
+/// <summary>The bytes of a volume, and the free and all bytes of its disk.</summary>
+internal sealed record VolumeUsage(long Bytes, long DiskFree, long DiskBytes);
 
 /// <summary>Reads and fills the local-path volumes of other nodes, through the API server and their kubelets.</summary>
 /// <param name="client">A client with an administrator's rights.</param>
@@ -112,32 +117,75 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
     [SupportedOSPlatform("linux")]
     public async Task<string?> FillAsync(LocalClaim claim, string folder, CancellationToken stopping)
     {
-        await using FileStream spool = OpenSpool();
-        bool isTar = (await AskAsync(claim, stopping)).IsTar;
-        if (isTar)
+        if (!(await AskAsync(claim, stopping)).IsTar)
         {
-            await using TarWriter tar = new(spool, TarEntryFormat.Pax, leaveOpen: true);
+            return await FillAsync(claim, TreeWalker.Read(folder, claim.Volume), hold: null, stopping);
+        }
+
+        await using FileStream spool = OpenSpool();
+        await using (TarWriter tar = new(spool, TarEntryFormat.Pax, leaveOpen: true))
+        {
             if (new VolumeArchive(folder).Write(tar, claim.Volume).Count > 0)
             {
                 throw new IOException($"the older program on {claim.Node} cannot take all its paths; upgrade that node");
             }
-        }
-        else
-        {
-            TreeArchive.Write(spool, TreeWalker.Read(folder, claim.Volume), stopping);
         }
 
         spool.Position = 0;
         using CancellationTokenSource deadline = new(SilenceMax + TimeSpan.FromSeconds(spool.Length / SlowLineBytesPerSecond), time);
         using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
         using HttpResponseMessage answer = await SendAsync(HttpMethod.Put, claim, new StreamContent(spool), deadline.Token);
-        if (isTar)
-        {
-            return $"the older program on {claim.Node} keeps no hard links, holes, special files or extended attributes";
-        }
+        return $"the older program on {claim.Node} keeps no hard links, holes, special files or extended attributes";
+    }
 
-        await answer.Content.LoadIntoBufferAsync(AnswerBytesMax, deadline.Token);
-        return await answer.Content.ReadAsStringAsync(deadline.Token) is { Length: > 0 } shortfall ? shortfall : null;
+    /// <summary>Streams a tree into a volume on its node.</summary>
+    /// <param name="entries">Their enumeration may block, and has ended when this returns.</param>
+    /// <param name="hold">The volume's <see cref="VolumeHold"/>, with which its files are replaced. Null: it must have none.</param>
+    /// <returns>How the volume on the node differs from the tree; null if it does not.</returns>
+    public async Task<string?> FillAsync(LocalClaim claim, IEnumerable<TreeEntry> entries, string? hold, CancellationToken stopping)
+    {
+        using CancellationTokenSource deadline = new(Timeout.InfiniteTimeSpan, time);
+        using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
+        Pipe pipe = new(new PipeOptions(pauseWriterThreshold: 1 << 20, resumeWriterThreshold: 1 << 19, minimumSegmentSize: 64 << 10));
+        Task writing = Task.Run(() => Upload.Write(entries, pipe.Writer, deadline), CancellationToken.None);
+        try
+        {
+            StreamContent body = new(pipe.Reader.AsStream(), Extent.BytesMax);
+            using HttpRequestMessage request = new(HttpMethod.Put, RouteOf(claim, "")) { Content = body };
+            request.Headers.Add(TreeArchive.Header, TreeArchive.Version);
+            if (hold is not null)
+            {
+                request.Headers.Add(VolumeHold.Header, hold);
+            }
+
+            using HttpResponseMessage answer = await client.SendAsync(request, deadline.Token);
+            await answer.Content.LoadIntoBufferAsync(AnswerBytesMax, deadline.Token);
+            string text = await answer.Content.ReadAsStringAsync(deadline.Token);
+            if (!answer.IsSuccessStatusCode)
+            {
+                throw new IOException($"node {claim.Node} has not taken the files (HTTP {(int)answer.StatusCode}): {text.Trim()}");
+            }
+
+            return text.Length > 0 ? text : null;
+        }
+        finally
+        {
+            await deadline.CancelAsync();
+            await writing; // A fault of the tree has broken the request off, and is the one to report.
+        }
+    }
+
+    /// <summary>Measures a volume, which may be missing, and its node's disk.</summary>
+    public async Task<VolumeUsage> MeasureAsync(LocalClaim claim, TimeSpan within, CancellationToken stopping)
+    {
+        using CancellationTokenSource deadline = new(within, time);
+        using CancellationTokenRegistration stop = stopping.Register(deadline.Cancel);
+        using HttpRequestMessage request = new(HttpMethod.Get, RouteOf(claim, "/usage"));
+        using HttpResponseMessage answer = await client.SendAsync(request, deadline.Token);
+        await Accepted(answer, claim).Content.LoadIntoBufferAsync(AnswerBytesMax, deadline.Token);
+        return (await answer.Content.ReadAsStringAsync(deadline.Token)).Split(' ') is [var used, var free, var all]
+            && long.TryParse(used, out long bytes) && long.TryParse(free, out long left) && long.TryParse(all, out long capacity)
+            ? new VolumeUsage(bytes, left, capacity) : throw new IOException($"node {claim.Node} gives no sizes");
     }
 
     private static bool IsTar(HttpResponseMessage answer) => !answer.Headers.Contains(TreeArchive.Header);
@@ -221,6 +269,42 @@ internal sealed class NodeVolumes(KubeClient client, ClusterLayout layout, TimeP
 
             _buffer.AsSpan(0, count).CopyTo(buffer);
             return count;
+        }
+    }
+
+    /// <summary>The body of a request to a node, with a deadline for each write and for the answer.</summary>
+    private sealed class Upload(PipeWriter pipe, CancellationTokenSource deadline) : OneWayStream(FileAccess.Write)
+    {
+        /// <summary>A node syncs its disk before it answers.</summary>
+        private static readonly TimeSpan StallMax = TimeSpan.FromMinutes(2), AnswerMax = TimeSpan.FromMinutes(10);
+
+        /// <summary>Ends quietly when the deadline is cancelled, because the request then has a fault of its own.</summary>
+        public static void Write(IEnumerable<TreeEntry> entries, PipeWriter pipe, CancellationTokenSource deadline)
+        {
+            try
+            {
+                using Upload body = new(pipe, deadline);
+                TreeArchive.Write(body, entries, deadline.Token);
+                deadline.CancelAfter(AnswerMax);
+                pipe.Complete();
+            }
+            catch (OperationCanceledException e) when (deadline.IsCancellationRequested)
+            {
+                pipe.Complete(e);
+            }
+            catch (Exception e)
+            {
+                pipe.Complete(e);
+                throw;
+            }
+        }
+
+        public override void Write(ReadOnlySpan<byte> buffer)
+        {
+            deadline.CancelAfter(StallMax);
+            pipe.Write(buffer);
+            pipe.FlushAsync(deadline.Token).AsTask().GetAwaiter().GetResult();
+            deadline.CancelAfter(Timeout.InfiniteTimeSpan); // The source has deadlines of its own.
         }
     }
 }

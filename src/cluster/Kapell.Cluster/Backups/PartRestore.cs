@@ -123,7 +123,7 @@ internal sealed class PartRestore(ClusterLayout layout, string backup, string ph
                 return false;
             }
 
-            // A bucket gets no repository, and a backup without volumes may be copied alone.
+            // A backup without volumes may have been copied alone.
             if (sections.LinkOf(saved) is { } link && !Directory.Exists(link.PathBeside(sections.Folder)))
             {
                 say(VisibleText.Line($"left out: {part.Content}; the server's folder {link.Repository} is not beside the backup"));

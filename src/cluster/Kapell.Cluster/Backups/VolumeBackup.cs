@@ -4,6 +4,7 @@ using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Restic;
+using Kapell.Cluster.Volumes;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
 
@@ -13,14 +14,16 @@ namespace Kapell.Cluster.Backups;
 /// Adds the local-path volumes of this server and of other nodes to a backup. A kubelet copies the volumes of its pods, because it can
 /// pause those. A copy that fails costs only its own volumes.
 /// </summary>
+/// <param name="sections">Null for <see cref="CopyBetweenBackupsAsync"/>.</param>
 [SupportedOSPlatform("linux")]
-internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout, VolumeProgress progress, TimeProvider time)
+internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layout, VolumeProgress progress, TimeProvider time)
 {
     private readonly HashSet<string> _silentNodes = [];
     private readonly HashSet<string> _apart = []; // the volumes whose group has failed
 
     /// <summary>The rows of the volumes that are dealt with, by name. Their nodes are not filled in.</summary>
     private readonly Dictionary<string, VolumeSection> _saved = [];
+    private readonly HashSet<string> _unwanted = [];
     private LocalClaim[] _claims = [];
     private string? _server;
 
@@ -29,6 +32,9 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
 
     /// <summary>The backup's file name.</summary>
     public string Name { get; init; } = "";
+
+    /// <inheritdoc cref="ClusterBackup.NeedsPeriod"/>
+    public bool NeedsPeriod { get; init; }
 
     /// <summary>A line for each volume whose files are missing, incomplete or not of one moment.</summary>
     public List<string> LeftOut { get; } = [];
@@ -44,7 +50,7 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
         NodeVolumes? nodes = cluster is null ? null : new(cluster.Value.Client, layout, time);
         LocalClaim[] remote = [.. _claims.Where(claim => claim.Node != _server)];
         string[] own = !Directory.Exists(layout.Volumes) ? [] : [.. Directory.GetFileSystemEntries(layout.Volumes)
-            .Select(static path => Path.GetFileName(path)).Where(static name => !VolumeRestore.IsWorkFolder(name))];
+            .Select(static path => Path.GetFileName(path)).Where(IsWanted)];
         LocalClaim[] missing = [.. _claims.Except(remote).ExceptBy(own, static claim => claim.Volume)];
         foreach (LocalClaim claim in missing)
         {
@@ -81,11 +87,38 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
         .Where(entry => entry is not Heartbeat && !(isOneVolume && entry is VolumePart))
         .Select(static entry => entry is FileEntry { IsKnown: false } file ? file with { Stamp = null } : entry);
 
+    /// <summary>Adds snapshots of some claims and their companions to the <see cref="Repository"/>, without a backup.</summary>
+    /// <param name="wanted">All claims that may be copied.</param>
+    public async Task CopyBetweenBackupsAsync(
+        IEnumerable<LocalClaim> due, LocalClaim[] wanted, (KubeClient Client, string Server) cluster, CancellationToken stopping)
+    {
+        (_claims, _server) = (wanted, cluster.Server);
+        NodeVolumes nodes = new(cluster.Client, layout, time);
+        foreach (LocalClaim claim in due.Where(claim => !_saved.ContainsKey(claim.Volume)))
+        {
+            if (claim.Node == _server && Path.Exists(Path.Combine(layout.Volumes, claim.Volume)))
+            {
+                await AddOwnAsync(new VolumeSection(claim.Volume, null), nodes, stopping);
+            }
+            else if (await FetchAsync(claim, nodes, stopping) is { } fault)
+            {
+                Lack($"{claim}", fault);
+            }
+        }
+    }
+
+    /// <summary>A folder whose claim is unknown may still be the only place of its files.</summary>
+    private bool IsWanted(string folder) => !VolumeRestore.IsWorkFolder(folder) && !_unwanted.Contains(folder)
+        && (!NeedsPeriod || Array.Exists(_claims, claim => claim.Volume == folder));
+
     private async Task<LocalClaim[]> ListAsync(KubeClient client, CancellationToken stopping)
     {
         try
         {
-            return [.. (await LocalClaims.ListAsync(client, stopping)).Where(static claim => claim.IsProvisioned)];
+            Dictionary<string, CopyPeriod> periods = await CopyPeriod.ListAsync(client, stopping);
+            LocalClaim[] all = [.. (await LocalClaims.ListAsync(client, stopping)).Where(static claim => claim.IsProvisioned)];
+            _unwanted.UnionWith(all.Where(c => periods.GetValueOrDefault(c.Name)?.IsNever ?? NeedsPeriod).Select(static c => c.Volume));
+            return [.. all.ExceptBy(_unwanted, static claim => claim.Volume)];
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
@@ -225,12 +258,13 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
         Dictionary<string, VolumeTally> tallies = volumes.ToDictionary(static volume => volume, static _ => new VolumeTally());
         entries = VolumeTally.Count(progress.Follow("saving " + string.Join(" and ", volumes.Select(TitleOf)), entries, stopping), tallies);
         Dictionary<string, BlobId>? trees = copy?.Write(entries);
-        long shared = trees is null ? sections.Append(Plain(entries, isOneVolume: volumes.Length == 1), stopping) : 0;
+        long shared = trees is null ? sections!.Append(Plain(entries, isOneVolume: volumes.Length == 1), stopping) : 0;
         foreach ((string volume, VolumeTally tally) in tallies)
         {
+            SnapshotLink? link = trees is null ? null : Link(volume, node, trees[volume], tally);
             _saved[volume] = new VolumeSection(volume, null)
             {
-                Offset = trees is null ? shared : sections.Append(Link(volume, node, trees[volume], tally)),
+                Offset = link is null || sections is null ? shared : sections.Append(link),
                 HasFiles = tally.HasFiles,
                 HasFailed = tally.Shortfall.Summary is not null || tally.WhyUnfrozen is not null,
             };
@@ -242,9 +276,18 @@ internal sealed class VolumeBackup(VolumeSections sections, ClusterLayout layout
     {
         LocalClaim? claim = Array.Find(_claims, claim => claim.Volume == volume && claim.Node == node); // A stale folder has none.
         (string lacks, string whyUnfrozen) = (tally.Shortfall.Summary ?? "", tally.WhyUnfrozen ?? "");
-        string?[] tags = [claim is null ? null : "claim:" + claim.Name, lacks.Length > 0 ? "incomplete" : null,
-            whyUnfrozen.Length > 0 ? "not-one-moment" : null];
-        BlobId snapshot = Repository!.AddSnapshot(tree, volume, node ?? "", tags.OfType<string>(), Name);
+        List<string> tags = claim is null ? [] : ["claim:" + claim.Name];
+        if (lacks.Length > 0)
+        {
+            tags.Add(SnapshotTags.Incomplete);
+        }
+
+        if (whyUnfrozen.Length > 0)
+        {
+            tags.Add(SnapshotTags.Unfrozen);
+        }
+
+        BlobId snapshot = Repository!.AddSnapshot(tree, volume, node ?? "", tags, sections is null ? null : Name);
         return new SnapshotLink(Repository.Folder, snapshot, tree, lacks, whyUnfrozen);
     }
 

@@ -42,7 +42,7 @@ internal sealed record VolumeRelocation(string Folder, bool MovesAll)
     public static void TieTo(string node, JsonObject spec)
     {
         foreach (JsonObject hostname in spec.Object("nodeAffinity", "required").Items("nodeSelectorTerms")
-            .SelectMany(static term => term.Items("matchExpressions")))
+            .SelectMany(static term => term.Items("matchExpressions")).Where(static demand => demand.Text("key") != VolumeHold.Key))
         {
             hostname["values"] = new JsonArray(node);
         }
@@ -71,6 +71,7 @@ internal sealed record VolumeRelocation(string Folder, bool MovesAll)
 
         JsonObject json = volume.ToNode();
         json.ObjectOrNew("spec").ObjectOrNew("local")["path"] = moved;
+        json.Object("metadata", "annotations")?.Remove(VolumeHold.OldCopy);
         if (Node is not null && isHere)
         {
             TieTo(Node, json.ObjectOrNew("spec"));

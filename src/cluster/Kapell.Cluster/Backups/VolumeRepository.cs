@@ -13,16 +13,20 @@ namespace Kapell.Cluster.Backups;
 /// </summary>
 internal sealed class VolumeRepository(ClusterLayout layout, string phrase, TimeProvider time, CancellationToken stopping) : IDisposable
 {
-    private const string Prefix = "volumes-", OwnTag = "kapell", BackupTag = "backup:";
+    public const string Prefix = "volumes-";
 
-    /// <summary>Each backup verifies one of so many parts of the packs, so that a week of backups verifies all.</summary>
+    /// <summary>Each backup verifies one of so many parts of the packs, so that a usual week verifies all.</summary>
     private const int ScrubParts = 28;
-    private static readonly TimeSpan ScrubStep = TimeSpan.FromHours(6), LockWait = TimeSpan.FromMinutes(30);
+    private static readonly TimeSpan LockWait = TimeSpan.FromMinutes(30);
     private FileStream? _lock;
     private RepositoryWriter? _writer;
+    private List<Snapshot>? _snapshots;
     private List<(string Backup, Dictionary<string, SnapshotLink>? Links)>? _backups;
 
     public string Folder { get; } = FolderOf(layout, phrase);
+
+    /// <summary>False spares the first copy the verification of its share of the packs.</summary>
+    public bool Scrubs { get; init; } = true;
 
     /// <inheritdoc cref="RepositoryWriter.DamagedPacks"/>
     public int DamagedPacks => _writer?.DamagedPacks ?? 0;
@@ -40,16 +44,24 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         && BackupContents.Of(ClusterBackup.List(layout.Backups), [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)], time)
             .Exists(static backup => backup.HasVolumes);
 
-    /// <summary>Deletes what no backup needs any more, also in the repositories of former phrases.</summary>
-    public static void Expire(ClusterLayout layout, TimeProvider time, CancellationToken stopping)
+    /// <summary>Lists the server's repositories, also those of former phrases.</summary>
+    public static IEnumerable<(string Folder, string Phrase)> List(ClusterLayout layout) =>
+        BackupPhrase.Former(layout).Append(BackupPhrase.Ensure(layout)).Distinct()
+            .Select(phrase => (Folder: FolderOf(layout, phrase), Phrase: phrase)).Where(static found => Directory.Exists(found.Folder));
+
+    public static long Bytes(ClusterLayout layout) => List(layout)
+        .Select(static found => new DirectoryInfo(Path.Combine(found.Folder, Repository.Packs))).Where(static packs => packs.Exists)
+        .Sum(static packs => packs.EnumerateFiles("*", SearchOption.AllDirectories).Sum(static pack => pack.Length));
+
+    /// <summary>Deletes what no backup needs any more, and the expired snapshots between backups.</summary>
+    /// <param name="copiesSince">Lets the hourly snapshots from before this time expire early.</param>
+    public static void Expire(ClusterLayout layout, TimeProvider time, CancellationToken stopping, DateTimeOffset copiesSince = default)
     {
-        foreach (string phrase in BackupPhrase.Former(layout).Append(BackupPhrase.Ensure(layout)))
+        DateTimeOffset usual = time.GetUtcNow() - BackupSettings.Of(layout).Keep;
+        foreach ((_, string phrase) in List(layout))
         {
             using VolumeRepository repository = new(layout, phrase, time, stopping);
-            if (Directory.Exists(repository.Folder))
-            {
-                repository.Expire();
-            }
+            repository.Expire(copiesSince > usual ? copiesSince : usual);
         }
     }
 
@@ -58,18 +70,21 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
     {
         bool isFirst = _writer is null;
         RepositoryWriter writer = Open();
-        if (isFirst)
+        if (isFirst && Scrubs)
         {
-            long part = time.GetUtcNow().UtcTicks / ScrubStep.Ticks % ScrubParts;
+            long part = time.GetUtcNow().UtcTicks / BackupSettings.Of(layout).Every.Ticks % ScrubParts;
             writer.Scrub(pack => (long)(pack.First % ScrubParts) == part, stopping);
         }
 
-        return writer.BeginCopy([.. volumes.Select(LastLinkOf).OfType<SnapshotLink>().Select(static link => link.Tree)], stopping);
+        return writer.BeginCopy([.. volumes.Select(LastTreeOf).OfType<BlobId>()], stopping);
     }
 
-    /// <param name="backup">The name of the backup that will link to the snapshot.</param>
-    public BlobId AddSnapshot(BlobId tree, string volume, string node, IEnumerable<string> tags, string backup) =>
-        Open().AddSnapshot(tree, "/" + volume, node, [OwnTag, BackupTag + backup, .. tags], time.GetUtcNow());
+    /// <param name="backup">The name of the backup that will link to the snapshot; null for one between backups.</param>
+    public BlobId AddSnapshot(BlobId tree, string volume, string node, IEnumerable<string> tags, string? backup)
+    {
+        string[] kind = backup is null ? [SnapshotTags.BetweenBackups] : [SnapshotTags.OfBackup, SnapshotTags.BackupName + backup];
+        return Open().AddSnapshot(tree, "/" + volume, node, [.. kind, .. tags], time.GetUtcNow());
+    }
 
     public void Dispose()
     {
@@ -77,7 +92,7 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         _lock?.Dispose();
     }
 
-    private void Expire()
+    private void Expire(DateTimeOffset copiesSince)
     {
         RepositoryWriter writer = Open();
         if (writer.IsInUse(time.GetUtcNow()))
@@ -88,10 +103,12 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         // A backup may have been renamed, so its links count. One that cannot be read may be mended, so its name counts.
         SnapshotLink[] links = [.. Backups.SelectMany(static backup => backup.Links?.Values ?? Enumerable.Empty<SnapshotLink>())];
         HashSet<BlobId> linked = [.. links.Select(static link => link.Snapshot)];
-        string[] unreadable = [.. Backups.Where(static backup => backup.Links is null).Select(static backup => BackupTag + backup.Backup)];
+        string[] unreadable = [.. Backups.Where(static b => b.Links is null).Select(static b => SnapshotTags.BackupName + b.Backup)];
+        HashSet<string> volumes = [.. Backups.SelectMany(static backup => backup.Links?.Keys ?? Enumerable.Empty<string>())];
         List<Snapshot> snapshots = writer.ReadSnapshots();
-        Snapshot[] expired =
-            [.. snapshots.Where(s => s.Tags.Contains(OwnTag) && !linked.Contains(s.Id) && !s.Tags.Intersect(unreadable).Any())];
+        Snapshot[] orphans = [.. snapshots
+            .Where(s => s.Tags.Contains(SnapshotTags.OfBackup) && !linked.Contains(s.Id) && !s.Tags.Intersect(unreadable).Any())];
+        Snapshot[] expired = [.. orphans, .. SnapshotTags.Expired(snapshots.Except(orphans), time.GetUtcNow(), copiesSince, volumes)];
         Array.ForEach(expired, writer.Forget);
         BlobId[] trees = [.. snapshots.Except(expired).Select(static s => s.Tree).Union(links.Select(static link => link.Tree))];
         if (trees.Length == 0)
@@ -104,8 +121,13 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         }
     }
 
-    private SnapshotLink? LastLinkOf(string volume) =>
-        Backups.Select(backup => backup.Links?.GetValueOrDefault(volume)).FirstOrDefault(static link => link is not null);
+    private BlobId? LastTreeOf(string volume)
+    {
+        _snapshots ??= Open().ReadSnapshots();
+        Snapshot? newest = _snapshots.Where(s => s.Volume == volume && s.Time <= time.GetUtcNow()).MaxBy(static s => s.Time);
+        return newest?.IsBetweenBackups() == true ? newest.Tree
+            : Backups.Select(backup => backup.Links?.GetValueOrDefault(volume)).FirstOrDefault(static link => link is not null)?.Tree;
+    }
 
     private RepositoryWriter Open()
     {
@@ -126,7 +148,7 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
             }
             catch (IOException e) when (e.HResult == WouldBlock && time.GetElapsedTime(began) < LockWait)
             {
-                // Another backup is being saved.
+                // Another copy or an expiry holds the lock, so the loop tries again.
             }
         }
     }

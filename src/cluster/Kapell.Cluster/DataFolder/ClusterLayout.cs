@@ -96,7 +96,10 @@ internal sealed class ClusterLayout(string dataDir)
     public string StoreReserve => Path.Combine(Etcd, "reserve");
 
     /// <summary>The folder of the periodic, encrypted backups.</summary>
-    public string Backups => Path.Combine(DataDir, "backups");
+    public string Backups => BackupSettings.Of(this).Folder is { Length: > 0 } chosen ? chosen : UsualBackups;
+
+    /// <summary>The folder of the backups without <c>--backup-dir</c>.</summary>
+    public string UsualBackups => Path.Combine(DataDir, "backups");
 
     /// <summary>The folder of the programs that <c>kapell upgrade</c> distributes to the machines.</summary>
     public string Programs => Path.Combine(DataDir, "programs");

@@ -19,6 +19,9 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
     private readonly ILookup<string, string> _nodeByClaim = volumes.Where(static v => v.Status.Text("phase") == "Bound")
         .Select(LocalClaims.Of).OfType<LocalClaim>().ToLookup(static c => c.Name, static c => c.Node);
 
+    private readonly ILookup<string, string> _nodeByHeldClaim = volumes.Where(static v => VolumeHold.Of(v) is not null)
+        .Select(LocalClaims.Of).OfType<LocalClaim>().ToLookup(static c => c.Name, static c => c.Node);
+
     /// <returns>One finding for each reason, such as a claim that several pods wait for.</returns>
     public IEnumerable<ProblemException> Among(IEnumerable<KubeObject> pods) =>
         pods.Select(Of).OfType<ProblemException>().DistinctBy(static p => p.Message);
@@ -38,7 +41,14 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
             if (_nodeByClaim[claim].FirstOrDefault(_silentNodes.Contains) is { } home)
             {
                 return new ProblemException($"{workload} waits for {home}, whose disk has its claim {VisibleText.Line(claim)}",
-                    $"start {home} again; if its disk is lost, kapell remove {home} --abandon-volumes gives up its files");
+                    $"start {home} again; if its disk is lost, kapell remove {home} --move-volumes takes the newest copy, "
+                        + $"and kapell remove {home} --abandon-volumes gives up its files");
+            }
+
+            if (_nodeByHeldClaim[claim].FirstOrDefault() is { } holder)
+            {
+                return new ProblemException($"{workload} waits, because its claim {VisibleText.Line(claim)} is being moved or restored",
+                    $"kapell volumes move {VisibleText.Line(claim)} {holder}; only if that command has ended, since this calls it off");
             }
 
             if (pod.Spec.Text("nodeName") == "" && _nodeByClaim[claim].FirstOrDefault(_fullNodes.Contains) is { } full)

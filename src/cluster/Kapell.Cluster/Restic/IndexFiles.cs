@@ -32,7 +32,7 @@ internal sealed class IndexFiles(Repository repository)
 
         foreach (BlobId file in outdated)
         {
-            repository.Delete(Repository.Indexes, file);
+            repository.Discard(Repository.Indexes, file);
             _files.Remove(file);
         }
     }

@@ -16,9 +16,11 @@ namespace Kapell.Cluster.Restic;
 /// <param name="password">A secret of at least 128 random bits.</param>
 internal sealed class Repository(string folder, string password) : IDisposable
 {
-    public const string Packs = "data", Indexes = "index", Snapshots = "snapshots", Locks = "locks";
+    public const string Packs = "data", Indexes = "index", Snapshots = "snapshots", Locks = "locks", Keys = "keys";
 
-    private const string Keys = "keys";
+    /// <summary>While this folder exists, it gets an empty file KIND-ID for each <see cref="Discard"/>.</summary>
+    public const string Discarded = "discarded";
+
     private const byte Compressed = 2;
     private const UnixFileMode OnlyOwner = DurableFile.Private | UnixFileMode.UserExecute;
 
@@ -114,6 +116,20 @@ internal sealed class Repository(string folder, string password) : IDisposable
     {
         File.Delete(PathOf(kind, id));
         DurableFile.SyncName(PathOf(kind, id));
+    }
+
+    /// <summary>Deletes a file that nothing needs any more, and notes that for the repository's copy in a bucket.</summary>
+    public void Discard(string kind, BlobId id)
+    {
+        Delete(kind, id);
+        try
+        {
+            UnsyncedFile.Write(Path.Combine(folder, Discarded, $"{kind}-{id}"), []);
+        }
+        catch (IOException e) when (e is DirectoryNotFoundException || DiskError.IsFull(e))
+        {
+            // There is no bucket, or it keeps a file too many.
+        }
     }
 
     public void Dispose() => Key.Dispose();

@@ -1,13 +1,9 @@
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Kapell.Kubelet.Trees;
 using Kapell.Machinery;
 using Kapell.Storage;
 
 namespace Kapell.Cluster.Restic;
-
-/// <summary>A snapshot of a repository.</summary>
-internal sealed record Snapshot(BlobId Id, BlobId Tree, string[] Tags);
 
 /// <summary>
 /// The only writer of a repository. Packs are written before their index, and that before a snapshot; deletions go the other way. So restic
@@ -87,10 +83,9 @@ internal sealed class RepositoryWriter : IDisposable
         List<Snapshot> snapshots = [];
         foreach (BlobId id in _repository.List(Repository.Snapshots))
         {
-            using JsonDocument? json = _repository.ReadJson(Repository.Snapshots, id);
-            if (json?.RootElement is { } root && BlobId.Parse(root.Text("tree")) is { } tree)
+            if (Snapshot.Read(_repository, id) is { } snapshot)
             {
-                snapshots.Add(new Snapshot(id, tree, [.. root.Items("tags").Select(static tag => tag.ToString())]));
+                snapshots.Add(snapshot);
             }
             else if (!_repository.IsIntact(Repository.Snapshots, id))
             {
@@ -101,7 +96,7 @@ internal sealed class RepositoryWriter : IDisposable
         return snapshots;
     }
 
-    public void Forget(Snapshot snapshot) => _repository.Delete(Repository.Snapshots, snapshot.Id);
+    public void Forget(Snapshot snapshot) => _repository.Discard(Repository.Snapshots, snapshot.Id);
 
     /// <summary>
     /// Verifies some packs, and replaces the damaged ones by their intact blobs. The next copy then reads the files of the lost blobs
@@ -120,7 +115,7 @@ internal sealed class RepositoryWriter : IDisposable
         Repack(damaged, static _ => true, stopping);
         damaged.UnionWith(_index.Unreadable.Where(IsDamaged));
         _index.Unreadable.Clear();
-        Remove(damaged);
+        Remove(damaged, _repository.Delete); // A bucket keeps its intact copy.
         DamagedPacks += damaged.Count;
     }
 
@@ -144,14 +139,14 @@ internal sealed class RepositoryWriter : IDisposable
             fate?.Add(pack);
         }
 
-        Remove(unused); // first, because it needs no room
+        Remove(unused, _repository.Discard); // first, because it needs no room
         wasteful.UnionWith(small.Count > SmallPacksMax ? small : []);
 
         // In batches, so that the old and the new packs together need little room.
         foreach (HashSet<BlobId> batch in wasteful.Chunk(2 * SmallPacksMax).Select(static batch => batch.ToHashSet()))
         {
             Repack(batch, used.Contains, stopping);
-            Remove(batch);
+            Remove(batch, _repository.Discard);
         }
     }
 
@@ -220,7 +215,7 @@ internal sealed class RepositoryWriter : IDisposable
         writer.Flush();
     }
 
-    private void Remove(HashSet<BlobId> packs)
+    private void Remove(HashSet<BlobId> packs, Action<string, BlobId> delete)
     {
         _index.Forget(packs);
         try
@@ -234,7 +229,7 @@ internal sealed class RepositoryWriter : IDisposable
 
         foreach (BlobId pack in packs)
         {
-            _repository.Delete(Repository.Packs, pack);
+            delete(Repository.Packs, pack);
         }
 
         _indexFiles.Update(_index.Packs);

@@ -64,7 +64,7 @@ internal sealed class SnapshotWriter : IDisposable
 
     /// <param name="entries">They begin with a <see cref="VolumePart"/>.</param>
     /// <returns>For each volume, a tree that holds its folder. The packs are durable.</returns>
-    /// <exception cref="InvalidDataException">The entries are no trees.</exception>
+    /// <exception cref="InvalidDataException">The entries do not form one whole tree for each volume.</exception>
     public Dictionary<string, BlobId> Write(IEnumerable<TreeEntry> entries)
     {
         foreach (TreeEntry entry in TreeEntry.Checked(entries))
@@ -112,7 +112,7 @@ internal sealed class SnapshotWriter : IDisposable
         _index.Forget(unused);
         foreach (BlobId pack in unused)
         {
-            _repository.Delete(Repository.Packs, pack);
+            _repository.Discard(Repository.Packs, pack);
         }
     }
 

@@ -35,7 +35,7 @@ internal sealed record ClusterState(IReadOnlyDictionary<string, string> Files, I
     private static readonly string[] SharedFlags =
         ["disable", "enable-admission-plugins", "runtime-config", "seccomp-default", "secure-port", "etcd-port", "etcd-peer-port",
             "voters", "virtual-ip", "backup-volumes", "tls-san", "etcd-arg", "apiserver-arg", "controller-manager-arg", "scheduler-arg",
-            "ingress-class", "ingress-trusted-proxies", "ingress-publish-addresses", "failover-after",
+            "ingress-class", "ingress-trusted-proxies", "ingress-publish-addresses", "failover-after", "backup-every", "backup-keep",
             "hosting", "hosting-image", "hosting-port", "hosting-domain"];
 
     public ClusterEpoch Epoch => ClusterEpoch.Parse(Files.GetValueOrDefault(EpochPath));

@@ -63,6 +63,9 @@ internal sealed class ServerRestore(
     private IReadOnlyList<LocalClaim> _claims = [];
     private BackupFacts? _facts;
 
+    /// <summary>True once <see cref="RunAsync"/> has found a <see cref="DataPart"/> damaged, or could not write it.</summary>
+    public bool LacksParts { get; private set; }
+
     private bool KeepsKeys => options is { IsInPlace: true, ReplacesKeys: false };
 
     private bool TakesAllVolumes => options.IsCopy || _named is not null;
@@ -198,6 +201,16 @@ internal sealed class ServerRestore(
                 say(VisibleText.Line($"{options.NodeName} takes the place of {string.Join(", ", lost)}"));
             }
 
+            // Before the store exists, so that no start finds the store without Consul's ACLs.
+            PartRestore parts = new(layout, file, phrase, time, say)
+            {
+                IsInPlace = options.IsInPlace,
+                KeepsPresent = options.IsInPlace && options.ResumesIn(layout),
+                IsCopy = options.IsCopy,
+                Earlier = copies,
+            };
+            parts.Restore();
+            LacksParts = parts.HasFault;
             _named?.SaveSettings();
             BackupReplay.Run(snapshot, changes);
             if (copies.Newest != file)

@@ -8,6 +8,7 @@ using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Pki;
 using Kapell.Cluster.Servers;
+using Kapell.Cluster.Volumes;
 using Kapell.Lifecycle;
 using Kapell.Machinery;
 using Kapell.Node.Images;
@@ -137,6 +138,7 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
             await CheckObjectsAsync(api, ready, hasDns: !isSimulated && !ready.Disabled.Contains("dns"));
             await CheckWebhooksAsync(ready);
             await CheckSecretsAsync(ready);
+            await CheckCopiesAsync(ready);
         }
         else
         {
@@ -156,6 +158,11 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         Add("keys", ClusterStatus.KeyWarnings(seen));
         Add("clock", ClusterStatus.ClockWarnings(seen), healthy: false);
         Add("backup", BackupKeeper.List(layout).Take(1).Select(b => $"of {b.LastWriteTimeUtc:yyyy-MM-dd HH:mm}Z in {layout.Backups}"));
+        if (layout.Backups != layout.UsualBackups && ClusterBackup.List(layout.UsualBackups).Count > 0)
+        {
+            Add("backup", $"those from before --backup-dir stay in {layout.UsualBackups} until you delete that folder");
+        }
+
         if (!File.Exists(layout.PhraseShownFile))
         {
             Add("backup", UnseenPhrase() + ": kapell backup phrase");
@@ -212,7 +219,8 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
     private async Task CheckWorkloadsAsync(ClusterClient api, JsonObject[] nodes, JsonObject[] pods)
     {
         bool areAllWell = Report.Nodes?.TrueForAll(static n => n is (_, true, [])) != false;
-        JsonObject[] volumes = areAllWell ? [] : await ListAsync(api, "/api/v1/persistentvolumes") ?? [];
+        bool doAllRun = Report.Pods?.ContainsKey("Pending") != true;
+        JsonObject[] volumes = areAllWell && doAllRun ? [] : await ListAsync(api, "/api/v1/persistentvolumes") ?? [];
         WaitingWorkloads waiting = new(nodes.Select(KubeObject.From), volumes.Select(KubeObject.From));
         Add("waits", waiting.Among(pods.Select(KubeObject.From)).Select(ProblemException.Show), healthy: false);
     }
@@ -266,6 +274,29 @@ internal sealed class StatusCheck(ClusterLayout layout, TimeProvider time)
         catch (Exception e) when (e is OperationCanceledException || Polling.IsTransient(e, default))
         {
             Add("secrets", "not checked: " + VisibleText.Line(Polling.Reason(e)));
+        }
+    }
+
+    /// <summary>Names the claims that would be lost with their node. That does not make a cluster unhealthy.</summary>
+    private async Task CheckCopiesAsync(ReadyState ready)
+    {
+        const int NamedMax = 5;
+        using KubeClient admin = ClusterRequests.AsAdministrator(layout, ready.SecurePort, time);
+        using CancellationTokenSource deadline = new(AnswersWithin, time);
+        try
+        {
+            string[] exposed = [.. (await CopyReports.ListAsync(admin, layout, ready.NodeName, own: null, deadline.Token))
+                .Where(claim => claim.IsExposed(time.GetUtcNow())).Select(static claim => claim.Claim.Name)];
+            if (exposed.Length > 0)
+            {
+                string more = exposed.Length > NamedMax ? $" and {exposed.Length - NamedMax} more" : "";
+                Add("volumes", "no recent copy on another machine or in a bucket: "
+                    + VisibleText.Line(string.Join(", ", exposed.Take(NamedMax))) + $"{more}; see kapell volumes");
+            }
+        }
+        catch (Exception e) when (Polling.IsTransient(e, default))
+        {
+            Add("volumes", "not checked: " + VisibleText.Line(Polling.Reason(e)));
         }
     }
 

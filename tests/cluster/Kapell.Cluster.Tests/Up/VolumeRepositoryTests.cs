@@ -4,6 +4,7 @@ using Kapell.Cluster.Restic;
 using Kapell.Kubelet.Files;
 using Kapell.Kubelet.Trees;
 using Kapell.Storage;
+using Kapell.Storage.Backups;
 using Kapell.Testing;
 using Kapell.TestKit;
 using Xunit;
@@ -159,6 +160,88 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
         await GeneratedTree.AssertSameAsync(Volume, Restore(backup));
         FolderTree.Delete(Path.Combine(elsewhere, Path.GetFileName(Folder)));
         Assert.Contains("put that folder beside the backup", Assert.Single(TryRestore(backup, _folder.PathOf("none")).Faults));
+    }
+
+    [Fact]
+    public async Task A_bucket_gets_only_changes_and_loses_only_what_has_expired()
+    {
+        await _server.StartAsync();
+        SortedDictionary<string, byte[]> objects = [];
+        BackupCopies copies = new(Layout, _clock, _ => new MemoryBucket(objects));
+        await copies.SetAsync(new Dictionary<string, string> { [IBucket.Place] = "https://s3.test/b" }, None);
+        async Task<long> UploadAsync()
+        {
+            VolumeRepository.Expire(Layout, _clock, None);
+            await copies.CopyNewestAsync("one", None);
+            return objects.Where(static o => o.Key.Contains("/data/", StringComparison.Ordinal)).Sum(static o => o.Value.Length) / MiB;
+        }
+
+        _clock.Jump(TimeSpan.FromDays(-1)); // The files' own times come later than the backups.
+        Write("photo", 4 * MiB);
+        string first = await SaveAsync();
+        Assert.Equal(4, await UploadAsync());
+        File.Delete(Path.Combine(Volume, "photo"));
+        Write("table", 2 * MiB);
+        await SaveAsync();
+        Assert.Equal(6, await UploadAsync());
+
+        // Neither a backup that its owner deletes on the server, nor a pack that the disk loses, costs the bucket anything.
+        File.Delete(first);
+        File.Delete(Packs.Single(static pack => pack.Length / MiB == 2).FullName);
+        await SaveAsync();
+        Assert.Equal(8, await UploadAsync());
+
+        _clock.Jump(TimeSpan.FromDays(8));
+        await SaveAsync();
+        Assert.Equal(4, await UploadAsync());
+        foreach ((string name, byte[] content) in objects)
+        {
+            _folder.Write("bucket/" + name, "");
+            File.WriteAllBytes(_folder.PathOf("bucket/" + name), content);
+        }
+
+        string[] restic = [$"RESTIC_PASSWORD={BackupPhrase.Ensure(Layout)}", "restic", "--no-cache", "--repo",
+            _folder.PathOf("bucket/" + BackupCopies.PrefixOf("one", Folder))];
+        await TestProcess.RunAsync("env", [.. restic, "check", "--read-data"]);
+        await TestProcess.RunAsync("env", [.. restic, "restore", "latest", "--target", _folder.Path]);
+        await TestProcess.RunAsync("cmp", Path.Combine(Volume, "table"), _folder.PathOf("pvc-a/table"));
+    }
+
+    [Fact]
+    public async Task Backups_in_a_folder_of_their_own_keep_to_their_size_and_retention()
+    {
+        await _server.StartAsync();
+        new BackupSettings { Folder = _folder.PathOf("one"), Keep = TimeSpan.FromHours(20) }.Save(Layout);
+        for (int i = 0; i < 7; i++)
+        {
+            Write("table", 2 * MiB);
+            await SaveAsync();
+        }
+
+        async Task<(int, long)> SweepAsync(long bytesMax)
+        {
+            long bytes = await new BackupSweep(Layout, _clock) { BytesMax = bytesMax }.RunAsync(["pvc-a"], None);
+            return (ClusterBackup.List(_folder.PathOf("one")).Count, bytes / MiB);
+        }
+
+        Assert.Equal((5, 10), await SweepAsync(long.MaxValue)); // The fifth has the objects of 20 hours ago.
+        Assert.Equal((3, 6), await SweepAsync(7 * MiB));
+        Assert.Equal((2, 4), await SweepAsync(MiB));
+        await GeneratedTree.AssertSameAsync(Volume, Restore(ClusterBackup.List(Layout.Backups)[0].FullName));
+        Assert.False(Directory.Exists(Layout.UsualBackups));
+    }
+
+    [Fact]
+    public void Snapshots_between_backups_thin_out_but_the_last_whole_one_stays()
+    {
+        DateTimeOffset now = new(2027, 1, 10, 12, 0, 0, TimeSpan.Zero);
+        Snapshot At(string volume, int minutesAgo, params string[] tags) =>
+            new(default, default, [SnapshotTags.BetweenBackups, .. tags], volume, now.AddMinutes(-minutesAgo));
+        Snapshot[] kept = [At("a", -500), At("a", 1), At("a", 2), At("a", 70), At("a", 130), At("dead", 5000)];
+        Snapshot[] expired = [At("a", 65, SnapshotTags.Unfrozen), At("a", 80), At("a", 2000), At("dead", 5100), At("deleted", 5000)];
+
+        HashSet<string> inBackups = ["a", "dead"];
+        Assert.Equal(expired.ToHashSet(), SnapshotTags.Expired([.. kept, .. expired], now, now.AddDays(-1), inBackups).ToHashSet());
     }
 
     [Fact]

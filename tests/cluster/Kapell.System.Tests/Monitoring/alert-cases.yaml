@@ -62,6 +62,14 @@ tests:
         exp_samples: [{labels: '{alertname="KapellBackupFailing"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'kapell_claim_exposed{claim="shop/data"}', values: _x20 1x30}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 15m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 45m
+        exp_samples: [{labels: '{alertname="KapellClaimWithoutCopy"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'kapell_duty_failing{node="one",duty="certs"}', values: 0x20 1x30}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 20m, exp_samples: []}

@@ -15,11 +15,15 @@ internal sealed record Plan(Shape Shape, IReadOnlyList<Step[]> Episodes)
         RollOut.Choices, ConfigMapEdit.Choices, Drain.Choices, Restart.Choices, Replacement.Choices, KeyRotation.Choices, Undelete.Choices,
     ];
 
+    /// <summary>The kinds of a shape with <see cref="Shape.HasCopies"/>, which every third seed has. Its own are twice as likely.</summary>
+    private static readonly Func<Shape, IEnumerable<Step>>[] KindsWithCopies =
+        [.. Kinds, VolumeMove.Choices, VolumeMove.Choices, VolumeRestore.Choices, VolumeRestore.Choices];
+
     /// <summary>Draws a year. A longer year of the same seed begins with the same episodes.</summary>
     public static Plan Draw(int seed, int episodes)
     {
         Random random = new(seed);
-        Shape shape = Shape.Draw(random);
+        Shape shape = Shape.Draw(random) with { HasCopies = seed % 3 == 0 };
         return new Plan(shape, [.. Enumerable.Range(0, episodes).Select(_ => DrawEpisode(random, shape))]);
     }
 
@@ -34,11 +38,13 @@ internal sealed record Plan(Shape Shape, IReadOnlyList<Step[]> Episodes)
         return new Plan(shape, [.. parts[1..].Select(episode => episode.Split(" + ", Trimmed).Select(Find).ToArray())]);
     }
 
-    public static IEnumerable<Step> StepsOf(Shape shape) => Kinds.SelectMany(kind => kind(shape)).Concat(TimeJump.Choices);
+    public static IEnumerable<Step> StepsOf(Shape shape) => KindsOf(shape).SelectMany(kind => kind(shape)).Concat(TimeJump.Choices);
 
     public static string Describe(Step[] episode) => string.Join<Step>(" + ", episode);
 
     public override string ToString() => string.Join("; ", [Shape.ToString(), .. Episodes.Select(Describe)]);
+
+    private static Func<Shape, IEnumerable<Step>>[] KindsOf(Shape shape) => shape.HasCopies ? KindsWithCopies : Kinds;
 
     private static Step[] DrawEpisode(Random random, Shape shape)
     {
@@ -48,7 +54,7 @@ internal sealed record Plan(Shape Shape, IReadOnlyList<Step[]> Episodes)
         int count = random.Next(1, 4);
         while (steps.Count < count)
         {
-            Step[] choices = [.. Pick(Kinds)(shape).Where(step => steps.All(earlier => MayFollow(earlier, step)))];
+            Step[] choices = [.. Pick(KindsOf(shape))(shape).Where(step => steps.All(earlier => MayFollow(earlier, step)))];
             if (choices.Length > 0)
             {
                 steps.Add(Pick(choices));

@@ -29,6 +29,13 @@ internal static class Application
     public static string Manifests =>
         string.Join("\n---\n", Shop.Objects, Site("Deployment", "front"), Site("StatefulSet", "cache"), Ingress);
 
+    /// <summary>The same with a database that is copied every minute, and that only prefers its worker.</summary>
+    public static string WithCopies => Manifests
+        .Replace("metadata: {name: data}", "metadata: {name: data, annotations: {kapell.io/backup: 1m}}", StringComparison.Ordinal)
+        .Replace("nodeSelector: {kubernetes.io/hostname: node1}", "affinity: {nodeAffinity: "
+            + "{preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, preference: "
+            + "{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [node1]}]}}]}}", StringComparison.Ordinal);
+
     /// <summary>Asserts that each workload answers through each server's ingress.</summary>
     public static async Task ProbeAsync(YearCluster cluster)
     {

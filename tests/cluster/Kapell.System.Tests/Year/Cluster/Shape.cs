@@ -7,6 +7,9 @@ namespace Kapell.SystemTests.Year.Cluster;
 /// <param name="IsSmall">True if the disks have little room, and the store keeps its values in files.</param>
 internal sealed record Shape(int ServerCount, int WorkerCount, bool HasConsul, bool IsSmall)
 {
+    /// <summary>True if the database's claim is copied every minute, and its owner moves and restores it.</summary>
+    public bool HasCopies { get; init; }
+
     /// <summary>The worker that has the database's volume.</summary>
     public const string DatabaseWorker = "node1";
 
@@ -24,15 +27,19 @@ internal sealed record Shape(int ServerCount, int WorkerCount, bool HasConsul, b
 
     public static Shape Parse(string text)
     {
-        GroupCollection parts = Regex.Match(text, "^servers=([13]) workers=([12])( consul)?( small)?$").Groups;
+        GroupCollection parts = Regex.Match(text, "^servers=([13]) workers=([12])( consul)?( small)?( copies)?$").Groups;
         if (!parts[0].Success)
         {
             throw new FormatException($"\"{text}\" is no shape, such as: servers=3 workers=2 consul small");
         }
 
-        return new Shape(int.Parse(parts[1].Value), int.Parse(parts[2].Value), parts[3].Success, parts[4].Success);
+        return new Shape(int.Parse(parts[1].Value), int.Parse(parts[2].Value), parts[3].Success, parts[4].Success)
+        {
+            HasCopies = parts[5].Success,
+        };
     }
 
     public override string ToString() =>
-        $"servers={ServerCount} workers={WorkerCount}{(HasConsul ? " consul" : "")}{(IsSmall ? " small" : "")}";
+        $"servers={ServerCount} workers={WorkerCount}{(HasConsul ? " consul" : "")}{(IsSmall ? " small" : "")}"
+        + (HasCopies ? " copies" : "");
 }

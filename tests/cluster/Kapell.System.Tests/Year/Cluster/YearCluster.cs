@@ -47,7 +47,8 @@ internal sealed class YearCluster : IAsyncDisposable
         await Task.WhenAll(Servers.Select(ConfigureAsync));
         await Task.WhenAll(Machines.Except(Servers).Select(ConfigureAsync));
         await Servers[0].RunAsync($"kubectl create namespace {Ledger.Namespace} && {Canary.Configure("first")}");
-        await Servers[0].RunAsync(Machine.Apply($"{Application.Manifests}\n---\n{Canary.Manifests}"));
+        string application = Shape.HasCopies ? Application.WithCopies : Application.Manifests;
+        await Servers[0].RunAsync(Machine.Apply($"{application}\n---\n{Canary.Manifests}"));
         await ReconnectAsync();
         _ledger = new Ledger(this);
         Journal.Write($"the lab {Lab.Name} is up");

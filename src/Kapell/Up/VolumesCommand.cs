@@ -1,0 +1,208 @@
+using System.Runtime.Versioning;
+using Kapell.Base;
+using Kapell.Cli.Settings;
+using Kapell.Client;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Cluster.Volumes;
+using Kapell.Lifecycle;
+using Kapell.Machinery;
+using Kapell.Node.Status;
+using Kapell.Story.Asking;
+
+namespace Kapell.Cli.Up;
+
+/// <summary><c>kapell volumes</c>: lists, moves and restores the files of local claims.</summary>
+[SupportedOSPlatform("linux")]
+internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, TimeProvider time, TextReader input, TextWriter output)
+{
+    private static readonly (string Verb, string Flags)[] Forms =
+        [("list", "output"), ("move", "timeout yes dry-run"), ("restore", "at to timeout yes dry-run")];
+
+    public static IReadOnlyList<string> Verbs { get; } = [.. Forms.Select(static form => form.Verb)];
+
+    /// <summary>See <see cref="HeldClaims"/>.</summary>
+    public TimeSpan Timeout { get; init; }
+
+    public bool IsConfirmed { get; init; }
+
+    /// <summary>True if the user has not asked for a move, so that even one without a loss needs a yes.</summary>
+    public bool IsOffer { get; init; }
+
+    public bool IsDryRun { get; init; }
+
+    public static async Task<int> RunAsync(IReadOnlyList<string> args, TimeProvider time, TextReader input, TextWriter output)
+    {
+        FlagSet flags = new("kapell volumes [list|move|restore]",
+            "The files of local-path claims, each of which lies on one node. A claim is NAMESPACE/NAME. Run it on a server.\n"
+                + "  list            each claim with its node, its use, and the age and place of its newest copy\n"
+                + "  move CLAIM NODE stop its pods, copy it and their other claims to that node, and start them there\n"
+                + "  restore CLAIM   put the files of this server's copy into the claim, or into a new one");
+        ClusterFlags cluster = new(flags, "The server's folder.");
+        FlagValue<string> at = flags.String("at", "now", $"With restore: take the last copy before this moment: now, {PastTime.Examples}.");
+        FlagValue<string> to = flags.String("to", "", "With restore: the name of a new claim in the same namespace. No pod is stopped.");
+        FlagValue<TimeSpan> timeout = flags.Duration("timeout", TimeSpan.FromMinutes(5), "How long pods may take to stop, and to start.");
+        FlagValue<bool> yes = flags.Bool("yes", false, "Do not ask before a copy takes the place of newer files.");
+        FlagValue<bool> dryRun = flags.Bool("dry-run", false, "Only check, and say what would happen.");
+        ReportFormat format = new(flags);
+        flags.Examples.Add("kapell volumes move shop/data-db-0 node2");
+        flags.Examples.Add("kapell volumes restore shop/photos --at \"2 hours ago\" --to photos-before");
+        flags.Parse(args);
+        if (flags.HelpWanted)
+        {
+            output.Write(VerbHelp.Of(flags, Forms));
+            return 0;
+        }
+
+        string verb = CheckArguments(flags);
+        ClusterLayout layout = cluster.Layout();
+        await NodeOwner.BecomeAsync(layout, time);
+        ReadyState server = RunningServer.Of(layout);
+        using KubeClient client = ClusterRequests.AsAdministrator(layout, server.SecurePort, time);
+        if (verb == "list")
+        {
+            await new VolumeList(layout, client, server.NodeName, time).PrintAsync(format, output, CancellationToken.None);
+            return 0;
+        }
+
+        ClusterFlags.Announce(layout);
+        VolumesCommand command = new(layout, client, time, input, output)
+        {
+            Timeout = timeout.Value,
+            IsConfirmed = yes.Value,
+            IsDryRun = dryRun.Value,
+        };
+        string claim = flags.Arguments[1];
+        DateTimeOffset moment = at.Value == "now" ? time.GetUtcNow() : PastTime.Parse(at.Value, time.GetUtcNow(), time.LocalTimeZone);
+        await AsideCluster.UseScratchAsync(layout, layout.Backups, (scratch, stopping) => verb == "move"
+            ? command.MoveAsync(claim, flags.Arguments[2], scratch, stopping)
+            : command.RestoreAsync(claim, moment, to.Value, scratch, stopping));
+        return 0;
+    }
+
+    /// <summary>Moves all local claims off a node, and then removes it.</summary>
+    /// <param name="abandons">True leaves behind the claims that cannot move.</param>
+    /// <param name="remove">Removes the node. Its argument is true if claims are known to stay on it.</param>
+    public Task EmptyAsync(string node, bool abandons, Func<bool, CancellationToken, Task> remove) =>
+        AsideCluster.UseScratchAsync(layout, layout.Backups, (scratch, stopping) => EmptyAsync(node, abandons, remove, scratch, stopping));
+
+    private async Task EmptyAsync(
+        string node, bool abandons, Func<bool, CancellationToken, Task> remove, string scratch, CancellationToken stopping)
+    {
+        VolumeMover mover = new(client, layout, Timeout, time, output) { Leaving = node, Progress = Console.Error.WriteLine };
+        Dictionary<LocalClaim, KubeObject> volumes = await ClaimGroup.ListAsync(client, stopping);
+        List<VolumeMove> moves = [];
+        HashSet<LocalClaim> seen = [];
+        bool hasEphemeral = false;
+        foreach (LocalClaim claim in (await LocalClaims.ListAsync(client, stopping)).Where(c => c.Node == node && !seen.Contains(c)))
+        {
+            try
+            {
+                if (!volumes.ContainsKey(claim))
+                {
+                    throw new UpException($"{node} has the volume {claim.Volume}, whose claim {claim.Name} is deleted",
+                        "bind it to a claim, or add --abandon-volumes");
+                }
+
+                ClaimGroup group = await ClaimGroup.OfAsync(client, claim, volumes.Keys, stopping);
+                seen.UnionWith(group.Claims);
+                hasEphemeral |= group.IsEphemeral;
+                if (!group.IsEphemeral)
+                {
+                    moves.Add(await mover.PlanAsync(group, volumes, target: null, stopping));
+                }
+            }
+            catch (UpException e) when (abandons)
+            {
+                output.WriteLine(VisibleText.Line($"not moved: {e.Why}"));
+            }
+        }
+
+        await RunAsync(mover, moves, () => remove(abandons || hasEphemeral, stopping), scratch, stopping);
+    }
+
+    /// <returns>The verb.</returns>
+    private static string CheckArguments(FlagSet flags)
+    {
+        string verb = flags.Arguments switch
+        {
+            [] or ["list"] => "list",
+            ["move", _, _] or ["restore", _] when flags.Arguments[1].Split('/') is [[_, ..], [_, ..]] => flags.Arguments[0],
+            _ => throw new FlagException("say list, move NAMESPACE/CLAIM NODE, or restore NAMESPACE/CLAIM"),
+        };
+        IEnumerable<string> FlagsOf(Func<string, bool> which) => Forms.Where(f => which(f.Verb)).SelectMany(static f => f.Flags.Split(' '));
+        return FlagsOf(other => other != verb).Except(FlagsOf(verb.Equals)).FirstOrDefault(flags.WasSet) is { } foreign
+            ? throw new FlagException($"--{foreign} is not for kapell volumes {verb}") : verb;
+    }
+
+    private async Task MoveAsync(string claim, string target, string scratch, CancellationToken stopping)
+    {
+        VolumeMover mover = new(client, layout, Timeout, time, output) { Progress = Console.Error.WriteLine };
+        Dictionary<LocalClaim, KubeObject> volumes = await ClaimGroup.ListAsync(client, stopping);
+        ClaimGroup group = await ClaimGroup.OfAsync(client, ClaimGroup.Find(volumes.Keys, claim), volumes.Keys, stopping);
+        VolumeMove move = await mover.PlanAsync(group, volumes, target, stopping);
+        await RunAsync(mover, [move], static () => Task.CompletedTask, scratch, stopping);
+    }
+
+    /// <param name="then">Runs once all files are in place, while their pods start.</param>
+    private async Task RunAsync(VolumeMover mover, List<VolumeMove> moves, Func<Task> then, string scratch, CancellationToken stopping)
+    {
+        foreach (string line in moves.SelectMany(move => move.Describe(time.GetUtcNow())))
+        {
+            output.WriteLine(line);
+        }
+
+        if (!GoesOn(asks: IsOffer || moves.Exists(static move => move.Copies.Count > 0)))
+        {
+            return;
+        }
+
+        List<Func<CancellationToken, Task>> starts = [];
+        foreach (VolumeMove move in moves)
+        {
+            starts.Add(await mover.RunAsync(move, scratch, stopping));
+        }
+
+        await then();
+        foreach (Func<CancellationToken, Task> start in starts)
+        {
+            await start(stopping);
+        }
+    }
+
+    private async Task RestoreAsync(string name, DateTimeOffset at, string newName, string scratch, CancellationToken stopping)
+    {
+        Dictionary<LocalClaim, KubeObject> volumes = await ClaimGroup.ListAsync(client, stopping);
+        LocalClaim claim = ClaimGroup.Find(volumes.Keys, name);
+        VolumeCopy copy = VolumeCopy.Best(new VolumeCopies(layout, time).Of(claim.Volume), at)
+            ?? throw new UpException($"this server has no copy of {name} from {at.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z or before",
+                "choose a later moment, or a server that kapell volumes names");
+        ClaimRewind rewind = new(client, layout, Timeout, time, output) { Progress = Console.Error.WriteLine };
+        bool replaces = newName.Length == 0;
+        ClaimGroup group = await rewind.CheckAsync(claim, stopsPods: replaces, stopping);
+        string target = replaces ? name : $"{group.Namespace}/{newName}";
+        output.WriteLine(VisibleText.Line($"{target} gets the files as of {copy.Describe(time.GetUtcNow())}" + (!replaces ? ""
+            : $". Its pods restart, and {claim.Node} keeps its present files in volumes/.deleted for a week, while there is room")));
+        if (GoesOn(asks: replaces))
+        {
+            await (replaces ? rewind.ReplaceAsync(group, copy, scratch, stopping)
+                : rewind.CreateAsync(ClaimGroup.KeyOf(target), claim, volumes[claim], copy, scratch, stopping));
+            output.WriteLine(VisibleText.Line($"{target} is restored"));
+        }
+    }
+
+    /// <returns>False in a dry run.</returns>
+    private bool GoesOn(bool asks)
+    {
+        if (IsDryRun)
+        {
+            output.WriteLine(ClusterCommands.NothingChanged);
+        }
+        else if (asks && !IsConfirmed)
+        {
+            new ClusterCommands(time, input, output).Ask();
+        }
+
+        return !IsDryRun;
+    }
+}

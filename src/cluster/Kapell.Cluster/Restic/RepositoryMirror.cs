@@ -1,0 +1,101 @@
+using Kapell.Storage;
+using Kapell.Storage.Backups;
+
+namespace Kapell.Cluster.Restic;
+
+/// <summary>
+/// Copies a repository's files to a bucket and back, beside any writer. The bucket loses only what the repository has discarded on purpose,
+/// so damage on the server does not spread.
+/// </summary>
+/// <param name="prefix">The repository's folder in the bucket, with the last slash.</param>
+/// <param name="objects">The names of the bucket's objects.</param>
+internal sealed class RepositoryMirror(Repository repository, IBucket bucket, string prefix, IEnumerable<string> objects)
+{
+    private const int RoundsMax = 5;
+    private const string Config = "config";
+
+    /// <summary>Each kind of file needs the later ones.</summary>
+    private static readonly string[] Kinds = [Repository.Snapshots, Repository.Indexes, Repository.Packs, Repository.Keys];
+
+    private readonly HashSet<string> _there = [.. objects.Where(name => name.StartsWith(prefix, StringComparison.Ordinal))];
+
+    /// <summary>Uploads what the bucket lacks, and then deletes there what the repository had discarded before.</summary>
+    /// <param name="keptSince">A file that was discarded after this time stays, because a backup in the bucket may need it.</param>
+    /// <exception cref="IOException">The bucket fails, or the repository is pruned all the time.</exception>
+    public async Task UploadAsync(DateTimeOffset keptSince, CancellationToken stopping)
+    {
+        FileInfo[] marks = Directory.CreateDirectory(Path.Combine(repository.Folder, Repository.Discarded)).GetFiles();
+        for (int round = 1; !await TryUploadAsync(stopping); round++)
+        {
+            if (round == RoundsMax)
+            {
+                throw new IOException($"{repository.Folder} has been pruned during each of {RoundsMax} attempts");
+            }
+        }
+
+        foreach (string kind in Kinds)
+        {
+            foreach (FileInfo mark in marks.Where(mark => mark.LastWriteTimeUtc < keptSince))
+            {
+                if (mark.Name.Split('-') is [var own, var name] && own == kind && BlobId.Parse(name) is { } id)
+                {
+                    await DeleteAsync(repository.PathOf(kind, id), stopping);
+                    mark.Delete();
+                }
+            }
+        }
+    }
+
+    /// <summary>Downloads the packs, which are all that a <see cref="SnapshotReader"/> needs.</summary>
+    public async Task DownloadAsync(CancellationToken stopping)
+    {
+        foreach (string name in _there.Where(name => name.StartsWith($"{prefix}{Repository.Packs}/", StringComparison.Ordinal)))
+        {
+            if (BlobId.Parse(name.Split('/')[^1]) is { } id)
+            {
+                string path = repository.PathOf(Repository.Packs, id);
+                Directory.CreateDirectory(DurableFile.ParentOf(path));
+                await using FileStream target = UnsyncedFile.Create(path, DurableFile.Private);
+                await bucket.GetAsync(name, target, stopping);
+            }
+        }
+    }
+
+    private string NameOf(string path) => prefix + Path.GetRelativePath(repository.Folder, path).Replace('\\', '/');
+
+    /// <returns>False if a prune has moved blobs meanwhile, perhaps into packs that were not listed.</returns>
+    private async Task<bool> TryUploadAsync(CancellationToken stopping)
+    {
+        string[] files = [.. Kinds.SelectMany(kind => repository.List(kind).Select(id => repository.PathOf(kind, id)))];
+        try
+        {
+            string config = Path.Combine(repository.Folder, Config);
+            await (_there.Contains(NameOf(config)) || !File.Exists(config) ? Task.CompletedTask : PutAsync(config, stopping));
+            foreach (string path in Enumerable.Reverse(files).Where(path => !_there.Contains(NameOf(path))))
+            {
+                await PutAsync(path, stopping);
+            }
+        }
+        catch (FileNotFoundException)
+        {
+            return false;
+        }
+
+        return Array.TrueForAll(files, File.Exists);
+    }
+
+    private async Task PutAsync(string path, CancellationToken stopping)
+    {
+        await using FileStream source = new(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+        await bucket.PutAsync(NameOf(path), source, source.Length, stopping);
+        _there.Add(NameOf(path));
+    }
+
+    private async Task DeleteAsync(string path, CancellationToken stopping)
+    {
+        if (!File.Exists(path) && _there.Remove(NameOf(path)))
+        {
+            await bucket.DeleteAsync(NameOf(path), stopping);
+        }
+    }
+}

@@ -1,0 +1,23 @@
+using System.Text.Json;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Restic;
+
+/// <summary>A snapshot of a repository.</summary>
+/// <param name="Volume">The name of the tree's only entry.</param>
+internal sealed record Snapshot(BlobId Id, BlobId Tree, string[] Tags, string Volume, DateTimeOffset Time)
+{
+    /// <returns>Null if the file is damaged.</returns>
+    public static Snapshot? Read(Repository repository, BlobId id)
+    {
+        using JsonDocument? json = repository.ReadJson(Repository.Snapshots, id);
+        if (json?.RootElement is not { } root || BlobId.Parse(root.Text("tree")) is not { } tree)
+        {
+            return null;
+        }
+
+        _ = KubeTime.TryParse(root.Text("time"), out DateTimeOffset time);
+        string path = root.Items("paths").Select(static item => item.ToString()).FirstOrDefault("");
+        return new Snapshot(id, tree, [.. root.Items("tags").Select(static tag => tag.ToString())], path.TrimStart('/'), time);
+    }
+}

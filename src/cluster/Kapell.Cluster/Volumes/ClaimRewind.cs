@@ -1,0 +1,134 @@
+using System.Runtime.Versioning;
+using System.Text.Json.Nodes;
+using Kapell.Base;
+using Kapell.Client;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Component;
+using Kapell.Core.Volumes;
+using Kapell.Kubelet.LocalPath;
+using Kapell.Lifecycle;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Volumes;
+
+/// <summary>Puts the files of a copy into its own claim, or into a new one on the same node.</summary>
+/// <param name="limit">See <see cref="HeldClaims"/>.</param>
+[SupportedOSPlatform("linux")]
+internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeSpan limit, TimeProvider time, TextWriter output)
+{
+    /// <summary>The annotation of a new claim until it has its files.</summary>
+    private const string Unfilled = "kapell.io/unfilled";
+
+    private readonly NodeVolumes _nodes = new(client, layout, time);
+
+    /// <inheritdoc cref="VolumeMover.Progress"/>
+    public Action<string>? Progress { get; init; }
+
+    /// <summary>Checks that the claim's node can take files, and that its pods would come back.</summary>
+    public async Task<ClaimGroup> CheckAsync(LocalClaim claim, bool stopsPods, CancellationToken stopping)
+    {
+        try
+        {
+            await _nodes.MeasureAsync(claim with { Volume = "pvc-none" }, TimeSpan.FromSeconds(30), stopping);
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            throw new UpException($"{claim.Node} cannot take files: {Polling.Reason(e)}",
+                $"start or upgrade {claim.Node}; if it is lost for good, kapell remove {claim.Node} --move-volumes comes first");
+        }
+
+        ClaimGroup group = await ClaimGroup.OfAsync(client, claim, all: [], stopping);
+        if (stopsPods && group.Pods.FirstOrDefault(HeldClaims.WouldBeLost) is { } pod)
+        {
+            throw HeldClaims.Ownerless(pod);
+        }
+
+        return group;
+    }
+
+    /// <summary>Replaces a claim's files. Its node keeps the former ones among its <see cref="DeletedVolumes"/>.</summary>
+    public async Task ReplaceAsync(ClaimGroup group, VolumeCopy copy, string scratch, CancellationToken stopping)
+    {
+        HeldClaims held = new(client, _nodes, group, limit, time);
+        try
+        {
+            await held.HoldAsync(stopping);
+            await FillAsync(group.Claims[0], copy, held.Id, scratch, stopping);
+        }
+        catch
+        {
+            await held.GiveUpAsync(filled: null);
+            throw;
+        }
+
+        await held.ReleaseAsync(group.Claims[0].Node, sharesFolder: false, CancellationToken.None);
+        await held.AwaitPodsAsync(stopping);
+    }
+
+    /// <summary>Creates a claim like another, with a copy's files. Its volume is held until then, so no pod starts on less.</summary>
+    /// <param name="volume">The volume of <paramref name="original"/>.</param>
+    public async Task CreateAsync(
+        ObjectKey key, LocalClaim original, KubeObject volume, VolumeCopy copy, string scratch, CancellationToken stopping)
+    {
+        KubeObject claim = await client.FindAsync(Resources.PersistentVolumeClaims, key, stopping)
+            ?? await client.CreateAsync(Resources.PersistentVolumeClaims, key.Namespace, NewClaim(key, volume), stopping);
+        if (!claim.Annotations.ContainsKey(Unfilled))
+        {
+            throw new UpException($"the claim {key} exists", "choose another name with --to");
+        }
+
+        LocalClaim made = new($"{key}", claim.Spec.Text("volumeName"), original.Node, IsProvisioned: true);
+        if (await client.FindAsync(Resources.PersistentVolumes, new ObjectKey("", made.Volume), stopping) is null)
+        {
+            await client.CreateAsync(Resources.PersistentVolumes, "", NewVolume(made, claim, volume), stopping);
+        }
+
+        HeldClaims held = new(client, _nodes, new ClaimGroup([made], []), limit, time);
+        await held.TakeOverAsync(stopping);
+        await FillAsync(made, copy, held.Id, scratch, stopping);
+        JsonObject filled = new() { ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { [Unfilled] = null } } };
+        await client.PatchAsync(Resources.PersistentVolumeClaims, key, PatchKind.Merge, filled, stopping);
+        await held.ReleaseAsync(made.Node, sharesFolder: false, CancellationToken.None);
+    }
+
+    private static JsonObject NewClaim(ObjectKey key, KubeObject like) => new()
+    {
+        ["metadata"] = new JsonObject { ["name"] = key.Name, ["annotations"] = new JsonObject { [Unfilled] = "true" } },
+        ["spec"] = new JsonObject
+        {
+            ["volumeName"] = $"pvc-{Guid.NewGuid()}",
+            ["storageClassName"] = like.Spec.Text("storageClassName"),
+            ["accessModes"] = JsonNode.Parse(like.Spec.Get("accessModes").GetRawText()),
+            ["resources"] = new JsonObject { ["requests"] = JsonNode.Parse(like.Spec.Get("capacity").GetRawText()) },
+        },
+    };
+
+    private static JsonObject NewVolume(LocalClaim made, KubeObject claim, KubeObject like)
+    {
+        JsonObject spec = JsonNode.Parse(like.Spec.GetRawText())!.AsObject();
+        spec["claimRef"] = new JsonObject { ["namespace"] = claim.Namespace, ["name"] = claim.Name, ["uid"] = claim.Uid };
+        spec["nodeAffinity"] = VolumeHold.Affinity(made.Node, hold: "new");
+        spec["local"] = new JsonObject { ["path"] = Path.Join(Path.GetDirectoryName(like.Spec.Get("local").Text("path")), made.Volume) };
+        JsonObject annotations = new() { [VolumeAnnotations.ProvisionedBy] = LocalPathName.Provisioner };
+        return new JsonObject { ["metadata"] = new JsonObject { ["name"] = made.Volume, ["annotations"] = annotations }, ["spec"] = spec };
+    }
+
+    private async Task FillAsync(LocalClaim claim, VolumeCopy copy, string hold, string scratch, CancellationToken stopping)
+    {
+        try
+        {
+            VolumeProgress progress = new(time, Progress);
+            if (await _nodes.FillAsync(claim, progress.Follow("restoring " + claim.Name, copy.Read(scratch), stopping), hold, stopping)
+                is { } flaw)
+            {
+                output.WriteLine(VisibleText.Line($"warning: {claim.Name} differs from its original: {flaw}"));
+            }
+        }
+        catch (Exception e) when (e is InvalidDataException || Polling.IsTransient(e, stopping))
+        {
+            throw new UpException($"{claim.Name} is not restored: {Polling.Reason(e)}",
+                "mend that, or choose another copy with --at; then run the command again");
+        }
+    }
+}

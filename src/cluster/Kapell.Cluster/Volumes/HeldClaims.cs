@@ -1,0 +1,178 @@
+using System.Text.Json.Nodes;
+using Kapell.Client;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Objects;
+using Kapell.Component;
+using Kapell.Core.Pods;
+using Kapell.Kubelet.LocalPath;
+using Kapell.Lifecycle;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Volumes;
+
+/// <summary>
+/// One command's <see cref="VolumeHold"/> on some claims. Their pods are stopped meanwhile. Until <see cref="ReleaseAsync"/> names another
+/// node, each volume stays where it was, so an interruption at any step loses nothing.
+/// </summary>
+/// <param name="limit">How long pods may take to end, and their successors to become ready.</param>
+internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGroup group, TimeSpan limit, TimeProvider time)
+{
+    private static readonly TimeSpan WriteMax = TimeSpan.FromSeconds(30), LookEvery = TimeSpan.FromMilliseconds(500);
+
+    public string Id { get; } = Guid.NewGuid().ToString("n");
+
+    /// <summary>The nodes that are lost. Their pods are deleted without waiting.</summary>
+    public IReadOnlySet<string> LostNodes { get; init; } = new HashSet<string>();
+
+    /// <summary>True for a pod that a hold would stop, and that no controller would replace.</summary>
+    public static bool WouldBeLost(KubeObject pod) =>
+        IsPlaced(pod) && !pod.IsDeleting && !pod.Metadata.Items("ownerReferences").Any(static owner => owner.Bool("controller"));
+
+    public static UpException Ownerless(KubeObject pod) => new($"the pod {pod.Key} must stop, and no controller would create it again",
+        "delete it, run the same command again, and then create it anew");
+
+    /// <summary>Holds the claims, also against an earlier command. Pods that run go on.</summary>
+    public async Task TakeOverAsync(CancellationToken stopping)
+    {
+        foreach (LocalClaim claim in group.Claims)
+        {
+            if (!await TryTieAsync(claim, isOwn: static _ => true, claim.Node, Id, oldCopy: null, stopping))
+            {
+                throw TakenOver(claim);
+            }
+        }
+    }
+
+    /// <summary>Holds the claims, and returns once no pod uses them.</summary>
+    public async Task HoldAsync(CancellationToken stopping)
+    {
+        await TakeOverAsync(stopping);
+
+        // A pod that comes later cannot mount the volumes. Deleting it too would never end if its owner names the node.
+        HashSet<string> first = [.. (await group.ListPodsAsync(client, stopping)).Where(IsPlaced).Select(static pod => pod.Uid)];
+        await UntilAsync($"the pods of {group} have not ended", "run the same command again, with a longer --timeout", async () =>
+        {
+            KubeObject[] left = [.. (await group.ListPodsAsync(client, stopping))
+                .Where(pod => IsPlaced(pod) && (first.Contains(pod.Uid) || pod.Status.Text("phase") == "Running"))];
+            await DeleteAsync(left, stopping);
+            return left.Length > 0 ? $"{left[0].Name} is left" : await FindMountAsync(stopping);
+        }, stopping);
+    }
+
+    /// <summary>Ties the claims to a node, and lets their pods start.</summary>
+    /// <param name="sharesFolder">True if all nodes have their volumes in one folder, so that none has an old copy.</param>
+    public async Task ReleaseAsync(string node, bool sharesFolder, CancellationToken stopping)
+    {
+        foreach (LocalClaim claim in group.Claims)
+        {
+            string? oldCopy = sharesFolder || claim.Node == node ? null : claim.Node;
+            if (!await TryTieAsync(claim, isOwn: hold => hold == Id, node, hold: null, oldCopy, stopping))
+            {
+                throw TakenOver(claim);
+            }
+        }
+
+        KubeObject[] pods = await group.ListPodsAsync(client, stopping);
+        await DeleteAsync(pods.Where(pod => IsPlaced(pod) && pod.Spec.Text("nodeName") != node), stopping);
+    }
+
+    /// <summary>Lets the pods start again on the claims that this command still holds, as they were.</summary>
+    /// <param name="filled">The node that may have got a copy of them in vain.</param>
+    public async Task GiveUpAsync(string? filled)
+    {
+        foreach (LocalClaim claim in group.Claims)
+        {
+            string? oldCopy = filled == claim.Node ? null : filled;
+            _ = await TryTieAsync(claim, isOwn: hold => hold == Id, claim.Node, hold: null, oldCopy, CancellationToken.None);
+        }
+    }
+
+    /// <summary>Waits until as many pods are ready as were before. For a lost node that is unknown, and one will do.</summary>
+    public Task AwaitPodsAsync(CancellationToken stopping)
+    {
+        KubeObject[] owned = [.. group.Pods.Where(static pod => pod.Metadata.Items("ownerReferences").Any())];
+        bool wasLost = group.Claims.Any(claim => LostNodes.Contains(claim.Node));
+        int wanted = wasLost ? Math.Min(owned.Length, 1) : owned.Count(static pod => pod.IsReady() && !pod.IsDeleting);
+        return UntilAsync($"the files of {group} are in place, but their pods are not ready",
+            $"kapell why --namespace {group.Namespace} pod/NAME", async () =>
+        {
+            KubeObject[] pods = await group.ListPodsAsync(client, stopping);
+            int well = pods.Count(static pod => (pod.IsReady() && !pod.IsDeleting) || pod.Status.Text("phase") == "Succeeded");
+            return well >= wanted ? null : string.Join(", ", pods.Where(static pod => !pod.IsReady()).Select(static pod => pod.Name));
+        }, stopping);
+    }
+
+    private static bool IsPlaced(KubeObject pod) => pod.Spec.Text("nodeName").Length > 0 && !ClaimGroup.HasFinished(pod);
+
+    private static UpException TakenOver(LocalClaim claim) =>
+        new($"another command has moved, held or deleted the claim {claim.Name} meanwhile", "kapell volumes shows where it is");
+
+    private bool IsOnLostNode(KubeObject pod) => LostNodes.Contains(pod.Spec.Text("nodeName"));
+
+    private Task UntilAsync(string what, string next, Func<Task<string?>> attempt, CancellationToken stopping) =>
+        new Polling(time, limit) { Interval = LookEvery }.UntilAsync(what, next, attempt, stopping);
+
+    /// <summary>A pod that was deleted by force still runs for a while.</summary>
+    private async Task<string?> FindMountAsync(CancellationToken stopping)
+    {
+        foreach (LocalClaim claim in group.Claims.Where(claim => !LostNodes.Contains(claim.Node)))
+        {
+            if (await nodes.FindCompanionsAsync(claim, stopping) is not (_, []))
+            {
+                return $"{claim.Node} has {claim.Name} mounted";
+            }
+        }
+
+        return null;
+    }
+
+    private async Task DeleteAsync(IEnumerable<KubeObject> pods, CancellationToken stopping)
+    {
+        foreach (KubeObject pod in pods.Where(pod => !pod.IsDeleting || IsOnLostNode(pod)))
+        {
+            try
+            {
+                DeleteOptions options = new() { PreconditionUid = pod.Uid, GracePeriodSeconds = IsOnLostNode(pod) ? 0 : null };
+                await client.DeleteAsync(Resources.Pods, pod.Key, options, stopping);
+            }
+            catch (StatusException e) when (e.IsNotFound || e.IsConflict)
+            {
+                // The pod is gone, or replaced by one of the same name.
+            }
+        }
+    }
+
+    /// <summary>Changes a volume's node and hold. A write whose answer is lost counts once it shows.</summary>
+    /// <param name="isOwn">Judges the volume's present hold.</param>
+    /// <returns>False if the volume is no longer this command's to change.</returns>
+    private async Task<bool> TryTieAsync(
+        LocalClaim claim, Func<string?, bool> isOwn, string node, string? hold, string? oldCopy, CancellationToken stopping)
+    {
+        bool isTied = false;
+        ObjectKey key = new("", claim.Volume);
+        await new Polling(time, WriteMax).UntilAsync($"the volume of {claim.Name} cannot be changed",
+            "run the same command again; until then, its pods may wait", async () =>
+        {
+            KubeObject? volume = await client.FindAsync(Resources.PersistentVolumes, key, stopping);
+            string? home = volume is null ? null : LocalClaims.Of(volume)?.Node;
+            isTied = volume is not null && (home, VolumeHold.Of(volume)) == (node, hold);
+            if (volume is null || isTied || home != claim.Node || !isOwn(VolumeHold.Of(volume)))
+            {
+                return null;
+            }
+
+            JsonObject changed = volume.ToNode();
+            changed.ObjectOrNew("spec")["nodeAffinity"] = VolumeHold.Affinity(node, hold);
+            if (oldCopy is not null)
+            {
+                changed.ObjectOrNew("metadata").ObjectOrNew("annotations")[VolumeHold.OldCopy] = oldCopy;
+            }
+
+            await client.UpdateAsync(Resources.PersistentVolumes, key, changed, stopping);
+            isTied = true;
+            return null;
+        }, stopping);
+        return isTied;
+    }
+}

@@ -1,0 +1,80 @@
+using System.Text.Json;
+using Kapell.Core.Nodes;
+using Kapell.Core.Pods;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Volumes;
+
+/// <summary>Tells whether the successors of some pods could run on a node, by the scheduler's most usual rules.</summary>
+/// <param name="all">The cluster's pods.</param>
+internal sealed class NodeFit(IReadOnlyList<KubeObject> moving, IEnumerable<KubeObject> all, IReadOnlyList<KubeObject> nodes)
+{
+    private const string Required = "requiredDuringSchedulingIgnoredDuringExecution";
+
+    private readonly KubeObject[] _others =
+        [.. all.Where(static pod => !ClaimGroup.HasFinished(pod)).ExceptBy(moving.Select(static pod => pod.Uid), static pod => pod.Uid)];
+
+    /// <returns>Null if they could.</returns>
+    public string? WhyNot(KubeObject node)
+    {
+        if (!node.IsReady())
+        {
+            return "it is not Ready";
+        }
+
+        if (node.Spec.Bool("unschedulable"))
+        {
+            return "it is cordoned";
+        }
+
+        return moving.Select(pod => WhyNot(pod, node)).FirstOrDefault(static why => why is not null) ?? Lack(node);
+    }
+
+    private string? WhyNot(KubeObject pod, KubeObject node)
+    {
+        JsonElement[] terms = [.. pod.Spec.Get("affinity", "nodeAffinity").Get(Required).Items("nodeSelectorTerms")];
+        if (!LabelSelector.FromMap(pod.Spec.TextMap("nodeSelector")).Matches(node.Labels)
+            || (terms.Length > 0 && !Array.Exists(terms, term => NodeSelectorTerm.From(term).Matches(node))))
+        {
+            return $"the pod {pod.Name} selects other nodes";
+        }
+
+        Toleration[] tolerations = [.. pod.Spec.Items("tolerations").Select(Toleration.From)];
+        foreach (Taint taint in node.Spec.Items("taints").Select(Taint.From).Where(static taint => taint.Effect != "PreferNoSchedule"))
+        {
+            if (!Array.Exists(tolerations, toleration => toleration.Tolerates(taint)))
+            {
+                return $"the pod {pod.Name} does not tolerate its taint {taint.Key}";
+            }
+        }
+
+        return pod.Spec.Get("affinity", "podAntiAffinity").Items(Required).SelectMany(term => Repelling(term, pod, node))
+            .Select(other => $"the pod {pod.Name} must not run beside {other.Name}").FirstOrDefault();
+    }
+
+    private IEnumerable<KubeObject> Repelling(JsonElement term, KubeObject pod, KubeObject node)
+    {
+        string key = term.Text("topologyKey");
+        string? domain = node.Labels.GetValueOrDefault(key);
+        HashSet<string> near = [.. nodes.Where(n => domain is not null && n.Labels.GetValueOrDefault(key) == domain).Select(n => n.Name)];
+        LabelSelector selector = term.Has("labelSelector") ? LabelSelector.FromJson(term.Get("labelSelector")) : LabelSelector.Nothing;
+        return _others.Where(o => o.Namespace == pod.Namespace && near.Contains(o.Spec.Text("nodeName")) && selector.Matches(o.Labels));
+    }
+
+    private string? Lack(KubeObject node)
+    {
+        KubeObject[] placed = [.. moving.Where(static pod => !pod.IsDeleting)];
+        KubeObject[] present = [.. _others.Where(pod => pod.Spec.Text("nodeName") == node.Name)];
+        Dictionary<string, Quantity> allocatable = PodAmounts.Read(node.Status.Get("allocatable"));
+        foreach (string resource in placed.SelectMany(static pod => PodAmounts.OnNode(pod).Keys).Distinct())
+        {
+            long Millis(IReadOnlyDictionary<string, Quantity> amounts) => amounts.GetValueOrDefault(resource).MilliValue;
+            if (placed.Concat(present).Sum(pod => Millis(PodAmounts.OnNode(pod))) > Millis(allocatable))
+            {
+                return $"it has too little {resource} left";
+            }
+        }
+
+        return null;
+    }
+}

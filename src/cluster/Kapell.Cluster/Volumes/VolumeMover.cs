@@ -1,0 +1,289 @@
+using System.Runtime.Versioning;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Kapell.Base;
+using Kapell.Client;
+using Kapell.Cluster.Backups;
+using Kapell.Cluster.DataFolder;
+using Kapell.Component;
+using Kapell.Core.Pods;
+using Kapell.Kubelet.LocalPath;
+using Kapell.Kubelet.Trees;
+using Kapell.Lifecycle;
+using Kapell.Machinery;
+
+namespace Kapell.Cluster.Volumes;
+
+/// <summary>A checked move of some claims to one node.</summary>
+/// <param name="Copies">The copy that stands in for each claim of a lost node.</param>
+internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDictionary<LocalClaim, VolumeCopy> Copies)
+{
+    /// <summary>The bytes that the target gets from living nodes.</summary>
+    public long Bytes { get; init; }
+
+    public IEnumerable<string> Describe(DateTimeOffset now) => Group.Claims.Select(claim => VisibleText.Line(
+        Copies.TryGetValue(claim, out VolumeCopy? copy)
+            ? $"{claim.Name} goes to {Target} as of {copy.Describe(now)}; what was written on {claim.Node} since then is lost"
+            : $"{claim.Name} {(claim.Node == Target ? "stays on" : $"goes from {claim.Node} to")} {Target}"));
+}
+
+/// <summary>Moves local-path volumes to other nodes: from their node if it lives, else from this server's newest copy.</summary>
+/// <param name="limit">See <see cref="HeldClaims"/>.</param>
+[SupportedOSPlatform("linux")]
+internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeSpan limit, TimeProvider time, TextWriter output)
+{
+    /// <summary>A node is NotReady at most 50 s after its death.</summary>
+    private static readonly TimeSpan DeathShowsWithin = TimeSpan.FromSeconds(70);
+    private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(10), MeasureMax = TimeSpan.FromMinutes(5);
+
+    private readonly NodeVolumes _nodes = new(client, layout, time);
+    private readonly Dictionary<string, bool> _isLost = [];
+    private readonly List<VolumeMove> _planned = [];
+
+    /// <summary>The node that is being removed. Only such a node counts as lost, because another may come back with newer files.</summary>
+    public string? Leaving { get; init; }
+
+    /// <summary>Is told every few seconds how far a copy has come.</summary>
+    public Action<string>? Progress { get; init; }
+
+    /// <summary>The nodes of a named cluster have their volumes in one folder.</summary>
+    private bool SharesFolder => File.Exists(layout.NameFile);
+
+    /// <summary>Checks a move, and changes nothing. The moves that were planned before count as done.</summary>
+    /// <param name="target">Null chooses the node with the most room on which the pods can run.</param>
+    /// <exception cref="UpException">The claims cannot move.</exception>
+    public async Task<VolumeMove> PlanAsync(
+        ClaimGroup group, IReadOnlyDictionary<LocalClaim, KubeObject> volumes, string? target, CancellationToken stopping)
+    {
+        Dictionary<LocalClaim, VolumeCopy> copies = [];
+        if (target is not null && group.Claims.All(claim => claim.Node == target))
+        {
+            return new VolumeMove(group, target, copies);
+        }
+
+        if (group.IsEphemeral)
+        {
+            throw new UpException($"the claim {group} is deleted with its pod, and cannot move", "delete that pod");
+        }
+
+        long bytes = 0;
+        foreach (LocalClaim claim in group.Claims.Where(claim => claim.Node != target))
+        {
+            if (!claim.IsProvisioned)
+            {
+                throw new UpException($"{claim} is not of the storage class local-path, and cannot move", "copy its files by hand");
+            }
+
+            if (await IsLostAsync(claim, stopping))
+            {
+                copies[claim] = VolumeCopy.Best(new VolumeCopies(layout, time).Of(claim.Volume), time.GetUtcNow())
+                    ?? throw new UpException($"{claim.Node} does not answer, and this server has no copy of the claim {claim.Name}",
+                        $"start {claim.Node}, or try a server that kapell volumes names; --abandon-volumes gives up the claim");
+            }
+            else if (!SharesFolder)
+            {
+                bytes += (await _nodes.MeasureAsync(claim, MeasureMax, stopping)).Bytes;
+            }
+        }
+
+        await RefuseFixedPodsAsync(group.Pods.Where(pod => pod.Spec.Text("nodeName") != target), stopping);
+        VolumeMove move = new(group, await ChooseAsync(group, volumes, target, bytes, stopping), copies) { Bytes = bytes };
+        _planned.Add(move);
+        return move;
+    }
+
+    /// <summary>Stops the pods, copies the files, and ties the volumes to the target. After a failure, the pods start as before.</summary>
+    /// <returns>Waits until the pods are ready again.</returns>
+    public async Task<Func<CancellationToken, Task>> RunAsync(VolumeMove move, string scratch, CancellationToken stopping)
+    {
+        HeldClaims held = new(client, _nodes, move.Group, limit, time) { LostNodes = move.Copies.Keys.Select(c => c.Node).ToHashSet() };
+        LocalClaim[] moving = [.. move.Group.Claims.Where(claim => claim.Node != move.Target)];
+        try
+        {
+            await (moving.Length > 0 ? held.HoldAsync(stopping) : held.TakeOverAsync(stopping));
+            foreach (LocalClaim claim in SharesFolder ? [] : moving)
+            {
+                await CopyAsync(claim, move, held.Id, scratch, stopping);
+            }
+        }
+        catch (Exception e)
+        {
+            await held.GiveUpAsync(filled: SharesFolder ? null : move.Target);
+            if (e is UpException || stopping.IsCancellationRequested)
+            {
+                throw;
+            }
+
+            throw new UpException($"nothing of {move.Group} has moved: {Polling.Reason(e)}", "mend that, and run the same command again");
+        }
+
+        await held.ReleaseAsync(move.Target, SharesFolder, CancellationToken.None);
+        output.WriteLine(VisibleText.Line($"{move.Group}: on {move.Target}"));
+        return held.AwaitPodsAsync;
+    }
+
+    private async Task CopyAsync(LocalClaim claim, VolumeMove move, string hold, string scratch, CancellationToken stopping)
+    {
+        Task<string?> FillAsync(IEnumerable<TreeEntry> entries) => _nodes.FillAsync(claim with { Node = move.Target },
+            new VolumeProgress(time, Progress).Follow("moving " + claim.Name, entries, stopping), hold, stopping);
+
+        if (move.Copies.TryGetValue(claim, out VolumeCopy? copy))
+        {
+            if (await FillAsync(copy.Read(scratch)) is { } flaw)
+            {
+                output.WriteLine(VisibleText.Line($"warning: {claim.Name} differs from its original: {flaw}"));
+            }
+
+            return;
+        }
+
+        string? difference = null;
+        await _nodes.CopyAsync([claim], known: [], mayFillDisk: true, entries => difference = FillAsync(entries).GetAwaiter().GetResult(),
+            stopping);
+        if (difference is not null)
+        {
+            throw new IOException($"the copy of {claim.Name} differs: {difference}");
+        }
+    }
+
+    /// <exception cref="UpException">The claim's node neither answers nor is lost for good.</exception>
+    private async Task<bool> IsLostAsync(LocalClaim claim, CancellationToken stopping)
+    {
+        if (_isLost.TryGetValue(claim.Node, out bool isLost))
+        {
+            return isLost;
+        }
+
+        string upgrade = $"run the same command again; if {claim.Node} runs an earlier release, upgrade it first";
+        await new Polling(time, DeathShowsWithin) { Interval = TimeSpan.FromSeconds(1) }.UntilAsync(
+            $"{claim.Node} is Ready, but gives no files", upgrade, async () =>
+        {
+            KubeObject? node = await client.FindAsync(Resources.Nodes, new ObjectKey("", claim.Node), stopping);
+            (VolumeUsage? disk, string fault) = node is null ? (null, "") : await AskAsync(claim.Node, stopping);
+            isLost = disk is null;
+            if (isLost && node is not null && node.Condition("Ready").Text("status") != "Unknown")
+            {
+                return fault;
+            }
+
+            if (isLost && SharesFolder)
+            {
+                throw new UpException($"{claim.Node} does not answer, and its pods may still write", "kapell down and kapell up start it");
+            }
+
+            return isLost && node is not null && claim.Node != Leaving
+                ? throw new UpException($"{claim.Node} has the newest files of {claim.Name}, and does not answer",
+                    $"start {claim.Node}; if it is lost for good, kapell remove {claim.Node} --move-volumes")
+                : null;
+        }, stopping);
+        return _isLost[claim.Node] = isLost;
+    }
+
+    private async Task<(VolumeUsage? Disk, string Fault)> AskAsync(string node, CancellationToken stopping)
+    {
+        try
+        {
+            return (await _nodes.MeasureAsync(new LocalClaim("", Volume: "pvc-none", node, IsProvisioned: true), AnswerMax, stopping), "");
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            return (null, e is OperationCanceledException ? "it does not answer" : Polling.Reason(e));
+        }
+    }
+
+    /// <summary>Refuses the pods that would not come back on another node. Those of a lost node are gone anyway.</summary>
+    private async Task RefuseFixedPodsAsync(IEnumerable<KubeObject> pods, CancellationToken stopping)
+    {
+        foreach (KubeObject pod in pods.Where(static pod => !pod.IsDeleting && pod.Spec.Text("nodeName").Length > 0))
+        {
+            JsonElement owner = pod.Metadata.Items("ownerReferences").FirstOrDefault(static o => o.Bool("controller"));
+            if (HeldClaims.WouldBeLost(pod) && !_isLost.GetValueOrDefault(pod.Spec.Text("nodeName")))
+            {
+                throw HeldClaims.Ownerless(pod);
+            }
+
+            GroupVersionResource? kind = owner.Text("kind") switch
+            {
+                "ReplicaSet" => Resources.ReplicaSets,
+                "StatefulSet" => Resources.StatefulSets,
+                "Job" => Resources.Jobs,
+                _ => null,
+            };
+            if (kind is { } resource && await client.FindAsync(resource, new(pod.Namespace, owner.Text("name")), stopping) is { } workload
+                && workload.Spec.Get("template", "spec").Text("nodeName") is { Length: > 0 } node)
+            {
+                throw new UpException($"the pod {pod.Key} can run only on {node}", "remove nodeName from its template first");
+            }
+        }
+    }
+
+    private async Task<string> ChooseAsync(ClaimGroup group, IReadOnlyDictionary<LocalClaim, KubeObject> volumes, string? target,
+        long bytes, CancellationToken stopping)
+    {
+        IReadOnlyList<KubeObject> nodes = (await client.ListAsync(Resources.Nodes, "", stopping)).Items;
+        IEnumerable<KubeObject> pods = (await client.ListAsync(Resources.Pods, "", stopping)).Items.Select(AsPlanned);
+        NodeFit fit = new(group.Pods, pods, nodes);
+        List<string> refusals = [];
+        List<(string Node, long Free)> choices = [];
+        foreach (KubeObject node in nodes.Where(node => node.Name == target || (target is null && IsCandidate(node, group))))
+        {
+            string? why = fit.WhyNot(node);
+            (VolumeUsage? disk, why) = why is null ? await AskAsync(node.Name, stopping) : (null, why);
+            long free = disk is null ? 0 : disk.DiskFree - bytes - _planned.Where(m => m.Target == node.Name).Sum(static m => m.Bytes);
+            if (disk is not null)
+            {
+                // With less than a tenth free, a node evicts its pods.
+                why = bytes > 0 && free < disk.DiskBytes / 10 ? $"its disk has too little room for {bytes >> 20} MiB"
+                    : await FindForeignFolderAsync(group, volumes, node.Name, stopping);
+            }
+
+            if (why is null)
+            {
+                choices.Add((node.Name, free));
+            }
+            else
+            {
+                refusals.Add($"{node.Name}: {why}");
+            }
+        }
+
+        if (choices.Count == 0)
+        {
+            throw new UpException($"no node can take {group}: {string.Join("; ", refusals.Take(5).DefaultIfEmpty("there is none"))}",
+                "mend that, or add a node with kapell invite; kubectl get nodes lists them");
+        }
+
+        return choices.MaxBy(choice => (group.Claims.Any(claim => claim.Node == choice.Node), choice.Free)).Node;
+    }
+
+    /// <summary>A node that has some of the claims, as after an interruption, may get the others.</summary>
+    private bool IsCandidate(KubeObject node, ClaimGroup group) => node.Name != Leaving && !group.Claims.All(c => c.Node == node.Name);
+
+    private KubeObject AsPlanned(KubeObject pod)
+    {
+        if (_planned.Find(move => move.Group.IsUsedBy(pod)) is not { } move)
+        {
+            return pod;
+        }
+
+        JsonObject moved = pod.ToNode();
+        moved.ObjectOrNew("spec")["nodeName"] = move.Target;
+        return KubeObject.From(moved);
+    }
+
+    /// <summary>A folder that no move has left there may be the volume itself, on a disk that the nodes share.</summary>
+    private async Task<string?> FindForeignFolderAsync(
+        ClaimGroup group, IReadOnlyDictionary<LocalClaim, KubeObject> volumes, string node, CancellationToken stopping)
+    {
+        foreach (LocalClaim claim in SharesFolder ? [] : group.Claims.Where(claim => claim.Node != node))
+        {
+            bool mayBeOwn = VolumeHold.Of(volumes[claim]) is not null || VolumeHold.HasOldCopyOn(volumes[claim], node);
+            if (!mayBeOwn && await _nodes.LookAsync(claim with { Node = node }, stopping) == VolumeContent.Files)
+            {
+                return $"it has files in volumes/{claim.Volume} already";
+            }
+        }
+
+        return null;
+    }
+}

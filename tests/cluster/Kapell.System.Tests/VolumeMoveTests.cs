@@ -1,0 +1,128 @@
+using Kapell.SystemTests.Harness;
+
+namespace Kapell.SystemTests;
+
+/// <summary><c>kapell volumes</c> and <c>kapell remove --move-volumes</c>, on a pod that numbers the lines in two claims.</summary>
+[Trait(Suite.Name, Suite.Quick)]
+[Collection(Lanes.Quick)]
+public sealed class VolumeMoveTests
+{
+    private const string Writer = """
+        apiVersion: apps/v1
+        kind: StatefulSet
+        metadata: {name: db}
+        spec:
+          selector: {matchLabels: {app: db}}
+          template:
+            metadata: {labels: {app: db}}
+            spec:
+              affinity:
+                nodeAffinity:
+                  preferredDuringSchedulingIgnoredDuringExecution:
+                  - {weight: 100, preference: {matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [node1]}]}}
+              containers:
+              - name: a
+                image: busybox
+                volumeMounts: [{name: rows, mountPath: /rows}, {name: log, mountPath: /log}]
+                command:
+                - sh
+                - -c
+                - |
+                  trap exit TERM; touch /rows/file /log/file
+                  while :; do for file in /log/file /rows/file; do echo $(($(wc -l <$file) + 1)) >>$file; done; usleep 200000; done
+          volumeClaimTemplates:
+          - metadata: {name: rows, annotations: {kapell.io/backup: 1m}}
+            spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+          - metadata: {name: log}
+            spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+        """;
+
+    private const string Place = "kubectl get pod db-0 -o 'jsonpath={.spec.nodeName} {.status.containerStatuses[0].ready}'";
+    private const string Folders = "ls /var/lib/kapell/volumes | wc -l";
+    private const string Mark = "kubectl exec db-0 -- cat /rows/mark";
+
+    [Fact]
+    public async Task A_pods_claims_move_go_back_in_time_and_outlive_their_node()
+    {
+        await using MachineLab lab = new();
+        await lab.UpAsync(nodes: 1);
+        (Shell server, Shell node) = (lab.On("server"), lab.On("node1"));
+        await server.UntilAsync("kubectl wait --for=condition=Ready node/node1");
+        await server.ApplyAsync(Writer);
+        await server.UntilAsync("^node1 true$", Place);
+        await server.RunAsync("kubectl exec db-0 -- sh -c 'echo first >/rows/mark'");
+
+        await LivingVolumesMoveAsync(server, node);
+        await AKilledMoveIsNamedAndCalledOffAsync(server, node);
+        await ACopyIsRestoredAsync(server, node);
+        await ADeadNodesVolumesComeFromTheirCopyAsync(lab, server);
+    }
+
+    private static async Task LivingVolumesMoveAsync(Shell server, Shell node)
+    {
+        await server.RunAsync("kubectl cordon server");
+        await server.RefusesAsync("server: it is cordoned", "kapell volumes move default/rows-db-0 server");
+        await server.RunAsync("kubectl uncordon server");
+        await server.SaysAsync("log-db-0 goes from node1 to server", "kapell volumes move default/rows-db-0 server");
+        await server.SaysAsync("^server true$", Place);
+        await server.SaysAsync("^first$", Mark);
+        await node.UntilAsync("^0$", Folders);
+        await server.UntilAsync("volumes +no recent copy on another machine .*default/log-db-0, default/rows-db-0", "kapell status");
+
+        await server.RunAsync("kubectl exec db-0 -- sh -c 'echo second >/rows/mark' && kapell volumes move default/log-db-0 node1");
+        await server.SaysAsync("^second$", Mark);
+        await server.UntilAsync("^0$", Folders);
+    }
+
+    private static async Task AKilledMoveIsNamedAndCalledOffAsync(Shell server, Shell node)
+    {
+        // The pod's end waits for this finalizer, so the kill comes while the claims are held.
+        await server.RunAsync("""
+            kubectl patch pod db-0 -p '{"metadata": {"finalizers": ["test/hold"]}}'
+            kapell volumes move default/rows-db-0 server & move=$!
+            until kubectl get pod db-0 -o 'jsonpath={.metadata.deletionTimestamp}' | grep -q .; do sleep 0.1; done
+            kill -KILL $move; kubectl patch pod db-0 -p '{"metadata": {"finalizers": null}}'
+            """);
+        await server.UntilRefusesAsync("next: kapell volumes move default/(log|rows)-db-0 node1;", "kapell status");
+        await server.RunAsync("kapell volumes move default/rows-db-0 node1");
+        await server.UntilAsync("^node1 true$", Place);
+        await node.SaysAsync("^2$", Folders);
+    }
+
+    private static async Task ACopyIsRestoredAsync(Shell server, Shell node)
+    {
+        await server.UntilAsync("kapell backup save --backup-volumes");
+        string before = await server.RunAsync("sleep 1; date -u +%FT%TZ; sleep 1; kubectl exec db-0 -- sh -c 'echo third >/rows/mark'");
+        string restore = $"kapell volumes restore default/rows-db-0 --at {before.Trim()}";
+        await server.RunAsync(restore + " --to earlier && kubectl wait --for=jsonpath={.status.phase}=Bound pvc/earlier --timeout=3m");
+        await node.SaysAsync("^second third$", "cat /var/lib/kapell/volumes/*/mark | sort | xargs");
+        await server.RefusesAsync("default/earlier exists", restore + " --to earlier");
+        await server.RunAsync("kubectl delete pvc earlier");
+
+        await server.RefusesAsync("nothing was changed", restore + " </dev/null");
+        await server.RunAsync(restore + " --yes");
+        await server.SaysAsync("^second$", Mark);
+        await node.RunAsync("grep -x third /var/lib/kapell/volumes/.deleted/*/mark");
+        await server.UntilAsync("^2$", "kubectl get pv -o name | wc -l");
+    }
+
+    private static async Task ADeadNodesVolumesComeFromTheirCopyAsync(MachineLab lab, Shell server)
+    {
+        const string Copy = "kapell volumes -o json | grep -o '\"time\":\"[^\"]*' | cut -d'\"' -f4 | sort | head -1";
+        await server.RunAsync("kubectl exec db-0 -- sh -c 'echo last >/rows/mark'");
+        await server.RunAsync("kubectl annotate pvc rows-db-0 kapell.io/backup=soon --overwrite");
+        await server.UntilRefusesAsync("kapell.io/backup of the claim default/rows-db-0 is invalid", "kapell status");
+        await server.RunAsync("kubectl annotate pvc rows-db-0 kapell.io/backup=1m --overwrite");
+        string written = await server.RunAsync("date -u +%FT%TZ");
+        await server.UntilAsync($"[ \"$({Copy})\" \\> {written.Trim()} ]");
+        await server.SaysAsync("default/rows-db-0 +node1 +0Mi +1Gi +1m +\\d+ (s|min) old on server$", "kapell volumes");
+
+        await lab.LabAsync("kill", "node1");
+        await server.RefusesAsync("--move-volumes", "kapell remove node1");
+        await server.RefusesAsync("ago; what was written on node1 since then is lost", "kapell remove node1 --move-volumes </dev/null");
+        await server.SaysAsync("node1 is removed", "kapell remove node1 --move-volumes --yes");
+        await server.SaysAsync("^server true$", Place);
+        await server.SaysAsync("^last$", Mark);
+        await server.UntilAsync("kapell status");
+    }
+}
