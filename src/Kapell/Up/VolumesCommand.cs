@@ -101,7 +101,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
                 if (!volumes.ContainsKey(claim))
                 {
                     throw new UpException($"{node} has the volume {claim.Volume}, whose claim {claim.Name} is deleted",
-                        "bind it to a claim, or add --abandon-volumes");
+                        "bind it to a claim again");
                 }
 
                 ClaimGroup group = await ClaimGroup.OfAsync(client, claim, volumes.Keys, stopping);
@@ -115,6 +115,10 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
             catch (UpException e) when (abandons)
             {
                 output.WriteLine(VisibleText.Line($"not moved: {e.Why}"));
+            }
+            catch (UpException e)
+            {
+                throw new UpException($"{node} is not removed: {e.Why}", $"{e.NextStep}. --abandon-volumes leaves such claims behind");
             }
         }
 

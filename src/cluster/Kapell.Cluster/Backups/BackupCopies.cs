@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Restic;
 using Kapell.Machinery;
@@ -158,7 +159,7 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
             await bucket.PutAsync(prefix + file.Name, source, there[file.Name], stopping);
         }
 
-        await MirrorRepositoriesAsync(bucket, server, there.Keys, stopping);
+        int damaged = await MirrorRepositoriesAsync(bucket, server, there.Keys, stopping);
         bool hasNew = false;
         foreach (FileInfo backup in backups)
         {
@@ -183,6 +184,12 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
             {
                 await PutAsync(log);
             }
+        }
+
+        if (damaged > 0)
+        {
+            throw new UpException($"the bucket lacks {CountedNoun.Of(damaged, "file")} of the volumes' repository, damaged on this server",
+                "kapell backup save --backup-volumes; that mends the repository. See dmesg for the disk");
         }
 
         Task<byte[]> WholeHeadAsync(string name) => HeadAsync(name, SealedFile.HeadBytes);
@@ -210,8 +217,11 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
     }
 
     /// <param name="there">The names of this server's objects, without its own.</param>
-    private async Task MirrorRepositoriesAsync(IBucket bucket, string server, IEnumerable<string> there, CancellationToken stopping)
+    /// <returns>The number of <see cref="RepositoryMirror.DamagedPacks"/>.</returns>
+    private async Task<int> MirrorRepositoriesAsync(IBucket bucket, string server, IEnumerable<string> there, CancellationToken stopping)
     {
+        int damaged = 0;
+
         // A backup that has left this server early stays in the bucket for the whole retention, and so must its volumes.
         DateTimeOffset oldest = time.GetUtcNow() - BackupSettings.Of(layout).Keep;
         DateTimeOffset keptSince = there.Where(name => !File.Exists(Path.Combine(layout.Backups, name)))
@@ -219,9 +229,12 @@ internal sealed class BackupCopies(ClusterLayout layout, TimeProvider time, Buck
         foreach ((string folder, string phrase) in TakesRepository ? VolumeRepository.List(layout) : [])
         {
             using Repository repository = new(folder, phrase);
-            await new RepositoryMirror(repository, bucket, PrefixOf(server, folder), there.Select(name => $"{server}-{name}"))
-                .UploadAsync(keptSince, stopping);
+            RepositoryMirror mirror = new(repository, bucket, PrefixOf(server, folder), there.Select(name => $"{server}-{name}"));
+            await mirror.UploadAsync(keptSince, stopping);
+            damaged += mirror.DamagedPacks.Count;
         }
+
+        return damaged;
     }
 
     private IBucket Open(IReadOnlyDictionary<string, string> settings) =>

@@ -31,6 +31,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     private Attempt? _save;
     private Attempt _copy = new("", time.GetTimestamp(), TimeSpan.Zero, null);
     private volatile Attempt? _ended; // of the backup whose log cannot be extended
+    private TimeSpan _retryAfter; // while the backups lack claims; doubles with each
     private volatile bool _hasNewCopies;
     private volatile IReadOnlyList<VolumeCopy> _uploaded = [];
     private BackupLogWriter? _log;
@@ -138,7 +139,8 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         FileInfo? newest = Newest();
         _save ??= new Attempt("", _started, newest is null && Every > LongPause ? LongPause : ShortPause, null);
         bool isDue = newest is null || _ended?.Backup == newest.FullName || time.GetUtcNow() - ClusterBackup.TimeOf(newest.Name) >= Every
-            || (LogOf(newest) is { Exists: true } log && log.Length > LogBytesPerBackup);
+            || (LogOf(newest) is { Exists: true } log && log.Length > LogBytesPerBackup)
+            || (_retryAfter > TimeSpan.Zero && _save.Backup == newest.FullName && time.GetElapsedTime(_save.Ended) >= _retryAfter);
 
         // After a restore or a change of keys, no write is logged until the next backup.
         bool isUrgent = _ended is { Fault: null } ended && ended.Backup == newest?.FullName && _save.Fault is null;
@@ -248,6 +250,10 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
 
         BackupSweep sweep = new(layout, time) { BytesMax = BytesMax, LogBytesMax = LogBytesMax };
         long bytes = await sweep.RunAsync(client is null ? [] : await ListVolumesAsync(client, stopping), stopping);
+
+        // A node that was down may soon be back, or its claims may have moved.
+        _retryAfter = saved.LacksClaims ? 2 * TimeSpan.FromTicks(Math.Max(ShortPause.Ticks, Math.Min(_retryAfter.Ticks, Every.Ticks)))
+            : TimeSpan.Zero;
         if (saved.LacksClaims)
         {
             return new(saved.LeftOut, "mend that, or delete the claims and volumes; then kapell backup save --backup-volumes");

@@ -9,23 +9,49 @@ internal sealed class BlobReader(Repository repository, BlobIndex index, string 
 {
     private readonly Decompressor _decompressor = new();
     private readonly byte[] _stored = new byte[BlobWriter.BlockBytes + ResticKey.Overhead], _plain = new byte[BlobWriter.BlockBytes];
+    private byte[]? _hashed;
+    private (BlobKey Key, Task<BlobId> Hash)? _pending;
     private (BlobId Id, FileStream File)? _pack;
 
     /// <summary>Reads a blob of at most <see cref="BlobWriter.BlockBytes"/>.</summary>
     /// <returns>Bytes that are valid until the next call.</returns>
     public ReadOnlyMemory<byte> Read(BlobKey key)
     {
-        (FileStream pack, PackedBlob blob) = Locate(key);
-        if (!IsSmall(blob))
-        {
-            throw new InvalidDataException($"the blob {key.Id} is too large");
-        }
-
-        pack.ReadExactly(_stored, 0, blob.Length);
-        Memory<byte> content = repository.Key.Open(_stored.AsMemory(0, blob.Length));
-        content = blob.Unpacked > 0 ? _plain.AsMemory(0, _decompressor.Unwrap(content.Span, _plain)) : content;
+        ReadOnlyMemory<byte> content = Decrypt(key);
         Demand(key, BlobId.Of(content.Span));
         return content;
+    }
+
+    /// <summary>
+    /// The same, but another thread hashes a large blob meanwhile, and the next call or <see cref="Finish"/> reports a mismatch. The cipher
+    /// finds damage on the disk at once; the hash finds a blob that was wrong before it was encrypted.
+    /// </summary>
+    public ReadOnlyMemory<byte> ReadAhead(BlobKey key)
+    {
+        const int LargeBytes = 64 << 10;
+        ReadOnlyMemory<byte> content = Decrypt(key);
+        if (content.Length < LargeBytes)
+        {
+            Demand(key, BlobId.Of(content.Span));
+            return content;
+        }
+
+        Finish();
+        (byte[] copy, int length) = (_hashed ??= new byte[BlobWriter.BlockBytes], content.Length);
+        content.CopyTo(copy);
+        _pending = (key, Task.Run(() => BlobId.Of(copy.AsSpan(0, length))));
+        return content;
+    }
+
+    /// <summary>Waits for the hash of the last <see cref="ReadAhead"/>.</summary>
+    public void Finish()
+    {
+        if (_pending is (BlobKey key, Task<BlobId> hash) && hash.GetAwaiter().GetResult() != key.Id)
+        {
+            throw new InvalidDataException($"the blob {key.Id} is damaged");
+        }
+
+        _pending = null;
     }
 
     /// <summary>Appends a blob of any size.</summary>
@@ -65,6 +91,19 @@ internal sealed class BlobReader(Repository repository, BlobIndex index, string 
     }
 
     private bool IsSmall(PackedBlob blob) => blob.Length <= _stored.Length && blob.Unpacked <= _plain.Length;
+
+    private ReadOnlyMemory<byte> Decrypt(BlobKey key)
+    {
+        (FileStream pack, PackedBlob blob) = Locate(key);
+        if (!IsSmall(blob))
+        {
+            throw new InvalidDataException($"the blob {key.Id} is too large");
+        }
+
+        pack.ReadExactly(_stored, 0, blob.Length);
+        Memory<byte> content = repository.Key.Open(_stored.AsMemory(0, blob.Length));
+        return blob.Unpacked > 0 ? _plain.AsMemory(0, _decompressor.Unwrap(content.Span, _plain)) : content;
+    }
 
     private void Decrypt(FileStream pack, PackedBlob blob, Spool target)
     {

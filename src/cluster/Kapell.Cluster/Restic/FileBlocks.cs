@@ -46,7 +46,7 @@ internal sealed class FileBlocks(BlobWriter blobs, Spool lists, string scratch)
 
     private int Filled => (int)(_length % BlockBytes);
 
-    /// <summary>Reads a file. Each page of zeros becomes a hole.</summary>
+    /// <summary>Reads a file. Each page of zeros becomes a hole. <see cref="BlobReader.Finish"/> must follow the last file.</summary>
     public static IEnumerable<Extent> Read(IEnumerable<BlobId> content, BlobReader blobs)
     {
         long offset = 0;
@@ -58,7 +58,7 @@ internal sealed class FileBlocks(BlobWriter blobs, Spool lists, string scratch)
                 continue;
             }
 
-            for (ReadOnlyMemory<byte> rest = blobs.Read(new BlobKey(id, IsTree: false)); !rest.IsEmpty;)
+            for (ReadOnlyMemory<byte> rest = blobs.ReadAhead(new BlobKey(id, IsTree: false)); !rest.IsEmpty;)
             {
                 int data = DataBytesOf(rest.Span), count = data > 0 ? data : Math.Min(PageBytes, rest.Length);
                 if (data > 0)

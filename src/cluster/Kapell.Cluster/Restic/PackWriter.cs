@@ -77,7 +77,8 @@ internal sealed class PackWriter(Repository repository, BlobIndex index, string 
     {
         private readonly FileDraft _file;
         private readonly IncrementalHash _hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        private readonly byte[] _buffer = new byte[256 << 10];
+        private byte[] _buffer = new byte[256 << 10], _hashed = new byte[256 << 10];
+        private Task _hashing = Task.CompletedTask; // of _hashed, on another thread
         private int _buffered;
 
         public Draft(string path, int number) => (_file, Path, Number) = (new FileDraft(path), path, number);
@@ -107,20 +108,24 @@ internal sealed class PackWriter(Repository repository, BlobIndex index, string 
         {
             Drain();
             _file.Commit();
+            _hashing.GetAwaiter().GetResult();
             return BlobId.From(_hash.GetHashAndReset());
         }
 
         public void Dispose()
         {
             _file.Dispose();
+            _hashing.GetAwaiter().GetResult();
             _hash.Dispose();
         }
 
         private void Drain()
         {
-            _hash.AppendData(_buffer, 0, _buffered);
-            _file.Stream.Write(_buffer, 0, _buffered);
-            _buffered = 0;
+            _hashing.GetAwaiter().GetResult();
+            (byte[] full, int count) = (_buffer, _buffered);
+            (_buffer, _hashed, _buffered) = (_hashed, full, 0);
+            _hashing = Task.Run(() => _hash.AppendData(full, 0, count));
+            _file.Stream.Write(full, 0, count);
         }
     }
 }

@@ -21,6 +21,9 @@ internal sealed class Repository(string folder, string password) : IDisposable
     /// <summary>While this folder exists, it gets an empty file KIND-ID for each <see cref="Discard"/>.</summary>
     public const string Discarded = "discarded";
 
+    /// <summary>The folder with an empty file for each pack that a reader has found damaged, for the next scrub.</summary>
+    public const string Suspects = "suspects";
+
     private const byte Compressed = 2;
     private const UnixFileMode OnlyOwner = DurableFile.Private | UnixFileMode.UserExecute;
 

@@ -19,6 +19,9 @@ internal sealed class RepositoryMirror(Repository repository, IBucket bucket, st
 
     private readonly HashSet<string> _there = [.. objects.Where(name => name.StartsWith(prefix, StringComparison.Ordinal))];
 
+    /// <summary>The packs that were not uploaded, because a damaged one would hide the blobs that replace it.</summary>
+    public HashSet<BlobId> DamagedPacks { get; } = [];
+
     /// <summary>Uploads what the bucket lacks, and then deletes there what the repository had discarded before.</summary>
     /// <param name="keptSince">A file that was discarded after this time stays, because a backup in the bucket may need it.</param>
     /// <exception cref="IOException">The bucket fails, or the repository is pruned all the time.</exception>
@@ -33,7 +36,7 @@ internal sealed class RepositoryMirror(Repository repository, IBucket bucket, st
             }
         }
 
-        foreach (string kind in Kinds)
+        foreach (string kind in DamagedPacks.Count == 0 ? Kinds : [])
         {
             foreach (FileInfo mark in marks.Where(mark => mark.LastWriteTimeUtc < keptSince))
             {
@@ -73,7 +76,7 @@ internal sealed class RepositoryMirror(Repository repository, IBucket bucket, st
             await (_there.Contains(NameOf(config)) || !File.Exists(config) ? Task.CompletedTask : PutAsync(config, stopping));
             foreach (string path in Enumerable.Reverse(files).Where(path => !_there.Contains(NameOf(path))))
             {
-                await PutAsync(path, stopping);
+                await (IsDamagedPack(path) ? Task.CompletedTask : PutAsync(path, stopping));
             }
         }
         catch (FileNotFoundException)
@@ -82,6 +85,20 @@ internal sealed class RepositoryMirror(Repository repository, IBucket bucket, st
         }
 
         return Array.TrueForAll(files, File.Exists);
+    }
+
+    private bool IsDamagedPack(string path)
+    {
+        if (BlobId.Parse(Path.GetFileName(path)) is not { } id || path != repository.PathOf(Repository.Packs, id)
+            || repository.IsIntact(Repository.Packs, id))
+        {
+            return false;
+        }
+
+        Directory.CreateDirectory(Path.Combine(repository.Folder, Repository.Suspects));
+        UnsyncedFile.Write(repository.PathOf(Repository.Suspects, id), []);
+        DamagedPacks.Add(id);
+        return true;
     }
 
     private async Task PutAsync(string path, CancellationToken stopping)

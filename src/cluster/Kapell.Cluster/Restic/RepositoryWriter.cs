@@ -111,11 +111,13 @@ internal sealed class RepositoryWriter : IDisposable
         }
 
         _index.Refresh(stopping);
-        HashSet<BlobId> damaged = [.. _index.Packs.Where(isDue).Where(IsDamaged)];
+        List<BlobId> suspects = _repository.List(Repository.Suspects);
+        HashSet<BlobId> damaged = [.. _index.Packs.Where(pack => isDue(pack) || suspects.Contains(pack)).Where(IsDamaged)];
         Repack(damaged, static _ => true, stopping);
         damaged.UnionWith(_index.Unreadable.Where(IsDamaged));
         _index.Unreadable.Clear();
         Remove(damaged, _repository.Delete); // A bucket keeps its intact copy.
+        suspects.ForEach(pack => _repository.Delete(Repository.Suspects, pack));
         DamagedPacks += damaged.Count;
     }
 

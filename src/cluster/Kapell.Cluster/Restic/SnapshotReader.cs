@@ -62,6 +62,8 @@ internal sealed class SnapshotReader : IDisposable
                 };
             }
         }
+
+        Explain("a file", _blobs.Finish);
     }
 
     public void Dispose()

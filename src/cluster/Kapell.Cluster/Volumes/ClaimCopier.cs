@@ -13,7 +13,7 @@ namespace Kapell.Cluster.Volumes;
 
 /// <summary>A server's duty that copies the claims with a <see cref="CopyPeriod"/> between backups, and reports its copies.</summary>
 [SupportedOSPlatform("linux")]
-internal sealed class ClaimCopier(ClusterLayout layout, string server, Func<KubeClient> connect, BackupKeeper backups, TimeProvider time)
+internal sealed class ClaimCopier(ClusterLayout layout, string server, KeptClient<KubeClient> api, BackupKeeper backups, TimeProvider time)
 {
     public static readonly TimeSpan RoundEvery = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan RetryAfter = TimeSpan.FromMinutes(2);
@@ -28,7 +28,21 @@ internal sealed class ClaimCopier(ClusterLayout layout, string server, Func<Kube
     /// <exception cref="UpException">A claim's last copy has failed, or its annotation is invalid.</exception>
     public async Task RunRoundAsync(CancellationToken stopping)
     {
-        using KubeClient client = connect();
+        ClaimReport[] claims = await api.UseAsync(client => CopyDueAsync(client, stopping));
+        if (Array.Find(claims, static c => c.Period?.IsValid == false) is { } invalid)
+        {
+            throw new UpException(VisibleText.Line($"the annotation {CopyPeriod.Annotation} of the claim {invalid.Claim.Name} is invalid"),
+                $"set it to a period from 1m on, such as 10m or 2h, or to {CopyPeriod.Never}");
+        }
+
+        if (_attempts.Values.Select(static attempt => attempt.Fault).OfType<string>().Distinct().ToArray() is { Length: > 0 } faults)
+        {
+            throw new UpException(string.Join('\n', faults), "mend that; kapell volumes shows the newest copies");
+        }
+    }
+
+    private async Task<ClaimReport[]> CopyDueAsync(KubeClient client, CancellationToken stopping)
+    {
         ClaimReport[] claims = await CopyReports.ListAsync(client, layout, server, own: null, stopping);
         foreach (string gone in _attempts.Keys.Except(claims.Where(HasPeriod).Select(static c => c.Claim.Volume)).ToArray())
         {
@@ -42,16 +56,7 @@ internal sealed class ClaimCopier(ClusterLayout layout, string server, Func<Kube
         }
 
         await ReportAsync(claims, client, stopping);
-        if (Array.Find(claims, static c => c.Period?.IsValid == false) is { } invalid)
-        {
-            throw new UpException(VisibleText.Line($"the annotation {CopyPeriod.Annotation} of the claim {invalid.Claim.Name} is invalid"),
-                $"set it to a period from 1m on, such as 10m or 2h, or to {CopyPeriod.Never}");
-        }
-
-        if (_attempts.Values.Select(static attempt => attempt.Fault).OfType<string>().Distinct().ToArray() is { Length: > 0 } faults)
-        {
-            throw new UpException(string.Join('\n', faults), "mend that; kapell volumes shows the newest copies");
-        }
+        return claims;
     }
 
     private static bool HasPeriod(ClaimReport claim) => claim is { Claim.IsProvisioned: true, Period.Every: not null };

@@ -78,7 +78,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             {
                 copies[claim] = VolumeCopy.Best(new VolumeCopies(layout, time).Of(claim.Volume), time.GetUtcNow())
                     ?? throw new UpException($"{claim.Node} does not answer, and this server has no copy of the claim {claim.Name}",
-                        $"start {claim.Node}, or try a server that kapell volumes names; --abandon-volumes gives up the claim");
+                        $"start {claim.Node}, or try a server that kapell volumes names");
             }
             else if (!SharesFolder)
             {

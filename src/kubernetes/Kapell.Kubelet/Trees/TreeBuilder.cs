@@ -16,7 +16,7 @@ namespace Kapell.Kubelet.Trees;
 internal sealed class TreeBuilder : IDisposable
 {
     private const string Root = "tree";
-    private const int SetIdBits = 0xC00, OwnerReadWrite = 0x180;
+    private const int SetIdBits = 0xC00, OwnerReadWrite = 0x180, WriteBackMin = 256 << 10;
     private const UnixFileMode OnlyOwner = DurableFile.Private | UnixFileMode.UserExecute;
     private readonly string _path;
     private readonly OpenFolder _staging; // holds the tree, each FileContent, and a link to each file with a FileEntry.Number
@@ -158,8 +158,10 @@ internal sealed class TreeBuilder : IDisposable
             return false;
         }
 
+        long bytes = 0;
         foreach ((long offset, ReadOnlyMemory<byte> data) in content)
         {
+            bytes += data.Length;
             Demand(!data.IsEmpty || TreeCalls.SetLength(file, offset) == 0, "extending", name);
             for (int done = 0; done < data.Length;)
             {
@@ -167,6 +169,12 @@ internal sealed class TreeBuilder : IDisposable
                 Demand(count > 0, "writing", name);
                 done += count;
             }
+        }
+
+        // The disk then works while the next files are read. The final sync reports any error.
+        if (bytes >= WriteBackMin)
+        {
+            _ = TreeCalls.SyncRange(file, 0, 0, TreeCalls.BeginWriteBack);
         }
 
         return true;

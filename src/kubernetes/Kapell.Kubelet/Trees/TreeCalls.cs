@@ -15,6 +15,7 @@ internal static partial class TreeCalls
     public const int Unsupported = 95; // EOPNOTSUPP
     public const int SeekData = 3, SeekHole = 4;
     public const int NoFollow = 0x100; // AT_SYMLINK_NOFOLLOW
+    public const uint BeginWriteBack = 2; // SYNC_FILE_RANGE_WRITE
 
     [LibraryImport("libc", EntryPoint = "lseek", SetLastError = true)]
     public static partial long Seek(SafeFileHandle file, long offset, int whence);
@@ -55,6 +56,10 @@ internal static partial class TreeCalls
 
     [LibraryImport("libc", EntryPoint = "syncfs", SetLastError = true)]
     public static partial int SyncFileSystem(SafeFileHandle file);
+
+    /// <summary>With <see cref="BeginWriteBack"/> and the length 0, begins to write a file's dirty pages, and does not wait.</summary>
+    [LibraryImport("libc", EntryPoint = "sync_file_range", SetLastError = true)]
+    public static partial int SyncRange(SafeFileHandle file, long offset, long length, uint flags);
 
     /// <summary>Makes a whole file's blocks also those of another file, from an offset on.</summary>
     public static int Clone(SafeFileHandle source, SafeFileHandle target, long offset)

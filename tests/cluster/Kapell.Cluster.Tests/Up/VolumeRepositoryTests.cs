@@ -194,6 +194,15 @@ public sealed class VolumeRepositoryTests : IAsyncDisposable
         _clock.Jump(TimeSpan.FromDays(8));
         await SaveAsync();
         Assert.Equal(4, await UploadAsync());
+
+        // A pack that is damaged before its upload stays out, and the next backup replaces it.
+        Write("note", MiB);
+        File.Delete(await SaveAsync());
+        string pack = Packs.Single(static pack => pack.Length / MiB == 1).FullName;
+        File.WriteAllBytes(pack, [.. File.ReadAllBytes(pack).Select(static (value, at) => (byte)(at == 20 ? value ^ 1 : value))]);
+        Assert.Contains("damaged on this server", (await Assert.ThrowsAsync<UpException>(() => copies.CopyNewestAsync("one", None))).Why);
+        await SaveAsync();
+        Assert.Equal(5, await UploadAsync());
         foreach ((string name, byte[] content) in objects)
         {
             _folder.Write("bucket/" + name, "");
