@@ -29,7 +29,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
     private readonly SemaphoreSlim _turn = new(1); // keeps a restart by _containerdWatch apart from a start with new settings
     private DaemonWatch? _containerdWatch, _standbyWatch;
     private Task _watching = Task.CompletedTask;
-    private string _podNetwork = options.ClusterCidr;
+    private string _podNetwork = options.ClusterCidr, _podRange = "";
     private ImageStore? _images;
     private MirrorServer? _mirror;
     private FileLogs? _mirrorLogs;
@@ -121,7 +121,7 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
         }
 
         _hasNetwork = true;
-        await PodBridge.EnsureAsync(_layout.Bridge, podRange, options, stopping);
+        await EnsureBridgeAsync(podRange, stopping);
         await NamespaceFolder.PrepareAsync(stopping);
         if (options.Runs("routes"))
         {
@@ -167,8 +167,11 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
     {
         await InTurnAsync(() => NodeCleaner.TerminatePodsAsync(_layout, MoveGraceMax, time, output, stopping), stopping);
         await StopPodsAsync(); // the kubelet restarts the pods
-        await PodBridge.RemoveAsync(_layout.Bridge, stopping); // drops the old gateway address
-        await PodBridge.EnsureAsync(_layout.Bridge, podRange, options, stopping);
+        await InTurnAsync(async () =>
+        {
+            await PodBridge.RemoveAsync(_layout.Bridge, stopping); // drops the old gateway address
+            await EnsureBridgeAsync(podRange, stopping);
+        }, stopping);
         await StartContainerdAsync(podRange, stopping);
     }
 
@@ -281,6 +284,26 @@ internal sealed class MachineNode(ClusterOptions options, RuntimeSettings runtim
             await InTurnAsync(() => _lost!.StepAsync(stopping), stopping);
             await (_standbyWatch?.StepAsync(stopping) ?? Task.CompletedTask);
             Array.ForEach(all, static daemon => daemon.TrimLog());
+            await InTurnAsync(() => MendBridgeAsync(stopping), stopping);
+        }
+    }
+
+    private async Task EnsureBridgeAsync(string podRange, CancellationToken stopping)
+    {
+        bool isNew = !HostFacts.HasInterface(_layout.Bridge);
+        _podRange = podRange;
+        await PodBridge.EnsureAsync(_layout.Bridge, podRange, options, stopping);
+        await (isNew ? PodBridge.ReconnectAsync(_layout, stopping) : Task.CompletedTask);
+    }
+
+    /// <summary>Always reconnects the pods, because the CNI plugin may have created the bridge again for a new pod.</summary>
+    private async Task MendBridgeAsync(CancellationToken stopping)
+    {
+        if (PodBridge.FindDamage(_layout.Bridge, _podRange) is { } damage)
+        {
+            await PodBridge.EnsureAsync(_layout.Bridge, _podRange, options, stopping);
+            await PodBridge.ReconnectAsync(_layout, stopping);
+            output.WriteLine($"{time.GetUtcNow():yyyy-MM-dd HH:mm:ss}Z {damage}, which cut the pods off; that is mended");
         }
     }
 

@@ -1,5 +1,7 @@
 using System.Net;
+using System.Text.Json;
 using Kapell.Cluster.DataFolder;
+using Kapell.Machinery;
 
 namespace Kapell.Node.Runtime;
 
@@ -32,10 +34,29 @@ internal static class CniRecords
     /// <summary>The file of each reserved address, with the ID of the sandbox that holds it.</summary>
     public static IEnumerable<(string File, string Sandbox)> Addresses(ClusterLayout layout) => AddressFiles(layout)
         .Select(static file => (File: file.FullName, Sandbox: FirstLine(file.FullName)))
-        .Where(static address => address.Sandbox.Length == SandboxIdLength && address.Sandbox.All(char.IsAsciiHexDigit));
+        .Where(static address => IsSandboxId(address.Sandbox));
+
+    public static bool IsSandboxId(string text) => text.Length == SandboxIdLength && text.All(char.IsAsciiHexDigit);
 
     /// <summary>The cached results of a sandbox's interfaces, in any network.</summary>
     public static FileInfo[] ResultsOf(string sandbox) => Files(Results, $"*-{sandbox}-*");
+
+    /// <summary>The names of the host's ends of the pods' veth pairs.</summary>
+    public static IEnumerable<string> HostDevices(ClusterLayout layout) => Addresses(layout).Select(static a => a.Sandbox).Distinct()
+        .SelectMany(ResultsOf).SelectMany(InterfacesIn).Where(static name => name.StartsWith("veth", StringComparison.Ordinal));
+
+    private static IEnumerable<string> InterfacesIn(FileInfo result)
+    {
+        try
+        {
+            JsonElement cached = JsonElement.Parse(File.ReadAllBytes(result.FullName));
+            return cached.Get("result").Items("interfaces").Select(static device => device.Text("name"));
+        }
+        catch (Exception e) when (e is FileNotFoundException or JsonException)
+        {
+            return []; // The pod has just ended, or a power cut has ended it.
+        }
+    }
 
     private static IEnumerable<FileInfo> AddressFiles(ClusterLayout layout) =>
         Files(Path.Combine(layout.Cni, "ipam", NetworkOf(layout)), "*").Where(static f => IPAddress.TryParse(f.Name, out _));

@@ -94,8 +94,7 @@ internal sealed class HostPorts(ClusterLayout layout, string plugins, IEnumerabl
     {
         string network = CniRecords.NetworkOf(layout);
         Attachment[] pods = Directory.Exists(CniRecords.Results)
-            ? [.. Directory.GetFiles(CniRecords.Results, network + "-*").Select(f => Attachment.Read(f, network, File.ReadAllText(f)))
-                .OfType<Attachment>()] : [];
+            ? [.. Directory.GetFiles(CniRecords.Results, network + "-*").Select(file => TryRead(file, network)).OfType<Attachment>()] : [];
         if (pods.Length == 0)
         {
             return;
@@ -123,6 +122,19 @@ internal sealed class HostPorts(ClusterLayout layout, string plugins, IEnumerabl
             {
                 Log.HostPortsFailed(log, e.Message);
             }
+        }
+    }
+
+    /// <returns>Null also for a record that is being written or deleted, or that a power cut has torn.</returns>
+    private static Attachment? TryRead(string file, string network)
+    {
+        try
+        {
+            return Attachment.Read(file, network, File.ReadAllText(file));
+        }
+        catch (Exception e) when (e is FileNotFoundException or JsonException or FormatException)
+        {
+            return null;
         }
     }
 

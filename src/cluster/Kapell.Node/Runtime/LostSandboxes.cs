@@ -9,7 +9,8 @@ namespace Kapell.Node.Runtime;
 
 /// <summary>
 /// Removes the sandboxes that containerd no longer knows, as after the loss of its database. They would keep their addresses, and their
-/// host ports would lead nowhere. Only a sandbox that holds an address of this cluster counts.
+/// host ports would lead nowhere. Processes are killed only in a sandbox that holds an address of this cluster; any other
+/// shim must be idle.
 /// </summary>
 /// <param name="plugins">The folder of the CNI plugins.</param>
 [SupportedOSPlatform("linux")]
@@ -19,7 +20,8 @@ internal sealed class LostSandboxes(ClusterLayout layout, string plugins, TimePr
     private string _lastFault = "";
 
     /// <summary>Notes the sandboxes to check. None may be starting: it has its address before containerd lists it.</summary>
-    public void Remember() => _unchecked = [.. CniRecords.Addresses(layout).Select(static address => address.Sandbox).Distinct()];
+    public void Remember() =>
+        _unchecked = [.. CniRecords.Addresses(layout).Select(static address => address.Sandbox).Union(new Shims(layout).Sandboxes())];
 
     /// <summary>Removes those of the noted sandboxes that are lost. A failure is reported, and the next step tries again.</summary>
     public async Task StepAsync(CancellationToken stopping)
@@ -49,7 +51,13 @@ internal sealed class LostSandboxes(ClusterLayout layout, string plugins, TimePr
     /// <summary>The address goes last, so that an interrupted removal is repeated.</summary>
     private async Task RemoveAsync(string sandbox, CancellationToken stopping)
     {
-        await new Shims(layout).KillAsync(sandbox, time, stopping);
+        Shims shims = new(layout);
+        if (!CniRecords.Addresses(layout).Any(a => a.Sandbox == sandbox) && shims.List(sandbox).SelectMany(Shims.Children).Any())
+        {
+            return; // The kubelet kills the containers of a pod on the host's network, and the next start of containerd ends the shim.
+        }
+
+        await shims.KillAsync(sandbox, time, stopping);
         foreach (FileInfo result in CniRecords.ResultsOf(sandbox))
         {
             await DisconnectAsync(result, stopping);

@@ -74,6 +74,45 @@ internal static class PodBridge
         }
     }
 
+    /// <summary>
+    /// Finds what another program has undone of <see cref="EnsureAsync"/>, as a reload of the sysctls or of the network does. A bridge
+    /// loses its routes when it goes down, is deleted or loses its address.
+    /// </summary>
+    /// <returns>Null if nothing.</returns>
+    public static string? FindDamage(string name, string podRange)
+    {
+        const string SimulatedPodsInHex = "000000F0";
+        bool hasIpv4 = DualStack.Items(podRange).Any(static range => !DualStack.HasIpv6(range));
+        bool hasRoute = hasIpv4
+            ? File.ReadLines("/proc/net/route").Any(line => line.StartsWith($"{name}\t{SimulatedPodsInHex}", StringComparison.Ordinal))
+            : File.ReadLines("/proc/net/ipv6_route").Any(line => line.EndsWith(name, StringComparison.Ordinal));
+        if (!hasRoute)
+        {
+            return $"the pods' bridge {name} was down or gone";
+        }
+
+        string[] switches = [.. Directory.GetFiles(Sysctls, "bridge-nf-call-ip*tables"), .. DualStack.Items(podRange)
+            .Select(static range => DualStack.HasIpv6(range) ? "/proc/sys/net/ipv6/conf/all/forwarding" : "/proc/sys/net/ipv4/ip_forward")];
+        return Array.Find(switches, static file => File.ReadAllText(file).Trim() == "0") is { } off ? $"{off} was 0" : null;
+    }
+
+    /// <summary>Plugs the running pods into a bridge that was created again.</summary>
+    public static async Task ReconnectAsync(ClusterLayout layout, CancellationToken stopping)
+    {
+        foreach (string device in CniRecords.HostDevices(layout).Where(HostFacts.HasInterface))
+        {
+            try
+            {
+                await IpAsync(["link", "set", device, "master", layout.Bridge], stopping);
+                await IpAsync(["link", "set", device, "type", "bridge_slave", "hairpin", "on"], stopping);
+            }
+            catch (CommandFailedException) when (!HostFacts.HasInterface(device))
+            {
+                // Its pod has ended meanwhile.
+            }
+        }
+    }
+
     /// <summary>Passes bridged packets of both IP families to netfilter: pods of an IPv4 cluster have link-local addresses too.</summary>
     /// <param name="sysctls">The folder of the bridge's sysctls. A kernel without IPv6 lacks that family's file.</param>
     public static void EnableFilters(string sysctls)

@@ -46,6 +46,11 @@ internal sealed class Shims(ClusterLayout layout)
         return shims.Length;
     }
 
+    /// <summary>The sandboxes of the shims of runc, which serves a whole pod with one.</summary>
+    public IEnumerable<string> Sandboxes() => List().Select(static pid => Read($"/proc/{pid}/cmdline").Split('\0'))
+        .Where(static words => words[0].EndsWith("containerd-shim-runc-v2", StringComparison.Ordinal))
+        .SelectMany(static words => words.SkipWhile(static word => word != "-id").Skip(1).Take(1)).Where(CniRecords.IsSandboxId);
+
     /// <summary>The children of all threads of a process; none if it has ended.</summary>
     public static IEnumerable<int> Children(int pid)
     {
