@@ -46,6 +46,7 @@ public sealed class TwoNodeTests
         await PodsReachEachOtherAsync(server, one, two);
         await ServicesLeadToBothAsync(server, node, one);
         await LocalTrafficPolicyHoldsAsync(server, one, two);
+        await TheNetworkComesBackAsync(server, node, two);
         await APodRestartsForAResizeAsync(server);
         await AVolumeLiesOnItsNodeAsync(server, node);
         await ADeletedClaimReturnsWithItsFilesAsync(server, node);
@@ -179,6 +180,15 @@ public sealed class TwoNodeTests
         await node.UntilAsync("^kept$", "cat /var/lib/kapell/volumes/*/file");
     }
 
+    private static async Task TheNetworkComesBackAsync(Shell server, Shell node, WebPod pod)
+    {
+        const string Switches = "net.ipv4.ip_forward net.bridge.bridge-nf-call-iptables";
+        await node.RunAsync($"for name in {Switches}; do sysctl -w $name=0; done");
+        await node.UntilAsync("^1 1$", $"sysctl -n {Switches} | xargs");
+        await node.RunAsync("ip link delete $(ip -o link show type bridge | grep -o 'kap[0-9a-f]*' | head -1)");
+        await server.UntilAsync($"curl --noproxy '*' -fsS -m 3 {pod.Address}/name");
+    }
+
     private static async Task ALostContainerEndsBeforeItsSuccessorStartsAsync(Shell server, Shell node)
     {
         const string Writers = "pgrep -f '^sleep 2d'";
@@ -186,8 +196,11 @@ public sealed class TwoNodeTests
             {apiVersion: v1, kind: Pod, metadata: {name: lost}, spec: {nodeName: node1, terminationGracePeriodSeconds: 0,
               containers: [{name: a, image: busybox, command: [sleep, 2d]},
                 {name: b, image: nginx, ports: [{containerPort: 80, hostPort: 8088}]}]}}
+            ---
+            {apiVersion: v1, kind: Pod, metadata: {name: once}, spec: {nodeName: node1, restartPolicy: Never,
+              containers: [{name: a, image: busybox, command: [sleep, 4d]}]}}
             """);
-        await server.RunAsync("kubectl wait --for=condition=Ready pod/lost --timeout=3m");
+        await server.RunAsync("kubectl wait --for=condition=Ready pod/lost pod/once --timeout=3m");
         await ALostRunKeepsItsNumberAsync(server, node);
         string lost = await node.RunAsync(Writers);
         await node.RunAsync("""
@@ -198,6 +211,8 @@ public sealed class TwoNodeTests
         Assert.Single(writers.Split('\n', StringSplitOptions.RemoveEmptyEntries));
         await server.UntilAsync("curl --noproxy '*' -fsS -m 3 $(kubectl get pod lost -o 'jsonpath={.status.hostIP}'):8088");
         await node.UntilAsync("^1$", "iptables -w -t nat -S | grep -c -e '--dport 8088 -j DNAT'");
+        await server.UntilAsync("^Failed$", "kubectl get pod once -o 'jsonpath={.status.phase}'");
+        await node.RunAsync("! pgrep -f '^sleep 4d'");
     }
 
     /// <summary>containerd would never start again with two runs of one number in its database.</summary>

@@ -36,7 +36,7 @@ internal sealed record PodActions
 internal static class PodPlanner
 {
     /// <summary>The exit code of a container killed by SIGKILL.</summary>
-    private const int Killed = 137;
+    public const int Killed = 137;
 
     public static PodActions Plan(Pod pod, RuntimePod runtime, Func<string, ProbeVerdicts> verdicts)
     {
