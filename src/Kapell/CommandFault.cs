@@ -18,7 +18,7 @@ internal static class CommandFault
         FlagException flag => new(e.Message + (flag.Meant is null ? "" : $"; did you mean {flag.Meant}?"), $"kapell {command} --help"),
         DirectoryNotFoundException => new(e.Message, "create the folder, or mount its disk; no part of its path may be a file"),
         InvalidDataException => new(e.Message, "if the file is damaged, use another copy"),
-        IOException => new(e.Message, "is the disk full, or does the folder belong to another user?"),
+        IOException => new(e.Message, "is the disk full (see df and df -i), or does the folder belong to another user?"),
         UnauthorizedAccessException => new(e.Message, "run it as the user who started the cluster, or with sudo"),
         KubeconfigException => new(e.Message, "name another file with --kubeconfig or KUBECONFIG"),
         StatusException or TimeoutException => new(e.Message, IsItUp),

@@ -1,3 +1,5 @@
+using Kapell.Base;
+using Kapell.Kubelet.Usage;
 using Kapell.Storage;
 
 namespace Kapell.Cluster.DataFolder;
@@ -10,17 +12,24 @@ internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
     private const double LowShare = 0.05;
     private const long LogBytesMin = 64L << 20, LogBytesMax = 1L << 30;
     private const long StartBytes = 16 << 20;
-    private const int LogParts = 32;
+    private const int LogParts = 32, LowInodesMax = 100_000;
 
     /// <summary>
     /// True if less than 5% of the disk is free. The threshold is between 512 MiB and 5 GiB: 5% of a large disk lasts for days.
     /// </summary>
-    public bool IsLow => FreeBytes < Math.Clamp((long)(TotalBytes * LowShare), LowMin, LowMax);
+    public bool IsLow => LacksInodes || FreeBytes < Math.Clamp((long)(TotalBytes * LowShare), LowMin, LowMax);
+
+    /// <summary>The free and all inodes; both 0 on a file system without a limit.</summary>
+    public (long Free, long All) Inodes { get; init; }
+
+    private bool LacksInodes => Inodes.Free < Math.Min((long)(Inodes.All * LowShare), LowInodesMax);
 
     /// <summary>The warning for low disk space, with the remedy.</summary>
-    public UpException Warning => new(
-        $"the disk under {Folder} has {FreeBytes >> 20} MiB left of {TotalBytes >> 20}; when it is full, this server takes no new objects",
-        "make room there: kubectl delete what is not needed, or enlarge the disk");
+    public UpException Warning => LacksInodes
+        ? new($"the disk under {Folder} has {Inodes.Free} inodes left of {Inodes.All}; without any, this server stops",
+            $"delete files there; du --inodes --threshold 1000 {ShellText.Quote(Folder)} shows the folders that have many")
+        : new($"the disk under {Folder} has {FreeBytes >> 20} MiB left of {TotalBytes >> 20}; when it is full, this server takes no new "
+            + "objects", "make room there: kubectl delete what is not needed, or enlarge the disk");
 
     /// <summary>The default ceiling of each of audit log, history and change logs. Some file systems report no size.</summary>
     public long LogBytes => TotalBytes > 0 ? Math.Clamp(TotalBytes / LogParts, LogBytesMin, LogBytesMax) : LogBytesMax;
@@ -43,6 +52,10 @@ internal sealed record DiskSpace(string Folder, long FreeBytes, long TotalBytes)
     public static DiskSpace Of(ClusterLayout layout)
     {
         DriveInfo drive = new(layout.DataDir);
-        return new DiskSpace(layout.DataDir, drive.AvailableFreeSpace, drive.TotalSize);
+        FileSystemUsage? usage = Platform.IsLinux ? FileSystemUsage.Of(layout.DataDir) : null;
+        return new DiskSpace(layout.DataDir, drive.AvailableFreeSpace, drive.TotalSize)
+        {
+            Inodes = (usage?.InodesFree ?? 0, usage?.Inodes ?? 0),
+        };
     }
 }

@@ -23,7 +23,7 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
     /// <summary>The disk is short when less than a fifth of it is free, within these bounds.</summary>
     private const long ShortMin = 512L << 20, ShortMax = 5L << 30;
 
-    /// <summary>A folder is measured again after this many times the duration of its last walk.</summary>
+    /// <summary>A folder is measured again after this many times its last walk, or once an eighth of the room is gone.</summary>
     private const int WalkPauses = 20;
 
     /// <summary>Growth counts for this long, so that a database that has weeks of room left keeps running.</summary>
@@ -166,7 +166,8 @@ internal sealed class ClaimOverruns(KubeletOptions options, Func<string, FileSys
             known = null; // Bytes and inodes cannot be compared.
         }
 
-        if (known is not null && time.GetElapsedTime(known.Last.At) < known.Last.Took * WalkPauses)
+        if (known is not null && time.GetElapsedTime(known.Last.At) < known.Last.Took * WalkPauses
+            && disk.AvailableBytes >= known.Last.Available / 8 * 7)
         {
             return known;
         }

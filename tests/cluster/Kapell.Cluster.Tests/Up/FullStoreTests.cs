@@ -135,5 +135,13 @@ public sealed class FullStoreTests
     public void The_ceiling_of_each_log_follows_the_disk(long gibibytes, long mebibytes) =>
         Assert.Equal(mebibytes << 20, new DiskSpace("/", 0, gibibytes << 30).LogBytes);
 
+    [Fact]
+    public void A_disk_without_inodes_is_full_whatever_its_bytes()
+    {
+        DiskSpace roomy = new("/data", 90L << 30, 100L << 30), full = roomy with { Inodes = (3, 6_000_000) };
+        Assert.Equal((false, false, true), (roomy.IsLow, (roomy with { Inodes = (200_000, 6_000_000) }).IsLow, full.IsLow));
+        Assert.Contains("du --inodes", full.Warning.NextStep, StringComparison.Ordinal);
+    }
+
     private static ComponentFlag Quota(int mebibytes) => new("etcd", "quota-backend-bytes", $"{mebibytes << 20}");
 }

@@ -77,6 +77,16 @@ public sealed class ClaimOverrunTests : IDisposable
     }
 
     [Fact]
+    public void A_volume_whose_walk_is_slow_is_measured_again_when_the_room_shrinks()
+    {
+        _time.AutoAdvanceAmount = TimeSpan.FromSeconds(2);
+        _disk = _disk with { AvailableBytes = 6 * MiB };
+        Assert.Null(Find());
+        Grow("runaway", 4);
+        Assert.Equal("furthest", Find()?.PodUids.Single());
+    }
+
+    [Fact]
     public void A_volume_that_grows_slowly_keeps_running()
     {
         _disk = _disk with { AvailableBytes = 14 * MiB };
