@@ -6,7 +6,6 @@ using Kapell.Cluster;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
-using Kapell.Cluster.Volumes;
 using Kapell.Lifecycle;
 using Kapell.Node.Status;
 using Kapell.S3;

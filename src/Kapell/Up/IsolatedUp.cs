@@ -35,6 +35,11 @@ internal sealed class IsolatedUp(UpOptions options, StartPlan plan, string pods,
 
     public async Task<int> RunAsync()
     {
+        if (options.Cluster.Backup.Folder.Length > 0)
+        {
+            throw new UpException("an isolated node cannot reach the folder of --backup-dir", "use kapell backup copy-to, or save FILE");
+        }
+
         int code = await RunLockedAsync();
         return _nextProgram is null ? code : await ProgramExchange.RunAsync(_layout, _nextProgram, output);
     }

@@ -47,7 +47,7 @@ internal sealed class VolumeList(ClusterLayout layout, KubeClient client, string
     private static string[] RowOf(ClaimReport claim, long? used, DateTimeOffset now)
     {
         string copies = string.Join(", ", claim.Copies
-            .Select(copy => $"{VolumeCopy.AgeOf(copy.Time, now)} old {(copy.Place == CopyReports.Bucket ? "in" : "on")} {copy.Place}")
+            .Select(copy => $"{SavedCopy.AgeOf(copy.Time, now)} old {(copy.Place == CopyReports.Bucket ? "in" : "on")} {copy.Place}")
             .DefaultIfEmpty(claim.Claim.IsProvisioned ? "none" : "none: not of local-path"));
         return [claim.Claim.Name, claim.Claim.Node + (VolumeHold.Of(claim.Volume) is null ? "" : " (held)"),
             used is null ? "?" : $"{used >> 20}Mi", claim.Volume.Spec.Get("capacity").Text("storage"), claim.Period?.Text ?? "-",

@@ -2,6 +2,7 @@ using System.Runtime.Versioning;
 using Kapell.Base;
 using Kapell.Cli.Settings;
 using Kapell.Client;
+using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Volumes;
@@ -178,7 +179,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
     {
         Dictionary<LocalClaim, KubeObject> volumes = await ClaimGroup.ListAsync(client, stopping);
         LocalClaim claim = ClaimGroup.Find(volumes.Keys, name);
-        VolumeCopy copy = VolumeCopy.Best(new VolumeCopies(layout, time).Of(claim.Volume), at)
+        SavedCopy copy = SavedCopy.Best(new VolumeCopies(layout, time).Of(claim.Volume), at)
             ?? throw new UpException($"this server has no copy of {name} from {at.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z or before",
                 "choose a later moment, or a server that kapell volumes names");
         ClaimRewind rewind = new(client, layout, Timeout, time, output) { Progress = Console.Error.WriteLine };

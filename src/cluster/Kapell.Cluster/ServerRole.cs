@@ -178,11 +178,6 @@ internal sealed class ServerRole : MachineRole
     public override void CheckFolder()
     {
         new CopyIdentity(Layout).RefuseOriginalAddress(Options.VirtualIp);
-        if (Options.Backup.Folder.Length > 0 && Layout.IsInNode)
-        {
-            throw new UpException("an isolated node cannot reach the folder of --backup-dir", "use kapell backup copy-to, or save FILE");
-        }
-
         if (File.Exists(Layout.JoinedFile))
         {
             throw new UpException($"{Layout.DataDir} holds a node of another machine's cluster",

@@ -4,7 +4,6 @@ using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Servers;
-using Kapell.Cluster.Volumes;
 using Kapell.Etcd.Client;
 using Kapell.Storage.Backups;
 using Kapell.Storage.Memory;
@@ -33,7 +32,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     private volatile Attempt? _ended; // of the backup whose log cannot be extended
     private TimeSpan _retryAfter; // while the backups lack claims; doubles with each
     private volatile bool _hasNewCopies;
-    private volatile IReadOnlyList<VolumeCopy> _uploaded = [];
+    private volatile IReadOnlyList<SavedCopy> _uploaded = [];
     private BackupLogWriter? _log;
 
     /// <summary>See <see cref="StoreMembers.Own"/>.</summary>
@@ -63,7 +62,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     public VolumeCopies Copies { get; } = new(layout, time);
 
     /// <summary>Those of <see cref="Copies"/> that the bucket had after the last upload.</summary>
-    public IReadOnlyList<VolumeCopy> Uploaded => _uploaded;
+    public IReadOnlyList<SavedCopy> Uploaded => _uploaded;
 
     /// <summary>The size of a log that triggers a new backup. A restore holds the log's changes in memory, beside the store.</summary>
     private long LogBytesPerBackup => MemoryBudget.OfProcess.Share(8, LogBytesMax / 4);
@@ -187,7 +186,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
             try
             {
                 _hasNewCopies = false;
-                VolumeCopy[] present = [.. Copies.List().Where(copy => copies.TakesRepository || copy.Backup == newest.FullName)];
+                SavedCopy[] present = [.. Copies.List().Where(copy => copies.TakesRepository || copy.Backup == newest.FullName)];
                 await (isDue ? copies.CopyNewestAsync(server, stopping) : copies.CopyRepositoriesAsync(server, stopping));
                 (_copy, _uploaded) = (isDue ? Now(newest, LongPause, null) : _copy, present);
             }

@@ -4,7 +4,6 @@ using Kapell.Client;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Cluster.Restic;
-using Kapell.Cluster.Volumes;
 using Kapell.Kubelet.Trees;
 using Kapell.Lifecycle;
 

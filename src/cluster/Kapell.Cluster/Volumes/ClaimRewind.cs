@@ -48,7 +48,7 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
     }
 
     /// <summary>Replaces a claim's files. Its node keeps the former ones among its <see cref="DeletedVolumes"/>.</summary>
-    public async Task ReplaceAsync(ClaimGroup group, VolumeCopy copy, string scratch, CancellationToken stopping)
+    public async Task ReplaceAsync(ClaimGroup group, SavedCopy copy, string scratch, CancellationToken stopping)
     {
         HeldClaims held = new(client, _nodes, group, limit, time);
         try
@@ -69,7 +69,7 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
     /// <summary>Creates a claim like another, with a copy's files. Its volume is held until then, so no pod starts on less.</summary>
     /// <param name="volume">The volume of <paramref name="original"/>.</param>
     public async Task CreateAsync(
-        ObjectKey key, LocalClaim original, KubeObject volume, VolumeCopy copy, string scratch, CancellationToken stopping)
+        ObjectKey key, LocalClaim original, KubeObject volume, SavedCopy copy, string scratch, CancellationToken stopping)
     {
         KubeObject claim = await client.FindAsync(Resources.PersistentVolumeClaims, key, stopping)
             ?? await client.CreateAsync(Resources.PersistentVolumeClaims, key.Namespace, NewClaim(key, volume), stopping);
@@ -114,7 +114,7 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
         return new JsonObject { ["metadata"] = new JsonObject { ["name"] = made.Volume, ["annotations"] = annotations }, ["spec"] = spec };
     }
 
-    private async Task FillAsync(LocalClaim claim, VolumeCopy copy, string hold, string scratch, CancellationToken stopping)
+    private async Task FillAsync(LocalClaim claim, SavedCopy copy, string hold, string scratch, CancellationToken stopping)
     {
         try
         {

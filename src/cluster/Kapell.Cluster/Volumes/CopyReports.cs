@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Kapell.Client;
+using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
 using Kapell.Component;
@@ -36,8 +37,8 @@ internal static class CopyReports
     private const string Label = "kapell.io/copies", Namespace = "kube-system";
 
     /// <summary>Lists the newest copy of each volume.</summary>
-    public static IEnumerable<PlacedCopy> Newest(IEnumerable<VolumeCopy> copies, string place, DateTimeOffset now) =>
-        copies.GroupBy(static copy => copy.Volume).Select(all => VolumeCopy.Best(all, now)).OfType<VolumeCopy>()
+    public static IEnumerable<PlacedCopy> Newest(IEnumerable<SavedCopy> copies, string place, DateTimeOffset now) =>
+        copies.GroupBy(static copy => copy.Volume).Select(all => SavedCopy.Best(all, now)).OfType<SavedCopy>()
             .Select(copy => new PlacedCopy(copy.Volume, place, copy.Time));
 
     /// <summary>The text of a server's report, with a line for each copy.</summary>

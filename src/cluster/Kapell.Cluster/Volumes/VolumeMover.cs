@@ -16,13 +16,13 @@ namespace Kapell.Cluster.Volumes;
 
 /// <summary>A checked move of some claims to one node.</summary>
 /// <param name="Copies">The copy that stands in for each claim of a lost node.</param>
-internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDictionary<LocalClaim, VolumeCopy> Copies)
+internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDictionary<LocalClaim, SavedCopy> Copies)
 {
     /// <summary>The bytes that the target gets from living nodes.</summary>
     public long Bytes { get; init; }
 
     public IEnumerable<string> Describe(DateTimeOffset now) => Group.Claims.Select(claim => VisibleText.Line(
-        Copies.TryGetValue(claim, out VolumeCopy? copy)
+        Copies.TryGetValue(claim, out SavedCopy? copy)
             ? $"{claim.Name} goes to {Target} as of {copy.Describe(now)}; what was written on {claim.Node} since then is lost"
             : $"{claim.Name} {(claim.Node == Target ? "stays on" : $"goes from {claim.Node} to")} {Target}"));
 }
@@ -55,7 +55,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
     public async Task<VolumeMove> PlanAsync(
         ClaimGroup group, IReadOnlyDictionary<LocalClaim, KubeObject> volumes, string? target, CancellationToken stopping)
     {
-        Dictionary<LocalClaim, VolumeCopy> copies = [];
+        Dictionary<LocalClaim, SavedCopy> copies = [];
         if (target is not null && group.Claims.All(claim => claim.Node == target))
         {
             return new VolumeMove(group, target, copies);
@@ -76,7 +76,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
 
             if (await IsLostAsync(claim, stopping))
             {
-                copies[claim] = VolumeCopy.Best(new VolumeCopies(layout, time).Of(claim.Volume), time.GetUtcNow())
+                copies[claim] = SavedCopy.Best(new VolumeCopies(layout, time).Of(claim.Volume), time.GetUtcNow())
                     ?? throw new UpException($"{claim.Node} does not answer, and this server has no copy of the claim {claim.Name}",
                         $"start {claim.Node}, or try a server that kapell volumes names");
             }
@@ -127,7 +127,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         Task<string?> FillAsync(IEnumerable<TreeEntry> entries) => _nodes.FillAsync(claim with { Node = move.Target },
             new VolumeProgress(time, Progress).Follow("moving " + claim.Name, entries, stopping), hold, stopping);
 
-        if (move.Copies.TryGetValue(claim, out VolumeCopy? copy))
+        if (move.Copies.TryGetValue(claim, out SavedCopy? copy))
         {
             if (await FillAsync(copy.Read(scratch)) is { } flaw)
             {

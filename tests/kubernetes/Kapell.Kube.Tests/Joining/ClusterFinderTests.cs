@@ -124,11 +124,7 @@ public sealed class ClusterFinderTests : IAsyncLifetime
         FakeTimeProvider time = new();
         DateTimeOffset began = time.GetUtcNow();
         Task<ClusterFacts> finding = ClusterFinder.FindAsync(new Uri($"https://{silent.LocalEndpoint}"), Token, "", time, None);
-        while (!finding.IsCompleted)
-        {
-            time.Advance(TimeSpan.FromSeconds(1));
-            await Task.WhenAny(finding, Task.Delay(TimeSpan.FromMilliseconds(10), None));
-        }
+        await Wait.AdvancingAsync(() => time.Advance(TimeSpan.FromSeconds(1)), () => Task.FromResult(finding.IsCompleted));
 
         Assert.Contains("did not answer within", (await Assert.ThrowsAsync<UpException>(() => finding)).Message, StringComparison.Ordinal);
         Assert.True(time.GetUtcNow() - began >= TimeSpan.FromSeconds(45));

@@ -1,7 +1,7 @@
 using Kapell.Base;
 using Kapell.Client;
 
-namespace Kapell.Cluster.Volumes;
+namespace Kapell.Cluster.Backups;
 
 /// <summary>A claim's annotation that gives its files a period of their own, or leaves them out of the backups.</summary>
 internal sealed record CopyPeriod(string Text)

@@ -1,21 +1,20 @@
 using Kapell.Base;
-using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Restic;
 using Kapell.Kubelet.Trees;
 
-namespace Kapell.Cluster.Volumes;
+namespace Kapell.Cluster.Backups;
 
 /// <summary>A copy of a volume on this server: a section of a backup, or a snapshot from between backups.</summary>
 /// <param name="IsWhole">False if it lacks files, or is not of one moment.</param>
 /// <param name="Read">Gives the entries, with a folder for temporary files.</param>
-internal sealed record VolumeCopy(string Volume, DateTimeOffset Time, bool IsWhole, Func<string, IEnumerable<TreeEntry>> Read)
+internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhole, Func<string, IEnumerable<TreeEntry>> Read)
 {
     /// <summary>The backup's path; null for a snapshot from between backups.</summary>
     public string? Backup { get; init; }
 
     /// <summary>Chooses the newest whole copy up to a time, or else the newest.</summary>
-    public static VolumeCopy? Best(IEnumerable<VolumeCopy> copies, DateTimeOffset at) =>
+    public static SavedCopy? Best(IEnumerable<SavedCopy> copies, DateTimeOffset at) =>
         copies.Where(copy => copy.Time <= at).MaxBy(static copy => (copy.IsWhole, copy.Time));
 
     public static string AgeOf(DateTimeOffset at, DateTimeOffset now) => (now - at) switch
@@ -34,15 +33,15 @@ internal sealed record VolumeCopy(string Volume, DateTimeOffset Time, bool IsWho
 internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
 {
     private readonly Lock _lock = new();
-    private Dictionary<string, VolumeCopy[]> _known = [];
+    private Dictionary<string, SavedCopy[]> _known = [];
 
-    public IEnumerable<VolumeCopy> Of(string volume) => List().Where(copy => copy.Volume == volume);
+    public IEnumerable<SavedCopy> Of(string volume) => List().Where(copy => copy.Volume == volume);
 
-    public List<VolumeCopy> List()
+    public List<SavedCopy> List()
     {
         lock (_lock)
         {
-            Dictionary<string, VolumeCopy[]> found = [];
+            Dictionary<string, SavedCopy[]> found = [];
             foreach (FileInfo backup in ClusterBackup.List(layout.Backups))
             {
                 string key = $"{backup.FullName} {backup.LastWriteTimeUtc.Ticks}";
@@ -63,7 +62,7 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
         }
     }
 
-    private static VolumeCopy[] InSnapshot(Repository repository, string phrase, BlobId id)
+    private static SavedCopy[] InSnapshot(Repository repository, string phrase, BlobId id)
     {
         try
         {
@@ -97,11 +96,11 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
     }
 
     /// <summary>The volumes of a backup in format 1 have no sections. Only <c>kapell restore</c> reads those.</summary>
-    private IEnumerable<VolumeCopy> InBackup(FileInfo file) =>
+    private IEnumerable<SavedCopy> InBackup(FileInfo file) =>
         from backup in BackupContents.Of([file], [BackupPhrase.Ensure(layout), .. BackupPhrase.Former(layout)], time)
         from row in backup.Volumes.Values
         where row.Offset > 0
-        select new VolumeCopy(row.Volume, backup.Time, !row.HasFailed, scratch => ReadSection(backup, row, scratch))
+        select new SavedCopy(row.Volume, backup.Time, !row.HasFailed, scratch => ReadSection(backup, row, scratch))
         {
             Backup = backup.File,
         };
