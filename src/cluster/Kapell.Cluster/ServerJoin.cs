@@ -33,7 +33,8 @@ internal sealed class ServerJoin(ClusterLayout layout, JoinRequest invitation, C
         FormatStamp.Check(layout, BuildFacts.Version);
         using InstanceLock locked = InstanceLock.Take(layout);
         MachineCheck.Prepare(layout);
-        ClusterFacts cluster = await ClusterFinder.FindAsync(invitation.Server, invitation.Token, invitation.AuthorityHash, time, stopping);
+        ClusterFacts cluster = await ClusterFinder.FindAsync(
+            invitation.Server, invitation.Token, invitation.AuthorityHash, time, stopping, patience: TimeSpan.FromSeconds(45));
         string own = NodeAddresses.OfJoining(cluster.Settings.ClusterCidr, node, () => HostFacts.AddressTowards(invitation.Server));
         using ECDsa key = Key();
         string name = "kapell-server-" + Convert.ToHexStringLower(SHA256.HashData(

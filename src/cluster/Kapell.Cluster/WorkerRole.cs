@@ -133,7 +133,8 @@ internal sealed class WorkerRole(
 
     private async Task<string> FindClusterAsync(CancellationToken stopping)
     {
-        (_cluster, string note) = await new ClusterChoice(Layout, Options.NodeName, Time).FindAsync(invitation, stopping);
+        ClusterChoice choice = new(Layout, Options.NodeName, patience: Options.ReadyTimeout / 2, Time);
+        (_cluster, string note) = await choice.FindAsync(invitation, stopping);
         return _cluster.Server + note;
     }
 

@@ -3,7 +3,8 @@ using Kapell.Cluster.DataFolder;
 namespace Kapell.Cluster.Joining;
 
 /// <summary>Decides which cluster a starting worker belongs to: the one saved in its data folder, or an invitation's.</summary>
-internal sealed class ClusterChoice(ClusterLayout layout, string nodeName, TimeProvider time)
+/// <param name="patience">For how long a busy server is asked again, if there is no saved cluster to fall back on.</param>
+internal sealed class ClusterChoice(ClusterLayout layout, string nodeName, TimeSpan patience, TimeProvider time)
 {
     private readonly NodeCertificates _certificates = new(layout, nodeName, time);
 
@@ -35,8 +36,8 @@ internal sealed class ClusterChoice(ClusterLayout layout, string nodeName, TimeP
 
         try
         {
-            ClusterFacts found = await ClusterFinder.FindAsync(
-                invitation.Server, invitation.Token, invitation.AuthorityHash, time, stopping, invitation.ServerName);
+            ClusterFacts found = await ClusterFinder.FindAsync(invitation.Server, invitation.Token, invitation.AuthorityHash, time,
+                stopping, invitation.ServerName, usable is null ? patience : TimeSpan.Zero);
             return (found, "");
         }
         catch (UpException e) when (usable is not null)

@@ -18,16 +18,16 @@ namespace Kapell.Cluster.Joining;
 internal static class ClusterFinder
 {
     private const string InviteAgain = "run kapell invite on a machine of the cluster, and use the command that it prints";
-    private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(10), BusyMax = TimeSpan.FromSeconds(45);
-    private static readonly TimeSpan AskEvery = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(10), AskEvery = TimeSpan.FromMilliseconds(500);
 
     /// <param name="server">The API server, <c>https://HOST:PORT</c>.</param>
     /// <param name="token">The bootstrap token, <c>ID.SECRET</c>.</param>
     /// <param name="authorityHash"><c>sha256:HEX</c> of the CA's public key. Empty: any CA that the token signs is trusted.</param>
     /// <param name="serverName">See <see cref="JoinRequest.ServerName"/>.</param>
+    /// <param name="patience">For how long a server that is silent or busy is asked again.</param>
     /// <exception cref="UpException">The cluster cannot be reached, does not know the token, or is another one.</exception>
     public static async Task<ClusterFacts> FindAsync(Uri server, string token, string authorityHash, TimeProvider time,
-        CancellationToken stopping, string serverName = "")
+        CancellationToken stopping, string serverName = "", TimeSpan patience = default)
     {
         if (!server.IsAbsoluteUri || server.Scheme != Uri.UriSchemeHttps)
         {
@@ -43,7 +43,7 @@ internal static class ClusterFinder
 
         string place = server.GetLeftPart(UriPartial.Authority);
         RestConfig config = new() { Server = new Uri(place), Timeout = AnswerMax, TlsServerName = serverName };
-        KubeObject said = await ReadAsync(config with { InsecureSkipTlsVerify = true }, time, stopping);
+        KubeObject said = await ReadAsync(config with { InsecureSkipTlsVerify = true }, patience, time, stopping);
         X509Certificate2Collection authorities = Authorities(Checked(said, word, place), place);
         if (authorityHash.Length > 0)
         {
@@ -56,7 +56,7 @@ internal static class ClusterFinder
             }
         }
 
-        KubeObject info = await ReadAsync(config with { Authorities = authorities, BearerToken = token }, time, stopping);
+        KubeObject info = await ReadAsync(config with { Authorities = authorities, BearerToken = token }, patience, time, stopping);
         NodeSettings settings = NodeSettings.Read(info.Root.Get("data").Text(NodeSettings.FileName))
             ?? throw new UpException($"the cluster at {place} publishes no pod and service CIDRs in cluster-info", InviteAgain);
         return new ClusterFacts(place, Authorities(info, place).ExportCertificatePems() + "\n", settings) { ServerName = serverName };
@@ -91,12 +91,12 @@ internal static class ClusterFinder
             : throw new UpException($"cluster-info of the cluster at {server} has no CA certificate", InviteAgain);
     }
 
-    private static async Task<KubeObject> ReadAsync(RestConfig config, TimeProvider time, CancellationToken stopping)
+    private static async Task<KubeObject> ReadAsync(RestConfig config, TimeSpan patience, TimeProvider time, CancellationToken stopping)
     {
         string server = config.Server.GetLeftPart(UriPartial.Authority);
         try
         {
-            return await ReadPatientlyAsync(config, time, stopping);
+            return await ReadPatientlyAsync(config, patience, time, stopping);
         }
         catch (StatusException e) when (e.Code == 401 && config.BearerToken.Length > 0)
         {
@@ -122,7 +122,8 @@ internal static class ClusterFinder
     }
 
     /// <summary>A server that is busy, or whose store is between two leaders, answers a later request.</summary>
-    private static async Task<KubeObject> ReadPatientlyAsync(RestConfig config, TimeProvider time, CancellationToken stopping)
+    private static async Task<KubeObject> ReadPatientlyAsync(
+        RestConfig config, TimeSpan patience, TimeProvider time, CancellationToken stopping)
     {
         long began = time.GetTimestamp();
         while (true)
@@ -133,7 +134,7 @@ internal static class ClusterFinder
                 return await client.GetAsync(Resources.ConfigMaps, ClusterInfo.Key, stopping);
             }
             catch (Exception e) when (e is TimeoutException or StatusException { Code: 429 or >= 500 }
-                && time.GetElapsedTime(began) < BusyMax)
+                && time.GetElapsedTime(began) < patience)
             {
                 await time.DelayAsync(AskEvery, stopping);
             }

@@ -123,7 +123,8 @@ public sealed class ClusterFinderTests : IAsyncLifetime
         silent.Start();
         FakeTimeProvider time = new();
         DateTimeOffset began = time.GetUtcNow();
-        Task<ClusterFacts> finding = ClusterFinder.FindAsync(new Uri($"https://{silent.LocalEndpoint}"), Token, "", time, None);
+        Task<ClusterFacts> finding = ClusterFinder.FindAsync(
+            new Uri($"https://{silent.LocalEndpoint}"), Token, "", time, None, patience: TimeSpan.FromSeconds(45));
         await Wait.AdvancingAsync(() => time.Advance(TimeSpan.FromSeconds(1)), () => Task.FromResult(finding.IsCompleted));
 
         Assert.Contains("did not answer within", (await Assert.ThrowsAsync<UpException>(() => finding)).Message, StringComparison.Ordinal);
