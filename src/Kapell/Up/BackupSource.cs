@@ -70,13 +70,13 @@ internal static class BackupSource
     /// <returns>The repository's folder; null if none was downloaded.</returns>
     public static async Task<string?> FetchRepositoryAsync(string source, string file, string phrase, CancellationToken stopping)
     {
-        if (UrlOf(source) is not { } copy || ClusterBackup.ReadLinks(file, phrase).Values.FirstOrDefault() is not { } link)
+        if (UrlOf(source) is not { } copy || !NeedsRepository(file, phrase))
         {
             return null;
         }
 
         string name = Uri.UnescapeDataString(copy.Segments[^1]), server = name[..Math.Max(0, name.LastIndexOf('-'))];
-        string folder = Path.Combine(DurableFile.ParentOf(file), Path.GetFileName(link.Repository));
+        string folder = Path.Combine(DurableFile.ParentOf(file), VolumeRepository.NameOf(phrase));
         using IBucket bucket = OpenBucket(SettingsOf(new Uri(copy, ".")));
         using Repository repository = new(folder, phrase);
         try
@@ -146,6 +146,10 @@ internal static class BackupSource
 
         return BackupPhrase.Ensure(layout);
     }
+
+    /// <summary>True also if a volume was empty or not delivered, because it may have a later snapshot.</summary>
+    private static bool NeedsRepository(string file, string phrase) => ClusterBackup.ReadLinks(file, phrase).Count > 0
+        || ClusterBackup.ReadTable(file, phrase, TimeProvider.System).Table.Any(static row => row is { Offset: 0, HasFiles: false });
 
     public static UpException Unreadable(string source, InvalidDataException reason) => new($"{source} cannot be read: {reason.Message}",
         "kapell backup list shows the backups and their times. For one of another cluster, or from before a server was removed, "

@@ -53,7 +53,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
                 acceptDamage);
             await BackupSource.FetchRepositoryAsync(source, file, phrase, stopping);
             VolumeProgress progress = new(time, Console.Error.WriteLine);
-            VolumeRestore listed = new(scratch, progress) { IsWanted = static _ => false };
+            VolumeRestore listed = new(scratch, progress) { IsWanted = static _ => false, At = at };
             await using AsideCluster aside = await AsideCluster.OpenAsync(
                 Path.Combine(scratch, "cluster"), file, phrase, at, time, stopping, acceptDamage, volumes: listed);
             BackupSource.WarnOfGap(aside.Facts, at, output);
@@ -64,6 +64,7 @@ internal sealed class RestoreObjectsCommand(ClusterLayout layout, bool isDryRun,
             {
                 IsShared = File.Exists(layout.NameFile),
                 Earlier = new EarlierCopies(source, file, at, phrase, layout, time),
+                At = at,
             };
             ClaimRestore ClaimsOf(BackupObjects backup) =>
                 new(backup, live, files, new NodeVolumes(live, layout, time), server.NodeName, time, isDryRun)

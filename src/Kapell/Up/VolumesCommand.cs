@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using Kapell.Base;
 using Kapell.Cli.Settings;
@@ -90,13 +91,20 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
     private async Task EmptyAsync(
         string node, bool abandons, Func<bool, CancellationToken, Task> remove, string scratch, CancellationToken stopping)
     {
-        VolumeMover mover = new(client, layout, Timeout, time, output) { Leaving = node, Progress = Console.Error.WriteLine };
+        VolumeMover mover = new(client, layout, Timeout, time, output)
+        {
+            Leaving = node,
+            AllowsEmpty = abandons,
+            Progress = Console.Error.WriteLine,
+        };
         Dictionary<LocalClaim, KubeObject> volumes = await ClaimGroup.ListAsync(client, stopping);
         List<VolumeMove> moves = [];
         HashSet<LocalClaim> seen = [];
-        bool hasEphemeral = false;
+        bool leavesClaims = false;
         foreach (LocalClaim claim in (await LocalClaims.ListAsync(client, stopping)).Where(c => c.Node == node && !seen.Contains(c)))
         {
+            string names = claim.Name;
+            seen.Add(claim);
             try
             {
                 if (!volumes.ContainsKey(claim))
@@ -107,7 +115,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
 
                 ClaimGroup group = await ClaimGroup.OfAsync(client, claim, volumes.Keys, stopping);
                 seen.UnionWith(group.Claims);
-                hasEphemeral |= group.IsEphemeral;
+                names = $"{group}";
                 if (!group.IsEphemeral)
                 {
                     moves.Add(await mover.PlanAsync(group, volumes, target: null, stopping));
@@ -115,16 +123,28 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
             }
             catch (UpException e) when (abandons)
             {
-                output.WriteLine(VisibleText.Line($"not moved: {e.Why}"));
+                output.WriteLine(VisibleText.Line($"{names} cannot move, and will stay behind: {e.Why}"));
+                leavesClaims = true;
             }
-            catch (UpException e)
+            catch (UpException e) when (!e.NextStep.Contains("--abandon-volumes", StringComparison.Ordinal))
             {
                 throw new UpException($"{node} is not removed: {e.Why}", $"{e.NextStep}. --abandon-volumes leaves such claims behind");
             }
         }
 
-        await RunAsync(mover, moves, () => remove(abandons || hasEphemeral, stopping), scratch, stopping);
+        async Task RemoveAsync()
+        {
+            // The claims that were seen and are left are ephemeral, or given up. A new one makes the removal refuse.
+            bool hasNewClaim = (await LocalClaims.ListAsync(client, stopping)).Any(claim => claim.Node == node && !seen.Contains(claim));
+            await remove(!hasNewClaim, stopping);
+        }
+
+        await RunAsync(mover, moves, asks: IsOffer || leavesClaims, RemoveAsync, scratch, stopping);
     }
+
+    /// <summary>A dropped SSH session must not leave claims held. The command then finishes, or fails and lets the pods start.</summary>
+    private static PosixSignalRegistration OutliveTerminal() =>
+        PosixSignalRegistration.Create(PosixSignal.SIGHUP, static signal => signal.Cancel = true);
 
     /// <returns>The verb.</returns>
     private static string CheckArguments(FlagSet flags)
@@ -146,22 +166,25 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
         Dictionary<LocalClaim, KubeObject> volumes = await ClaimGroup.ListAsync(client, stopping);
         ClaimGroup group = await ClaimGroup.OfAsync(client, ClaimGroup.Find(volumes.Keys, claim), volumes.Keys, stopping);
         VolumeMove move = await mover.PlanAsync(group, volumes, target, stopping);
-        await RunAsync(mover, [move], static () => Task.CompletedTask, scratch, stopping);
+        await RunAsync(mover, [move], asks: false, static () => Task.CompletedTask, scratch, stopping);
     }
 
     /// <param name="then">Runs once all files are in place, while their pods start.</param>
-    private async Task RunAsync(VolumeMover mover, List<VolumeMove> moves, Func<Task> then, string scratch, CancellationToken stopping)
+    /// <param name="asks">True asks even if no copy stands in for a volume.</param>
+    private async Task RunAsync(
+        VolumeMover mover, List<VolumeMove> moves, bool asks, Func<Task> then, string scratch, CancellationToken stopping)
     {
         foreach (string line in moves.SelectMany(move => move.Describe(time.GetUtcNow())))
         {
             output.WriteLine(line);
         }
 
-        if (!GoesOn(asks: IsOffer || moves.Exists(static move => move.Copies.Count > 0)))
+        if (!GoesOn(asks || moves.Exists(static move => move.Copies.Count > 0)))
         {
             return;
         }
 
+        using PosixSignalRegistration hangUp = OutliveTerminal();
         List<Func<CancellationToken, Task>> starts = [];
         foreach (VolumeMove move in moves)
         {
@@ -190,6 +213,7 @@ internal sealed class VolumesCommand(ClusterLayout layout, KubeClient client, Ti
             : $". Its pods restart, and {claim.Node} keeps its present files in volumes/.deleted for a week, while there is room")));
         if (GoesOn(asks: replaces))
         {
+            using PosixSignalRegistration hangUp = OutliveTerminal();
             await (replaces ? rewind.ReplaceAsync(group, copy, scratch, stopping)
                 : rewind.CreateAsync(ClaimGroup.KeyOf(target), claim, volumes[claim], copy, scratch, stopping));
             output.WriteLine(VisibleText.Line($"{target} is restored"));

@@ -2,7 +2,7 @@ using Kapell.SystemTests.Harness;
 
 namespace Kapell.SystemTests;
 
-/// <summary><c>kapell volumes</c> and <c>kapell remove --move-volumes</c>, on a pod that numbers the lines in two claims.</summary>
+/// <summary><c>kapell volumes</c> and <c>kapell remove --move-volumes</c>, on a pod that writes to two of its three claims.</summary>
 [Trait(Suite.Name, Suite.Quick)]
 [Collection(Lanes.Quick)]
 public sealed class VolumeMoveTests
@@ -23,7 +23,7 @@ public sealed class VolumeMoveTests
               containers:
               - name: a
                 image: busybox
-                volumeMounts: [{name: rows, mountPath: /rows}, {name: log, mountPath: /log}]
+                volumeMounts: [{name: rows, mountPath: /rows}, {name: log, mountPath: /log}, {name: tmp, mountPath: /cache}]
                 command:
                 - sh
                 - -c
@@ -32,6 +32,8 @@ public sealed class VolumeMoveTests
                   while :; do for file in /log/file /rows/file; do echo $(($(wc -l <$file) + 1)) >>$file; done; usleep 200000; done
           volumeClaimTemplates:
           - metadata: {name: rows, annotations: {kapell.io/backup: 1m}}
+            spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+          - metadata: {name: tmp, annotations: {kapell.io/backup: never}}
             spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
           - metadata: {name: log}
             spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
@@ -54,6 +56,7 @@ public sealed class VolumeMoveTests
 
         await LivingVolumesMoveAsync(server, node);
         await AKilledMoveIsNamedAndCalledOffAsync(server, node);
+        await AnUndoFindsAMovedVolumeAsync(server, node);
         await ACopyIsRestoredAsync(server, node);
         await ADeadNodesVolumesComeFromTheirCopyAsync(lab, server);
     }
@@ -83,10 +86,28 @@ public sealed class VolumeMoveTests
             until kubectl get pod db-0 -o 'jsonpath={.metadata.deletionTimestamp}' | grep -q .; do sleep 0.1; done
             kill -KILL $move; kubectl patch pod db-0 -p '{"metadata": {"finalizers": null}}'
             """);
-        await server.UntilRefusesAsync("next: kapell volumes move default/(log|rows)-db-0 node1;", "kapell status");
+        await server.UntilRefusesAsync("next: kapell volumes move default/(log|rows|tmp)-db-0 node1;", "kapell status");
         await server.RunAsync("kapell volumes move default/rows-db-0 node1");
         await server.UntilAsync("^node1 true$", Place);
-        await node.SaysAsync("^2$", Folders);
+        await node.SaysAsync("^3$", Folders);
+    }
+
+    private static async Task AnUndoFindsAMovedVolumeAsync(Shell server, Shell node)
+    {
+        await server.ApplyAsync("""
+            {apiVersion: v1, kind: PersistentVolumeClaim,
+              metadata: {name: undone, annotations: {volume.kubernetes.io/selected-node: server}},
+              spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}
+            """);
+        await server.RunAsync("kubectl wait --for=jsonpath={.status.phase}=Bound pvc/undone --timeout=3m");
+        string volume = (await server.RunAsync("kubectl get pvc undone -o 'jsonpath={.spec.volumeName}'")).Trim();
+        string file = $"/var/lib/kapell/volumes/{volume}/undone";
+        await server.RunAsync($"echo before >{file} && kapell backup save /tmp/before.backup && kapell volumes move default/undone node1");
+        await node.RunAsync($"echo after >{file}");
+        await server.RunAsync($"kubectl delete pvc undone && kubectl wait --for=delete pv/{volume} --timeout=3m");
+        await server.SaysAsync("when it was deleted, on node1", "kapell restore /tmp/before.backup --only default/pvc/undone");
+        await node.SaysAsync("^after$", $"cat {file}");
+        await server.RunAsync("kubectl wait --for=jsonpath={.status.phase}=Bound pvc/undone --timeout=3m && kubectl delete pvc undone");
     }
 
     private static async Task ACopyIsRestoredAsync(Shell server, Shell node)
@@ -103,7 +124,7 @@ public sealed class VolumeMoveTests
         await server.RunAsync(restore + " --yes");
         await server.SaysAsync("^second$", Mark);
         await node.RunAsync("grep -x third /var/lib/kapell/volumes/.deleted/*/mark");
-        await server.UntilAsync("^2$", "kubectl get pv -o name | wc -l");
+        await server.UntilAsync("^3$", "kubectl get pv -o name | wc -l");
     }
 
     private static async Task ADeadNodesVolumesComeFromTheirCopyAsync(MachineLab lab, Shell server)
@@ -117,10 +138,15 @@ public sealed class VolumeMoveTests
         await server.UntilAsync($"[ \"$({Copy})\" \\> {written.Trim()} ]");
         await server.SaysAsync("default/rows-db-0 +node1 +0Mi +1Gi +1m +\\d+ (s|min) old on server$", "kapell volumes");
 
+        await server.SaysAsync("^last$", """
+            export KAPELL_RECOVERY_PHRASE=$(cat /var/lib/kapell/pki/recovery-phrase)
+            kapell restore /var/lib/kapell/backups --at now --copy --data-dir /tmp/copy >/dev/null && cat /tmp/copy/volumes/*/mark
+            """);
+
         await lab.LabAsync("kill", "node1");
         await server.RefusesAsync("--move-volumes", "kapell remove node1");
         await server.RefusesAsync("ago; what was written on node1 since then is lost", "kapell remove node1 --move-volumes </dev/null");
-        await server.SaysAsync("node1 is removed", "kapell remove node1 --move-volumes --yes");
+        await server.SaysAsync("tmp-db-0 has no copy, and starts EMPTY on server", "kapell remove node1 --move-volumes --yes");
         await server.SaysAsync("^server true$", Place);
         await server.SaysAsync("^last$", Mark);
         await server.UntilAsync("kapell status");

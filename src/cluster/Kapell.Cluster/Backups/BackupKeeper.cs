@@ -31,7 +31,7 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
     private Attempt _copy = new("", time.GetTimestamp(), TimeSpan.Zero, null);
     private volatile Attempt? _ended; // of the backup whose log cannot be extended
     private TimeSpan _retryAfter; // while the backups lack claims; doubles with each
-    private volatile bool _hasNewCopies;
+    private volatile bool _hasNewCopies, _isWanted;
     private volatile IReadOnlyList<SavedCopy> _uploaded = [];
     private BackupLogWriter? _log;
 
@@ -137,16 +137,19 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
         BackupSettings.RefuseMissingFolder(layout);
         FileInfo? newest = Newest();
         _save ??= new Attempt("", _started, newest is null && Every > LongPause ? LongPause : ShortPause, null);
-        bool isDue = newest is null || _ended?.Backup == newest.FullName || time.GetUtcNow() - ClusterBackup.TimeOf(newest.Name) >= Every
+        bool isDue = newest is null || _isWanted || _ended?.Backup == newest.FullName
+            || time.GetUtcNow() - ClusterBackup.TimeOf(newest.Name) >= Every
             || (LogOf(newest) is { Exists: true } log && log.Length > LogBytesPerBackup)
             || (_retryAfter > TimeSpan.Zero && _save.Backup == newest.FullName && time.GetElapsedTime(_save.Ended) >= _retryAfter);
 
         // After a restore or a change of keys, no write is logged until the next backup.
         bool isUrgent = _ended is { Fault: null } ended && ended.Backup == newest?.FullName && _save.Fault is null;
-        if (isUrgent || (isDue && time.GetElapsedTime(_save.Ended) >= _save.Pause))
+        TimeSpan wait = _isWanted && _save.Fault is null ? ShortPause : _save.Pause;
+        if (isUrgent || (isDue && time.GetElapsedTime(_save.Ended) >= wait))
         {
             try
             {
+                _isWanted = false;
                 UpException? shortcoming = await SaveAsync(stopping);
                 _save = Now(Newest(), ShortPause, shortcoming);
             }
@@ -201,6 +204,9 @@ internal sealed class BackupKeeper(ClusterLayout layout, string server, int etcd
 
     /// <summary>Makes the next <see cref="CopyIfDueAsync"/> upload.</summary>
     public void HastenCopy() => _copy = _copy with { Pause = TimeSpan.Zero };
+
+    /// <summary>Makes a backup due.</summary>
+    public void HastenBackup() => _isWanted = true;
 
     /// <summary>Makes the next <see cref="CopyIfDueAsync"/> upload the repository's new snapshots.</summary>
     public void NoteNewCopies() => _hasNewCopies = true;

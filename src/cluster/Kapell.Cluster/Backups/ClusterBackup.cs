@@ -267,7 +267,7 @@ internal sealed class ClusterBackup(ClusterLayout layout, TimeProvider time)
         plain.CopyTo(Stream.Null); // The archive can end before the last chunk, which must be authenticated too.
         if (format == SectionsFormat)
         {
-            using VolumeSections sections = new(source, phrase) { Folder = DurableFile.ParentOf(file) };
+            using VolumeSections sections = new(source, phrase) { Folder = DurableFile.ParentOf(file), SavedAt = facts.Time };
             volumes?.Read(sections);
         }
     }

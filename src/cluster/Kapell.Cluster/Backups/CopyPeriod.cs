@@ -1,5 +1,7 @@
 using Kapell.Base;
 using Kapell.Client;
+using Kapell.Core.Pods;
+using Kapell.Machinery;
 
 namespace Kapell.Cluster.Backups;
 
@@ -30,9 +32,26 @@ internal sealed record CopyPeriod(string Text)
 
     public bool IsValid => IsNever || Every is not null;
 
-    /// <summary>Lists the annotations by NAMESPACE/NAME.</summary>
-    public static async Task<Dictionary<string, CopyPeriod>> ListAsync(KubeClient client, CancellationToken stopping) =>
-        (await client.ListAsync(Resources.PersistentVolumeClaims, "", new ListOptions { MetadataOnly = true }, stopping)).Items
-            .Where(static claim => claim.Annotations.ContainsKey(Annotation))
+    /// <summary>Lists the periods by NAMESPACE/NAME. A claim without the annotation has the period of another one of its pod.</summary>
+    public static async Task<Dictionary<string, CopyPeriod>> ListAsync(KubeClient client, CancellationToken stopping)
+    {
+        KubeList all = await client.ListAsync(Resources.PersistentVolumeClaims, "", new ListOptions { MetadataOnly = true }, stopping);
+        KubeObject[] annotated = [.. all.Items.Where(static claim => claim.Annotations.ContainsKey(Annotation))];
+        Dictionary<string, CopyPeriod> periods = annotated
             .ToDictionary(static claim => $"{claim.Namespace}/{claim.Name}", static claim => new CopyPeriod(claim.Annotations[Annotation]));
+        foreach (string space in periods.Where(static p => p.Value.Every is not null).Select(static p => p.Key.Split('/')[0]).ToHashSet())
+        {
+            foreach (KubeObject pod in (await client.ListAsync(Resources.Pods, space, stopping)).Items)
+            {
+                string[] claims = [.. PodReferences.ClaimsOf(pod).Select(claim => $"{space}/{claim}")];
+                IEnumerable<CopyPeriod> own = claims.Where(periods.ContainsKey).Select(claim => periods[claim]);
+                if (own.Where(static period => period.Every is not null).MinBy(static period => period.Every) is { } shortest)
+                {
+                    Array.ForEach(claims, claim => periods.TryAdd(claim, shortest));
+                }
+            }
+        }
+
+        return periods;
+    }
 }

@@ -139,8 +139,8 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
 
         try
         {
-            (VolumeContent content, string[] companions) =
-                await nodes.FindCompanionsAsync(claim, stopping) ?? (await FetchFromOlderAsync(claim, nodes, stopping), []);
+            (VolumeContent, string[])? found = await nodes.FindCompanionsAsync(claim, stopping);
+            (VolumeContent content, string[] companions) = found ?? (await FetchFromOlderAsync(claim, nodes, stopping), []);
             if (content == VolumeContent.Missing)
             {
                 return Missing;
@@ -151,7 +151,8 @@ internal sealed class VolumeBackup(VolumeSections? sections, ClusterLayout layou
                 return null;
             }
 
-            if (content == VolumeContent.Empty)
+            // In a backup, an empty volume must not hide an earlier copy. A claim with a period needs a snapshot all the same.
+            if (content == VolumeContent.Empty && (sections is not null || found is null))
             {
                 _saved[claim.Volume] = new VolumeSection(claim.Volume, null);
                 return null;

@@ -1,6 +1,7 @@
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Restic;
+using Kapell.Kubelet.Files;
 using Kapell.Kubelet.Trees;
 
 namespace Kapell.Cluster.Backups;
@@ -12,6 +13,13 @@ internal sealed record SavedCopy(string Volume, DateTimeOffset Time, bool IsWhol
 {
     /// <summary>The backup's path; null for a snapshot from between backups.</summary>
     public string? Backup { get; init; }
+
+    /// <summary>Stands in for a lost volume that has no copy.</summary>
+    public static SavedCopy Empty { get; } = new("", default, IsWhole: true, static _ =>
+    [
+        new FolderStart([.. "empty\0"u8]),
+        new FolderEnd(new FileMetadata(FileType.Folder, 0x1FF, 0, 0, default, default), []), // 0777, as the provisioner's
+    ]);
 
     /// <summary>Chooses the newest whole copy up to a time, or else the newest.</summary>
     public static SavedCopy? Best(IEnumerable<SavedCopy> copies, DateTimeOffset at) =>
@@ -64,16 +72,9 @@ internal sealed class VolumeCopies(ClusterLayout layout, TimeProvider time)
 
     private static SavedCopy[] InSnapshot(Repository repository, string phrase, BlobId id)
     {
-        try
-        {
-            string folder = repository.Folder;
-            return Snapshot.Read(repository, id) is { } found && found.IsBetweenBackups()
-                ? [new(found.Volume, found.Time, found.IsWhole(), scratch => ReadSnapshot(folder, phrase, found.Tree, scratch))] : [];
-        }
-        catch (FileNotFoundException)
-        {
-            return []; // It has just expired.
-        }
+        string folder = repository.Folder;
+        return Snapshot.Read(repository, id) is { } found && found.IsBetweenBackups()
+            ? [new(found.Volume, found.Time, found.IsWhole(), scratch => ReadSnapshot(folder, phrase, found.Tree, scratch))] : [];
     }
 
     private static IEnumerable<TreeEntry> ReadSnapshot(string folder, string phrase, BlobId tree, string scratch)

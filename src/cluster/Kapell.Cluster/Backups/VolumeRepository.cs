@@ -23,7 +23,7 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
     private List<Snapshot>? _snapshots;
     private List<(string Backup, Dictionary<string, SnapshotLink>? Links)>? _backups;
 
-    public string Folder { get; } = FolderOf(layout, phrase);
+    public string Folder { get; init; } = FolderOf(layout, phrase);
 
     /// <summary>False spares the first copy the verification of its share of the packs.</summary>
     public bool Scrubs { get; init; } = true;
@@ -35,8 +35,10 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
     private List<(string Backup, Dictionary<string, SnapshotLink>? Links)> Backups =>
         _backups ??= [.. ClusterBackup.List(layout.Backups).Select(file => (file.Name, LinksOf(file.FullName)))];
 
-    public static string FolderOf(ClusterLayout layout, string phrase) =>
-        Path.Combine(layout.Backups, Prefix + Convert.ToHexStringLower(SHA256.HashData(Encoding.ASCII.GetBytes(Prefix + phrase))[..4]));
+    public static string FolderOf(ClusterLayout layout, string phrase) => Path.Combine(layout.Backups, NameOf(phrase));
+
+    public static string NameOf(string phrase) =>
+        Prefix + Convert.ToHexStringLower(SHA256.HashData(Encoding.ASCII.GetBytes(Prefix + phrase))[..4]);
 
     /// <summary>True if any of the server's backups may have its volumes in a repository, which may also hold only pushed images.</summary>
     public static bool HasVolumes(ClusterLayout layout, TimeProvider time) =>
@@ -49,9 +51,10 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         BackupPhrase.Former(layout).Append(BackupPhrase.Ensure(layout)).Distinct()
             .Select(phrase => (Folder: FolderOf(layout, phrase), Phrase: phrase)).Where(static found => Directory.Exists(found.Folder));
 
-    public static long Bytes(ClusterLayout layout) => List(layout)
-        .Select(static found => new DirectoryInfo(Path.Combine(found.Folder, Repository.Packs))).Where(static packs => packs.Exists)
-        .Sum(static packs => packs.EnumerateFiles("*", SearchOption.AllDirectories).Sum(static pack => pack.Length));
+    public static long Bytes(ClusterLayout layout) => List(layout).Sum(static found => BytesIn(found.Folder));
+
+    public static long BytesIn(string folder) => new DirectoryInfo(Path.Combine(folder, Repository.Packs)) is { Exists: true } packs
+        ? packs.EnumerateFiles("*", SearchOption.AllDirectories).Sum(static pack => pack.Length) : 0;
 
     /// <summary>Deletes what no backup needs any more, and the expired snapshots between backups.</summary>
     /// <param name="copiesSince">Lets the hourly snapshots from before this time expire early.</param>
@@ -61,7 +64,7 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         foreach ((_, string phrase) in List(layout))
         {
             using VolumeRepository repository = new(layout, phrase, time, stopping);
-            repository.Expire(copiesSince > usual ? copiesSince : usual);
+            repository.Expire(copiesSince > usual ? copiesSince : usual, existing: []);
         }
     }
 
@@ -92,7 +95,9 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         _lock?.Dispose();
     }
 
-    private void Expire(DateTimeOffset copiesSince)
+    /// <param name="copiesSince">The time of the oldest hourly snapshot that may stay.</param>
+    /// <param name="existing">Volumes whose last snapshots stay although no backup has them.</param>
+    public void Expire(DateTimeOffset copiesSince, IEnumerable<string> existing)
     {
         RepositoryWriter writer = Open();
         if (writer.IsInUse(time.GetUtcNow()))
@@ -104,7 +109,8 @@ internal sealed class VolumeRepository(ClusterLayout layout, string phrase, Time
         SnapshotLink[] links = [.. Backups.SelectMany(static backup => backup.Links?.Values ?? Enumerable.Empty<SnapshotLink>())];
         HashSet<BlobId> linked = [.. links.Select(static link => link.Snapshot)];
         string[] unreadable = [.. Backups.Where(static b => b.Links is null).Select(static b => SnapshotTags.BackupName + b.Backup)];
-        HashSet<string> volumes = [.. Backups.SelectMany(static backup => backup.Links?.Keys ?? Enumerable.Empty<string>())];
+        HashSet<string> volumes = [.. Backups.SelectMany(static backup => backup.Links?.Keys ?? Enumerable.Empty<string>()),
+            .. existing];
         List<Snapshot> snapshots = writer.ReadSnapshots();
         Snapshot[] orphans = [.. snapshots
             .Where(s => s.Tags.Contains(SnapshotTags.OfBackup) && !linked.Contains(s.Id) && !s.Tags.Intersect(unreadable).Any())];

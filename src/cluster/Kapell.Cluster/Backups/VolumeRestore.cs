@@ -2,6 +2,7 @@ using System.Runtime.Versioning;
 using System.Text;
 using Kapell.Base;
 using Kapell.Cluster.DataFolder;
+using Kapell.Cluster.Restic;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Trees;
 using Kapell.Storage;
@@ -21,6 +22,9 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     private bool _mayHideVolumes;
 
     public Func<string, bool> IsWanted { get; init; } = static _ => true;
+
+    /// <summary>The moment up to which a snapshot from between the backups replaces the backup's copy; null takes none.</summary>
+    public DateTimeOffset? At { get; init; }
 
     /// <summary>False unpacks only the volumes of the backup's server.</summary>
     public bool WithOtherNodes { get; init; } = true;
@@ -62,7 +66,12 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
     /// <summary>Takes one volume from another backup; see <see cref="EarlierCopies"/>.</summary>
     public void ReadEarlier(string volume, BackupContents earlier)
     {
-        VolumeRestore one = new(folder, progress, stopping) { IsWanted = name => name == volume, WithOtherNodes = WithOtherNodes };
+        VolumeRestore one = new(folder, progress, stopping)
+        {
+            IsWanted = name => name == volume,
+            WithOtherNodes = WithOtherNodes,
+            At = At,
+        };
         ClusterBackup.Extract(earlier.File, earlier.Phrase, null, one);
         Found.Add(volume);
         Failed.UnionWith(one.Failed);
@@ -82,12 +91,21 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
             Unsaved.UnionWith(table.DistinctBy(static r => r.Volume).Where(static r => r.Offset == 0).Select(static r => r.Volume));
             foreach (VolumeSection row in table)
             {
-                if (row.HasFiles)
+                Snapshot? later = At is { } until ? sections.FindLater(row, until) : null;
+                if (row.HasFiles || later is not null)
                 {
                     Found.Add(row.Volume);
                 }
 
-                if (row.Offset > 0)
+                if (later is not null)
+                {
+                    Unsaved.Remove(row.Volume);
+                    if (Unpack(row.Volume, row.Node is not null, sections.Read(later, scratch: folder)))
+                    {
+                        Warnings.Add(VisibleText.Line($"the volume {row.Volume} is as of {later.Time.UtcDateTime:yyyy-MM-dd HH:mm:ss}Z"));
+                    }
+                }
+                else if (row.Offset > 0)
                 {
                     Unpack(row.Volume, row.Node is not null, sections.Read(row, scratch: folder));
                 }
@@ -138,12 +156,13 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
         }
     }
 
-    private void Unpack(string volume, bool isOfOtherNode, IEnumerable<TreeEntry> entries)
+    /// <returns>False if the volume is not wanted.</returns>
+    private bool Unpack(string volume, bool isOfOtherNode, IEnumerable<TreeEntry> entries)
     {
         // Format 1 may hold the server's stale copy after the volume of another node.
         if ((isOfOtherNode && !WithOtherNodes) || !IsWanted(volume) || !_unpacked.Add(volume))
         {
-            return;
+            return false;
         }
 
         entries = progress.Follow($"{(IsTrial ? "verifying" : "restoring")} the volume {volume}", entries, stopping);
@@ -163,6 +182,8 @@ internal sealed class VolumeRestore(string folder, VolumeProgress progress, Canc
             HasLocalFault |= e is not (InvalidDataException or FormatException or EndOfStreamException or { HResult: BadSector });
             Fail(volume, e.Message);
         }
+
+        return true;
     }
 
     [SupportedOSPlatform("linux")]

@@ -29,6 +29,7 @@ internal sealed class VolumeSections : IDisposable
     private readonly string _phrase, _secret;
     private readonly long _tableOffset;
     private SnapshotReader? _repository;
+    private List<Snapshot>? _snapshots;
 
     /// <param name="file">A backup, positioned after its first section.</param>
     public VolumeSections(Stream file, string phrase)
@@ -42,6 +43,11 @@ internal sealed class VolumeSections : IDisposable
 
     /// <summary>The folder of the backup, and of its repository.</summary>
     public string Folder { get; init; } = "";
+
+    /// <summary>The time at which the backup began.</summary>
+    public DateTimeOffset SavedAt { get; init; }
+
+    private string RepositoryFolder => Path.Combine(Folder, VolumeRepository.NameOf(_phrase));
 
     /// <summary>Writes the table, before the volumes and again after them. Its length depends only on the names.</summary>
     public void WriteTable(IReadOnlyList<VolumeSection> table)
@@ -122,6 +128,21 @@ internal sealed class VolumeSections : IDisposable
             }
         }
     }
+
+    /// <summary>Finds a volume's last whole snapshot up to a time, among those between this backup and the next.</summary>
+    public Snapshot? FindLater(VolumeSection section, DateTimeOffset until)
+    {
+        using Repository repository = new(RepositoryFolder, _phrase);
+        _snapshots ??= Snapshot.List(repository);
+        Snapshot[] later = [.. _snapshots.Where(s => s.Volume == section.Volume && s.Time > SavedAt && s.Time <= until)];
+        BlobId? own = later.Length > 0 && section.Offset > 0 ? LinkOf(section)?.Snapshot : null;
+        Snapshot? last = later.TakeWhile(s => s.IsBetweenBackups() || s.Id == own).LastOrDefault(static s => s.IsWhole());
+        return last?.Id == own ? null : last;
+    }
+
+    /// <param name="scratch">See <see cref="Spool"/>.</param>
+    public IEnumerable<TreeEntry> Read(Snapshot later, string scratch) =>
+        (_repository ??= new SnapshotReader(RepositoryFolder, _phrase, scratch)).Read(later.Tree);
 
     public void Dispose() => _repository?.Dispose();
 

@@ -66,7 +66,13 @@ internal sealed class WaitingWorkloads(IEnumerable<KubeObject> nodes, IEnumerabl
         }
 
         JsonElement held = pod.Status.Items("containerStatuses").Select(static c => c.Get("state", "waiting"))
-            .FirstOrDefault(static w => w.Text("reason") == LocalPathName.OverrunReason);
+            .FirstOrDefault(static w => w.Text("reason") is LocalPathName.OverrunReason or LocalPathName.MissingReason);
+        if (held.Text("reason") == LocalPathName.MissingReason)
+        {
+            return new ProblemException($"{workload} waits on {VisibleText.Line(node)}: {VisibleText.Line(held.Text("message"))}",
+                "put the folder back; or kapell volumes restore NAMESPACE/CLAIM takes the newest copy");
+        }
+
         if (held.Has("reason"))
         {
             return new ProblemException($"{workload} is stopped: {VisibleText.Line(held.Text("message").Trim())}",

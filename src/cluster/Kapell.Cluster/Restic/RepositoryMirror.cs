@@ -49,17 +49,27 @@ internal sealed class RepositoryMirror(Repository repository, IBucket bucket, st
         }
     }
 
-    /// <summary>Downloads the packs, which are all that a <see cref="SnapshotReader"/> needs.</summary>
+    /// <summary>Downloads the snapshots and the packs. Only restic needs the other files.</summary>
     public async Task DownloadAsync(CancellationToken stopping)
     {
-        foreach (string name in _there.Where(name => name.StartsWith($"{prefix}{Repository.Packs}/", StringComparison.Ordinal)))
+        await DownloadAsync(Repository.Snapshots, stopping);
+        await DownloadAsync(Repository.Packs, stopping);
+    }
+
+    public bool Has(Snapshot snapshot) => _there.Contains(NameOf(repository.PathOf(Repository.Snapshots, snapshot.Id)));
+
+    public async Task DownloadAsync(string kind, CancellationToken stopping)
+    {
+        foreach (string name in _there)
         {
-            if (BlobId.Parse(name.Split('/')[^1]) is { } id)
+            string[] parts = name[prefix.Length..].Split('/');
+            if (parts[0] == kind && BlobId.Parse(parts[^1]) is { } id)
             {
-                string path = repository.PathOf(Repository.Packs, id);
+                string path = repository.PathOf(parts[0], id);
                 Directory.CreateDirectory(DurableFile.ParentOf(path));
-                await using FileStream target = UnsyncedFile.Create(path, DurableFile.Private);
-                await bucket.GetAsync(name, target, stopping);
+                using FileDraft target = new(path);
+                await bucket.GetAsync(name, target.Stream, stopping);
+                target.Commit();
             }
         }
     }

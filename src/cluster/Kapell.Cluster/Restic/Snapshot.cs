@@ -7,10 +7,26 @@ namespace Kapell.Cluster.Restic;
 /// <param name="Volume">The name of the tree's only entry.</param>
 internal sealed record Snapshot(BlobId Id, BlobId Tree, string[] Tags, string Volume, DateTimeOffset Time)
 {
-    /// <returns>Null if the file is damaged.</returns>
+    /// <summary>Reads the intact snapshots, the oldest first, beside any writer.</summary>
+    public static List<Snapshot> List(Repository repository) =>
+        [.. repository.List(Repository.Snapshots).Select(id => Read(repository, id)).OfType<Snapshot>().OrderBy(static s => s.Time)];
+
+    /// <returns>Null if the file is damaged, or has just expired.</returns>
     public static Snapshot? Read(Repository repository, BlobId id)
     {
-        using JsonDocument? json = repository.ReadJson(Repository.Snapshots, id);
+        try
+        {
+            using JsonDocument? json = repository.ReadJson(Repository.Snapshots, id);
+            return Parse(id, json);
+        }
+        catch (FileNotFoundException)
+        {
+            return null;
+        }
+    }
+
+    private static Snapshot? Parse(BlobId id, JsonDocument? json)
+    {
         if (json?.RootElement is not { } root || BlobId.Parse(root.Text("tree")) is not { } tree)
         {
             return null;

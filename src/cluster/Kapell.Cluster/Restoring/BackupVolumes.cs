@@ -18,6 +18,9 @@ internal sealed class BackupVolumes(
 
     public EarlierCopies? Earlier { get; init; }
 
+    /// <inheritdoc cref="VolumeRestore.At"/>
+    public DateTimeOffset? At { get; init; }
+
     /// <summary>True if the workers have their volumes in this server's folder, as those of a named cluster do.</summary>
     public bool IsShared { get; init; }
 
@@ -70,7 +73,7 @@ internal sealed class BackupVolumes(
     private void Stage(string volume, CancellationToken stopping)
     {
         Dispose(); // The last volume, or an interrupted restore, may have left files.
-        VolumeRestore restore = new(_staging, progress, stopping) { IsWanted = name => name == volume };
+        VolumeRestore restore = new(_staging, progress, stopping) { IsWanted = name => name == volume, At = At };
         if (Earlier?.Find(volume) is { } earlier)
         {
             restore.ReadEarlier(volume, earlier);

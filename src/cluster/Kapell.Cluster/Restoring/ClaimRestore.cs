@@ -4,6 +4,7 @@ using Kapell.Client;
 using Kapell.Cluster.Backups;
 using Kapell.Cluster.DataFolder;
 using Kapell.Cluster.Objects;
+using Kapell.Core.Pods;
 using Kapell.Core.Volumes;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Lifecycle;
@@ -24,6 +25,8 @@ internal sealed class ClaimRestore(
     /// <summary>The annotations of a finished binding. With them, the binder would take a new claim for lost.</summary>
     private static readonly string[] Binding = [VolumeAnnotations.BindCompleted, VolumeAnnotations.BoundByController,
         VolumeAnnotations.SelectedNode, VolumeAnnotations.Provisioner, VolumeAnnotations.OldProvisioner];
+
+    private readonly HashSet<string> _silentNodes = [];
 
     /// <summary>True if a claim whose files are lost comes back empty. Otherwise it is refused.</summary>
     public bool AllowsEmpty { get; init; }
@@ -69,6 +72,7 @@ internal sealed class ClaimRestore(
             return MakeEmpty(claim, key.Name);
         }
 
+        saved = await FollowMoveAsync(saved, stopping);
         JsonObject volume = ObjectRestore.Fresh(saved.ToNode());
         volume.ObjectOrNew("spec")["claimRef"] = reference;
         string? note = !VolumeRelocation.IsLocalPath(saved) ? null
@@ -104,7 +108,8 @@ internal sealed class ClaimRestore(
             return true;
         }
 
-        return LocalClaims.Of(saved) is { } local && await LookElsewhereAsync(local, stopping) is { } content
+        return LocalClaims.Of(await FollowMoveAsync(saved, stopping)) is { } local
+            && await LookElsewhereAsync(local, stopping) is { } content
             && (content == VolumeContent.Files || await nodes.IsKeptAsync(local, WantedDeletion.Last, stopping));
     }
 
@@ -216,6 +221,51 @@ internal sealed class ClaimRestore(
         }
 
         return $"EMPTY: {why}";
+    }
+
+    /// <summary>Ties a saved volume to the node that has kept its files at its deletion, in case it had moved after the backup.</summary>
+    private async Task<KubeObject> FollowMoveAsync(KubeObject saved, CancellationToken stopping)
+    {
+        if (LocalClaims.Of(saved) is not { IsProvisioned: true } claim)
+        {
+            return saved;
+        }
+
+        string home = claim.Node;
+        WantedDeletion wanted = new(saved.Spec.Get("claimRef").Text("uid"), IsExact: true);
+        bool wantsKept = !files.IsShared && (IsUndo || !files.IsSaved(claim.Volume));
+        IEnumerable<KubeObject> all = wantsKept ? (await live.ListAsync(Resources.Nodes, "", stopping)).Items : [];
+        foreach (string other in all.Where(static n => n.IsReady()).Select(static n => n.Name).OrderBy(name => name != claim.Node))
+        {
+            if (other == node ? files.IsKept(claim.Volume, wanted) : await HasKeptAsync(claim with { Node = other }, wanted, stopping))
+            {
+                home = other;
+                break;
+            }
+        }
+
+        if (home == claim.Node && VolumeHold.Of(saved) is null)
+        {
+            return saved;
+        }
+
+        JsonObject moved = saved.ToNode();
+        moved.ObjectOrNew("spec")["nodeAffinity"] = VolumeHold.Affinity(home, hold: null);
+        return KubeObject.From(moved);
+    }
+
+    /// <returns>False also for a node that has no local volumes, such as a simulated one, or that does not answer.</returns>
+    private async Task<bool> HasKeptAsync(LocalClaim claim, WantedDeletion wanted, CancellationToken stopping)
+    {
+        try
+        {
+            return !_silentNodes.Contains(claim.Node) && await nodes.IsKeptAsync(claim, wanted, stopping);
+        }
+        catch (Exception e) when (Polling.IsTransient(e, stopping))
+        {
+            _silentNodes.Add(claim.Node);
+            return false;
+        }
     }
 
     /// <summary>Takes back the folder that the volume's node has kept, unless the user wants the backup's files.</summary>

@@ -91,6 +91,9 @@ internal sealed class ClaimCopier(ClusterLayout layout, string server, KeptClien
 
     private async Task CopyAsync(LocalClaim[] due, LocalClaim[] wanted, KubeClient client, CancellationToken stopping)
     {
+        // A whole restore finds a volume's snapshots only if its backup lists the volume.
+        HashSet<string> inBackups = [.. backups.Copies.List().Where(static copy => copy.Backup is not null).Select(static c => c.Volume)];
+        bool hasNewVolume = Array.Exists(due, claim => !_attempts.ContainsKey(claim.Volume) && !inBackups.Contains(claim.Volume));
         long began = time.GetTimestamp();
         BackupSettings.EnsureFolder(layout);
         using (VolumeRepository repository = new(layout, BackupPhrase.Ensure(layout), time, stopping) { Scrubs = false })
@@ -105,6 +108,11 @@ internal sealed class ClaimCopier(ClusterLayout layout, string server, KeptClien
         }
 
         backups.NoteNewCopies();
+        if (hasNewVolume)
+        {
+            backups.HastenBackup();
+        }
+
         if (time.GetElapsedTime(_expired) >= SnapshotTags.Span)
         {
             _expired = time.GetTimestamp();

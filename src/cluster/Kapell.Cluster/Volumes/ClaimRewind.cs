@@ -30,7 +30,13 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
     {
         try
         {
-            await _nodes.MeasureAsync(claim with { Volume = "pvc-none" }, TimeSpan.FromSeconds(30), stopping);
+            // The copy's size is unknown, so the present one stands for it. With less than a tenth free, a node evicts its pods.
+            VolumeUsage usage = await _nodes.MeasureAsync(claim, limit, stopping);
+            if (usage.Bytes > 0 && usage.DiskFree - usage.Bytes < usage.DiskBytes / 10)
+            {
+                throw new UpException($"the disk of {claim.Node} has too little room for another {usage.Bytes >> 20} MiB",
+                    "make room there, or delete the claim's files first");
+            }
         }
         catch (Exception e) when (Polling.IsTransient(e, stopping))
         {
@@ -39,9 +45,9 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
         }
 
         ClaimGroup group = await ClaimGroup.OfAsync(client, claim, all: [], stopping);
-        if (stopsPods && group.Pods.FirstOrDefault(HeldClaims.WouldBeLost) is { } pod)
+        foreach (KubeObject pod in stopsPods ? group.Pods : [])
         {
-            throw HeldClaims.Ownerless(pod);
+            HeldClaims.RefuseIrreplaceable(pod);
         }
 
         return group;
@@ -58,11 +64,11 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
         }
         catch
         {
-            await held.GiveUpAsync(filled: null);
+            await held.GiveUpAsync();
             throw;
         }
 
-        await held.ReleaseAsync(group.Claims[0].Node, sharesFolder: false, CancellationToken.None);
+        await held.ReleaseAsync(group.Claims[0].Node, CancellationToken.None);
         await held.AwaitPodsAsync(stopping);
     }
 
@@ -89,7 +95,7 @@ internal sealed class ClaimRewind(KubeClient client, ClusterLayout layout, TimeS
         await FillAsync(made, copy, held.Id, scratch, stopping);
         JsonObject filled = new() { ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { [Unfilled] = null } } };
         await client.PatchAsync(Resources.PersistentVolumeClaims, key, PatchKind.Merge, filled, stopping);
-        await held.ReleaseAsync(made.Node, sharesFolder: false, CancellationToken.None);
+        await held.ReleaseAsync(made.Node, CancellationToken.None);
     }
 
     private static JsonObject NewClaim(ObjectKey key, KubeObject like) => new()

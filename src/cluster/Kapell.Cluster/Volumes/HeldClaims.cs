@@ -25,19 +25,30 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
     /// <summary>The nodes that are lost. Their pods are deleted without waiting.</summary>
     public IReadOnlySet<string> LostNodes { get; init; } = new HashSet<string>();
 
-    /// <summary>True for a pod that a hold would stop, and that no controller would replace.</summary>
-    public static bool WouldBeLost(KubeObject pod) =>
-        IsPlaced(pod) && !pod.IsDeleting && !pod.Metadata.Items("ownerReferences").Any(static owner => owner.Bool("controller"));
+    /// <summary>The node that is going to get copies of the claims. It sets them aside unless it gets the claims too.</summary>
+    /// <remarks>Null if nothing is copied, as between nodes that share one folder.</remarks>
+    public string? Receiver { get; init; }
 
-    public static UpException Ownerless(KubeObject pod) => new($"the pod {pod.Key} must stop, and no controller would create it again",
-        "delete it, run the same command again, and then create it anew");
+    /// <exception cref="UpException">A hold would stop the pod, and it might not come back.</exception>
+    public static void RefuseIrreplaceable(KubeObject pod)
+    {
+        string kind = pod.Metadata.Items("ownerReferences").FirstOrDefault(static owner => owner.Bool("controller")).Text("kind");
+        if (IsPlaced(pod) && !pod.IsDeleting && kind is "" or "Job")
+        {
+            throw kind == "Job"
+                ? new UpException($"the pod {pod.Key} must stop, which may fail its Job", "wait until the Job has ended, or suspend it")
+                : new UpException($"the pod {pod.Key} must stop, and no controller would create it again",
+                    "delete it, run the same command again, and then create it anew");
+        }
+    }
 
     /// <summary>Holds the claims, also against an earlier command. Pods that run go on.</summary>
     public async Task TakeOverAsync(CancellationToken stopping)
     {
         foreach (LocalClaim claim in group.Claims)
         {
-            if (!await TryTieAsync(claim, isOwn: static _ => true, claim.Node, Id, oldCopy: null, stopping))
+            string? oldCopy = Receiver == claim.Node ? null : Receiver;
+            if (!await TryTieAsync(claim, isOwn: static _ => true, claim.Node, Id, oldCopy, stopping))
             {
                 throw TakenOver(claim);
             }
@@ -61,12 +72,11 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
     }
 
     /// <summary>Ties the claims to a node, and lets their pods start.</summary>
-    /// <param name="sharesFolder">True if all nodes have their volumes in one folder, so that none has an old copy.</param>
-    public async Task ReleaseAsync(string node, bool sharesFolder, CancellationToken stopping)
+    public async Task ReleaseAsync(string node, CancellationToken stopping)
     {
         foreach (LocalClaim claim in group.Claims)
         {
-            string? oldCopy = sharesFolder || claim.Node == node ? null : claim.Node;
+            string? oldCopy = Receiver is null || claim.Node == node ? null : claim.Node;
             if (!await TryTieAsync(claim, isOwn: hold => hold == Id, node, hold: null, oldCopy, stopping))
             {
                 throw TakenOver(claim);
@@ -78,13 +88,11 @@ internal sealed class HeldClaims(KubeClient client, NodeVolumes nodes, ClaimGrou
     }
 
     /// <summary>Lets the pods start again on the claims that this command still holds, as they were.</summary>
-    /// <param name="filled">The node that may have got a copy of them in vain.</param>
-    public async Task GiveUpAsync(string? filled)
+    public async Task GiveUpAsync()
     {
         foreach (LocalClaim claim in group.Claims)
         {
-            string? oldCopy = filled == claim.Node ? null : filled;
-            _ = await TryTieAsync(claim, isOwn: hold => hold == Id, claim.Node, hold: null, oldCopy, CancellationToken.None);
+            _ = await TryTieAsync(claim, isOwn: hold => hold == Id, claim.Node, hold: null, oldCopy: null, CancellationToken.None);
         }
     }
 

@@ -22,9 +22,13 @@ internal sealed record VolumeMove(ClaimGroup Group, string Target, IReadOnlyDict
     public long Bytes { get; init; }
 
     public IEnumerable<string> Describe(DateTimeOffset now) => Group.Claims.Select(claim => VisibleText.Line(
-        Copies.TryGetValue(claim, out SavedCopy? copy)
-            ? $"{claim.Name} goes to {Target} as of {copy.Describe(now)}; what was written on {claim.Node} since then is lost"
-            : $"{claim.Name} {(claim.Node == Target ? "stays on" : $"goes from {claim.Node} to")} {Target}"));
+        Copies.GetValueOrDefault(claim) switch
+        {
+            null when claim.Node == Target => $"{claim.Name} stays on {Target}",
+            null => $"{claim.Name} goes from {claim.Node} to {Target}",
+            var copy when copy == SavedCopy.Empty => $"{claim.Name} has no copy, and starts EMPTY on {Target}",
+            var copy => $"{claim.Name} goes to {Target} as of {copy.Describe(now)}; what was written on {claim.Node} since then is lost",
+        }));
 }
 
 /// <summary>Moves local-path volumes to other nodes: from their node if it lives, else from this server's newest copy.</summary>
@@ -37,11 +41,15 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
     private static readonly TimeSpan AnswerMax = TimeSpan.FromSeconds(10), MeasureMax = TimeSpan.FromMinutes(5);
 
     private readonly NodeVolumes _nodes = new(client, layout, time);
+    private readonly VolumeCopies _copies = new(layout, time);
     private readonly Dictionary<string, bool> _isLost = [];
     private readonly List<VolumeMove> _planned = [];
 
     /// <summary>The node that is being removed. Only such a node counts as lost, because another may come back with newer files.</summary>
     public string? Leaving { get; init; }
+
+    /// <summary>True lets a lost claim without a copy start empty. One that its owner has left out of the backups always may.</summary>
+    public bool AllowsEmpty { get; init; }
 
     /// <summary>Is told every few seconds how far a copy has come.</summary>
     public Action<string>? Progress { get; init; }
@@ -76,9 +84,11 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
 
             if (await IsLostAsync(claim, stopping))
             {
-                copies[claim] = SavedCopy.Best(new VolumeCopies(layout, time).Of(claim.Volume), time.GetUtcNow())
-                    ?? throw new UpException($"{claim.Node} does not answer, and this server has no copy of the claim {claim.Name}",
-                        $"start {claim.Node}, or try a server that kapell volumes names");
+                copies[claim] = await FindCopyAsync(claim, stopping);
+            }
+            else if (await _nodes.LookAsync(claim, stopping) == VolumeContent.Missing)
+            {
+                throw new UpException($"the folder of {claim} is missing", $"kapell volumes restore {claim.Name} takes its newest copy");
             }
             else if (!SharesFolder)
             {
@@ -96,7 +106,11 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
     /// <returns>Waits until the pods are ready again.</returns>
     public async Task<Func<CancellationToken, Task>> RunAsync(VolumeMove move, string scratch, CancellationToken stopping)
     {
-        HeldClaims held = new(client, _nodes, move.Group, limit, time) { LostNodes = move.Copies.Keys.Select(c => c.Node).ToHashSet() };
+        HeldClaims held = new(client, _nodes, move.Group, limit, time)
+        {
+            LostNodes = move.Copies.Keys.Select(static claim => claim.Node).ToHashSet(),
+            Receiver = SharesFolder ? null : move.Target,
+        };
         LocalClaim[] moving = [.. move.Group.Claims.Where(claim => claim.Node != move.Target)];
         try
         {
@@ -108,7 +122,7 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         }
         catch (Exception e)
         {
-            await held.GiveUpAsync(filled: SharesFolder ? null : move.Target);
+            await held.GiveUpAsync();
             if (e is UpException || stopping.IsCancellationRequested)
             {
                 throw;
@@ -117,9 +131,23 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
             throw new UpException($"nothing of {move.Group} has moved: {Polling.Reason(e)}", "mend that, and run the same command again");
         }
 
-        await held.ReleaseAsync(move.Target, SharesFolder, CancellationToken.None);
+        await held.ReleaseAsync(move.Target, CancellationToken.None);
         output.WriteLine(VisibleText.Line($"{move.Group}: on {move.Target}"));
         return held.AwaitPodsAsync;
+    }
+
+    private async Task<SavedCopy> FindCopyAsync(LocalClaim claim, CancellationToken stopping)
+    {
+        if (SavedCopy.Best(_copies.Of(claim.Volume), time.GetUtcNow()) is { } copy)
+        {
+            return copy;
+        }
+
+        return AllowsEmpty || (await CopyPeriod.ListAsync(client, stopping)).GetValueOrDefault(claim.Name)?.IsNever == true
+            ? SavedCopy.Empty
+            : throw new UpException($"{claim.Node} does not answer, and this server has no copy of the claim {claim.Name}",
+                $"start {claim.Node}, or try a server that kapell volumes names. With kapell remove {claim.Node} --move-volumes "
+                    + "--abandon-volumes, the claim starts empty");
     }
 
     private async Task CopyAsync(LocalClaim claim, VolumeMove move, string hold, string scratch, CancellationToken stopping)
@@ -197,9 +225,9 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
         foreach (KubeObject pod in pods.Where(static pod => !pod.IsDeleting && pod.Spec.Text("nodeName").Length > 0))
         {
             JsonElement owner = pod.Metadata.Items("ownerReferences").FirstOrDefault(static o => o.Bool("controller"));
-            if (HeldClaims.WouldBeLost(pod) && !_isLost.GetValueOrDefault(pod.Spec.Text("nodeName")))
+            if (!_isLost.GetValueOrDefault(pod.Spec.Text("nodeName")))
             {
-                throw HeldClaims.Ownerless(pod);
+                HeldClaims.RefuseIrreplaceable(pod);
             }
 
             GroupVersionResource? kind = owner.Text("kind") switch
@@ -253,7 +281,10 @@ internal sealed class VolumeMover(KubeClient client, ClusterLayout layout, TimeS
                 "mend that, or add a node with kapell invite; kubectl get nodes lists them");
         }
 
-        return choices.MaxBy(choice => (group.Claims.Any(claim => claim.Node == choice.Node), choice.Free)).Node;
+        // Without pods it is unknown which claims belong together, so those of a namespace stay together.
+        bool HasRelative(string node) => group.Claims.Any(claim => claim.Node == node) || (group.Pods.Count == 0
+            && _planned.Exists(move => move.Target == node && move.Group.Pods.Count == 0 && move.Group.Namespace == group.Namespace));
+        return choices.MaxBy(choice => (HasRelative(choice.Node), choice.Free)).Node;
     }
 
     /// <summary>A node that has some of the claims, as after an interruption, may get the others.</summary>

@@ -95,7 +95,12 @@ internal sealed class ServerRestore(
         // The folder also knows the servers that joined after the backup. Between a restore and its start, they count as former ones.
         KnownServer[] servers = [.. state.Servers.UnionBy(record.Servers.Count > 0 ? record.Servers : record.Former, static s => s.Url)];
         HashSet<string> kept = KeepPresentVolumes();
-        VolumeRestore files = new(layout.Volumes, progress) { WithOtherNodes = TakesAllVolumes, IsWanted = v => !kept.Contains(v) };
+        VolumeRestore files = new(layout.Volumes, progress)
+        {
+            WithOtherNodes = TakesAllVolumes,
+            IsWanted = v => !kept.Contains(v),
+            At = options.At,
+        };
 
         // The backup's servers are asked with a certificate from the CA that will count, before anything in the folder is replaced.
         using ScratchFolder scratch = ScratchFolder.Take(layout);

@@ -39,6 +39,9 @@ internal sealed class DeletedVolumes(string volumes)
     /// <summary>The header by which a kubelet says that it keeps a deleted volume, and a server what it wants.</summary>
     public const string Header = "Kapell-Volume-Deleted";
 
+    /// <summary>Stands for the claim of a folder that a move or a restore has replaced. No undo takes such a folder.</summary>
+    public const string Replaced = "replaced";
+
     /// <summary>The prefix that replaces <c>pvc-</c> when the erasure begins, so that no restore takes a part of the files.</summary>
     private const string Erasing = "old-";
 
@@ -64,7 +67,7 @@ internal sealed class DeletedVolumes(string volumes)
     /// <summary>Returns the volume's deletion with the wanted claim, or else its last one; null if none will do.</summary>
     public DeletedVolume? Find(string volume, WantedDeletion wanted)
     {
-        List<DeletedVolume> all = List().FindAll(deleted => deleted.Volume == volume);
+        List<DeletedVolume> all = List().FindAll(deleted => deleted.Volume == volume && deleted.Claim != Replaced);
         if (wanted.IsExact)
         {
             return all.FindLast(deleted => deleted.Claim == UidOf(wanted.Claim) && VolumeFolder.HasFiles(deleted.Path));
@@ -88,9 +91,10 @@ internal sealed class DeletedVolumes(string volumes)
         try
         {
             long number = (List().LastOrDefault()?.Number ?? 0) + 1;
+            string owner = claim == Replaced ? claim : UidOf(claim);
             Directory.CreateDirectory(Folder);
             DurableFile.SyncName(Folder);
-            DurableFile.Rename(folder, PathOf(new("", volume, number, Math.Max(0, until.ToUnixTimeSeconds()), UidOf(claim))));
+            DurableFile.Rename(folder, PathOf(new("", volume, number, Math.Max(0, until.ToUnixTimeSeconds()), owner)));
             return true;
         }
         catch (IOException e) when (DiskError.IsFull(e))

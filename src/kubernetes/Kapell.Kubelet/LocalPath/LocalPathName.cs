@@ -11,6 +11,9 @@ internal static class LocalPathName
     /// <summary>The waiting reason of a container whose volume has grown beyond its claim, on a disk that is nearly full.</summary>
     public const string OverrunReason = "ClaimExceeded";
 
+    /// <summary>The waiting reason of a container whose volume has lost its folder.</summary>
+    public const string MissingReason = "VolumeMissing";
+
     /// <summary>
     /// The folder of a volume that the provisioner has created in <paramref name="volumes"/>; null for any other volume. The path in a
     /// volume cannot be changed, so after a move of the data folder the volume is recognized by its name.

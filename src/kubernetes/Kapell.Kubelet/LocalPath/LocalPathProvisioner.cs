@@ -32,6 +32,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
     private readonly Informer _volumes;
     private readonly Informer _classes;
     private readonly WorkQueue<ObjectKey> _queue;
+    private readonly HashSet<string> _held = []; // used by the only worker
 
     public LocalPathProvisioner(KubeClient client, InformerFactory informers, EventRecorder events, string node, string folder,
         TimeProvider time, ILogger log)
@@ -60,6 +61,7 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
     {
         if (key.Namespace.Length == 0)
         {
+            NoticeReplacedFiles(key);
             await RetireOldCopyAsync(_volumes.Get(key), cancellation);
             await DeleteAsync(_volumes.Get(key), cancellation);
         }
@@ -151,6 +153,19 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         _events.Normal(claim, "FileSystemResizeSuccessful", $"the volume's capacity is now {size}");
     }
 
+    /// <summary>The kubelet sets a volume's files aside while a command holds it.</summary>
+    private void NoticeReplacedFiles(ObjectKey key)
+    {
+        if (_volumes.Get(key) is { } volume && VolumeHold.Of(volume) is not null)
+        {
+            _held.Add(key.Name);
+        }
+        else if (_held.Remove(key.Name))
+        {
+            OnKept?.Invoke();
+        }
+    }
+
     /// <summary>Puts the folder of a volume that has moved to another node among the <see cref="DeletedVolumes"/>.</summary>
     private async Task RetireOldCopyAsync(KubeObject? volume, CancellationToken cancellation)
     {
@@ -161,8 +176,9 @@ internal sealed class LocalPathProvisioner : IReconciler<ObjectKey>
         }
 
         // The cache may miss that the volume is moving back.
+        DateTimeOffset until = _queue.Time.GetUtcNow() + DeletedVolumes.UsualKeep;
         if (await _client.FindAsync(Resources.PersistentVolumes, volume.Key, cancellation) is { } current && IsOld(current)
-            && new DeletedVolumes(_folder).TryKeep(volume.Name, claim: "", _queue.Time.GetUtcNow() + DeletedVolumes.UsualKeep))
+            && new DeletedVolumes(_folder).TryKeep(volume.Name, DeletedVolumes.Replaced, until))
         {
             OnKept?.Invoke();
         }

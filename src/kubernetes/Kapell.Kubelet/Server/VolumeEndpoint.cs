@@ -158,7 +158,7 @@ internal sealed class VolumeEndpoint(string root, KubeClient? client, PodFreezer
         }
 
         if (VolumeFolder.HasFiles(Path.Combine(root, volume))
-            && !new DeletedVolumes(root).TryKeep(volume, claim: "", time.GetUtcNow() + DeletedVolumes.UsualKeep))
+            && !new DeletedVolumes(root).TryKeep(volume, DeletedVolumes.Replaced, time.GetUtcNow() + DeletedVolumes.UsualKeep))
         {
             throw new IOException("the disk is too full to set the volume's files aside");
         }

@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using System.Text.Json;
+using Kapell.Core.Volumes;
 using Kapell.Kubelet.Files;
 using Kapell.Kubelet.LocalPath;
 using Kapell.Kubelet.Model;
@@ -58,6 +59,13 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
             // Backup tools find the files in the pod's folder. Containers mount the original, and so also get the mounts inside it.
             files.BindFolder(path, inPod);
         }
+        else if (LocalClaimOf(volume) is { } claim)
+        {
+            throw new VolumeException($"path \"{path}\" does not exist; it had the files of the claim {claim}")
+            {
+                Reason = LocalPathName.MissingReason,
+            };
+        }
         else
         {
             throw new VolumeException($"path \"{path}\" does not exist");
@@ -70,6 +78,11 @@ internal sealed class LocalVolumes(KubeletOptions options, IHostFiles files, Vol
 
         return path;
     }
+
+    /// <returns>NAMESPACE/NAME; null if the volume is not the local-path provisioner's.</returns>
+    private static string? LocalClaimOf(KubeObject volume) =>
+        volume.Annotations.GetValueOrDefault(VolumeAnnotations.ProvisionedBy) == LocalPathName.Provisioner
+            ? $"{volume.Spec.Get("claimRef").Text("namespace")}/{volume.Spec.Get("claimRef").Text("name")}" : null;
 
     private async Task MountAsync(KubeObject volume, string device, string folder, bool isReadOnly, CancellationToken cancellation)
     {

@@ -36,7 +36,7 @@ public sealed partial class CommandFaultTests(ClusterFixture foreign) : IClassFi
 
     private static readonly string[] Asking =
         ["status", "why", "changes", "at", "invite", "join", "remove", "recover", "backup", "member", "kubeconfig", "certificates",
-            "upgrade", "cluster", "check", "migrate"];
+            "upgrade", "cluster", "check", "migrate", "volumes"];
 
     [Theory]
     [InlineData("dead")]
